@@ -1,15 +1,22 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads chitchat messages from capture files and network interfaces, and writes captures. No Scapy packet is made.
+"""Reads chitchat messages from capture files and network interfaces, and writes captures. It doesn't use Scapy.
 
-Read messages.py first. A message takes this way:
+A *frame* is one record in a capture. A *datagram* is the UDP payload and addresses found in one frame, or in several
+if IP fragmented it. A *message* is a datagram that looks like chitchat. Reading goes through them in that order:
 
 1. files/ reads the frames of a file, and capture_set.py reads several files as one. sniffing/ yields live frames,
-   and inputs.py those of the packets and messages that a program has in memory.
-2. datagrams.py finds the UDP datagram in a frame. For that, headers/ skips link layers and tunnels, reassembly.py
-   reassembles IP fragments, duplicates.py drops copies, and gro.py splits what Linux has coalesced.
-3. messages.py selects the datagrams that are messages, and decode_cache.py decodes each different one once.
+   and inputs.py makes frames from the packets and messages that a program has in memory.
+2. datagrams.py finds the UDP datagram in a frame. To do that, headers/ skips link layers and tunnels, reassembly.py
+   reassembles IP fragments, duplicates.py drops copies, and gro.py splits datagrams that Linux has coalesced.
+3. messages.py selects the datagrams that are messages, and decode_cache.py avoids decoding the same bytes twice.
 
-settings.py configures these steps, and counters.py counts what they lose. writing.py writes captures.
+For example, a 4,000-byte SynAck crosses an Ethernet as three frames. ``DatagramReader.read`` returns None for the
+first two and a Datagram for the third. That starts with a chitchat header, so it is yielded as a CapturedMessage, which
+is decoded when someone first asks for its contents.
+
+A bad frame never raises an error. It is counted (counters.py), so that the user can be told what was lost and why.
+
+Start with ``read_messages`` in messages.py. settings.py configures the steps above, and writing.py writes captures.
 """
 
 from scapy_chitchat.capture.capture_set import CaptureSet

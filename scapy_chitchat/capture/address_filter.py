@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Recognises the sender or receiver that a user named by address, address and port, or node_id, with wildcards."""
+"""Matches a sender or receiver that the user specified by address, by address and port, or by node_id."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from scapy_chitchat.util.text import Patterns, each_of, matches
 
 
 class End:
-    """A sender or receiver that a user named: by address, by address and port, or by node_id."""
+    """One end of a conversation, as the user specified it: by address, by address and port, or by node_id."""
 
     def __init__(self, patterns: Patterns, addresses: set[str] | None = None) -> None:
-        """Take one or more patterns, maybe with wildcards. Without any, every address matches.
+        """Take one or more patterns, which may contain wildcards. With no patterns, every address matches.
 
-        ``addresses``: addresses with ports that match as well. ``learn`` adds more to this set of the caller.
+        ``addresses``: further IP:PORT strings that match. The set isn't copied, so the caller sees what ``learn`` adds.
         """
         self.patterns = each_of(patterns)
         self.means = lru_cache(maxsize=4096)(partial(matches, (*self.patterns, *map(as_in_packets, self.patterns))))
@@ -25,7 +25,7 @@ class End:
         self._addresses = set() if addresses is None else addresses
 
     def learn(self, addresses: Iterable[str | None]) -> None:
-        """Add addresses that digests have for a node that the user named. None, from a damaged digest, is ignored."""
+        """Add the addresses that digests list for a matching node. None, from a damaged digest, is ignored."""
         self._addresses.update(map(as_in_packets, filter(None, addresses)))
 
     def is_at(self, address: str, address_and_port: str) -> bool:

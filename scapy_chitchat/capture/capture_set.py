@@ -20,7 +20,7 @@ from scapy_chitchat.util.text import counted, one_line
 
 
 class CaptureSet:
-    """The captures that some names stand for: files, folders, patterns, URLs, pipes, and ``-`` for standard input."""
+    """The captures behind a list of files, folders, patterns, URLs and pipes. ``-`` means standard input."""
 
     def __init__(
         self,
@@ -39,18 +39,18 @@ class CaptureSet:
         self.arguments = [fspath(name) for name in names]
         self.files = expand(self.arguments)
         self._all_files = self.files
-        """All captures, also those that ``keep_period`` has left out."""
+        """All captures, including those that ``keep_period`` has left out."""
         self.counters = counters or Counters()
         self.as_given = as_given
         self.report = report
         self.failed = False
         """True if a capture could not be read completely."""
         self.show_progress: Callable[[int], None] = lambda position: None
-        """Gets the number of bytes that were read, from time to time."""
+        """Called from time to time with the number of bytes read so far."""
         self.before_waiting: Callable[[], None] | None = None
         """Called before each read of a pipe, so that output does not lag behind a live capture."""
         self.deadline = inf
-        """When the reading of pipes ends, as in CaptureFile."""
+        """When to stop reading pipes. See CaptureFile."""
         self._bytes_read = 0
         self._reported: set[str] = set()
         self._opened: set[Source] = set()
@@ -64,7 +64,7 @@ class CaptureSet:
 
     @property
     def has_generators(self) -> bool:
-        """True if a capture is a generator that is read as it goes."""
+        """True if any capture is a generator that is read lazily."""
         return any(isinstance(file, GeneratorSource) for file in self.files)
 
     @property
@@ -97,7 +97,7 @@ class CaptureSet:
             raise errors[-1]
 
     def check_each(self) -> None:
-        """Raise CaptureError if any capture cannot be opened. One that is still empty is judged when it is read."""
+        """Raise CaptureError if any capture can't be opened. An empty one passes: it may still be being written."""
         for file in self.files:
             with suppress(CutOff):
                 if not is_pipe(file):
@@ -114,9 +114,9 @@ class CaptureSet:
         report: Callable[[str], None] | None = None,
         before_waiting: Callable[[], None] | None = None,
     ) -> Iterator[Frame]:
-        """Yield the frames of all captures, from the start at each call. An error is reported only the first time.
+        """Yield the frames of all captures. Each call starts over, but an error is only reported the first time.
 
-        The arguments take the place of the attributes with the same names, for this pass.
+        For this pass, the arguments override the attributes of the same name.
         """
         self._ended.clear()
         read = partial(self._frames, counters or self.counters, report, before_waiting)
@@ -139,6 +139,7 @@ class CaptureSet:
         before_waiting: Callable[[], None] | None,
         file: Source,
     ) -> Iterator[Frame]:
+        """Yield the frames of one capture, and keep track of progress and failures."""
         has_frames = is_readable = False
         try:
             if file in self._opened and not _can_be_read_again(file):
@@ -149,7 +150,7 @@ class CaptureSet:
                 position = 0
                 for frame in frames:
                     unreadable = counters.unreadable
-                    yield frame  # the caller has read this frame when the next line runs
+                    yield frame  # by the time we resume, the caller has updated the counters for this frame
                     has_frames = True
                     is_readable = is_readable or counters.unreadable == unreadable
                     if not frame.number % 1000:
@@ -177,7 +178,7 @@ class CaptureSet:
     def nothing_found(self, ports: Collection[int] = (), counters: Counters | None = None) -> str:
         """Return the line to print if the captures have no message. ``ports`` are those of ``--port``.
 
-        ``counters``: those of another process, if that has read the captures.
+        ``counters``: pass these if another process did the reading.
         """
         counters = counters or self.counters
         datagrams = counted(counters.datagrams, "UDP datagram")

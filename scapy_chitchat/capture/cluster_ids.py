@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds the cluster of each message without the cluster engine: only a Syn names it, for its sender."""
+"""Works out which cluster each message belongs to, without running the cluster engine.
+
+Only a Syn carries a cluster_id, so we remember the one that each address last sent, and apply it to other messages.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
 
 LOOK_AHEAD = 500
-"""How many messages are read ahead at most to find a Syn from one of a message's two ends."""
+"""How far to read ahead for a Syn from either end of a message. More costs delay; less leaves more messages unlabelled."""
 MAX_SENDERS = 100_000
 """How many addresses are remembered. Beyond that, all are forgotten and learned again."""
 
@@ -21,13 +24,13 @@ MAX_SENDERS = 100_000
 class _NamedCluster(NamedTuple):
     cluster_id: str
     syn_ending: bytes
-    """The last bytes of each Syn that names it."""
+    """The encoded cluster_id, which ends each Syn. Comparing it saves decoding every Syn."""
 
 
 def with_clusters(datagrams: Iterable[Datagram]) -> Iterator[tuple[Datagram, str | None]]:
     """Yield each message with its cluster_id, or with None if neither of its ends sent a Syn around that time.
 
-    A capture often begins in the middle of an exchange. Its first messages then wait for a later Syn.
+    A capture often begins in the middle of a handshake. Its first messages are then held back until a Syn turns up.
     """
     named: dict[tuple[str, int], _NamedCluster] = {}  # by address
     waiting: deque[tuple[Datagram, str | None]] = deque()
@@ -39,7 +42,7 @@ def with_clusters(datagrams: Iterable[Datagram]) -> Iterator[tuple[Datagram, str
         if kind is MessageType.Syn:
             if first not in named or not datagram.data.endswith(named[first].syn_ending):
                 learn(first, getattr(CapturedMessage(datagram).message, "cluster_id", None))
-        elif kind is not MessageType.Ack:  # an answer to the Syn of its receiver
+        elif kind is not MessageType.Ack:  # a response to a Syn, so look up the receiver first
             first, second = second, first
         found = named.get(first) or named.get(second)
         return found.cluster_id if found else None

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Counts what was read, lost or skipped between frames and messages. ``notes`` reports each kind of loss in a line."""
+"""Counts what was read, lost or skipped on the way from frames to messages. ``notes`` explains the losses."""
 
 from __future__ import annotations
 

@@ -1,9 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Extracts UDP datagrams from frames: through link layers, VLANs, tunnels, IP and its fragments.
+"""Extracts UDP datagrams from frames, looking through link layers, VLANs, tunnels and IP fragmentation.
 
-Most frames have a usual layout and are read in one step. The headers of all others are opened one by one
-(headers/ethertypes.py). Checksums are not verified, because packets do not have them yet when they are captured on the
-machine that sends them.
+``DatagramReader.read`` runs once per frame, so it has a fast path for the common case: a single, complete chitchat
+message in plain IPv4, whose headers are all read with one ``struct`` call. Every other frame takes the general path,
+which would give the same result for the common case too::
+
+    _open_headers   skips link layers, VLAN tags and tunnel headers (see headers/ethertypes.py)
+    _ip             reads the IP header
+    _fragment       waits until the packet is complete (see reassembly.py)
+    _read_payload   skips extension headers; for a tunnel such as GRE, goes back to _open_headers
+    _udp            reads the UDP header; for a tunnel such as VXLAN, goes back to _open_headers
+    _datagram       drops duplicates and builds the Datagram
+
+So a message in VXLAN goes through _ip, _udp, _open_headers, _ip, _udp and _datagram. None of these methods checks
+whether enough bytes are left. They raise IndexError or struct.error, and ``read`` counts the frame as truncated.
+
+Checksums aren't verified, because packets captured on the sending machine often don't have them yet.
 """
 
 from __future__ import annotations
@@ -27,9 +39,9 @@ from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAGIC
 
 NO_FRAME = Frame(0, 0, 0, 0, b"", 0)
-"""Stands for the frame before the first one."""
+"""A placeholder for the previous frame until one has been read."""
 MAX_TUNNELS = 8
-"""How many tunnels inside each other are opened at most."""
+"""The deepest nesting of tunnels that we follow. It limits the recursion that a crafted frame can cause."""
 
 
 class Datagram(NamedTuple):
@@ -65,11 +77,11 @@ class Datagram(NamedTuple):
 
 
 class DatagramFrame(Frame):
-    """A frame without bytes, which stands for a datagram that a program has in memory."""
+    """An empty frame that carries a ready-made datagram, for programs that already have one in memory."""
 
     datagram: Datagram
     is_message: bool
-    """Whether the program has it as a chitchat message, so that it counts as one even without a valid header."""
+    """Whether the program passed it as a chitchat message. If so, it counts as one even without a valid header."""
 
     @classmethod
     def of(cls, datagram: Datagram, *, is_message: bool) -> DatagramFrame:
@@ -128,7 +140,10 @@ _PLAIN_LAYOUTS = {
 
 
 class _EndsAsText(dict[bytes, tuple[str, int, str, int]]):
-    """A cache that translates IPv4 addresses and ports of sender and receiver from bytes to text and numbers."""
+    """Maps the 12 bytes with an IPv4 datagram's addresses and ports to (source, port, destination, port).
+
+    It fills itself through ``__missing__``, so that a cache hit doesn't cost a Python call.
+    """
 
     most = 65536
 
@@ -149,7 +164,7 @@ _MAGIC = MAGIC.to_bytes(2, "little")
 _FIRST_BYTE, _RARE_BYTE = _MAGIC[0], _MAGIC[1:]
 """The two bytes of the magic number. The second one is rare: it is faster to search for than both."""
 _new = tuple.__new__
-"""Creates a datagram in half the time that a call of its class takes."""
+"""Creates a NamedTuple in half the time that calling its class takes. Every field must be given, in order."""
 
 
 class DatagramReader:
@@ -169,13 +184,13 @@ class DatagramReader:
         self._plain = {} if drop_duplicates else _PLAIN_LAYOUTS
         self._keeps = keep_frames
         self._parts: tuple[Frame, ...] = ()
-        """The frames of the packet that is being read, if frames are kept."""
+        """The frames that carried the current packet. Empty unless frames are kept."""
         self._joined: list[Datagram] = []
 
     def read(self, frame: Frame) -> Datagram | None:
         """Return the datagram that a frame contains or completes, or None.
 
-        It is also None if Linux joined several datagrams in the frame (GRO): ``take_joined`` returns them.
+        If Linux coalesced several datagrams into the frame (GRO), this returns None, and ``take_joined`` returns them.
         """
         number, time, decimals, linktype, data, length_sent, interface, capture = frame
         counters, size = self.counters, len(data)
@@ -246,16 +261,16 @@ class DatagramReader:
         return None
 
     def take_joined(self) -> list[Datagram]:
-        """Return the datagrams that Linux joined in the last frame, if any. A second call returns an empty list."""
+        """Return the datagrams that Linux coalesced into the last frame, if any, and forget them."""
         joined, self._joined = self._joined, []
         return joined
 
     def give_up_before(self, time: float) -> None:
-        """Count the packets as incomplete that still lack fragments and began before a time, in seconds since 1970."""
+        """Stop waiting for fragments of packets that began before ``time`` (seconds since 1970), and count them."""
         self._reassembler.give_up_before(time)
 
     def has_lone_first_fragment(self, before: float) -> bool:
-        """Return True if only the first fragment of a message has come, before a time in seconds since 1970."""
+        """Return True if we have only the first fragment of a message from before this time (seconds since 1970)."""
         return any(data[UDP_HEADER_SIZE:].startswith(_MAGIC) for data in self._reassembler.lone_first_fragments(before))
 
     def report_losses(self, handler: LossHandler) -> None:
@@ -263,7 +278,7 @@ class DatagramReader:
         self._reassembler.on_loss = handler
 
     def finish(self) -> None:
-        """End the capture: count the packets that stay incomplete because fragments are missing."""
+        """Count the packets that are still missing fragments. Call this at the end of the capture."""
         self._reassembler.finish()
 
     def _open_headers(

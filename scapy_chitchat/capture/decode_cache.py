@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decodes datagrams, and remembers the results: half of a cluster's messages have the same bytes as an earlier one.
+"""Decodes datagrams and caches the results, because half of a cluster's messages repeat an earlier one exactly.
 
-Nodes send the same Syn to several peers in a round, and equal Acks.
+A node sends the same Syn to several peers in each round, and many Acks are identical.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from scapy_chitchat.util.text import harmless_json
 
 
 class Contents(msgspec.Struct, eq=False):
-    """The decoded message of a datagram, or the reason why nodes refuse it."""
+    """The decoded message in a datagram, or the reason why a node would drop it."""
 
     data: bytes
     decoded: Decoded | None
@@ -29,7 +29,7 @@ class Contents(msgspec.Struct, eq=False):
 
     @property
     def remarks(self) -> tuple[Finding, ...]:
-        """Warnings and notes about the message; empty if nodes refuse it. They are determined at the first use."""
+        """Warnings and notes about the message, computed on first use. Empty if the message is invalid."""
         if self._remarks is None:
             self._remarks = tuple(remarks(self.decoded, self.data)) if self.decoded else ()
         return self._remarks
@@ -49,9 +49,9 @@ def rest_of_json(message: Message | JsonObject | None, more: dict[str, Any]) -> 
 
 
 MAX_RECENT = 256
-"""How many datagrams are remembered at most."""
+"""The maximum number of cached datagrams. Repeats come close together, so a small cache is enough."""
 MAX_RECENT_BYTES = 1 << 21
-"""How many bytes are remembered at most, with the decompressed ones."""
+"""The maximum size of the cached datagrams, including their decompressed data."""
 
 
 class _Recent(dict[tuple[bytes, int], Contents]):
@@ -65,7 +65,7 @@ class _Recent(dict[tuple[bytes, int], Contents]):
         try:
             decoded = decode_whole(data, limit)
         except DecodeError as error:
-            error.__traceback__ = error.__context__ = None  # they would keep all that was decompressed
+            error.__traceback__ = error.__context__ = None  # they would keep the decompressed data alive
             return Contents(data, None, None, error)
         size = len(data)
         for _, held, _, _ in decoded.streams:
@@ -79,4 +79,4 @@ class _Recent(dict[tuple[bytes, int], Contents]):
 
 
 RECENT = _Recent()
-"""The decoded contents by the bytes of the datagram and the limit for decompressed bytes."""
+"""``RECENT[data, limit]`` is the Contents of a datagram. ``limit`` is the maximum decompressed size."""

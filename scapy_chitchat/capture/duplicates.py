@@ -1,16 +1,24 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds messages that were captured twice, as on Linux's ``any`` device or with several interfaces.
+"""Finds datagrams that were captured twice, as happens on Linux's ``any`` device or with several interfaces.
 
-Two equal datagrams are not always copies: nodes do send the same Syn twice in a round, and equal Acks. Within a moment,
-they are copies in these cases:
+Identical datagrams aren't always copies: a node may really send the same Syn twice in a round, and many Acks are
+identical. So two identical datagrams that are a moment apart only count as copies if one of these is true:
 
 - Their IP packets have the same identification.
-- One of them was captured in a tunnel, and the other was not.
-- They are in two captures that ran at the same time.
-- They are SynAcks: a node changes its heartbeat before each answer.
+- They were captured in different tunnels, or only one of them was in a tunnel.
+- They come from two captures that were running at the same time.
+- They are SynAcks. A node increases its heartbeat before each response, so it never sends the same one twice.
 
-A pair of equal SynAcks also shows how this capture doubles packets: with different interfaces or link headers, or at a
-fixed distance in frames. Other equal datagrams that differ like that are copies, too, from any sender.
+A pair of identical SynAcks also shows how this capture duplicates packets: on different interfaces or with different
+link headers, or else a certain number of frames apart. From then on, any pair with that pattern counts as copies.
+
+The project has three duplicate filters, because each works with different evidence:
+
+- This one implements ``--dedup``. It decides immediately and decodes nothing. It is the only one that sees IP
+  identifications and link headers.
+- sightings/copies.py prepares messages for analysis. It can hold them back and compare their heartbeats.
+- cluster/traffic/duplicates.py is inside the cluster engine. It catches copies that are too far apart for the other
+  two, such as those captured at both ends of a slow link.
 """
 
 from __future__ import annotations
@@ -23,11 +31,11 @@ from scapy_chitchat.wire.headers import stated_type
 from scapy_chitchat.wire.protocol import MessageType
 
 DUPLICATE_WITHIN = 0.01
-"""The largest number of seconds between a datagram and its copy."""
+"""The longest gap between a datagram and its copy, in seconds. A larger value would drop more genuine repeats."""
 MAX_REMEMBERED = 8192
-"""How many different datagrams are remembered at most."""
+"""How many distinct datagrams are remembered. A copy is missed if more than this come between it and the original."""
 _MOST_OF_ONE = 16
-"""How many equal datagrams are remembered at most."""
+"""How many sightings of the same datagram are remembered. Each new one is compared with all of them."""
 _MAX_DISTANCES = 64
 
 
@@ -45,7 +53,7 @@ class Sight(NamedTuple):
 
 
 class Duplicates:
-    """Recognises datagrams that were captured twice. It learns where and how soon this capture repeats packets."""
+    """Recognizes datagrams that were captured twice, and learns how this capture duplicates packets."""
 
     def __init__(self) -> None:
         self._seen: OrderedDict[object, list[Sight]] = OrderedDict()
@@ -56,14 +64,14 @@ class Duplicates:
     def is_copy(self, ends: tuple[bytes, int, bytes, int], data: bytes, sight: Sight) -> bool:
         """Return True if a datagram was captured before. Otherwise remember it. ``ends``: both addresses and ports."""
         self._began.setdefault(sight.capture, sight.time)
-        # not hash(), which another process that goes on from here has otherwise
+        # hash() differs between processes, and a distributed export passes this object from one to the next.
         key = ends, sight.ident, len(data), crc32(data)
         seen = self._seen.get(key)
         if seen is not None:
             seen[:] = [earlier for earlier in seen if abs(sight.time - earlier.time) <= DUPLICATE_WITHIN]
             for place, first in enumerate(seen):
                 if self._same(first, sight, data):
-                    # a packet with a number may be seen a third time; of one without, the next pair may follow
+                    # With an identification, a third sighting is another copy. Without one, it may be a real repeat.
                     if not sight.ident:
                         del seen[place]
                     return True

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Recognizes the datagrams of ``fuzz generate`` and of a corpus, which are messages even without a valid header.
+"""Recognizes datagrams from ``fuzz generate`` or a corpus, which count as messages even without a valid header.
 
 All releases write them with the same sender and times. Unlike the packets' comments, these survive a conversion to
 pcap, ``rdpcap()`` and ``replay -w``.
@@ -15,7 +15,7 @@ ENDS = Endpoints("127.0.0.1", UDP_PORTS[0] + 1, "127.0.0.1", UDP_PORTS[0])
 """The addresses of all packets."""
 
 EPOCH = 1_600_000_000 * 10**9
-"""The time of the first packet of each capture in nanoseconds. It is in 2020, years before any supported node."""
+"""The timestamp of each capture's first packet, in nanoseconds. It is in 2020, years before any supported release."""
 
 _YEAR = 365 * 24 * 3600 * 10**9
 

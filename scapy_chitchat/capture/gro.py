@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds out whether Linux joined several datagrams into one before they were captured (generic receive offload, GRO).
+"""Detects datagrams that Linux coalesced into one before they were captured (generic receive offload, GRO).
 
-With ``rx-udp-gro-forwarding`` or ``rx-gro-list``, the kernel joins datagrams that follow each other from one socket to
-another. A capture on that machine then has a single datagram with their data, one behind the other. All have the size
-of the first, but the last may be shorter.
+With ``rx-udp-gro-forwarding`` or ``rx-gro-list``, the kernel merges consecutive datagrams between the same two sockets.
+A capture on that machine then shows a single datagram with their payloads concatenated. They all have the same size,
+except that the last one may be shorter.
 
-The UDP checksum shows what happened. It fits all data only if they were sent in one datagram. After rx-gro-list it is
-still the one of the first datagram. After rx-udp-gro-forwarding it covers only addresses and length: so it does as well
-in a datagram that was captured where it was sent, but no node sends two messages in one datagram.
+The UDP checksum shows what happened:
+
+- If it is correct for the whole payload, this was sent as one datagram.
+- After rx-gro-list, it is still the checksum of the first datagram.
+- After rx-udp-gro-forwarding, it is a *partial* checksum, which only covers the addresses and the length. A datagram
+  captured on its sender has one of those too, but no node sends two messages in one datagram.
 """
 
 from __future__ import annotations
@@ -21,7 +24,7 @@ from scapy_chitchat.wire.headers import HEADERS
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 
 TURN_OFF = "ethtool -K IFACE rx-gro-list off rx-udp-gro-forwarding off"
-"""The command after which Linux joins no datagrams on an interface."""
+"""The command that stops Linux from coalescing datagrams on an interface."""
 
 _find_headers = re.compile(b"|".join(map(re.escape, HEADERS))).finditer
 
@@ -48,7 +51,7 @@ def joined_size(addresses: bytes, segment: bytes) -> int | None:
 
 
 def _possible_sizes(data: bytes) -> list[int]:
-    """Return the sizes into which data can be divided so that each part has a message's header at the same offset."""
+    """Return the sizes that would split ``data`` into parts which each have a message header at the same offset."""
     starts = [found.start() for found in _find_headers(data)]
     known = set(starts)
     sizes = (start - starts[0] for start in starts[1:])
@@ -66,7 +69,7 @@ def _checksum(addresses: bytes, ports: bytes, data: bytes) -> bytes:
 
 
 def _partial_checksum(addresses: bytes, size: int) -> bytes:
-    """Return the checksum for data of this size that Linux writes if the network card is to complete it."""
+    """Return the checksum that Linux writes for a payload of this size when the network card will complete it."""
     return (0xFFFF - checksum(pseudo_header(addresses, size)) or 0xFFFF).to_bytes(2, "big")
 
 

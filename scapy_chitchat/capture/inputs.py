@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Turns what a program passes as captures into sources: paths and open files stay, packets and messages become frames.
+"""Converts the captures that a program passes in to sources. Packets and messages become frames; files stay files.
 
-packet_frames.py builds the frames for a packet, and generators.py helps to read a generator as it goes.
+packet_frames.py builds the frames for a packet, and generators.py helps to read a generator lazily.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scapy.packet import Packet
 
 Captures: TypeAlias = "str | PathLike[str] | Iterable[Any]"
-"""A path, packets of Scapy, messages of ``read_messages``, or a list of these."""
+"""A path, Scapy packets, messages from ``read_messages``, or a list of these."""
 
 UNKNOWN_LINK = -1
 """The link type of a frame whose real one isn't known. The reader skips such a frame and counts it as unreadable."""
@@ -36,7 +36,7 @@ MAX_OPEN_GENERATORS = 64
 
 @dataclass(frozen=True)
 class Streaming:
-    """Asks for generators to be read as they go, instead of to their end before anything else happens."""
+    """Requests that generators be read lazily, instead of being exhausted before anything else happens."""
 
     deadline: float = inf
     """When reading a generator raises TimeIsUp, by the clock of ``time.perf_counter``."""
@@ -57,7 +57,7 @@ def as_sources(
 def capture_names(
     argument: str, value: Captures, *, by_capture: bool = False, streaming: Streaming | None = None
 ) -> list[str]:
-    """Return what ``as_sources`` does, for a CaptureSet, which needs at least one capture and takes no open file."""
+    """Like ``as_sources``, but for a CaptureSet, which needs at least one capture and doesn't accept open files."""
     finder = _SourceFinder(argument, by_capture=by_capture, allows_open_files=False)
     sources: list[Any] = list(finder.sources(value, streaming))
     if not sources:

@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reassembles IP packets from their fragments, whatever their order.
+"""Reassembles IP packets from their fragments, in whatever order they arrive.
 
-A fragment whose bytes are known is ignored, because it was captured or sent twice. If fragments overlap otherwise, the
-packet is dropped, as the receiving node does. The number of incomplete packets and their memory are limited.
+A fragment that only repeats bytes we already have is ignored, because it was captured or sent twice. Any other overlap
+drops the packet, as the receiving host would. The number and total size of incomplete packets are limited.
 
-An incomplete packet is given up when a limit is reached, or when a fragment with the same identification arrives much
-later. Time alone is no reason, so a single frame with a wrong time does no harm.
+Two things make this harder for a capture than for a kernel:
+
+- Timestamps can be wrong. So time alone never expires a packet: we only give up on one when a limit is reached, or
+  when a fragment with the same identification arrives much later. One frame with a bad timestamp does no harm.
+- A copy of a fragment can arrive after its packet is complete. It would look like the start of a packet that never
+  completes, and be reported as a loss. So we remember the checksums of recently completed packets.
 """
 
 from __future__ import annotations
@@ -22,18 +26,18 @@ from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.files.frame import Frame
 
 FRAGMENT_TIMEOUT = 30
-"""Seconds of capture time after which a fragment belongs to another packet (Linux: net.ipv4.ipfrag_time)."""
+"""Seconds of capture time after which a fragment must belong to a new packet (Linux: net.ipv4.ipfrag_time)."""
 MAX_WAITING = 4096
-"""How many packets can be incomplete at a time. The oldest is given up for a new one."""
+"""How many packets can be incomplete at once. Beyond that, we give up on the oldest."""
 MAX_WAITING_BYTES = 64 * 1024 * 1024
 """How many bytes of memory incomplete packets may take."""
 MAX_REMEMBERED = 256
-"""How many complete packets are remembered, to recognise copies of their fragments."""
+"""How many completed packets are remembered, so that late copies of their fragments aren't reported as losses."""
 MAX_REMEMBERED_PIECES = 64
-"""A complete packet with more fragments is not remembered."""
+"""A completed packet with more fragments than this isn't remembered, which limits the memory used."""
 
 PIECE_COST, PACKET_COST, FRAME_COST = 256, 2048, 256
-"""Bytes of memory that a fragment, a packet and a kept frame take in addition to their data."""
+"""The estimated memory overhead in bytes of a fragment, a packet and a kept frame, on top of their data."""
 
 
 class Whole(NamedTuple):
@@ -41,25 +45,25 @@ class Whole(NamedTuple):
 
     data: bytes
     length: int
-    """The size of the payload: more than that of ``data`` if the capture lacks the end of a fragment."""
+    """The size of the payload on the wire. It exceeds ``len(data)`` if the capture truncated a fragment."""
     frames: tuple[Frame, ...]
-    """The frames of its fragments, in the order of its bytes, if they were given."""
+    """The frames that carried the fragments, ordered by offset. Empty unless frames are kept."""
 
 
 class Piece(Struct, gc=False):
-    """One fragment. A Struct is made faster than a NamedTuple, and of nothing else are so many made in a flood."""
+    """One fragment. It is a Struct because those are faster to create than NamedTuples, which matters in a flood."""
 
     offset: int
     more: bool
-    """True if more fragments come behind it."""
+    """The More Fragments flag: False for the last fragment of a packet."""
     length: int
-    """The number of its bytes on the wire."""
+    """The size of the fragment on the wire."""
     data: bytes
-    """Those that were captured."""
+    """The bytes that were captured."""
     frames: tuple[Frame, ...]
-    """The frames that it came in, if they are to be kept."""
+    """The frames that carried it. Empty unless frames are kept."""
     time: float
-    """When it arrived last, in seconds since 1970."""
+    """When its most recent copy arrived, in seconds since 1970."""
 
 
 class _Waiting:
@@ -70,9 +74,9 @@ class _Waiting:
     def __init__(self, since: float, is_repeat: bool, overlaps: bool = False) -> None:
         self.since = since
         self.is_repeat = is_repeat
-        """True if all fragments so far are copies from a complete packet."""
+        """True if all fragments so far are copies from a packet that was already completed."""
         self.overlaps = overlaps
-        """True if fragments overlapped: the rest of the packet is dropped as well."""
+        """True if the packet was dropped for overlapping fragments. It stays here to swallow the remaining ones."""
         self.pieces: dict[int, Piece] = {}
         """The fragments by offset."""
         self.cost = PACKET_COST
@@ -105,7 +109,7 @@ class _Waiting:
         return True
 
     def contradicts(self, piece: Piece) -> bool:
-        """Return True if the packet has other bytes at the offset of the fragment."""
+        """Return True if we already have a fragment at this offset, and its bytes are different."""
         known = self.pieces.get(piece.offset)
         return known is not None and known.data != piece.data
 
@@ -122,7 +126,7 @@ class _Waiting:
         for offset in sorted(self.pieces):
             piece = self.pieces[offset]
             frames += piece.frames
-            if len(out) == offset:  # otherwise the capture lacks the end of an earlier fragment
+            if len(out) == offset:  # otherwise an earlier fragment was truncated, and the data ends there
                 out += piece.data[: piece.length & ~7] if piece.more else piece.data
         return Whole(bytes(out), self.size, tuple(frames))
 
@@ -130,12 +134,13 @@ class _Waiting:
 class _Done(NamedTuple):
     time: float
     pieces: dict[int, int]
-    """Checksums of the fragments by offset. They are the same in every process, unlike hashes."""
+    """The CRC of each fragment, by offset. Unlike hash(), a CRC stays valid if we are pickled to another process."""
 
 
 LossHandler: TypeAlias = Callable[[bytes | None, float], None]
-"""Is told about each packet that can't be reassembled: it gets the data of the first fragment, if that was captured,
-and the time in seconds since 1970."""
+"""Called for each packet that can't be reassembled, with the data of its first fragment (None if that wasn't
+captured) and the time in seconds since 1970.
+"""
 
 
 class Reassembler:
@@ -201,7 +206,7 @@ class Reassembler:
         return packet
 
     def _renew(self, packet_id: Hashable, now: float) -> _Waiting:
-        """Give up a packet that began too long ago. Return a new one with the recent fragments of the old one."""
+        """Give up on an expired packet, and return a new one that inherits its recent fragments."""
         old = self._waiting[packet_id]
         recent = old.take_recent(now)
         self._give_up(packet_id)
@@ -251,17 +256,17 @@ class Reassembler:
         return packet
 
     def give_up_before(self, time: float) -> None:
-        """Give up the IP packets that began before a time, in seconds since 1970. Only a live clock is trusted."""
+        """Give up on packets that began before ``time``, in seconds since 1970. Only call this with a live clock."""
         while self._waiting and next(iter(self._waiting.values())).since < time:
             self._give_up(next(iter(self._waiting)))
 
     def lone_first_fragments(self, before: float) -> Iterator[bytes]:
-        """Yield the data of first fragments from before a time, in seconds since 1970, to which no other has come."""
+        """Yield the data of each packet from before this time (seconds since 1970) that has only its first fragment."""
         for packet in takewhile(lambda packet: packet.since < before, self._waiting.values()):
             if list(packet.pieces) == [0] and not packet.is_repeat:
                 yield packet.pieces[0].data
 
     def finish(self) -> None:
-        """Give up all IP packets that lack fragments, at the end of the capture."""
+        """Give up on all incomplete packets. Call this at the end of the capture."""
         while self._waiting:
             self._give_up(next(iter(self._waiting)))

@@ -26,7 +26,7 @@ class ReadingSettings:
     limit: int = STREAM_LIMIT
 
     def check(self) -> None:
-        """Raise TypeError or ValueError, with the name of the field, if a value cannot be right."""
+        """Raise TypeError or ValueError, naming the field, if a value is invalid."""
         for port in port_set(self.ports):
             check_number("ports", port, 1, 65535, whole=True)
         check_number("skip_bytes", self.skip_bytes, 0, MAX_DATAGRAM, whole=True)

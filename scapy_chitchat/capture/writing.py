@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes pcapng captures: of frames that were read, and of packets that replay and the fuzzer send."""
+"""Writes pcapng captures, either from frames that were read or from the packets that replay and the fuzzer send."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ _PROCESS = 0x0BAD
 _NO_REMARKS = Remarks(b"", b"", b"")
 
 LAST_MOMENT = 2**64 - 1
-"""The last time that a pcapng file can have, in nanoseconds since 1970."""
+"""The latest timestamp that a pcapng file can hold, in nanoseconds since 1970."""
 
 
 def _block(kind: int, body: bytes, options: bytes) -> bytes:
-    """Return a block of a pcapng file. ``kind``: its type. ``options``: encoded, without the one that ends the list."""
+    """Return a pcapng block of type ``kind``. ``options`` are already encoded, but have no end marker yet."""
     if options:
         body += options + _END_OF_OPTIONS
     size = struct.pack("<I", 12 + len(body))
@@ -48,12 +48,12 @@ def _option(code: int, value: bytes) -> bytes:
 
 
 def name_option(name: str) -> bytes:
-    """Return the option of an interface that has its name."""
+    """Return the pcapng option that gives an interface its name."""
     return _option(_NAME, name.encode(errors="replace"))
 
 
 def direction_option(*, outgoing: bool) -> bytes:
-    """Return the option of a packet that says whether the capturing host sent or received it."""
+    """Return the pcapng option that says whether the capturing host sent or received a packet."""
     return _option(_FLAGS, struct.pack("<I", 2 if outgoing else 1))
 
 
@@ -62,7 +62,7 @@ STANDARD_OUTPUT = "-"
 
 
 def _open(path: FilePath) -> BinaryIO:
-    """Open a capture without changing it. If it is standard output, ``print`` writes to standard error from now on."""
+    """Open a capture without truncating it. If it is standard output, redirect ``print`` to standard error."""
     is_printed_to = is_standard_output(path)
     file = open_output(path, "ab")
     if is_printed_to:
@@ -96,7 +96,7 @@ class CaptureWriter:
     def __init__(self, path: FilePath | BinaryIO, linktype: int = RAW_IP) -> None:
         self._name: str | None = None
         self._is_unchanged = False
-        """True as long as the file has the contents that it had before."""
+        """True while the file still has the contents that it had before we opened it."""
         if isinstance(path, (str, os.PathLike)):
             self._name = "standard output" if path == STANDARD_OUTPUT else os.fspath(path)
             is_file = not is_stream(path)
@@ -145,7 +145,7 @@ class CaptureWriter:
         self._packet(interface, frame.data, frame.time, frame.length, options)
 
     def begin(self, remarks: bytes = b"") -> None:
-        """Replace the file by an empty capture, unless that has been done. ``remarks``: the options of its section."""
+        """Replace the file with an empty capture, unless that has been done. ``remarks``: the section's options."""
         if not self._begun:
             if self._is_unchanged:
                 self._do(self._file.truncate, 0)
@@ -153,7 +153,7 @@ class CaptureWriter:
             self._do(self._file.write, _block(0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1), remarks))
 
     def empty(self) -> None:
-        """Remove all that the file has, to begin a new capture in it."""
+        """Truncate the file, so that a new capture can begin in it."""
         self._do(self._file.truncate, 0)
         self._is_unchanged = False
         self._forget()
@@ -223,7 +223,7 @@ class CaptureWriter:
             self.write(packet, nanoseconds, comment)
 
     def flush(self) -> None:
-        """Write the packets that are still in a buffer to the capture file."""
+        """Write any buffered packets to the capture file."""
         if not self._is_unchanged:
             self.begin()
         self._do(self._file.flush)

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Gives Scapy's live sockets room for a burst of large messages, and finds out whether the kernel dropped packets.
 
-Scapy's default of 64 KiB holds one large message, and nodes that join send many at once. ``sr1()`` opens its socket
-before it makes the session, so the default itself has to be raised. Linux limits that size to ``net.core.rmem_max``,
-often 208 KiB. A privileged process may exceed the limit, which a session does as soon as it sees the socket.
+Scapy's default of 64 KiB holds one large message, but joining nodes send many at once. ``sr1()`` opens its socket
+before it creates the session, so we have to raise the default itself. Linux caps the size at ``net.core.rmem_max``,
+often 208 KiB. A privileged process may exceed that cap, so a session tries to as soon as it sees the socket.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ DEFAULT_SIZE = 4 * 1024 * 1024
 
 _SO_RCVBUFFORCE, _SO_MEMINFO = 33, 55
 _MEMINFO = struct.Struct("@II24xI")
-"""The values of SO_MEMINFO that ``_Usage`` has (Linux, include/uapi/linux/sock_diag.h)."""
+"""The fields of SO_MEMINFO that go into ``_Usage`` (Linux, include/uapi/linux/sock_diag.h)."""
 
 
 def raise_default_size() -> None:
-    """Raise the default of ``conf.bufsize``. It is in the class, so a size that the user sets at any time hides it."""
+    """Raise the default of ``conf.bufsize``. We set it on the class, so that the user's own setting always wins."""
     type(conf).bufsize = max(type(conf).bufsize, DEFAULT_SIZE)
 
 
@@ -37,8 +37,9 @@ class _Usage(NamedTuple):
 
 
 def enlarge(receiver: socket.socket) -> None:
-    """Give a socket of Linux all of ``conf.bufsize``, unless the user has chosen a size for this socket."""
+    """Give a Linux socket the full ``conf.bufsize``, unless the user has chosen a size for this socket."""
     with suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as sample:
+        # The kernel adjusts the size that it is given, so use a spare socket to see what each default turns into.
         of_system = _size(sample)
         sample.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, conf.bufsize)
         of_scapy = _size(sample)
@@ -48,7 +49,7 @@ def enlarge(receiver: socket.socket) -> None:
 
 
 def drops(receiver: socket.socket) -> int:
-    """Return how many packets Linux has dropped at a socket; 0 if it does not tell."""
+    """Return how many packets Linux has dropped on a socket, or 0 if it doesn't say."""
     return _usage(receiver).dropped_packets
 
 
@@ -64,10 +65,10 @@ def libpcap_drops(sock: SuperSocket) -> int:
 
 
 def drops_while_opening(receiver: socket.socket) -> int:
-    """Return how many drops of a socket that has not been read yet are no loss.
+    """Return how many of a socket's drops happened before the capture began. Call this before reading from it.
 
     Scapy opens a socket without a buffer, so that all traffic is dropped until the filter is set. If the buffer has
-    filled up since then, these drops cannot be told from later ones, and all count as losses.
+    filled up since then, we can't tell those drops from real losses, so we return 0.
     """
     usage = _usage(receiver)
     return usage.dropped_packets if usage.waiting_bytes < usage.size // 2 else 0

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures that Scapy's own reader cannot open or misreads, for ``sniff``.
+"""Lets ``sniff`` read captures that Scapy's own reader can't open or gets wrong.
 
-Scapy reads no zstd, xz or lz4, no modified pcap, no simple packet blocks, and takes the interfaces of a pcapng file's
-first section for those of all. The socket here gives it the frames that ``read_messages`` sees.
+Scapy doesn't support zstd, xz, lz4, modified pcap or simple packet blocks, and it applies the interfaces of a pcapng
+file's first section to all sections. This socket gives it the same frames that ``read_messages`` sees.
 """
 
 from __future__ import annotations

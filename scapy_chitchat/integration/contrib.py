@@ -3,8 +3,8 @@
 # scapy.contrib.status = loads
 """chitchat gossip (Quickwit's cluster membership).
 
-What Scapy knows as ``scapy.contrib.chitchat``. Scapy runs this file a second time under that name, so no layer is
-defined here: everything is taken from where it is.
+This is the module that Scapy knows as ``scapy.contrib.chitchat``. Scapy runs the file a second time under that name,
+so it only re-exports the layers. Defining any here would create them twice.
 """
 
 from scapy.config import conf

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``sniff(session=ChitchatSession)``: chitchat messages out of packets, live or from a capture.
+"""Implements ``sniff(session=ChitchatSession)``, which extracts chitchat messages from live or captured packets.
 
-Scapy's own IPSession knows no IPv6, and loses a datagram whose last fragment comes first; and Scapy opens few tunnels.
-So the bytes of each packet go to the reader of captures (capture/datagrams.py), and what it reassembles becomes a
-packet again.
+Scapy's own IPSession doesn't support IPv6, and loses a datagram whose last fragment arrives first. Scapy also knows few
+tunnels. So we pass each packet's bytes to our own reader (capture/datagrams.py), and turn its result back into a
+packet. The session also warns, once each, about the common reasons why Scapy misses large messages.
 """
 
 from __future__ import annotations
@@ -37,10 +37,10 @@ from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.pickling import keep_messages
 
 _CHECK_SEQUENCES = (0x24000000, 0x44000000)
-"""Upper bits of a capture's link type that say that two or four bytes follow each frame; Scapy leaves them in it."""
+"""The upper bits of a link type that announce a 2- or 4-byte frame check sequence. Scapy doesn't mask them off."""
 
 _LONGEST_FRAME = 2**16 + 1024
-"""Scapy would cut frames at 65,535 bytes, but on loopback a full datagram and its headers are one longer frame."""
+"""Scapy would truncate frames at 65,535 bytes, but on loopback a full datagram with its headers is longer."""
 
 _DROPPED = (
     "ChitchatSession may have missed messages: the kernel dropped packets, because the socket's buffer was full. "
@@ -142,7 +142,7 @@ class ChitchatSession(DefaultSession):
         return packets[0] if packets else None
 
     def _look_after(self, sock: SuperSocket) -> bool:
-        """Warn once of drops, and prepare a packet socket of Linux at its first packet. Return False for any other."""
+        """Warn about dropped packets, and set up a Linux packet socket on first use. Return True if ``sock`` is one."""
         if buffers.libpcap_drops(sock):
             self._warn_once(_DROPPED_BY_LIBPCAP)
         receiver = getattr(sock, "ins", None)
@@ -166,7 +166,7 @@ class ChitchatSession(DefaultSession):
             self._warn_once(_CUT_BY_LIBPCAP)
 
     def _warn_of_missing_fragments(self, before: float) -> None:
-        """Warn if first fragments from before a time have come without any others. ``before``: since 1970."""
+        """Warn if a message from before this time (seconds since 1970) has only its first fragment."""
         is_explained = self._warned & {_DROPPED, _DROPPED_BY_LIBPCAP, _ONLY_FIRST_FRAGMENT}
         if not (is_explained or self.counters.reassembled) and self._reader.has_lone_first_fragment(before):
             self._warn_once(_ONLY_FIRST_FRAGMENT)
@@ -197,7 +197,7 @@ class BytesSession(ChitchatSession):
 
     def recv(self, sock: SuperSocket) -> Iterator[Packet]:
         """Yield the messages in the next frame of a socket, without dissecting the frame."""
-        if type(sock).recv is not SuperSocket.recv:  # it makes packets of its own
+        if type(sock).recv is not SuperSocket.recv:  # this socket builds its own packets, so we can't bypass it
             yield from super().recv(sock)
             return
         is_live = self._look_after(sock)
@@ -213,14 +213,14 @@ class BytesSession(ChitchatSession):
 
 
 def _skip_outgoing_on_loopback(sock: SuperSocket) -> None:
-    """Let a packet socket return each packet on loopback once, not when it is sent and again when it is received."""
+    """Make a packet socket return each loopback packet once, instead of both when it is sent and when it arrives."""
     _, _, _, hardware, *_ = sock.ins.getsockname()
     if hardware == LOOPBACK_HARDWARE and getattr(sock, "outs", sock.ins) is None:
         sock.outs = sock.ins  # Scapy skips outgoing packets only if a socket has this
 
 
 def _packet(pkt: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:
-    """Return a packet for ``datagram``, with its data as ``data_layer``. ``pkt`` has all of it or the last fragment."""
+    """Return a packet for ``datagram``, with its data as ``data_layer``. ``pkt`` is the packet that completed it."""
     ip = pkt.getlayer(IP) or pkt.getlayer(IPv6)
     if ip is not None and not datagram.tunnel and (ip.src, ip.dst) == (datagram.source, datagram.destination):
         return _reassembled(pkt, ip, datagram, data_layer)
@@ -235,14 +235,14 @@ def _new_packet(datagram: Datagram, data_layer: type[Packet]) -> Packet:
     header: type[Packet] = IPv6 if ":" in datagram.source else IP
     made: Packet = header(src=datagram.source, dst=datagram.destination)
     udp = UDP(sport=datagram.source_port, dport=datagram.destination_port)
-    udp.add_payload(data_layer(datagram.data))  # the copy that / makes would lack its original
+    udp.add_payload(data_layer(datagram.data))  # "/" would make a copy, which loses ``original``
     made.add_payload(udp)
     made.comments = [text.encode() for text in datagram.tunnel] or None
     return made
 
 
 def _reassembled(pkt: Packet, ip: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:
-    """Return ``pkt`` if it has all data of the datagram, otherwise a copy with these data in place of a fragment.
+    """Return ``pkt`` if it holds the whole datagram. If it is a fragment, return a copy with the whole datagram.
 
     ``ip``: the IP header in ``pkt``. ``data_layer``: the layer for the datagram's data.
     """

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decompresses captures: gzip, zstd, xz, lz4 and bzip2, which are recognised by their first bytes.
+"""Decompresses gzip, zstd, xz, lz4 and bzip2 captures, which are recognized by their first bytes.
 
-The memory that this takes is bounded, whatever a file contains: each decompressor stops at a given size, or gets the
-compressed bytes in small pieces.
+Memory use is bounded whatever the file contains: each decompressor either stops at a given output size, or is fed its
+input in small pieces.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from typing import Any
 import zstandard
 
 PIECE = 1 << 18
-"""Bytes after which a decompressor stops, if it can."""
+"""The output size in bytes at which a decompressor pauses, if it is able to."""
 ZSTD_PIECE = 256
-"""Compressed bytes that zstd gets at a time: it cannot stop, and 4 bytes may decompress to 128 KiB."""
+"""How many bytes we feed zstd at a time. It can't pause, and 4 bytes may decompress to 128 KiB."""
 MAX_MEMORY = 1 << 27
 """The largest window or dictionary in bytes: the same limit as in the zstd program."""
 
@@ -29,12 +29,12 @@ class Damaged(Exception):
 
 
 class _Gzip:
-    """A decompressor of gzip that is used like ``bz2.BZ2Decompressor``."""
+    """A gzip decompressor with the interface of ``bz2.BZ2Decompressor``."""
 
     eof, needs_input, unused_data = False, True, b""
 
     def __init__(self) -> None:
-        self._engine = zlib.decompressobj(31)
+        self._engine = zlib.decompressobj(31)  # the largest window (15), with a gzip header (16)
 
     def decompress(self, data: bytes, max_length: int) -> bytes:
         out = self._engine.decompress(self._engine.unconsumed_tail + data, max_length)
@@ -44,7 +44,7 @@ class _Gzip:
 
 
 class _Zstd:
-    """A decompressor of zstd that is used like ``bz2.BZ2Decompressor``, but may return more than ``max_length``."""
+    """A zstd decompressor with the interface of ``bz2.BZ2Decompressor``. It may return more than ``max_length``."""
 
     eof, needs_input, unused_data = False, True, b""
 
@@ -76,7 +76,7 @@ DECOMPRESSORS: dict[bytes, Callable[[], Any]] = {
     b"\x04\x22\x4d\x18": _lz4,
     b"BZh": bz2.BZ2Decompressor,
 }
-"""Functions that create a decompressor like ``bz2.BZ2Decompressor``, by the first bytes of the files for it."""
+"""For each magic number, a function that creates an object like ``bz2.BZ2Decompressor``."""
 
 _ERRORS = (zlib.error, lzma.LZMAError, zstandard.ZstdError, OSError, EOFError, RuntimeError, ValueError, MemoryError)
 

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Frames, as capture files and interfaces contain them."""
+"""The frame, which is what capture files and live captures consist of."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
 ETHERNET, RAW_IP = 1, 101
-"""Link types: of frames that begin with an Ethernet header, and of frames that are IP packets."""
+"""The link types for frames that start with an Ethernet header, and for bare IP packets."""
 LARGEST_FRAME = 1 << 20
-"""How many bytes of a frame are kept at most: more than a frame with a datagram can have."""
+"""Frames are truncated to this many bytes, which is more than any frame with a datagram needs."""
 
 
 class Frame(NamedTuple):
@@ -35,12 +35,12 @@ class Frame(NamedTuple):
 
 
 class Remarks(NamedTuple):
-    """Options of a pcapng capture that belong to a frame: little-endian, and without the marker that ends a list."""
+    """The pcapng options that apply to a frame. They are encoded as little-endian, without an end marker."""
 
     packet: bytes
     """Options of the packet, such as comments."""
     interface: bytes
-    """Options of the interface, such as its name, without those about times."""
+    """Options of the interface, such as its name, except for the timestamp resolution and offset."""
     section: bytes
     """Options of the section, such as the name of the program that captured."""
 
@@ -54,7 +54,7 @@ class Processes:
 
 
 class RemarkedFrame(Frame):
-    """A frame of a pcapng capture with options or descriptions of processes. It equals the same frame without them."""
+    """A pcapng frame that has options or process descriptions. These are ignored when frames are compared."""
 
     remarks: Remarks
     processes: Processes

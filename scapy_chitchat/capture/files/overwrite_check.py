@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Checks the files that a command line names, before the command runs: no output may replace an input or an output."""
+"""Checks the files on a command line before the command runs: no output may overwrite an input or another output."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class NamedFile(NamedTuple):
 
 
 class OutputError(Exception):
-    """An output cannot be written, or must not be. The message is one line."""
+    """An output can't be written, or would overwrite something. The message is one line."""
 
 
 class OutputIsArgument(OutputError):
@@ -126,7 +126,7 @@ def _check_writable(file: NamedFile) -> None:
 
 
 def _file_error(path: str) -> int:
-    """Return the number of the error that writing a file at ``path`` would cause; 0 if there is none."""
+    """Return the errno that writing a file at ``path`` would fail with, or 0 if it would succeed."""
     if os.path.isdir(path) or path.endswith(os.sep):
         return errno.EISDIR
     place = path if os.path.exists(path) else os.path.dirname(os.path.realpath(path))

@@ -15,22 +15,22 @@ from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame
 from scapy_chitchat.capture.files.sources import THROUGH_TERMINAL, CaptureError, Feed
 
 LARGEST_RECORD = 1 << 27
-"""The largest record in bytes: if the file announces a larger one, it is damaged."""
+"""A record that claims to be larger than this many bytes means that the file is corrupt."""
 HEADER_SIZE = 24
-"""The size of the header of a file."""
+"""The size of the file header."""
 _VERSION = 2
-"""The only version: files with an earlier one are damaged."""
+"""The only major version in use. A file that claims an earlier one is corrupt."""
 _ZEROS = bytes(4096)
-"""So many zeros are no records: the file is larger than what was written to it."""
+"""This many zeros in a row aren't empty records. They mean that the file is larger than what was written to it."""
 _LINKTYPE = 0xFFFF
-"""The bits of the link type. Those above describe check sequences after frames, which IP lengths exclude anyway."""
+"""The mask for the link type. The higher bits describe frame check sequences, which IP lengths exclude anyway."""
 
 
 class _Layout(NamedTuple):
     """The properties of a pcap file that are needed to read its records. A record is a header and a frame."""
 
     read_header: Callable[[bytes, int], tuple[int, ...]]
-    """Returns seconds, their fraction, and the sizes of the frame in the capture and on the wire."""
+    """Returns a record's seconds, fraction of a second, captured size and size on the wire."""
     header_size: int
     decimals: int
     """The number of decimals of the seconds."""
@@ -45,7 +45,7 @@ _MAGICS = {
     b"\x34\xcd\xb2\xa1": ("<", 6, 24),
     b"\xa1\xb2\xcd\x34": (">", 6, 24),
 }
-"""Byte order, decimals of the seconds, and size of a record's header, by the first bytes of a file."""
+"""For each magic number: the byte order, the decimals in a timestamp, and the size of a record header."""
 
 
 def pcap_frames(feed: Feed) -> Iterator[Frame]:
@@ -82,10 +82,11 @@ def _read_file_header(feed: Feed, buffer: bytes) -> _Layout:
 
 
 def _frame_groups(feed: Feed, buffer: bytes, layout: _Layout) -> Iterator[Iterable[Frame]]:
-    """Yield a file's frames in groups: one by one up to the first LF byte in the file, then all others in one group.
+    """Yield a file's frames in groups: one at a time up to the first LF byte, and then all the rest as one group.
 
-    A capture is damaged if it went through a terminal, which replaces each LF by CR LF. If the first LF shows this,
-    CaptureError is raised. Later frames need no such check, and are read faster.
+    A terminal corrupts a capture by replacing each LF with CR LF. The first LF shows whether that has happened, in
+    which case this raises CaptureError. Later frames don't need the check, so they go through the faster ``_records``.
+    Yielding groups lets the caller chain them, so that those frames don't have to pass through this generator too.
     """
     read_header, head, decimals, linktype = layout
     number = 0
@@ -135,11 +136,15 @@ def _record_follows(
 
 
 _APART = 10**7
-"""The largest plausible number of seconds between two records that follow each other."""
+"""The longest plausible gap between consecutive records, in seconds (about four months)."""
 
 
 def _records(feed: Feed, buffer: bytes, layout: _Layout, number: int) -> Iterator[Frame]:
-    """Yield the frames of the rest of a file. ``buffer``: its first bytes. ``number``: how many frames came before."""
+    """Yield the remaining frames. ``buffer``: bytes already read from ``feed``. ``number``: the frames so far.
+
+    This loop runs once per frame, so it keeps its state in local variables and only calls ``feed`` to refill
+    ``buffer``. ``at`` is the read position in the buffer, and ``size`` is the buffer's length.
+    """
     read_header, head, decimals, linktype = layout
     unit = 10**decimals
     new = tuple.__new__  # half the cost of calling the class

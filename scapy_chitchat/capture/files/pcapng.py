@@ -1,8 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads the pcapng format (draft-ietf-opsawg-pcapng): sections of blocks, with packets, interfaces and their options.
+"""Reads the pcapng format (draft-ietf-opsawg-pcapng).
 
-Options go with the frames, so that they can be written again. Frames are numbered as in Wireshark, which also counts
-some blocks that contain no packet.
+A file is a sequence of blocks. Each block has a type, its total length, a body, options, and the length again. A
+section header block sets the byte order, interface blocks describe the interfaces, and each packet block refers to one
+of those by index. Concatenating files gives several sections, each with its own byte order and interfaces.
+
+Options are attached to the frames as *remarks*, so that they can be written out again. Frames are numbered as in
+Wireshark, which also counts some blocks that don't contain a packet.
 """
 
 from __future__ import annotations
@@ -15,18 +19,18 @@ from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame, Processes, 
 from scapy_chitchat.capture.files.sources import CaptureError, Feed
 
 LARGEST_BLOCK = 1 << 27
-"""The largest block in bytes: if the file announces a larger one, it is damaged."""
+"""A block that claims to be larger than this many bytes means that the file is corrupt."""
 _KEPT = LARGEST_FRAME + 64
-"""How many bytes of a block are kept: a frame and the headers before it."""
+"""How many bytes of a block are read: the largest frame plus its headers. The rest is skipped."""
 
 _SECTION, _INTERFACE, _OLD_PACKET, _SIMPLE_PACKET, _PACKET, _SECRETS = 0x0A0D0D0A, 1, 2, 3, 6, 10
 _SECTION_HEADER = 28
 _SMALLEST_BLOCK = 12
 _JOURNAL = 9
 _LEAST = {_INTERFACE: 20, _SIMPLE_PACKET: 16, _OLD_PACKET: 32, _JOURNAL: 35, _SECRETS: 20}
-"""The smallest size of blocks, by their type."""
+"""The minimum size of each type of block."""
 _VERSIONS = {(1, 0), (1, 2)}
-"""1.2 is 1.0, misnamed by some writers."""
+"""Some programs write 1.2, but the format is the same as 1.0."""
 _ORDERS = {b"\x4d\x3c\x2b\x1a": "<", b"\x1a\x2b\x3c\x4d": ">"}
 
 _END, _RESOLUTION, _OFFSET = 0, 9, 14
@@ -44,7 +48,7 @@ class _Interface(NamedTuple):
     snap_length: int
     decimals: int
     shift: int
-    """The unit of times is 2 to the power of minus this number, in seconds; 0 stands for a power of ten."""
+    """If not 0, timestamps count units of 2 ** -shift seconds, and we convert them to ``decimals``."""
     offset: int
     """A number to add to all times, in units of ``decimals``."""
     remarks: Remarks
@@ -69,12 +73,16 @@ class _BlockReader:
         self._order = "<"
         self._interfaces: list[_Interface] = []
         self._section = b""
-        """The options of the section, as Remarks have them."""
+        """The options of the current section, encoded as in Remarks."""
         self._processes = Processes()
         self._number = 0
 
     def frames(self, buffer: bytes) -> Iterator[Frame]:
-        """Yield a frame for each block with a packet. ``buffer``: the first bytes of the file."""
+        """Yield a frame for each packet block. ``buffer``: the first bytes of the file.
+
+        This loop runs once per frame, so it keeps its state in local variables and only calls the feed to refill
+        ``buffer``. ``at`` is the offset of the current block in the buffer, and ``size`` is the buffer's length.
+        """
         feed, at, size = self._feed, 0, len(buffer)
         head = struct.Struct("<II").unpack_from
         packet = struct.Struct("<IIIII").unpack_from
@@ -174,10 +182,10 @@ class _BlockReader:
     def _frame(
         self, block: bytes, at: int, index: int, ticks: int | None, captured: int, room: int, length: int
     ) -> Frame:
-        """Return the frame of a packet. ``index``: the number of the interface that captured it.
+        """Return the frame for a packet block. ``index``: the interface that captured it.
 
-        ``at``, ``captured``: where the packet's data begin in the block, and their size. ``room``: the size of data and
-        options. ``length``: the size on the wire. ``ticks``: the time in units of the interface, or None if unknown.
+        ``at``: the offset of the packet in ``block``. ``captured``: its size there. ``length``: its size on the wire.
+        ``room``: the space for packet and options. ``ticks``: the timestamp in the interface's units, if there is one.
         """
         if captured > room:
             raise self._feed.error(self._number, "is damaged")
@@ -207,14 +215,14 @@ class _BlockReader:
 
 _NO_REMARKS = Remarks(b"", b"", b"")
 _new = tuple.__new__
-"""Creates a frame in half the time that a call of its class takes."""
+"""Creates a NamedTuple in half the time that calling its class takes."""
 
 
 _CUSTOM_BLOCKS = frozenset({0x0BAD, 0x40000BAD})
 _COPIED = 0x0BAD
 """The type of custom blocks that programs may copy to another file."""
 _COUNTED = _CUSTOM_BLOCKS | {_JOURNAL, 0x204, 0x216, 0x221}
-"""Blocks that Wireshark shows as frames: journal entries of systemd, events of Sysdig, custom blocks."""
+"""Blocks without a packet that Wireshark numbers as frames: custom blocks, systemd journal entries, Sysdig events."""
 _PROCESS, _MIN_PROCESS = (32622, 3), 28
 """Owner and type of the custom blocks in which Wireshark 5 describes processes, and their smallest size.
 
@@ -247,9 +255,9 @@ def _interface(block: bytes, order: str, section: bytes) -> _Interface:
 
 
 def _kept_options(data: bytes, order: str, numbers: Container[int] = (), without: Container[int] = ()) -> bytes:
-    """Return options encoded as in a little-endian file, without the one that ends the list. ``order``: ``<`` or ``>``.
+    """Re-encode options as little-endian, without the end marker. ``order``: their byte order, ``<`` or ``>``.
 
-    ``numbers``: the codes of options whose value depends on the byte order. ``without``: the codes to leave out.
+    ``numbers``: the codes of the options whose value is a number. ``without``: the codes to leave out.
     """
     out = b""
     for code, value in _options(data, order):

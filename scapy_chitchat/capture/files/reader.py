@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads the frames of capture files for all commands, and merges those of several captures by time.
+"""Reads the frames of a capture file, and merges several captures by time.
 
-The first bytes of a file show its format; pcap.py and pcapng.py read the two.
+The first bytes of a file show whether pcap.py or pcapng.py should parse it.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ _PCAPNG = CAPTURE_MAGICS[-1]
 
 
 class CaptureFile:
-    """The frames of one capture: an iterator and a context manager.
+    """The frames of one capture. Use it as a context manager, and iterate over it.
 
-    Raises CaptureError if the source cannot be opened or is no capture. If the capture is cut off or damaged, the
-    iterator raises it after the last frame that is whole.
+    Raises CaptureError if the source can't be opened or isn't a capture. If the capture is truncated or corrupt,
+    iterating raises it after the last complete frame.
     """
 
     def __init__(
@@ -51,7 +51,7 @@ class CaptureFile:
         self._feed = feed = Feed(source, before_waiting, deadline)
         self.name = feed.name
         self.size = feed.size
-        """The size of the file, also of a compressed one; None if the source is no file."""
+        """The size of the file on disk, before any decompression. None if the source isn't a regular file."""
         if isinstance(source, FramesInMemory):
             self._frames = iter(source.frames)
             return
@@ -65,7 +65,7 @@ class CaptureFile:
 
     @property
     def linktype(self) -> int | None:
-        """The link type of the first interface; None until the reader has come to it."""
+        """The link type of the first interface, or None if the reader hasn't reached it yet."""
         return self._feed.linktype
 
     def find_end_of_pipe(self) -> bool:
@@ -107,7 +107,7 @@ def _skip_text(feed: Feed) -> None:
 
 
 def _why_no_capture(feed: Feed) -> str:
-    """Return text that says what a file is instead of a capture, and what to do."""
+    """Return an error message that says what the file seems to be instead of a capture, and what to do about it."""
     start, none = feed.start, "not a pcap or pcapng capture"
     if feed.size == 0:
         return f"{none}: the file is empty"
@@ -129,8 +129,8 @@ def in_time(
 ) -> Iterator[Frame]:
     """Yield the frames of several captures, merged by time. ``read``: returns the frames of a source.
 
-    Captures without a readable frame come last. ``as_given``: read one after the other, as is always done with open
-    streams of Python.
+    Captures without a readable frame come last. ``as_given``: read the captures one after another. That also happens
+    if any of them is an open file object.
     """
     return numbered_in_time(dict(enumerate(sources)), read, as_given=as_given)
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Reads files in remote storage: s3://, gs://, http:// and all other URLs that fsspec supports.
 
-Every error of a storage becomes an OSError with one line that says what is wrong.
+Each storage backend has its own exceptions. They are all converted to an OSError with a one-line message.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def remote_files(name: str) -> list[str]:
         files, path = _storage_and_path(name)
         if "*" in path and not files.exists(path):
             folder, _, _ = path.partition("*")[0].rpartition("/")
-            if glob.has_magic(folder) and files.exists(folder):  # as on a disk, a name that exists is no pattern
+            if glob.has_magic(folder) and files.exists(folder):  # as on a disk, an existing name isn't a pattern
                 path = glob.escape(folder) + path.removeprefix(folder)
             found = files.glob(path, detail=True).values()
         else:
@@ -44,7 +44,7 @@ def remote_files(name: str) -> list[str]:
 
 
 def _is_file(listed: dict[str, Any]) -> bool:
-    """Return False for a folder, a hidden file, a link to no file, or the marker object of a folder in S3."""
+    """Return False for a folder, a hidden file, a link that isn't to a file, or S3's marker object for a folder."""
     if _OTHER_LINK.match(listed["name"]):
         return False
     name = listed["name"].rpartition("/")[2]
@@ -69,7 +69,7 @@ class RemoteFile:
 
 
 def _storage_and_path(name: str) -> Any:
-    """Return the storage that a URL belongs to, as a file system of fsspec, and the path in it."""
+    """Return the fsspec file system for a URL, and the path within it."""
     try:
         from fsspec.core import url_to_fs
     except ImportError:
@@ -88,5 +88,5 @@ def _errors_in_one_line() -> Iterator[None]:
 
 
 def cause_of(error: Exception) -> str:
-    """Return the text of a storage's error in one line. Such an error often has no ``strerror``."""
+    """Return a one-line description of a storage error. These often have no ``strerror``."""
     return " ".join(str(getattr(error, "strerror", None) or error).split()) or type(error).__name__

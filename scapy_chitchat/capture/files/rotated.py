@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Recognizes rotated files, as ``tcpdump -G`` and ``-C`` write them: those of a period, and the newest.
+"""Recognizes rotated files, as written by ``tcpdump -G`` and ``-C``, to skip old ones and to spot the newest.
 
-Their names differ only in digits. So may those of several hosts' captures, but these overlap in time.
+A *series* is a set of files whose names differ only in a counter or a time, such as gossip.pcap1 and gossip.pcap2.
+The name alone isn't proof of rotation, because host1.pcap and host2.pcap look the same. But those overlap in time,
+whereas each rotated file starts where the previous one ends.
 """
 
 from __future__ import annotations
@@ -19,9 +21,9 @@ _COMPRESSED = re.compile(r"\.(gz|xz|zst|lz4|bz2)$")
 """With ``tcpdump -z``, all but the newest file are compressed."""
 _TIME_OF_DAY = r"(?<![0-9])(?<![0-9][-_:.])[0-2][0-9](?:[-_:.][0-5][0-9]){2}(?![-_:.]?[0-9])"
 _COUNTER = re.compile(rf"(?:[0-9]{{4}}|{_TIME_OF_DAY}).*|[0-9]+(?!.*[0-9])")
-"""The part of a name that changes from file to file: all from a long number or a time on, or else the last number."""
+"""The part of a name that changes between files: everything from a long number or a time on, or the last number."""
 _LONGEST_PAUSE = 10
-"""The most seconds between the end of a rotated file and the start of the next."""
+"""The longest gap between consecutive rotated files, in seconds. After a longer one, we read further back to be sure."""
 
 
 def series_of(file: str) -> tuple[str, str]:

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds the captures that a command line names, and reads their bytes: files, standard input, open streams.
+"""Finds the captures on a command line, and reads their bytes from files, URLs, standard input or open streams.
 
-Reading never waits for more bytes than are needed, so messages from a live capture are shown as they arrive. If reading
-fails, the source ends there, and the error names the last frame before.
+Reading never waits for more bytes than it needs, so messages from a live capture are shown as they arrive. A failed
+read looks like the end of the source. The parser then calls ``Feed.error``, which adds the reason and the last frame.
 """
 
 from __future__ import annotations
@@ -32,11 +32,11 @@ Source: TypeAlias = "str | os.PathLike[str] | IO[bytes]"
 CHUNK = 1 << 18
 """How many bytes are read at a time."""
 MAX_PACKINGS = 4
-"""How often a capture may be compressed: gzip in gzip, for example."""
+"""How many layers of compression we unpack, as in a gzip file inside a gzip file."""
 LONGEST_MAGIC = 6
 """How many of the first bytes show the format of a file."""
 _LONGEST_WAIT = 60.0
-"""Seconds of one wait for a pipe. A deadline may be further away than system calls accept."""
+"""The longest single wait for a pipe, in seconds. A deadline may be further away than system calls accept."""
 
 
 class CaptureError(Exception):
@@ -44,7 +44,7 @@ class CaptureError(Exception):
 
 
 class CutOff(CaptureError):
-    """A capture is empty, or ends within a frame, as one does that is still being written."""
+    """A capture is empty or ends in the middle of a frame, which is normal if it is still being written."""
 
 
 class TimeIsUp(BaseException):
@@ -68,7 +68,7 @@ def pipe_deadline(deadline: float) -> Iterator[None]:
 
 
 class FramesInMemory(str):
-    """A capture that is no file. As a text it is its name, so that it can go wherever the path of a capture goes."""
+    """A capture that isn't a file. It subclasses str, with its name as the value, so that it can go where paths go."""
 
     frames: Iterable[Frame]
 
@@ -110,21 +110,21 @@ class Feed:
         """The link type of the first interface, once the reader of the format has found it."""
         self._before_waiting = before_waiting if before_waiting and is_pipe(source) else None
         self.size: int | None = None
-        """The size of the file, also of a compressed one; None if the source is no file."""
+        """The size of the file on disk, before any decompression. None if the source isn't a regular file."""
         self.trouble = ""
-        """Why reading ended too early, or an empty text."""
+        """Why reading ended early, such as "is damaged". Empty if it didn't."""
         self._opened: IO[bytes] | None = None
         self._surplus = b""
-        """Bytes that were read behind those to skip."""
+        """The bytes that ``skip`` read beyond what it had to skip."""
         self._deadline = deadline
         can_time_out = is_pipe(source) and sys.platform != "win32"
         has_deadline = can_time_out and self._time_left() < inf
         stream = self._open(source, waits_for_writer=not has_deadline)
-        # an object that can only read to a given size is asked for no more than is needed: it may be a pipe
+        # Unlike read1(), read() blocks until it has the full size. The stream may be a pipe, so we can't read ahead.
         self._reads_ahead = hasattr(stream, "read1")
         self._read = getattr(stream, "read1", stream.read)
         self.pipe: PipeReader | None = None
-        """None if the source isn't a pipe, or one that we can't wait for."""
+        """None unless the source is a pipe that we can wait for with a timeout."""
         if can_time_out and (descriptor := _descriptor_of(stream)) is not None:
             self.pipe = PipeReader(descriptor, self._read)
             self._read = partial(self._read_in_time, self.pipe)
@@ -161,7 +161,7 @@ class Feed:
         return self._opened
 
     def _decompress(self) -> None:
-        """Decompress the source as often as its first bytes show that it is compressed."""
+        """Add a decompressor for each layer of compression that the first bytes reveal."""
         for _ in range(MAX_PACKINGS):
             if not (magic := magic_of(self.start)):
                 return
@@ -179,7 +179,7 @@ class Feed:
             raise CaptureError(f"{self.name}: the file has more than {MAX_PACKINGS} layers of compression")
 
     def more(self, rest: bytes, needed: int) -> bytes:
-        """Return ``rest``, the caller's unused bytes, and the next: at least ``needed`` in all, fewer at the end."""
+        """Return ``rest`` followed by new bytes, at least ``needed`` in total. Fewer means that the source has ended."""
         if self._surplus:
             rest, self._surplus = rest + self._surplus, b""
         parts, have = [rest], len(rest)
@@ -283,7 +283,7 @@ def _captures_in(folder: str) -> list[str]:
 
 
 def is_capture(path: str) -> bool:
-    """Return True if ``path`` is an ordinary file that begins like a capture, also a compressed one."""
+    """Return True if ``path`` is a regular file that starts like a capture, after decompression if necessary."""
     if not os.path.isfile(path):
         return False
     try:

@@ -1,10 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Opens the headers between a link layer and an IP packet: EtherTypes and tags, LLC, PPP, MPLS, Cisco HDLC, NSH.
+"""Reads the headers between a link layer and an IP packet: EtherTypes, tags, LLC, PPP, MPLS, Cisco HDLC and NSH.
 
-An opener reads one header: it takes the bytes of a frame and the place where the header begins, and returns the next
-header. It returns None for a header that leads to no IP packet, and raises IndexError or struct.error if bytes are
-missing. Tables list the openers: here by EtherType, in link_types.py by link type, in tunnels.py by protocol and UDP
-port.
+An *opener* is a function that reads one header. It takes the frame's bytes and the header's offset, and returns the
+opener and offset of the next header. It returns None if the header doesn't lead to an IP packet, and raises IndexError
+or struct.error if the frame is too short. For example, an Ethernet frame in VLAN 7 is read like this::
+
+    ethernet(data, 0)    -> NextHeader(_tag, 14)
+    _tag(data, 14)       -> NextHeader(ethertype, 16, network="vlan 7")
+    ethertype(data, 16)  -> NextHeader(ip, 18)
+
+Openers are looked up in tables: by EtherType here, by link type in link_types.py, and by IP protocol or UDP port in
+tunnels.py.
 """
 
 from __future__ import annotations
@@ -16,14 +22,11 @@ from typing import NamedTuple, TypeAlias
 Opener: TypeAlias = "Callable[[bytes, int], NextHeader | None]"
 
 MAX_STEPS = 32
-"""How many headers in front of an IP packet are opened at most."""
+"""The maximum number of headers in front of an IP packet. It limits the work that a crafted frame can cause."""
 
 
 class NextHeader(NamedTuple):
-    """The next header of a frame: the offset where it begins, and the function that reads it.
-
-    Functions that read a header return None instead if it leads to no IP packet.
-    """
+    """What an opener returns: the opener for the next header, and that header's offset."""
 
     then: Opener
     at: int
@@ -152,11 +155,13 @@ def mpls(data: bytes, offset: int) -> NextHeader | None:
         (entry,) = struct.unpack_from(">I", data, offset)
         labels.append(str(entry >> 12))
         offset += 4
-        if entry & 0x100:
+        if entry & 0x100:  # bottom of the stack
             break
         if len(labels) == MAX_STEPS:
             return None
     text = f"mpls {'/'.join(labels)}"
+    # MPLS doesn't say what it carries. The first four bits are the IP version, 0 for a pseudowire's control word, or
+    # just the start of a MAC address, which can look like either.
     version = data[offset] >> 4
     if version in (4, 6) and (fits_ip(data, offset) or not leads_to_ip(ethernet, data, offset)):
         return NextHeader(ip, offset, text)
@@ -197,10 +202,10 @@ ETHERTYPES: dict[int, Opener] = {
     0x8864: pppoe,
     0x894F: nsh,
 }
-"""The openers by EtherType. Others lead to no IP packet."""
+"""The opener for each EtherType that can lead to an IP packet."""
 
 
-# --- proof ---
+# --- checking a guess, for headers that don't say what follows ---
 
 
 def fits_ip(data: bytes, offset: int) -> bool:

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds the IP packet in frames of each link type, which is the number in captures for the first header of frames.
+"""Reads the first header of a frame. Its format is given by the *link type*, a number that the capture records.
 
-Numbers, names and layouts are those of the IETF's list (draft-ietf-opsawg-pcaplinktype) and of tcpdump.org. UNREAD
-names link types that are not supported, with the reason.
+The numbers, names and layouts come from the IETF's list (draft-ietf-opsawg-pcaplinktype) and tcpdump.org. LINKS has
+an opener (see ethertypes.py) for each supported link type, and UNREAD says why the others aren't supported.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from scapy_chitchat.capture.headers.ethertypes import (
 )
 
 USUAL_HEADERS = {1: (12, 14), 113: (14, 16), 276: (0, 20)}
-"""The offset of the EtherType in the first header of usual frames, and the size of this header, by link type."""
+"""(offset of the EtherType, header size) for Ethernet and Linux cooked captures. Fast paths use it to skip LINKS."""
 
 
 def _linux_cooked(data: bytes, offset: int) -> NextHeader | None:
@@ -141,11 +141,12 @@ def _radiotap(data: bytes, offset: int) -> NextHeader | None:
 
 
 def _prism(data: bytes, offset: int) -> NextHeader | None:
+    """Read a Prism header. Its length may be in either byte order, and the wrong order gives a huge number."""
     little, big = struct.unpack_from("<I", data, offset + 4)[0], struct.unpack_from(">I", data, offset + 4)[0]
     return NextHeader(_wireless, offset + min(little, big))
 
 
-# --- headers that say what is behind them ---
+# --- wrappers around another frame or packet ---
 
 _NFLOG_PAYLOAD = 9
 
@@ -171,12 +172,13 @@ def _nflog(data: bytes, offset: int) -> NextHeader | None:
 
 
 def _pktap(data: bytes, offset: int) -> NextHeader | None:
-    """Read a header of Apple's packet tap, which has its own length and the link type of the frame after it."""
+    """Read an Apple packet tap header, which holds its own length and the link type of the frame that follows."""
     size, _, linktype = struct.unpack_from("<III", data, offset)
     return NextHeader(LINKS[linktype], offset + size)
 
 
 def _ppi(data: bytes, offset: int) -> NextHeader | None:
+    """Read a Per-Packet Information header, which holds its own length and the link type of the frame that follows."""
     size, linktype = struct.unpack_from("<HI", data, offset + 2)
     return NextHeader(LINKS[linktype], offset + size)
 
@@ -330,7 +332,7 @@ UNREAD: dict[int, tuple[str, str]] = {
     284: ("Marvell DSA tags", "as Broadcom DSA tags"),
     285: ("Marvell EDSA tags", "as Broadcom DSA tags"),
 }
-"""Link types that are not supported: their names by the IETF's list, and the reason."""
+"""The unsupported link types, each with its name in the IETF's list and the reason why we don't read it."""
 
 
 def link_name(linktype: int) -> str:

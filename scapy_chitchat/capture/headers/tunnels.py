@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Opens tunnels: packets in IP packets or UDP datagrams. ethertypes.py explains openers.
+"""Reads the headers of tunnels that run over IP or UDP. See ethertypes.py for how openers work.
 
-A UDP datagram is a tunnel if port and header say so. VXLAN is found on any port, because its header is proof enough.
-What is in a tunnel and cannot be read is counted by name.
+A UDP datagram is treated as a tunnel if both its port and its header match. VXLAN is recognized on any port, because
+its header is distinctive enough. If we can't read what is inside a tunnel, the opener returns ``unknown`` with a
+description, under which the packet is counted.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from scapy_chitchat.capture.headers.link_types import tzsp
 
 
 def _inner_ip(data: bytes, offset: int, text: str, versions: tuple[int, ...] = (4, 6)) -> NextHeader | None:
-    """Return the IP packet in the tunnel ``text`` as the next header, or None if ``versions`` lacks its IP version."""
+    """Return the IP packet inside the tunnel named ``text``, or None if its IP version isn't one of ``versions``."""
     return NextHeader(ip, offset, text) if data[offset] >> 4 in versions else None
 
 
@@ -122,14 +123,14 @@ def _vxlan(data: bytes, offset: int) -> NextHeader | None:
 
 
 def vxlan_on_any_port(data: bytes, offset: int) -> NextHeader | None:
-    """Read a VXLAN header on an unusual port. Return None if no whole IP packet follows: then it is no VXLAN."""
+    """Read a VXLAN header on an unusual port. To rule out lookalikes, a complete IP packet must follow."""
     if data[offset : offset + 4] != VXLAN_START or data[offset + 7] or not leads_to_ip(ethernet, data, offset + 8):
         return None
     return _vxlan(data, offset)
 
 
 VXLAN_START = b"\x08\0\0\0"
-"""How a VXLAN header begins: the flag of a valid identifier, and what is reserved."""
+"""The start of a VXLAN header: the "valid identifier" flag, followed by reserved bits."""
 
 _GPE = {1: ip, 2: ip, 3: ethernet, 4: nsh, 5: mpls}
 
@@ -209,7 +210,7 @@ def _l2tp(data: bytes, offset: int) -> NextHeader | None:
 
 
 def _l2tp_3(data: bytes, offset: int, session: int) -> NextHeader | None:
-    """Read the data of an L2TP version 3 session: try all sizes of its cookie and types of frames until IP follows."""
+    """Read the payload of an L2TPv3 session. The header doesn't give the cookie size or frame type, so try them all."""
     for size in (0, 4, 8, 12):
         for opener in (ethernet, ppp):
             if leads_to_ip(opener, data, offset + size):

@@ -16,7 +16,7 @@ from scapy_chitchat.capture.sniffing.packet_socket import ANY, PacketSocket
 from scapy_chitchat.util.programs import find_program
 
 WAYS = ("auto", "socket", *PROGRAMS)
-"""The ways to capture. ``auto`` takes the first of the others that works."""
+"""The choices for ``--capture-with``. ``auto`` uses the first of the others that works."""
 
 
 @dataclass(frozen=True)

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The filter of a live capture, in two forms: a program for Linux's packet sockets, and an expression for libpcap.
+"""Builds the filter for a live capture, as a BPF program for Linux packet sockets or as an expression for libpcap.
 
-Only the first fragment of a datagram has ports, so both accept all fragments. userspace_filter.py sorts them
-afterwards.
+Only the first fragment of a datagram has ports, so both forms accept all fragments, and userspace_filter.py drops the
+unwanted ones afterwards.
+
+A BPF program loads a value from the packet, compares it, and jumps forward. It ends by returning the number of bytes
+to capture, where 0 drops the packet. See Documentation/networking/filter.rst in the Linux source.
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ _FRAGMENT, _AUTHENTICATION = 44, 51
 _OTHER_EXTENSIONS = (0, 43, _AUTHENTICATION, 60)
 _IS_FRAGMENT = 0x3FFF
 _MAX_PORTS = 50
-"""With more ports than this, all UDP passes the kernel, because jumps would be too long."""
+"""With more ports than this, the kernel passes all UDP, because the program's jumps would get too long."""
 
 
 class _FilterProgram:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The end of a live capture, on two clocks."""
+"""The time at which a live capture ends, on both the monotonic clock and the system clock."""
 
 from __future__ import annotations
 

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Bounds the work that decompression adds to a live capture, for each sender and for all together.
+"""Limits the work that decompression adds to a live capture, per sender and overall.
 
-A datagram of 65 KB can hold 180 MB after decompression, and one of 50 bytes 7,000 operations. Some of them every second
-would keep all others from being read. But real messages can grow a hundredfold, too, so none is refused for its ratio.
+A 65 KB datagram can decompress to 180 MB, and a 50-byte one can hold 7,000 operations. A few of those per second would
+keep us from reading anything else. But real messages can grow a hundredfold too, so we can't go by the ratio alone.
 
-Work in proportion to a message's own size is free, so a flood cannot push ordinary messages out. Any other message is
-paid for from three token buckets: of its socket, of its host, and of all senders.
+Work in proportion to a message's own size is free, so a flood can't crowd out ordinary messages. Any other message is
+paid for from three token buckets: one for the sending socket, one for its host, and one shared by all senders.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from scapy_chitchat.wire.stream import unpacked_size
 RATES = (15_000, 30_000, 60_000)
 """The work per second that a socket, a host and all senders may cause. The unit is an item of a digest or delta."""
 BURST_SECONDS = 5
-"""For how many seconds unused work is saved up."""
+"""How many seconds' worth of unused work a bucket can save up."""
 BYTES_PER_ITEM = 512
 """Decompressed bytes that cost as much as one item."""
 
@@ -57,7 +57,7 @@ def without_oversized(datagrams: Iterable[Datagram], counters: Counters) -> Iter
 class _Budget:
     def __init__(self) -> None:
         self._buckets: dict[object, tuple[float, float]] = {}
-        """The work that is left, and the time in seconds at which that was so."""
+        """(work left, time of the last update in seconds) by (address, port), by address, and under None for all."""
 
     def pays_for(self, datagram: Datagram, unpacked: int) -> bool:
         """Return True if a message may be read. The work to find that out is charged, too."""

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures frames through dumpcap or tcpdump, where there are no packet sockets or the user may not open one."""
+"""Captures frames through dumpcap or tcpdump, on systems without packet sockets or if the user can't open one.
+
+The program runs under supervisor.py. One thread reads the capture from its standard output, and another reads its
+messages from standard error, so that neither pipe fills up while the main thread is busy.
+"""
 
 from __future__ import annotations
 
@@ -29,13 +33,14 @@ PROGRAMS = {"dumpcap": 0.4, "tcpdump": 1.2}
 They give libpcap a timeout of 0.25 s and 1 s. tcpdump's ``--immediate-mode`` would leave room for few frames on Linux.
 """
 BUFFER_MIB = 64
-"""The size of the program's buffer in the kernel, and of the frames that wait here."""
+"""The size of the program's kernel buffer, and also of our own queue of frames."""
 POLL_SECONDS = 0.02
 """How long to wait for frames before None is yielded."""
 PATIENCE = 30.0
 """Seconds for the program to start. On Windows, the user may be asked for permission."""
 
 _FRAME_COST = 400
+"""The estimated memory overhead of a queued frame, in bytes."""
 _DROPS = re.compile(r"(\d+) packets? dropped by kernel|^Packets received/dropped on interface .*: \d+/(\d+) ")
 _ROUTINE = re.compile(
     r"Capturing on |File: |Packets captured|dropped privs|(tcpdump: )?(listening on |data link type |\d+ packets? )"
@@ -66,9 +71,9 @@ def commands(
 
 
 class CapturingProgram:
-    """A running dumpcap or tcpdump: an iterator over its frames, which yields None while none arrives.
+    """A running dumpcap or tcpdump. Iterating yields its frames, and None whenever there is no frame to read.
 
-    Raises CaptureError with the program's own words if it does not start, or if it ends by itself.
+    Raises CaptureError with the program's own error message if it fails to start or exits unexpectedly.
     """
 
     def __init__(self, name: str, command: Sequence[str], interface: str) -> None:
@@ -84,14 +89,14 @@ class CapturingProgram:
         self._trouble = ""
         self._is_listening = False
         self.taken: list[str] = []
-        """What dumpcap calls the interfaces that it has taken."""
+        """The names of the interfaces that dumpcap says it is capturing on."""
         self._process = subprocess.Popen(
             [sys.executable, "-I", "-S", supervisor.__file__, *command],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             env={**os.environ, "LC_ALL": "C"},
-            start_new_session=True,  # Ctrl-C must not end it before the last frames have come
+            start_new_session=True,  # so that Ctrl-C doesn't stop it before we have the last frames
             creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
         )
         self._orders = cast("IO[bytes]", self._process.stdin)
@@ -119,7 +124,7 @@ class CapturingProgram:
             time.sleep(POLL_SECONDS)
         if self.linktype is None and not self._is_listening:
             raise CaptureError(f"{self.program} did not start capturing within {PATIENCE:g} s")
-        until = time.monotonic() + 0.5  # it has printed that line by now, but another thread reads it
+        until = time.monotonic() + 0.5  # dumpcap has printed "Capturing on" by now, but another thread reads it
         while self.program == "dumpcap" and not self.taken and time.monotonic() < until:
             time.sleep(POLL_SECONDS)
 
@@ -129,7 +134,7 @@ class CapturingProgram:
         return CaptureError(said)
 
     def _read_frames(self) -> None:
-        """Move frames from the pipe to the queue. Those that have no room are counted, as dumpcap counts too late."""
+        """Move frames from the pipe to the queue. If that is full, drop them here, where we can count them at once."""
         processes = Processes()
         try:
             self._capture = CaptureFile(cast("IO[bytes]", self._process.stdout))
@@ -177,7 +182,7 @@ class CapturingProgram:
                 idle += POLL_SECONDS
 
     def dropped(self) -> int:
-        """Return how many frames were dropped since the start. dumpcap tells of its own only when it is closed."""
+        """Return how many frames have been dropped so far. dumpcap only reports its own drops when it exits."""
         return self._dropped + self._no_room
 
     def news(self) -> list[str]:
@@ -187,7 +192,7 @@ class CapturingProgram:
         return [line if line.startswith((prefix, "(")) else prefix + line for line in lines]
 
     def close(self) -> None:
-        """Stop the program, and wait for its last words."""
+        """Stop the program, and wait for its final output."""
         with suppress(OSError):
             self._orders.close()
         with suppress(subprocess.TimeoutExpired):

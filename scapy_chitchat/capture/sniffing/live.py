@@ -1,8 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The one source of live frames for all commands: it opens, drops privileges, filters, saves, counts losses and ends.
+"""Runs a live capture for any command: opens it, drops privileges, filters and saves frames, and reports losses.
 
-Frames come from a backend (backends.py) until a deadline (deadline.py). Signals only move that deadline or a timer
-(timers.py), and the loop over the frames does the work, so a signal never interrupts a message or a write.
+Frames come from a backend (backends.py) until a deadline (deadline.py). When there is no frame to read, the backend
+yields None, so the loop in ``LiveSource._saved_frames`` keeps running on a quiet network. On each None, and after every
+few frames, the loop *ticks*: it tells the caller the time, and does the periodic *chores* if they are due.
+
+Signal handlers only move the deadline or a timer (timers.py), and leave the work to that loop. This way, a signal never
+interrupts a message or a write.
 """
 
 from __future__ import annotations
@@ -35,18 +39,19 @@ from scapy_chitchat.util.signals import end_at_once, on_ctrl_c, on_signals
 from scapy_chitchat.util.text import counted
 
 FRAGMENTS_WAIT = 5.0
-"""Seconds after which a datagram that lacks fragments counts as lost."""
+"""Seconds after which a datagram with missing fragments is reported as lost."""
 SHOW_AFTER_END = 1.5
-"""Seconds for which frames from before the end are still yielded. The rest of them are only saved."""
+"""How many seconds we keep yielding the backlog after the deadline. The rest is only saved, so that we exit promptly."""
 _FRAMES_PER_TICK = 64
+"""How often a busy capture ticks. Lower values cost more per frame, and higher ones delay the chores."""
 _NANOSECOND_DECIMALS = 9
 
 
 class LiveSource:
-    """A live capture, and a context manager that ends it. Create it in the main thread, which gets the signals.
+    """A live capture. Use it as a context manager, and create it in the main thread, which receives the signals.
 
-    ``say``: gets each line for the user. Raises CaptureError or OSError if the capture cannot begin. Later errors end
-    the frames, and are in ``failure``.
+    ``say``: called with each line for the user. Raises CaptureError or OSError if the capture can't start. A later
+    error just ends the frames, and is stored in ``failure``.
     """
 
     def __init__(self, settings: LiveSettings, say: Callable[[str], None]) -> None:
@@ -56,7 +61,7 @@ class LiveSource:
         self.failure = ""
         self.is_interrupted = False
         self.unread = 0
-        """Frames from before the end that were saved, but not yielded."""
+        """How many frames were captured before the deadline, but never yielded."""
         self._reader = DatagramReader()
         """The reader that gets the frames. Its losses are reported."""
         self._timer = ChoreTimer()
@@ -120,9 +125,9 @@ class LiveSource:
         return map(CapturedMessage, without_oversized(datagrams, counters), repeat(reading.limit))
 
     def frames(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
-        """Yield the frames until the end of the capture, and None while none arrives. Each is saved first.
+        """Save and yield each frame until the capture ends. Yield None whenever there is no frame to read.
 
-        ``on_tick``: is called when no frame waits, and every few frames, with the time up to which all were yielded.
+        ``on_tick``: called on each tick with the time, in nanoseconds since 1970, up to which all frames were yielded.
         """
         until = inf
         for frame in self._saved_frames(on_tick):
@@ -168,7 +173,7 @@ class LiveSource:
         self._incoming = iter(())
 
     def _chores(self, now: int) -> Iterator[Frame]:
-        """Report links and losses, flush the file, and yield fragments that wait no longer."""
+        """Report link changes and losses, flush the file, and yield the fragments that have been held for too long."""
         clock = time.monotonic()
         self._is_over = self._deadline.has_passed
         self._deadline.synchronize()
@@ -229,7 +234,7 @@ class LiveSource:
         messages = counted(counters.datagrams - counters.other, "message")
         return f"{counted(counters.frames, 'frame')} captured, {messages}, {counted(self.dropped(), 'frame')} dropped"
 
-    # --- texts ---
+    # --- descriptions for the user ---
 
     @property
     def place(self) -> str:
@@ -251,7 +256,7 @@ class LiveSource:
         which = f"UDP {noun} {', '.join(map(str, ports))}" if ports else "all UDP ports"
         return f"listening on {self.title}, {which}"
 
-    # --- the end ---
+    # --- shutting down ---
 
     def __enter__(self) -> LiveSource:
         return self

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures frames from network interfaces through one packet socket of Linux (packet(7)).
+"""Captures frames from network interfaces through a single Linux packet socket. See packet(7).
 
-The kernel filters the frames, adds their times, and counts those that it drops. Its buffer is as large as allowed, for
-bursts. On loopback every packet passes twice, out and in: like libpcap, only the second is captured.
+The kernel filters the frames, timestamps them, and counts those that it drops. We make its buffer as large as we can,
+to absorb bursts. On loopback, each packet is seen going out and again coming in. Like libpcap, we keep the second.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ IDLE_SECONDS = 0.1
 """How many seconds to wait for a frame before None is yielded."""
 
 _COOKED = 113
-"""The link type for interfaces of different kinds. Its header has the direction, and the sender's address."""
+"""The Linux cooked link type, for anything but pure Ethernet. Its header has the direction and sender address."""
 _COOKED_HEADER = struct.Struct("!HHH8sH")
 
-# --- what Python's socket module has no names for ---
+# --- constants that Python's socket module doesn't define ---
 
 _SO_RCVBUFFORCE = 33
 _SO_ATTACH_FILTER = 26
@@ -45,7 +45,7 @@ _TIMESPEC = struct.Struct("@ll")
 _MEMBERSHIP = struct.Struct("@iHH8x")
 _PROMISCUOUS = 1
 _AUXDATA = struct.Struct("@I10xHHH")
-"""Of a packet's auxiliary data: the status, the offset of IP, and the VLAN tag that the kernel removed (TCI, TPID)."""
+"""Part of ``struct tpacket_auxdata``: the status, the IP offset, and the VLAN tag that the kernel removed (TCI, TPID)."""
 _HAS_TAG = 0x10
 """The bit of the status that is set if the frame had a VLAN tag."""
 _TAG = struct.Struct("!HH")
@@ -53,27 +53,28 @@ _MAX_SENDERS = 4096
 
 
 class _Common(NamedTuple):
-    """What the frames with one address of a packet socket have in common."""
+    """What all frames with the same socket address have in common. It is cached, so that we only build it once."""
 
     header: bytes
+    """The link header to put in front of the received bytes."""
     start: int | None
-    """The offset from which a frame's bytes follow the header; None for that of IP."""
+    """How many received bytes that header replaces. None means everything before the IP header."""
     interface: int
     attributes: dict[str, object]
-    """Those of a RemarkedFrame."""
+    """The ``__dict__`` that their RemarkedFrames share."""
 
 
 class PacketSocket:
-    """A live capture of UDP datagrams on interfaces: an endless iterator over frames, and None while none arrives.
+    """A live capture of UDP datagrams. Iterating yields frames forever, and None whenever there is no frame to read.
 
-    ``ports``: only datagrams from or to these UDP ports. ``tunnels``: packets of all tunnels as well. ``promiscuous``:
-    frames for other machines as well, but not on ``any``.
+    ``ports``: only capture datagrams to or from these UDP ports. ``tunnels``: also capture all tunnelled packets.
+    ``promiscuous``: also capture frames addressed to other machines. This has no effect on ``any``.
 
-    Raises CaptureError if an interface does not exist, and PermissionError without the right to capture.
+    Raises CaptureError if an interface doesn't exist, and PermissionError if the user isn't allowed to capture.
     """
 
     program = ""
-    """The other program that captures: none."""
+    """The name of the external capture program. Empty, because this backend doesn't use one."""
     delay = 0
     """Nanoseconds that a frame may take to arrive here."""
     is_drained = True
@@ -90,7 +91,8 @@ class PacketSocket:
         self._numbers = {name: number for number, name in enumerate(names)}
         self._dropped = 0
         is_bound = len(named) == 1
-        # of no protocol until it is bound, so that nothing comes before the filter; all interfaces cannot be bound to
+        # With protocol 0, nothing arrives until bind(), when the filter is in place. But bind() takes one interface,
+        # so a socket for several starts receiving at once, and we have to discard its first packets.
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0 if is_bound else socket.htons(_ALL_PROTOCOLS))
         try:
             self._prepare(udp_filter(ports, tunnels=tunnels, interfaces=() if is_bound else named))
@@ -118,6 +120,7 @@ class PacketSocket:
             receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER)
 
     def _forget_what_came(self) -> None:
+        """Discard the packets that arrived before the filter was attached, and reset the drop count."""
         with suppress(BlockingIOError):
             for _ in range(_MAX_SENDERS):  # more than fit into the small buffer from before the filter
                 self._socket.recv(1, socket.MSG_DONTWAIT)
@@ -167,14 +170,14 @@ class PacketSocket:
             yield frame
 
     def _describe(self, name: str, protocol: int, direction: int, kind: int, address: bytes) -> _Common:
-        """Return what frames have in common that come with this address of a packet socket."""
+        """Return what the frames from this socket address have in common. The arguments are the address's fields."""
         remarks = Remarks(direction_option(outgoing=direction == _OUTGOING), name_option(name), b"")
         number = self._numbers.setdefault(name, len(self._numbers))
         attributes: dict[str, object] = {"remarks": remarks, "processes": _NO_PROCESSES}
         if self.linktype == ETHERNET:
             return _Common(b"", 0, number, attributes)
         header = _COOKED_HEADER.pack(direction, kind, len(address), address, protocol)
-        if kind in (ETHERNET_HARDWARE, LOOPBACK_HARDWARE):  # with its own EtherType, which may be that of a VLAN tag
+        if kind in (ETHERNET_HARDWARE, LOOPBACK_HARDWARE):  # keep the frame's EtherType: it may start a VLAN tag
             return _Common(header[:-2], 12, number, attributes)
         return _Common(header, None, number, attributes)
 
@@ -186,7 +189,7 @@ class PacketSocket:
 
     def dropped(self) -> int:
         """Return how many frames a full buffer has dropped since the start."""
-        if self._socket.fileno() >= 0:  # the kernel counts from the last request on
+        if self._socket.fileno() >= 0:  # each request resets the kernel's count
             self._dropped += struct.unpack("@II", self._socket.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8))[1]
         return self._dropped
 
@@ -206,12 +209,12 @@ _NO_PROCESSES = Processes()
 def _hardware(name: str) -> int:
     """Return the type of an interface as an ARP hardware number. Raises CaptureError if it does not exist."""
     try:
-        socket.if_nametoindex(name)  # the ioctl would cut a long name
+        socket.if_nametoindex(name)  # check first, because the ioctl would truncate a long name
         return hardware(name)
     except OSError:
         raise CaptureError(f"{name}: no such interface; choose from {interface_names()}") from None
 
 
 def interface_names() -> str:
-    """Return the names of this machine's interfaces as part of a sentence, such as "eth0, lo, and any for all"."""
+    """Return this machine's interfaces as part of a sentence, such as "eth0, lo, or any for all"."""
     return f"{', '.join(sorted(name for _, name in socket.if_nameindex()))}, or {ANY} for all"

@@ -1,5 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Drops the privileges of root before input from the network is read, and says how to get the right to capture."""
+"""Drops root privileges before we read anything from the network, and explains how to get permission to capture.
+
+The difficulty is that Python imports modules lazily, perhaps hours later, from folders that the new user may not be
+able to reach, such as those in root's home. So ``drop`` opens those folders while it is still root, and then points
+Python at /proc/self/fd/N instead. If a package is unreadable even that way, the process keeps the one capability that
+lets it read any file, and the user gets a warning.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +28,7 @@ _CAPSET_VERSION_3, _CAP_DAC_READ_SEARCH, _PR_SET_KEEPCAPS = 0x20080522, 2, 8
 
 
 class Account(NamedTuple):
-    """The user as whom a live capture continues."""
+    """The user that a live capture runs as after dropping privileges."""
 
     name: str
     uid: int
@@ -31,7 +37,7 @@ class Account(NamedTuple):
 
 
 def is_root() -> bool:
-    """Return True if this process runs as root, also as that of a container or a user namespace."""
+    """Return True if this process runs as root, even if only inside a container or a user namespace."""
     return hasattr(os, "geteuid") and os.geteuid() == 0
 
 
@@ -80,12 +86,13 @@ def _user_ids() -> list[range]:
 
 
 def _set_groups(groups: list[int]) -> None:
-    """Set as many groups as a process may have. macOS takes 16, but reports more for an account (xnu, syslimits.h)."""
+    """Set as many groups as a process may have. macOS allows 16, but an account can have more (xnu, syslimits.h)."""
     os.setgroups(groups[: os.sysconf("SC_NGROUPS_MAX")])
 
 
 @contextmanager
 def _changing() -> Iterator[None]:
+    """Convert a failure to change the user or groups into a CaptureError with advice."""
     try:
         yield
     except OSError as error:
@@ -148,7 +155,7 @@ def _search_paths() -> list[list[str]]:
 def _open_module_folders() -> dict[str, int]:
     """Return a descriptor for each folder that Python imports from, so that imports still work without root.
 
-    A folder needs none if its parent is such a folder, too, and every user may enter that.
+    A folder doesn't need its own if its parent is also such a folder, and every user can enter that parent.
     """
     folders, opened = {folder for path in _search_paths() for folder in path}, {}
     for folder in folders:
@@ -191,7 +198,7 @@ def _keep_capabilities(mask: int) -> bool:
 
 
 def how_to_get_the_right(*, on_any: bool = False) -> str:
-    """Return what this user can do to be allowed to capture. ``on_any``: on the interface ``any``."""
+    """Return advice on how this user can get permission to capture. ``on_any``: on the ``any`` interface."""
     if sys.platform == "win32":
         return "install Wireshark with Npcap"
     if is_root():

@@ -16,13 +16,14 @@ from scapy_chitchat.capture.writing import CaptureWriter, WriteError
 
 
 class Recording:
-    """The files of a live capture. Create it before privileges are dropped. Raises OSError and CaptureError.
+    """The files that a live capture is saved to. Create this before dropping privileges.
 
-    They belong to ``account``. A file which that user could not write is opened by root now, and stays open.
+    The files belong to ``account``. Any file that this user couldn't write is opened now, as root, and held open.
+    Raises OSError or CaptureError.
     """
 
     def __init__(self, path: str, size: int, files: int, account: Account | None) -> None:
-        """``size``: bytes after which the next file begins; 0: never. ``files``: how many are used in turn; 0: any."""
+        """``size``: the bytes per file, or 0 for a single file. ``files``: how many to keep, or 0 for no limit."""
         self._path, self._size, self._files = path, size, files
         self._number = self._dropped = 0
         self._linktype: int | None = None
@@ -42,7 +43,7 @@ class Recording:
         if size and not files:
             later = [*takewhile(os.path.exists, map(self._name, count(1)))]
         self.earlier = [name for name in later if os.path.exists(name) and os.path.getsize(name)]
-        """The files of an earlier run, which stay until it is their turn."""
+        """Files left by an earlier run. They are kept until the rotation reaches them."""
         if writer is None:
             writer = self._held[self._name(0)] = CaptureWriter(self._name(0))
         self._held.update((name, CaptureWriter(name)) for name in closed_to_user)
@@ -92,7 +93,7 @@ class Recording:
             self._writer.close()
 
     def note_dropped(self, dropped: int) -> None:
-        """Record in the file how many frames were dropped since the capture began, if that number has risen."""
+        """Record in the file how many frames have been dropped since the capture began, if that has increased."""
         if dropped > self._dropped:
             self._dropped = dropped
             self._writer.statistics(dropped, time.time_ns())

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Runs a capturing program until its own standard input ends: ``python supervisor.py PROGRAM ARGUMENT...``.
+"""Runs a capture program until our standard input is closed: ``python supervisor.py PROGRAM ARGUMENT...``.
 
-scapy-chitchat cannot stop the program itself after it has dropped privileges, or if it is killed. Each line of input
-asks tcpdump for its counts. The script runs without this package on its path, so it has a signal handler of its own.
+scapy-chitchat can't stop the program itself once it has dropped privileges, or if it is killed. Each line of input
+asks tcpdump for its counts. This script runs without the package on its path, so it has its own signal handler.
 """
 
 import os
@@ -13,7 +13,7 @@ import threading
 import time
 
 PATIENCE = 2.0
-"""Seconds that the program has to end by itself."""
+"""How many seconds the program gets to exit before it is killed."""
 
 
 def _obey(program: "subprocess.Popen[bytes]") -> None:

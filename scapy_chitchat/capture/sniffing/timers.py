@@ -8,7 +8,7 @@ from collections.abc import Sequence
 CHORES_EVERY = 0.2
 """Seconds between two checks of the links, the losses and the clock."""
 LOSSES_EVERY = 9.0
-"""The fewest seconds between two reports of losses."""
+"""The minimum number of seconds between two reports of losses."""
 
 
 class ChoreTimer:
@@ -28,7 +28,7 @@ class ChoreTimer:
         self._due_at = 0.0
 
     def start_if_due(self, clock: float) -> bool:
-        """Return True if the chores are to be done now, and begin the next interval if so."""
+        """If the chores are due, start the next interval and return True."""
         if clock < self._due_at:
             return False
         self._due_at = clock + CHORES_EVERY
@@ -54,7 +54,7 @@ class LossReports:
         return clock >= self._due_at
 
     def update(self, losses: Sequence[str], clock: float) -> list[str]:
-        """Take a line for each kind of loss so far, and return those that are to be reported."""
+        """Take one line per kind of loss so far, and return the lines that have changed since the last call."""
         changed = [line for line in losses if line not in self._reported]
         self._reported = set(losses)
         if changed:

@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keeps other programs' packets out of a live capture where the kernel's filter cannot: fragments, and VLANs."""
+"""Filters out other programs' packets where the kernel's filter can't: IP fragments, and frames with VLAN tags.
+
+Only the first fragment of a datagram has ports, so its verdict is remembered and applied to the others. A fragment that
+arrives before the first one is held. If the first one never comes, the held fragments are passed on only if the same
+hosts have exchanged fragmented gossip before, so that lost gossip is reported but unrelated traffic isn't saved.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,7 @@ from scapy_chitchat.net.packets import PROTOCOL_UDP
 HOLD = 10**9
 """Nanoseconds for which a fragment waits for the first fragment of its datagram."""
 MAX_HELD = MAX_KNOWN = 4096
-"""How many fragments wait at most, and how many datagrams and pairs of hosts are remembered."""
+"""The maximum number of held fragments, and of remembered datagrams and host pairs."""
 
 _FRAGMENT_HEADER = 44
 _EXTENSION_HEADERS = (0, 43, 60)
@@ -31,7 +36,7 @@ class _HeldFragment(NamedTuple):
 
 
 class OwnPackets:
-    """Selects the frames with UDP datagrams from or to ``ports``, and their fragments. ``tunnels``: and all tunnels."""
+    """Selects the frames and fragments of UDP datagrams to or from ``ports``. ``tunnels``: also select all tunnels."""
 
     def __init__(self, ports: Collection[int], *, tunnels: bool) -> None:
         self._ports = {*ports, *(PORTS if tunnels else ())}
@@ -39,7 +44,7 @@ class OwnPackets:
         self._verdicts: OrderedDict[bytes, tuple[bool, int]] = OrderedDict()
         """By addresses and identification: whether the datagram is wanted, and when its first fragment came."""
         self._hosts: set[bytes] = set()
-        """The pairs of addresses between which wanted datagrams came in fragments."""
+        """The address pairs that have exchanged fragmented datagrams which we wanted."""
         self._held: deque[_HeldFragment] = deque()
         self.skipped_at = 0
         """If the last None stands for a foreign frame, its time in nanoseconds since 1970. Otherwise 0."""
@@ -61,7 +66,7 @@ class OwnPackets:
             yield frame
 
     def overdue(self, now: int) -> list[Frame]:
-        """Return the fragments whose first one is still missing at ``now``, if their hosts have sent wanted ones."""
+        """Stop holding the fragments that have waited too long, and return those between hosts known to gossip."""
         found = []
         while self._held and (len(self._held) > MAX_HELD or abs(now - self._held[0].frame.nanoseconds) > HOLD):
             key, frame = self._held.popleft()
