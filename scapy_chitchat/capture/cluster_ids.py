@@ -16,7 +16,7 @@ from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
 
 LOOK_AHEAD = 500
-"""How far to read ahead for a Syn from either end of a message. More costs delay; less leaves more messages unlabelled."""
+"""How many messages to read ahead for a Syn. More adds delay, and fewer leaves more messages without a cluster."""
 MAX_SENDERS = 100_000
 """How many addresses are remembered. Beyond that, all are forgotten and learned again."""
 
@@ -32,7 +32,7 @@ def with_clusters(datagrams: Iterable[Datagram]) -> Iterator[tuple[Datagram, str
 
     A capture often begins in the middle of a handshake. Its first messages are then held back until a Syn turns up.
     """
-    named: dict[tuple[str, int], _NamedCluster] = {}  # by address
+    clusters: dict[tuple[str, int], _NamedCluster] = {}  # by address
     waiting: deque[tuple[Datagram, str | None]] = deque()
 
     def cluster_of(datagram: Datagram) -> str | None:
@@ -40,19 +40,19 @@ def with_clusters(datagrams: Iterable[Datagram]) -> Iterator[tuple[Datagram, str
         first = datagram.source, datagram.source_port
         second = datagram.destination, datagram.destination_port
         if kind is MessageType.Syn:
-            if first not in named or not datagram.data.endswith(named[first].syn_ending):
+            if first not in clusters or not datagram.data.endswith(clusters[first].syn_ending):
                 learn(first, getattr(CapturedMessage(datagram).message, "cluster_id", None))
         elif kind is not MessageType.Ack:  # a response to a Syn, so look up the receiver first
             first, second = second, first
-        found = named.get(first) or named.get(second)
+        found = clusters.get(first) or clusters.get(second)
         return found.cluster_id if found else None
 
     def learn(sender: tuple[str, int], cluster_id: str | None) -> None:
-        if len(named) >= MAX_SENDERS:
-            named.clear()
+        if len(clusters) >= MAX_SENDERS:
+            clusters.clear()
         if cluster_id is not None:
             encoded = cluster_id.encode()
-            named[sender] = _NamedCluster(cluster_id, len(encoded).to_bytes(2, "little") + encoded)
+            clusters[sender] = _NamedCluster(cluster_id, len(encoded).to_bytes(2, "little") + encoded)
 
     def oldest() -> tuple[Datagram, str | None]:
         datagram, cluster_id = waiting[0]

@@ -103,6 +103,6 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     yield counters.old, "datagram", f"skipped: {why}"
     why = "possibly encrypted (see --unwrap), signed (see --skip-bytes), or from another program"
     if counters.magic_at:
-        at = max(counters.magic_at, key=lambda place: counters.magic_at[place])
-        why = f"a message starts after {counted(at, 'byte')}, so try --skip-bytes {at}"
+        offset = max(counters.magic_at, key=lambda offset: counters.magic_at[offset])
+        why = f"a message starts after {counted(offset, 'byte')}, so try --skip-bytes {offset}"
     yield counters.strange, "datagram", f"skipped on a chitchat port: {why}"

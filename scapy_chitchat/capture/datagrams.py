@@ -5,14 +5,14 @@
 message in plain IPv4, whose headers are all read with one ``struct`` call. Every other frame takes the general path,
 which would give the same result for the common case too::
 
-    _open_headers   skips link layers, VLAN tags and tunnel headers (see headers/ethertypes.py)
+    _skip_headers   skips link layers, VLAN tags and tunnel headers (see headers/ethertypes.py)
     _ip             reads the IP header
     _fragment       waits until the packet is complete (see reassembly.py)
-    _read_payload   skips extension headers; for a tunnel such as GRE, goes back to _open_headers
-    _udp            reads the UDP header; for a tunnel such as VXLAN, goes back to _open_headers
+    _read_payload   skips extension headers; for a tunnel such as GRE, goes back to _skip_headers
+    _udp            reads the UDP header; for a tunnel such as VXLAN, goes back to _skip_headers
     _datagram       drops duplicates and builds the Datagram
 
-So a message in VXLAN goes through _ip, _udp, _open_headers, _ip, _udp and _datagram. None of these methods checks
+So a message in VXLAN goes through _ip, _udp, _skip_headers, _ip, _udp and _datagram. None of these methods checks
 whether enough bytes are left. They raise IndexError or struct.error, and ``read`` counts the frame as truncated.
 
 Checksums aren't verified, because packets captured on the sending machine often don't have them yet.
@@ -27,7 +27,7 @@ from itertools import repeat
 from typing import Any, NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.counters import Counters
-from scapy_chitchat.capture.duplicates import Duplicates, Sight
+from scapy_chitchat.capture.duplicates import Duplicates, Sighting
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
 from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS, Opener, ip, unknown
@@ -91,19 +91,19 @@ class DatagramFrame(Frame):
         return frame
 
 
-class _Way(NamedTuple):
+class _Encapsulation(NamedTuple):
     """The tunnels and virtual networks that a packet was captured in, outermost first."""
 
     tunnel: tuple[str, ...] = ()
     network: str = ""
 
 
-_PLAIN_WAY = _Way()
+_NO_ENCAPSULATION = _Encapsulation()
 
-_Packet: TypeAlias = "tuple[bytes, bytes, int, int, _Way]"
+_Packet: TypeAlias = "tuple[bytes, bytes, int, int, _Encapsulation]"
 """What the fragments of an IP packet have in common: source, destination, identification (or 0), protocol, tunnels."""
 
-_IS_FRAGMENT = 0x3FFF
+_FRAGMENT_BITS = 0x3FFF
 """The bits of an IPv4 header for the offset and for more fragments. All are 0 if a packet is no fragment."""
 _IPV4 = struct.Struct(">BxHHHxB2x4s4s").unpack_from
 _IPV6 = struct.Struct(">xxxxHBx16s16s").unpack_from
@@ -139,23 +139,23 @@ _PLAIN_LAYOUTS = {
 """The layout of nearly all frames, by link type: one call reads all headers."""
 
 
-class _EndsAsText(dict[bytes, tuple[str, int, str, int]]):
+class _EndpointCache(dict[bytes, tuple[str, int, str, int]]):
     """Maps the 12 bytes with an IPv4 datagram's addresses and ports to (source, port, destination, port).
 
     It fills itself through ``__missing__``, so that a cache hit doesn't cost a Python call.
     """
 
-    most = 65536
+    max_size = 65536
 
     def __missing__(self, raw: bytes) -> tuple[str, int, str, int]:
-        if len(self) >= self.most:
+        if len(self) >= self.max_size:
             self.clear()
         source_port, destination_port = struct.unpack_from(">HH", raw, 8)
         found = self[raw] = address_text(raw[:4]), source_port, address_text(raw[4:8]), destination_port
         return found
 
 
-_ENDS_AS_TEXT = _EndsAsText()
+_ENDPOINTS = _EndpointCache()
 _FRAGMENT_HEADER = 44
 _AUTHENTICATION = 51
 _EXTENSION_HEADERS = frozenset({0, 43, 60, 135, 139, 140, _AUTHENTICATION, _FRAGMENT_HEADER})
@@ -180,10 +180,10 @@ class DatagramReader:
         self.counters = counters or Counters()
         self._reassembler = Reassembler(self.counters)
         self._duplicates = Duplicates() if drop_duplicates else None
-        self._before = NO_FRAME
-        self._plain = {} if drop_duplicates else _PLAIN_LAYOUTS
-        self._keeps = keep_frames
-        self._parts: tuple[Frame, ...] = ()
+        self._previous_frame = NO_FRAME
+        self._plain_layouts = {} if drop_duplicates else _PLAIN_LAYOUTS
+        self._keep_frames = keep_frames
+        self._packet_frames: tuple[Frame, ...] = ()
         """The frames that carried the current packet. Empty unless frames are kept."""
         self._joined: list[Datagram] = []
 
@@ -196,9 +196,9 @@ class DatagramReader:
         counters, size = self.counters, len(data)
         counters.frames += 1
         counters.bytes += size
-        if self._keeps:
-            self._parts = (frame,)
-        plain = self._plain.get(linktype)
+        if self._keep_frames:
+            self._packet_frames = (frame,)
+        plain = self._plain_layouts.get(linktype)
         if plain is not None and size > plain.data:
             unpack, wanted, ip_at, data_at = plain
             head, total, place, protocol, between, length = unpack(data)
@@ -207,14 +207,14 @@ class DatagramReader:
                 and protocol == PROTOCOL_UDP
                 and total == length + 20
                 and size >= ip_at + total
-                and not place & _IS_FRAGMENT
+                and not place & _FRAGMENT_BITS
                 # it has the magic number at its start, and no second one
                 and ((held := data[data_at : ip_at + total]).rfind(_RARE_BYTE) == 1 or held.rfind(_MAGIC) == 0)
                 and held[0] == _FIRST_BYTE
             ):
                 counters.datagrams += 1
-                self._before = frame
-                source, source_port, destination, destination_port = _ENDS_AS_TEXT[between]
+                self._previous_frame = frame
+                source, source_port, destination, destination_port = _ENDPOINTS[between]
                 # with ``*ends`` instead of these names, reading a message would take 5 % longer
                 return _new(
                     Datagram,
@@ -229,7 +229,7 @@ class DatagramReader:
                         held,
                         False,
                         (),
-                        self._parts,
+                        self._packet_frames,
                         capture,
                         interface,
                         "",
@@ -240,24 +240,24 @@ class DatagramReader:
             sender, receiver = address_bytes(given.source), address_bytes(given.destination)
             ends = sender, given.source_port, receiver, given.destination_port
             counters.cut_frames += bool(given.cut)
-            return self._datagram(frame, ends, given.data, given.cut, 0, _Way(given.tunnel, given.network))
+            return self._datagram(frame, ends, given.data, given.cut, 0, _Encapsulation(given.tunnel, given.network))
         if length_sent > size:
             counters.cut_frames += 1
         try:
             opener = LINKS[linktype]
             if opener is ip:
-                return self._ip(frame, data, 0, _PLAIN_WAY)
+                return self._ip(frame, data, 0, _NO_ENCAPSULATION)
             type_at, header_size = USUAL_HEADERS.get(linktype, (0, 0))
             if header_size and data[type_at : type_at + 2] in _IP_TYPES:
-                return self._ip(frame, data, header_size, _PLAIN_WAY)
-            return self._open_headers(frame, opener, data, cut=length_sent > size)
+                return self._ip(frame, data, header_size, _NO_ENCAPSULATION)
+            return self._skip_headers(frame, opener, data, cut=length_sent > size)
         except (struct.error, IndexError):
             counters.short += 1
         except KeyError as error:
             counters.unreadable += 1
             counters.unreadable_links.add(error.args[0])
         finally:
-            self._before = frame
+            self._previous_frame = frame
         return None
 
     def take_joined(self) -> list[Datagram]:
@@ -281,16 +281,16 @@ class DatagramReader:
         """Count the packets that are still missing fragments. Call this at the end of the capture."""
         self._reassembler.finish()
 
-    def _open_headers(
-        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, around: _Packet | None = None, *, cut: bool
+    def _skip_headers(
+        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, outer: _Packet | None = None, *, cut: bool
     ) -> Datagram | None:
         """Read one header after another up to an IP packet, and return the datagram in it, or None.
 
         ``opener``: reads the first header, at offset ``at`` of ``data``. ``data``: the bytes of the frame, or those in
-        a tunnel. ``around``: the IP packet that contains the tunnel, or None. ``cut``: ``data`` lacks its end.
+        a tunnel. ``outer``: the IP packet that contains the tunnel, or None. ``cut``: ``data`` lacks its end.
         """
-        tunnel, network = around[4] if around else _PLAIN_WAY
-        ends = f" {address_text(around[0])} > {address_text(around[1])}" if around else ""
+        tunnel, network = outer[4] if outer else _NO_ENCAPSULATION
+        ends = f" {address_text(outer[0])} > {address_text(outer[1])}" if outer else ""
         for _ in range(MAX_STEPS):
             step = opener(data, at)
             if step is None:
@@ -310,14 +310,14 @@ class DatagramReader:
             if len(tunnel) > MAX_TUNNELS:
                 break
             if opener is ip:
-                return self._ip(frame, data, at, _Way(tunnel, network))
+                return self._ip(frame, data, at, _Encapsulation(tunnel, network))
         self.counters.too_deep += 1
         return None
 
-    def _ip(self, frame: Frame, data: bytes, at: int, way: _Way) -> Datagram | None:
+    def _ip(self, frame: Frame, data: bytes, at: int, encapsulation: _Encapsulation) -> Datagram | None:
         """Return the datagram that the IP packet at offset ``at`` of ``data`` contains or completes, or None.
 
-        ``way``: the tunnels and virtual networks around the packet.
+        ``encapsulation``: the tunnels and virtual networks around the packet.
         """
         version, place = data[at] >> 4, 0
         if version == 4:
@@ -332,8 +332,8 @@ class DatagramReader:
             length = length or len(data) - start
         else:
             return None
-        packet = (source, destination, ident, protocol, way)
-        if place & _IS_FRAGMENT:
+        packet = (source, destination, ident, protocol, encapsulation)
+        if place & _FRAGMENT_BITS:
             return self._fragment(frame, packet, place, length, data[start : start + length])
         if protocol != PROTOCOL_UDP:
             return self._read_payload(frame, packet, data[start : start + length], length)
@@ -350,7 +350,7 @@ class DatagramReader:
         ``packet``: the packet's addresses, identification, protocol and tunnels. ``length``: the size of the payload on
         the wire. ``reassembled``: the payload was reassembled from fragments.
         """
-        source, destination, ident, protocol, way = packet
+        source, destination, ident, protocol, encapsulation = packet
         at, is_cut = 0, len(payload) < length
         while protocol in _EXTENSION_HEADERS:
             following = payload[at]
@@ -364,33 +364,33 @@ class DatagramReader:
                 if place & 0xFFF9:
                     # as IPv4 has it: the offset in units of eight bytes, and a bit for more to come
                     place = place >> 3 | (0x2000 if place & 1 else 0)
-                    packet = (source, destination, ident, following, way)
+                    packet = (source, destination, ident, following, encapsulation)
                     return self._fragment(frame, packet, place, length - at, payload[at:])
                 reassembled = True  # the packet has the header, but is in one piece
-                packet = (source, destination, ident, following, way)
+                packet = (source, destination, ident, following, encapsulation)
             protocol = following
         if protocol == PROTOCOL_UDP:
             return self._udp(frame, packet, payload[at:], is_cut)
         opener = (OVER_IPV4 if len(source) == 4 else OVER_IPV6).get(protocol)
-        return self._open_headers(frame, opener, payload, at, packet, cut=is_cut) if opener else None
+        return self._skip_headers(frame, opener, payload, at, packet, cut=is_cut) if opener else None
 
     def _fragment(self, frame: Frame, packet: _Packet, place: int, length: int, payload: bytes) -> Datagram | None:
         """Return the datagram that a fragment of ``packet`` completes, or None. ``place``: flags and offset (IPv4)."""
-        now, before = frame.time / 10**frame.decimals, self._before
+        now, before = frame.time / 10**frame.decimals, self._previous_frame
         # one frame that is far ahead proves nothing
         sure = before.time / 10**before.decimals if before.number else now
         offset = (place & 0x1FFF) * 8
         more = place & 0x2000 != 0
-        piece = Piece(offset, more, length if length > 0 else 0, payload, self._parts, now)
+        piece = Piece(offset, more, length if length > 0 else 0, payload, self._packet_frames, now)
         whole = self._reassembler.add(packet, piece, sure if sure < now else now)
         if whole is None:
             return None
-        self._parts = whole.frames
+        self._packet_frames = whole.frames
         return self._read_payload(frame, packet, whole.data, whole.length, reassembled=True)
 
     def _udp(self, frame: Frame, packet: _Packet, payload: bytes, cut: bool) -> Datagram | None:
         """Return the datagram in an IP payload, or the one in its tunnel. ``cut``: ``payload`` lacks its end."""
-        source, destination, ident, _, way = packet
+        source, destination, ident, _, encapsulation = packet
         source_port, destination_port, length = _UDP(payload)
         data = payload[8:length] if length >= 8 else payload[8:]
         if data[:2] != _MAGIC:
@@ -398,7 +398,7 @@ class DatagramReader:
             if opener is None and data[:4] == VXLAN_START:
                 opener = vxlan_on_any_port
             if opener is not None and _is_tunnel(opener, data):
-                return self._open_headers(frame, opener, data, 0, packet, cut=cut or len(payload) < length)
+                return self._skip_headers(frame, opener, data, 0, packet, cut=cut or len(payload) < length)
         ends = (source, source_port, destination, destination_port)
         missing = max(length - UDP_HEADER_SIZE - len(data), 0) if cut else False
         # what Linux joined is in one frame
@@ -410,35 +410,55 @@ class DatagramReader:
                 for place, start in enumerate(range(0, len(data), size)):
                     part = data[start : start + size]
                     lacks = missing and min(missing, size - len(part))
-                    datagram = self._datagram(frame, ends, part, lacks, ident and ident + place, way)
+                    datagram = self._datagram(frame, ends, part, lacks, ident and ident + place, encapsulation)
                     if datagram:
                         self._joined.append(datagram)
                 return None
-        return self._datagram(frame, ends, data, missing, ident, way)
+        return self._datagram(frame, ends, data, missing, ident, encapsulation)
 
     def _datagram(
-        self, frame: Frame, ends: tuple[bytes, int, bytes, int], data: bytes, cut: int, ident: int, way: _Way
+        self,
+        frame: Frame,
+        ends: tuple[bytes, int, bytes, int],
+        data: bytes,
+        cut: int,
+        ident: int,
+        encapsulation: _Encapsulation,
     ) -> Datagram | None:
         """Return a new Datagram, or None if it was captured before and the reader drops duplicates.
 
         ``cut``: the bytes that were not captured. ``ident``: the identification of the IP packet, or 0 if it has
-        none. ``way``: the tunnels and virtual networks around the packet.
+        none. ``encapsulation``: the tunnels and virtual networks around the packet.
         """
         if self._duplicates:
             header = frame.data[: USUAL_HEADERS.get(frame.linktype, (0, 0))[1]]
             seconds = frame.time / 10**frame.decimals
-            sight = Sight(seconds, frame.number, (frame.interface, header), ident, way.tunnel, frame.capture)
-            if self._duplicates.is_copy(ends, data, sight):
+            sighting = Sighting(
+                seconds, frame.number, (frame.interface, header), ident, encapsulation.tunnel, frame.capture
+            )
+            if self._duplicates.is_copy(ends, data, sighting):
                 self.counters.duplicates += 1
                 return None
         self.counters.datagrams += 1
         source, source_port, destination, destination_port = ends
         ends_as_text = address_text(source), source_port, address_text(destination), destination_port
         number, time, decimals, _, _, _, interface, capture = frame
-        tunnel, network = way
+        tunnel, network = encapsulation
         return _new(
             Datagram,
-            (number, time, decimals, *ends_as_text, data, cut, tunnel, self._parts, capture, interface, network),
+            (
+                number,
+                time,
+                decimals,
+                *ends_as_text,
+                data,
+                cut,
+                tunnel,
+                self._packet_frames,
+                capture,
+                interface,
+                network,
+            ),
         )
 
 

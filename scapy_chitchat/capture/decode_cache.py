@@ -54,7 +54,7 @@ MAX_RECENT_BYTES = 1 << 21
 """The maximum size of the cached datagrams, including their decompressed data."""
 
 
-class _Recent(dict[tuple[bytes, int], Contents]):
+class _DecodeCache(dict[tuple[bytes, int], Contents]):
     """A cache of decoded datagrams. It is emptied when it becomes too large."""
 
     def __init__(self) -> None:
@@ -68,8 +68,8 @@ class _Recent(dict[tuple[bytes, int], Contents]):
             error.__traceback__ = error.__context__ = None  # they would keep the decompressed data alive
             return Contents(data, None, None, error)
         size = len(data)
-        for _, held, _, _ in decoded.streams:
-            size += len(held)
+        for _, decompressed, _, _ in decoded.streams:
+            size += len(decompressed)
         self._bytes += size
         if len(self) >= MAX_RECENT or self._bytes > MAX_RECENT_BYTES:
             self.clear()
@@ -78,5 +78,5 @@ class _Recent(dict[tuple[bytes, int], Contents]):
         return found
 
 
-RECENT = _Recent()
+RECENT = _DecodeCache()
 """``RECENT[data, limit]`` is the Contents of a datagram. ``limit`` is the maximum decompressed size."""

@@ -34,17 +34,17 @@ DUPLICATE_WITHIN = 0.01
 """The longest gap between a datagram and its copy, in seconds. A larger value would drop more genuine repeats."""
 MAX_REMEMBERED = 8192
 """How many distinct datagrams are remembered. A copy is missed if more than this come between it and the original."""
-_MOST_OF_ONE = 16
+_MAX_SIGHTINGS = 16
 """How many sightings of the same datagram are remembered. Each new one is compared with all of them."""
 _MAX_DISTANCES = 64
 
 
-class Sight(NamedTuple):
+class Sighting(NamedTuple):
     """One capture of a datagram: when, where and in which tunnel it was seen."""
 
     time: float
     frame: int
-    way: tuple[int, bytes]
+    link: tuple[int, bytes]
     """The interface and the link header."""
     ident: int
     """The identification of its IP packet, or 0 if it has none."""
@@ -56,50 +56,50 @@ class Duplicates:
     """Recognizes datagrams that were captured twice, and learns how this capture duplicates packets."""
 
     def __init__(self) -> None:
-        self._seen: OrderedDict[object, list[Sight]] = OrderedDict()
-        self._began: dict[int, float] = {}  # by capture
-        self._has_two_ways = False
+        self._seen: OrderedDict[object, list[Sighting]] = OrderedDict()
+        self._start_times: dict[int, float] = {}  # by capture
+        self._copies_across_links = False
         self._distances: dict[int, float] = {}  # frames between the two: the most seconds
 
-    def is_copy(self, ends: tuple[bytes, int, bytes, int], data: bytes, sight: Sight) -> bool:
+    def is_copy(self, ends: tuple[bytes, int, bytes, int], data: bytes, sighting: Sighting) -> bool:
         """Return True if a datagram was captured before. Otherwise remember it. ``ends``: both addresses and ports."""
-        self._began.setdefault(sight.capture, sight.time)
+        self._start_times.setdefault(sighting.capture, sighting.time)
         # hash() differs between processes, and a distributed export passes this object from one to the next.
-        key = ends, sight.ident, len(data), crc32(data)
+        key = ends, sighting.ident, len(data), crc32(data)
         seen = self._seen.get(key)
         if seen is not None:
-            seen[:] = [earlier for earlier in seen if abs(sight.time - earlier.time) <= DUPLICATE_WITHIN]
-            for place, first in enumerate(seen):
-                if self._same(first, sight, data):
+            seen[:] = [earlier for earlier in seen if abs(sighting.time - earlier.time) <= DUPLICATE_WITHIN]
+            for index, first in enumerate(seen):
+                if self._match_and_learn(first, sighting, data):
                     # With an identification, a third sighting is another copy. Without one, it may be a real repeat.
-                    if not sight.ident:
-                        del seen[place]
+                    if not sighting.ident:
+                        del seen[index]
                     return True
-            seen.append(sight)
-            del seen[:-_MOST_OF_ONE]
+            seen.append(sighting)
+            del seen[:-_MAX_SIGHTINGS]
         else:
-            self._seen[key] = [sight]
+            self._seen[key] = [sighting]
             if len(self._seen) > MAX_REMEMBERED:
                 self._seen.popitem(last=False)
         self._seen.move_to_end(key)
         return False
 
-    def _same(self, first: Sight, second: Sight, data: bytes) -> bool:
+    def _match_and_learn(self, first: Sighting, second: Sighting, data: bytes) -> bool:
         if second.ident or first.tunnel != second.tunnel:
             return True
-        if first.capture != second.capture and self._began[second.capture] <= first.time:
+        if first.capture != second.capture and self._start_times[second.capture] <= first.time:
             return True
         if stated_type(data) == MessageType.SynAck:
             self._learn(first, second)
             return True
-        if first.way != second.way:
-            return self._has_two_ways
-        apart = self._distances.get(second.frame - first.frame)
-        return apart is not None and second.time - first.time <= 2 * apart
+        if first.link != second.link:
+            return self._copies_across_links
+        longest_gap = self._distances.get(second.frame - first.frame)
+        return longest_gap is not None and second.time - first.time <= 2 * longest_gap
 
-    def _learn(self, first: Sight, second: Sight) -> None:
-        if first.way != second.way:
-            self._has_two_ways = True
+    def _learn(self, first: Sighting, second: Sighting) -> None:
+        if first.link != second.link:
+            self._copies_across_links = True
             return
         frames = second.frame - first.frame
         if frames in self._distances or len(self._distances) < _MAX_DISTANCES:

@@ -35,24 +35,26 @@ def joined_size(addresses: bytes, segment: bytes) -> int | None:
     The last datagram may be smaller. The result is None if there are several messages, but the checksum does not show
     whether Linux joined them. ``addresses``: the sender's and the receiver's. ``segment``: the UDP header and the data.
     """
-    length, found = int.from_bytes(segment[4:6], "big"), segment[6:UDP_HEADER_SIZE]
+    length, stated_checksum = int.from_bytes(segment[4:6], "big"), segment[6:UDP_HEADER_SIZE]
     data = segment[UDP_HEADER_SIZE:length]
     sizes = _possible_sizes(data)
-    if not sizes or found == b"\0\0" or _is_loopback(addresses):  # Linux joins none without checksum or on loopback
+    if (
+        not sizes or stated_checksum == b"\0\0" or _is_loopback(addresses)
+    ):  # Linux joins none without checksum or on loopback
         return 0
     for size in sizes:
-        if found in (_partial_checksum(addresses, size), _checksum(addresses, segment[:4], data[:size])):
+        if stated_checksum in (_partial_checksum(addresses, size), _checksum(addresses, segment[:4], data[:size])):
             return size
-    if found == _checksum(addresses, segment[:4], data):
+    if stated_checksum == _checksum(addresses, segment[:4], data):
         return 0
     start = next(_find_headers(data)).start()
     size = next((size for size in sizes if _is_whole(data[start:size])), 0)
-    return size if not size or found == _partial_checksum(addresses, length - UDP_HEADER_SIZE) else None
+    return size if not size or stated_checksum == _partial_checksum(addresses, length - UDP_HEADER_SIZE) else None
 
 
 def _possible_sizes(data: bytes) -> list[int]:
     """Return the sizes that would split ``data`` into parts which each have a message header at the same offset."""
-    starts = [found.start() for found in _find_headers(data)]
+    starts = [match.start() for match in _find_headers(data)]
     known = set(starts)
     sizes = (start - starts[0] for start in starts[1:])
     return [size for size in sizes if known.issuperset(range(starts[0], len(data), size))]

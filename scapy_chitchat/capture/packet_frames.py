@@ -190,8 +190,8 @@ def _was_dissected_whole(udp: Packet) -> bool:
 def _is_truncated(layer: Packet) -> bool:
     if is_layer(type(layer), "NotDissected"):  # a truncated header has no error of its own, only this payload
         return layer.code in INCOMPLETE
-    trouble = getattr(layer, "trouble", None)
-    return trouble is not None and trouble.code in INCOMPLETE
+    error = getattr(layer, "trouble", None)
+    return error is not None and error.code in INCOMPLETE
 
 
 def _reset_lengths(packet: Packet) -> None:

@@ -40,7 +40,7 @@ PIECE_COST, PACKET_COST, FRAME_COST = 256, 2048, 256
 """The estimated memory overhead in bytes of a fragment, a packet and a kept frame, on top of their data."""
 
 
-class Whole(NamedTuple):
+class Payload(NamedTuple):
     """The reassembled payload of an IP packet."""
 
     data: bytes
@@ -66,7 +66,7 @@ class Piece(Struct, gc=False):
     """When its most recent copy arrived, in seconds since 1970."""
 
 
-class _Waiting:
+class _PartialPacket:
     """The fragments of an IP packet that is not complete yet."""
 
     __slots__ = ("cost", "covered", "full", "is_repeat", "overlaps", "pieces", "since", "size")
@@ -120,7 +120,7 @@ class _Waiting:
             del self.pieces[piece.offset]
         return recent
 
-    def whole(self) -> Whole:
+    def assemble(self) -> Payload:
         """Return the payload of the complete packet."""
         out, frames = bytearray(), list[Frame]()
         for offset in sorted(self.pieces):
@@ -128,10 +128,10 @@ class _Waiting:
             frames += piece.frames
             if len(out) == offset:  # otherwise an earlier fragment was truncated, and the data ends there
                 out += piece.data[: piece.length & ~7] if piece.more else piece.data
-        return Whole(bytes(out), self.size, tuple(frames))
+        return Payload(bytes(out), self.size, tuple(frames))
 
 
-class _Done(NamedTuple):
+class _CompletedPacket(NamedTuple):
     time: float
     pieces: dict[int, int]
     """The CRC of each fragment, by offset. Unlike hash(), a CRC stays valid if we are pickled to another process."""
@@ -149,26 +149,26 @@ class Reassembler:
     def __init__(self, counters: Counters) -> None:
         self.counters = counters
         self.on_loss: LossHandler | None = None
-        self._waiting: OrderedDict[Hashable, _Waiting] = OrderedDict()
-        self._done: OrderedDict[Hashable, _Done] = OrderedDict()
+        self._waiting: OrderedDict[Hashable, _PartialPacket] = OrderedDict()
+        self._completed: OrderedDict[Hashable, _CompletedPacket] = OrderedDict()
         self._cost = 0
 
-    def add(self, key: Hashable, piece: Piece, sure: float) -> Whole | None:
+    def add(self, key: Hashable, piece: Piece, confirmed_time: float) -> Payload | None:
         """Add a fragment. Return the payload of its packet if the packet is complete now, otherwise None.
 
         ``key``: what the fragments of one packet have in common. The time of the ``piece`` may be wrong.
-        ``sure``: the time of the frame before, or the piece's if that is earlier. If even ``sure`` is more than
+        ``confirmed_time``: the time of the frame before, or the piece's if that is earlier. If even ``confirmed_time`` is more than
         FRAGMENT_TIMEOUT after the packet's first fragment, the packet is given up, and a new one begins.
         """
         now = piece.time
         self.counters.fragments += 1
         packet = self._waiting.get(key)
         if packet is None or packet.is_repeat:
-            packet = self._begin(key, packet, now, piece)
+            packet = self._start_packet(key, packet, now, piece)
         elif now - packet.since > FRAGMENT_TIMEOUT and (
-            sure - packet.since > FRAGMENT_TIMEOUT or packet.overlaps or packet.contradicts(piece)
+            confirmed_time - packet.since > FRAGMENT_TIMEOUT or packet.overlaps or packet.contradicts(piece)
         ):
-            packet = self._renew(key, now)
+            packet = self._restart(key, now)
         if packet.overlaps:
             return None
         before = packet.cost
@@ -176,7 +176,7 @@ class Reassembler:
         self._cost += packet.cost - before
         if (not fits or packet.covered == packet.full) and now - packet.since > FRAGMENT_TIMEOUT:
             # no later frame shows that the time of this one is wrong: it belongs to another packet
-            packet = self._renew(key, now)
+            packet = self._restart(key, now)
             before = packet.cost
             fits = packet.add(piece)
             self._cost += packet.cost - before
@@ -186,12 +186,14 @@ class Reassembler:
             self._forget(key)
             self._remember(key, now, packet)
             self.counters.reassembled += 1
-            return packet.whole()
+            return packet.assemble()
         while len(self._waiting) > MAX_WAITING or self._cost > MAX_WAITING_BYTES:
             self._give_up(next(iter(self._waiting)))
         return None
 
-    def _begin(self, packet_id: Hashable, copies: _Waiting | None, now: float, piece: Piece) -> _Waiting:
+    def _start_packet(
+        self, packet_id: Hashable, copies: _PartialPacket | None, now: float, piece: Piece
+    ) -> _PartialPacket:
         """Return the packet for a fragment: ``copies`` if the fragment repeats one of a complete packet, or a new one.
 
         ``copies``: an incomplete packet that has only such repeated fragments, or None.
@@ -201,16 +203,16 @@ class Reassembler:
             if is_repeat:
                 return copies
             self._forget(packet_id)
-        packet = self._waiting[packet_id] = _Waiting(now, is_repeat)
+        packet = self._waiting[packet_id] = _PartialPacket(now, is_repeat)
         self._cost += packet.cost
         return packet
 
-    def _renew(self, packet_id: Hashable, now: float) -> _Waiting:
+    def _restart(self, packet_id: Hashable, now: float) -> _PartialPacket:
         """Give up on an expired packet, and return a new one that inherits its recent fragments."""
         old = self._waiting[packet_id]
         recent = old.take_recent(now)
         self._give_up(packet_id)
-        packet = self._waiting[packet_id] = _Waiting(min((piece.time for piece in recent), default=now), False)
+        packet = self._waiting[packet_id] = _PartialPacket(min((piece.time for piece in recent), default=now), False)
         for piece in recent:
             packet.add(piece)
         self._cost += packet.cost
@@ -220,23 +222,25 @@ class Reassembler:
         """Drop a packet because its fragments overlap. Later fragments of it are dropped, too (RFC 5722)."""
         self._report_loss(self._forget(packet_id))
         self.counters.overlapping += 1
-        packet = self._waiting[packet_id] = _Waiting(now, is_repeat=False, overlaps=True)
+        packet = self._waiting[packet_id] = _PartialPacket(now, is_repeat=False, overlaps=True)
         self._cost += packet.cost
 
     def _repeats_complete_packet(self, packet_id: Hashable, now: float, piece: Piece) -> bool:
         """Return True if a fragment repeats one of a complete packet."""
-        done = self._done.get(packet_id)
-        if done is None or now - done.time > FRAGMENT_TIMEOUT:
+        completed = self._completed.get(packet_id)
+        if completed is None or now - completed.time > FRAGMENT_TIMEOUT:
             return False
-        return done.pieces.get(piece.offset) == crc32(piece.data)
+        return completed.pieces.get(piece.offset) == crc32(piece.data)
 
-    def _remember(self, packet_id: Hashable, now: float, packet: _Waiting) -> None:
+    def _remember(self, packet_id: Hashable, now: float, packet: _PartialPacket) -> None:
         if len(packet.pieces) > MAX_REMEMBERED_PIECES:
             return
-        self._done.pop(packet_id, None)
-        self._done[packet_id] = _Done(now, {offset: crc32(piece.data) for offset, piece in packet.pieces.items()})
-        if len(self._done) > MAX_REMEMBERED:
-            self._done.popitem(last=False)
+        self._completed.pop(packet_id, None)
+        self._completed[packet_id] = _CompletedPacket(
+            now, {offset: crc32(piece.data) for offset, piece in packet.pieces.items()}
+        )
+        if len(self._completed) > MAX_REMEMBERED:
+            self._completed.popitem(last=False)
 
     def _give_up(self, packet_id: Hashable) -> None:
         packet = self._forget(packet_id)
@@ -245,12 +249,12 @@ class Reassembler:
             self.counters.first_only += list(packet.pieces) == [0]
             self._report_loss(packet)
 
-    def _report_loss(self, packet: _Waiting) -> None:
+    def _report_loss(self, packet: _PartialPacket) -> None:
         if self.on_loss:
             first = packet.pieces.get(0)
             self.on_loss(first.data if first else None, packet.since)
 
-    def _forget(self, packet_id: Hashable) -> _Waiting:
+    def _forget(self, packet_id: Hashable) -> _PartialPacket:
         packet = self._waiting.pop(packet_id)
         self._cost -= packet.cost
         return packet

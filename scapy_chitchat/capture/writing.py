@@ -106,14 +106,14 @@ class CaptureWriter:
             self._file = path
         self._failed = False
         self._linktype = linktype
-        self._forget()
+        self._reset()
 
-    def _forget(self) -> None:
+    def _reset(self) -> None:
         self._begun = False
         self._interfaces: dict[tuple[int, int, int, bytes], int] = {}
         self.size = 0
         """The bytes of the packets in the file."""
-        self._last: Frame | None = None
+        self._last_frame: Frame | None = None
         self._processes: dict[Processes, int] = {}
         """How many of the processes of each section are described in the file."""
         self.packets = 0
@@ -124,7 +124,7 @@ class CaptureWriter:
         if comment:
             options = _option(_COMMENT, comment.encode()) + _END_OF_OPTIONS
         self.begin()
-        self._packet((self._linktype, _NANOSECONDS, 0, b""), packet, nanoseconds, len(packet), options)
+        self._write_packet((self._linktype, _NANOSECONDS, 0, b""), packet, nanoseconds, len(packet), options)
 
     def frame(self, frame: Frame) -> None:
         """Write a frame as it was captured, with its time, link type, interface and options.
@@ -132,31 +132,31 @@ class CaptureWriter:
         If frames of several captures are written, the file has only the section options of the first frame, as with
         tshark. A frame that is given several times in a row, because it has several messages, is written once.
         """
-        if frame is self._last:
+        if frame is self._last_frame:
             return
-        self._last = frame
+        self._last_frame = frame
         remarks = frame.remarks if isinstance(frame, RemarkedFrame) else _NO_REMARKS
         if not self._begun:
             self.begin(remarks.section)
         if isinstance(frame, RemarkedFrame) and frame.processes.blocks:
-            self._describe(frame.processes)
+            self._write_processes(frame.processes)
         interface = (frame.linktype, frame.decimals, frame.interface, remarks.interface)
         options = remarks.packet and remarks.packet + _END_OF_OPTIONS
-        self._packet(interface, frame.data, frame.time, frame.length, options)
+        self._write_packet(interface, frame.data, frame.time, frame.length, options)
 
     def begin(self, remarks: bytes = b"") -> None:
         """Replace the file with an empty capture, unless that has been done. ``remarks``: the section's options."""
         if not self._begun:
             if self._is_unchanged:
-                self._do(self._file.truncate, 0)
+                self._call(self._file.truncate, 0)
             self._begun, self._is_unchanged = True, False
-            self._do(self._file.write, _block(0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1), remarks))
+            self._call(self._file.write, _block(0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1), remarks))
 
     def empty(self) -> None:
         """Truncate the file, so that a new capture can begin in it."""
-        self._do(self._file.truncate, 0)
+        self._call(self._file.truncate, 0)
         self._is_unchanged = False
-        self._forget()
+        self._reset()
 
     def name_interfaces(self, linktype: int, names: Iterable[str]) -> None:
         """Describe the interfaces of a live capture before their first frames. Call ``begin`` first."""
@@ -169,23 +169,23 @@ class CaptureWriter:
             ticks = nanoseconds * 10 ** next(iter(self._interfaces))[1] // 10**_NANOSECONDS
             options = _option(_COMMENT, b"Dropped on all interfaces since the capture began")
             options += _option(_DROPPED, struct.pack("<Q", dropped))
-            self._do(self._file.write, _block(_STATISTICS, struct.pack("<III", 0, *divmod(ticks, 1 << 32)), options))
+            self._call(self._file.write, _block(_STATISTICS, struct.pack("<III", 0, *divmod(ticks, 1 << 32)), options))
 
     def _add_interface(self, interface: tuple[int, int, int, bytes]) -> int:
         linktype, decimals, _, remarks = interface
         body = struct.pack("<HHI", linktype, 0, 0)
-        self._do(self._file.write, _block(1, body, _RESOLUTION.pack(9, 1, decimals) + remarks))
+        self._call(self._file.write, _block(1, body, _RESOLUTION.pack(9, 1, decimals) + remarks))
         return self._interfaces.setdefault(interface, len(self._interfaces))
 
-    def _describe(self, processes: Processes) -> None:
+    def _write_processes(self, processes: Processes) -> None:
         """Write the descriptions of processes on the capturing host that are not in the file yet."""
         known = self._processes.get(processes, 0)
         if len(processes.blocks) > known:
             for body in processes.blocks[known:]:
-                self._do(self._file.write, _block(_PROCESS, body, b""))
+                self._call(self._file.write, _block(_PROCESS, body, b""))
             self._processes[processes] = len(processes.blocks)
 
-    def _packet(
+    def _write_packet(
         self, interface: tuple[int, int, int, bytes], packet: bytes, time: int, length: int, options: bytes = b""
     ) -> None:
         """Write a packet. If its interface is new, describe that first. ``time``: in the units of the interface.
@@ -198,11 +198,11 @@ class CaptureWriter:
         size = 32 + len(packet) + (-len(packet) % 4) + len(options)
         high, low = divmod(min(max(time, 0), LAST_MOMENT), 1 << 32)
         head = struct.pack("<IIIIIII", 6, size, number, high, low, len(packet), length)
-        self._do(self._file.write, b"".join((head, _padded(packet), options, struct.pack("<I", size))))
+        self._call(self._file.write, b"".join((head, _padded(packet), options, struct.pack("<I", size))))
         self.packets += 1
         self.size += size
 
-    def _do(self, action: Callable[..., object], *arguments: object) -> None:
+    def _call(self, action: Callable[..., object], *arguments: object) -> None:
         """Call a method of the file. Raise its errors as a WriteError with the name of the file."""
         try:
             action(*arguments)
@@ -226,7 +226,7 @@ class CaptureWriter:
         """Write any buffered packets to the capture file."""
         if not self._is_unchanged:
             self.begin()
-        self._do(self._file.flush)
+        self._call(self._file.flush)
 
     def close(self) -> None:
         """Close the capture file. If a write has already failed, this doesn't raise a second error."""
@@ -236,7 +236,7 @@ class CaptureWriter:
         try:
             if not self._is_unchanged:
                 self.begin()
-            self._do(self._file.close if self._name else self._file.flush)
+            self._call(self._file.close if self._name else self._file.flush)
         except OSError:
             if not has_failed:
                 raise

@@ -40,10 +40,10 @@ def enlarge(receiver: socket.socket) -> None:
     """Give a Linux socket the full ``conf.bufsize``, unless the user has chosen a size for this socket."""
     with suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as sample:
         # The kernel adjusts the size that it is given, so use a spare socket to see what each default turns into.
-        of_system = _size(sample)
+        system_default = _size(sample)
         sample.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, conf.bufsize)
-        of_scapy = _size(sample)
-        if _size(receiver) in (of_system, of_scapy) and of_scapy > of_system:
+        scapy_default = _size(sample)
+        if _size(receiver) in (system_default, scapy_default) and scapy_default > system_default:
             receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, conf.bufsize)
             receiver.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, conf.bufsize)  # needs CAP_NET_ADMIN
 

@@ -54,11 +54,11 @@ _ONLY_FIRST_FRAGMENT = (
     "ChitchatSession got only the first fragment of a large message. The others may have been dropped by the network, "
     'a full buffer or a port filter. Instead of a port filter, use filter="udp" and ChitchatSession(ports=[...]).'
 )
-_CUT = (
+_TRUNCATED = (
     "ChitchatSession got a truncated message. Any Scapy filter truncates frames at 65,535 bytes, "
     "so sniff on loopback without a filter."
 )
-_CUT_BY_LIBPCAP = (
+_TRUNCATED_BY_LIBPCAP = (
     "ChitchatSession got a truncated message, because Scapy has libpcap truncate frames at 65,535 bytes. "
     "On Linux, sniff without conf.use_pcap and without a filter. Otherwise, capture with tcpdump or dumpcap."
 )
@@ -119,7 +119,7 @@ class ChitchatSession(DefaultSession):
 
     def recv(self, sock: SuperSocket) -> Iterator[Packet]:
         """Yield the messages in the next packet of a socket: several if Linux joined datagrams in one packet."""
-        is_live = self._look_after(sock)
+        is_live = self._check_socket(sock)
         try:
             packet = sock.recv(_LONGEST_FRAME) if is_live or isinstance(sock, RawPcapReader) else sock.recv()
         except EOFError:
@@ -141,7 +141,7 @@ class ChitchatSession(DefaultSession):
         self._joined = packets[1:]
         return packets[0] if packets else None
 
-    def _look_after(self, sock: SuperSocket) -> bool:
+    def _check_socket(self, sock: SuperSocket) -> bool:
         """Warn about dropped packets, and set up a Linux packet socket on first use. Return True if ``sock`` is one."""
         if buffers.libpcap_drops(sock):
             self._warn_once(_DROPPED_BY_LIBPCAP)
@@ -161,9 +161,9 @@ class ChitchatSession(DefaultSession):
         if not self.counters.cut:
             return
         if is_packet_socket:
-            self._warn_once(_CUT)
+            self._warn_once(_TRUNCATED)
         elif hasattr(sock, "pcap_fd"):
-            self._warn_once(_CUT_BY_LIBPCAP)
+            self._warn_once(_TRUNCATED_BY_LIBPCAP)
 
     def _warn_of_missing_fragments(self, before: float) -> None:
         """Warn if a message from before this time (seconds since 1970) has only its first fragment."""
@@ -200,16 +200,16 @@ class BytesSession(ChitchatSession):
         if type(sock).recv is not SuperSocket.recv:  # this socket builds its own packets, so we can't bypass it
             yield from super().recv(sock)
             return
-        is_live = self._look_after(sock)
+        is_live = self._check_socket(sock)
         layer, data, seconds = sock.recv_raw(_LONGEST_FRAME) if is_live else sock.recv_raw()
         if layer is None or not data:
             return
         seconds = time.time() if seconds is None else float(seconds)
         for datagram in self._datagrams_in(layer, data, seconds, len(data)):
-            made = _new_packet(datagram, Raw)
-            made.time = seconds
+            packet = _new_packet(datagram, Raw)
+            packet.time = seconds
             self._warn_of_truncation(sock, is_packet_socket=is_live)
-            yield made
+            yield packet
 
 
 def _skip_outgoing_on_loopback(sock: SuperSocket) -> None:
@@ -224,21 +224,21 @@ def _packet(pkt: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet
     ip = pkt.getlayer(IP) or pkt.getlayer(IPv6)
     if ip is not None and not datagram.tunnel and (ip.src, ip.dst) == (datagram.source, datagram.destination):
         return _reassembled(pkt, ip, datagram, data_layer)
-    made = _new_packet(datagram, data_layer)
-    made.time, made.sniffed_on = pkt.time, pkt.sniffed_on
-    made.comments = made.comments or pkt.comments
-    return made
+    packet = _new_packet(datagram, data_layer)
+    packet.time, packet.sniffed_on = pkt.time, pkt.sniffed_on
+    packet.comments = packet.comments or pkt.comments
+    return packet
 
 
 def _new_packet(datagram: Datagram, data_layer: type[Packet]) -> Packet:
     """Return a new packet with a datagram's addresses and ports, and its data in a layer of class ``data_layer``."""
     header: type[Packet] = IPv6 if ":" in datagram.source else IP
-    made: Packet = header(src=datagram.source, dst=datagram.destination)
+    packet: Packet = header(src=datagram.source, dst=datagram.destination)
     udp = UDP(sport=datagram.source_port, dport=datagram.destination_port)
     udp.add_payload(data_layer(datagram.data))  # "/" would make a copy, which loses ``original``
-    made.add_payload(udp)
-    made.comments = [text.encode() for text in datagram.tunnel] or None
-    return made
+    packet.add_payload(udp)
+    packet.comments = [text.encode() for text in datagram.tunnel] or None
+    return packet
 
 
 def _reassembled(pkt: Packet, ip: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:

@@ -71,10 +71,10 @@ def _read_file_header(feed: Feed, buffer: bytes) -> _Layout:
 
         Files before version 2.3 have the two sizes in the other order, those of 2.3 sometimes: this is corrected.
         """
-        seconds, rest, captured, length = read_header(data, at)
+        seconds, fraction, captured, length = read_header(data, at)
         if minor < 3 or captured > length:
             captured, length = length, captured
-        return seconds, rest, captured, length
+        return seconds, fraction, captured, length
 
     feed.linktype = network & _LINKTYPE
     is_old = version == _VERSION and minor <= 3
@@ -88,12 +88,12 @@ def _frame_groups(feed: Feed, buffer: bytes, layout: _Layout) -> Iterator[Iterab
     which case this raises CaptureError. Later frames don't need the check, so they go through the faster ``_records``.
     Yielding groups lets the caller chain them, so that those frames don't have to pass through this generator too.
     """
-    read_header, head, decimals, linktype = layout
+    read_header, header_size, decimals, linktype = layout
     number = 0
-    while len(buffer := feed.more(buffer, head)) >= head:
-        seconds, rest, captured, length = read_header(buffer, 0)
-        end = head + captured
-        if b"\n" not in buffer[:head] and captured <= LARGEST_FRAME:
+    while len(buffer := feed.more(buffer, header_size)) >= header_size:
+        seconds, fraction, captured, length = read_header(buffer, 0)
+        end = header_size + captured
+        if b"\n" not in buffer[:header_size] and captured <= LARGEST_FRAME:
             buffer = feed.more(buffer, end)
         record = buffer[:end]
         if b"\n" in record:
@@ -105,7 +105,7 @@ def _frame_groups(feed: Feed, buffer: bytes, layout: _Layout) -> Iterator[Iterab
         if not 0 < captured <= LARGEST_FRAME or len(record) < end:
             break
         number += 1
-        yield (Frame(number, seconds * 10**decimals + rest, decimals, linktype, record[head:], length),)
+        yield (Frame(number, seconds * 10**decimals + fraction, decimals, linktype, record[header_size:], length),)
         buffer = buffer[end:]
     yield _records(feed, buffer, layout, number)
 
@@ -127,15 +127,15 @@ def _record_follows(
             buffer = feed.more(buffer, size + missing)
             if len(buffer) == size:
                 return buffer, len(data) == at
-        seconds, rest, captured, length = layout.read_header(data, at)
+        seconds, fraction, captured, length = layout.read_header(data, at)
         first = seconds if first is None else first
-        if rest >= 10**layout.decimals or captured > min(length, LARGEST_FRAME) or abs(seconds - first) > _APART:
+        if fraction >= 10**layout.decimals or captured > min(length, LARGEST_FRAME) or abs(seconds - first) > _MAX_GAP:
             return buffer, False
         at += layout.header_size + captured
     return buffer, True
 
 
-_APART = 10**7
+_MAX_GAP = 10**7
 """The longest plausible gap between consecutive records, in seconds (about four months)."""
 
 
@@ -145,29 +145,29 @@ def _records(feed: Feed, buffer: bytes, layout: _Layout, number: int) -> Iterato
     This loop runs once per frame, so it keeps its state in local variables and only calls ``feed`` to refill
     ``buffer``. ``at`` is the read position in the buffer, and ``size`` is the buffer's length.
     """
-    read_header, head, decimals, linktype = layout
+    read_header, header_size, decimals, linktype = layout
     unit = 10**decimals
     new = tuple.__new__  # half the cost of calling the class
     at, size = 0, len(buffer)
     while True:
-        if at + head > size:
-            buffer, at = feed.more(buffer[at:], head), 0
+        if at + header_size > size:
+            buffer, at = feed.more(buffer[at:], header_size), 0
             size = len(buffer)
-            if size < head:
-                if size or feed.trouble:
+            if size < header_size:
+                if size or feed.failure:
                     raise feed.error(number)
                 return
-        seconds, rest, captured, length = read_header(buffer, at)
+        seconds, fraction, captured, length = read_header(buffer, at)
         if not captured and not length:
             buffer, at = feed.more(buffer[at:], len(_ZEROS)), 0
             size = len(buffer)
             if buffer.startswith(_ZEROS):
                 raise feed.error(number, "contains only zeros")
             if buffer[:4] in _MAGICS:  # another capture, after "cat a.pcap b.pcap" or "tcpdump -w - >> a.pcap"
-                read_header, head, decimals, linktype = _read_file_header(feed, buffer)
+                read_header, header_size, decimals, linktype = _read_file_header(feed, buffer)
                 unit, at = 10**decimals, HEADER_SIZE
                 continue
-        at += head
+        at += header_size
         end = at + captured
         if end > size:
             if captured > LARGEST_RECORD:
@@ -179,7 +179,7 @@ def _records(feed: Feed, buffer: bytes, layout: _Layout, number: int) -> Iterato
                 raise feed.error(number)
         number += 1
         data = buffer[at:end] if captured <= LARGEST_FRAME else buffer[at : at + LARGEST_FRAME]
-        yield new(Frame, (number, seconds * unit + rest, decimals, linktype, data, length, 0, 0))
+        yield new(Frame, (number, seconds * unit + fraction, decimals, linktype, data, length, 0, 0))
         at = end
         if at > size:
             buffer, at, size = b"", 0, 0

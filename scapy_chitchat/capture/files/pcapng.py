@@ -27,7 +27,7 @@ _SECTION, _INTERFACE, _OLD_PACKET, _SIMPLE_PACKET, _PACKET, _SECRETS = 0x0A0D0D0
 _SECTION_HEADER = 28
 _SMALLEST_BLOCK = 12
 _JOURNAL = 9
-_LEAST = {_INTERFACE: 20, _SIMPLE_PACKET: 16, _OLD_PACKET: 32, _JOURNAL: 35, _SECRETS: 20}
+_MIN_BLOCK_SIZES = {_INTERFACE: 20, _SIMPLE_PACKET: 16, _OLD_PACKET: 32, _JOURNAL: 35, _SECRETS: 20}
 """The minimum size of each type of block."""
 _VERSIONS = {(1, 0), (1, 2)}
 """Some programs write 1.2, but the format is the same as 1.0."""
@@ -84,17 +84,17 @@ class _BlockReader:
         ``buffer``. ``at`` is the offset of the current block in the buffer, and ``size`` is the buffer's length.
         """
         feed, at, size = self._feed, 0, len(buffer)
-        head = struct.Struct("<II").unpack_from
-        packet = struct.Struct("<IIIII").unpack_from
+        read_block_header = struct.Struct("<II").unpack_from
+        read_packet_header = struct.Struct("<IIIII").unpack_from
         while True:
             if at + _SMALLEST_BLOCK > size:
                 buffer, at = feed.more(buffer[at:], _SMALLEST_BLOCK), 0
                 size = len(buffer)
                 if size < _SMALLEST_BLOCK:
-                    if size or feed.trouble:
+                    if size or feed.failure:
                         raise feed.error(self._number)
                     return
-            kind, total = head(buffer, at)
+            kind, total = read_block_header(buffer, at)
             if kind == _SECTION:
                 if at + _SECTION_HEADER > size:
                     buffer, at = feed.more(buffer[at:], _SECTION_HEADER), 0
@@ -102,9 +102,9 @@ class _BlockReader:
                     if size < _SECTION_HEADER:
                         raise feed.error(self._number)
                 self._begin_section(buffer[at + 8 : at + 16])
-                head = struct.Struct(self._order + "II").unpack_from
-                packet = struct.Struct(self._order + "IIIII").unpack_from
-                kind, total = head(buffer, at)
+                read_block_header = struct.Struct(self._order + "II").unpack_from
+                read_packet_header = struct.Struct(self._order + "IIIII").unpack_from
+                kind, total = read_block_header(buffer, at)
             total += -total & 3  # some writers leave the padding out of the length
             if total < _KEPT:
                 kept = total
@@ -123,7 +123,7 @@ class _BlockReader:
             if kind == _PACKET:
                 if total < 32:
                     raise feed.error(self._number, "is damaged")
-                index, high, low, captured, length = packet(buffer, at + 8)
+                index, high, low, captured, length = read_packet_header(buffer, at + 8)
                 yield self._frame(buffer, at + 28, index, high << 32 | low, captured, total - 32, length)
             else:
                 found = self._read_other_block(kind, buffer[at : at + kept], total)
@@ -153,13 +153,13 @@ class _BlockReader:
         ``total``: the size of the block, which may be more than ``block`` has.
         """
         order = self._order
-        if total < _LEAST.get(kind, 0):
+        if total < _MIN_BLOCK_SIZES.get(kind, 0):
             raise self._feed.error(self._number, "is damaged")
         if kind == _INTERFACE:
             self._interfaces.append(_interface(block, order, self._section))
             self._feed.linktype = self._interfaces[0].linktype
         elif kind == _SECTION:
-            self._section = _kept_options(block[24:-4], order)
+            self._section = _little_endian_options(block[24:-4], order)
         elif kind == _SIMPLE_PACKET:
             (length,) = struct.unpack_from(order + "I", block, 8)
             snap = self._interfaces[0].snap_length if self._interfaces else 0
@@ -172,10 +172,14 @@ class _BlockReader:
             return self._frame(block, 28, index, high << 32 | low, captured, total - 32, length)
         elif kind == _SECRETS and struct.unpack_from(order + "I", block, 12)[0] > total - 20:
             raise self._feed.error(self._number, "is damaged")
-        elif kind in _CUSTOM_BLOCKS and total >= _MIN_PROCESS and block[8:16] == struct.pack(order + "II", *_PROCESS):
-            if kind == _COPIED and total <= _LARGEST_PROCESS and len(self._processes.blocks) < MAX_PROCESSES:
-                self._processes.blocks.append(_process(block[8:-4], order))
-        elif kind in _COUNTED:
+        elif (
+            kind in _CUSTOM_BLOCKS
+            and total >= _MIN_PROCESS_SIZE
+            and block[8:16] == struct.pack(order + "II", *_PROCESS_ID)
+        ):
+            if kind == _COPYABLE_BLOCK and total <= _MAX_PROCESS_SIZE and len(self._processes.blocks) < MAX_PROCESSES:
+                self._processes.blocks.append(_little_endian_process(block[8:-4], order))
+        elif kind in _NUMBERED_BLOCKS:
             self._number += 1
         return None
 
@@ -204,7 +208,9 @@ class _BlockReader:
         data = block[at : at + min(captured, LARGEST_FRAME)]
         values = (self._number, time, decimals, linktype, data, length, index, 0)
         if room - captured > 3:  # more than padding
-            options = _kept_options(block[at + (captured + 3) // 4 * 4 : at + room], self._order, _PACKET_NUMBERS)
+            options = _little_endian_options(
+                block[at + (captured + 3) // 4 * 4 : at + room], self._order, _PACKET_NUMBERS
+            )
             remarks = remarks._replace(packet=options)
         if remarks is _NO_REMARKS and not self._processes.blocks:
             return _new(Frame, values)
@@ -219,24 +225,26 @@ _new = tuple.__new__
 
 
 _CUSTOM_BLOCKS = frozenset({0x0BAD, 0x40000BAD})
-_COPIED = 0x0BAD
+_COPYABLE_BLOCK = 0x0BAD
 """The type of custom blocks that programs may copy to another file."""
-_COUNTED = _CUSTOM_BLOCKS | {_JOURNAL, 0x204, 0x216, 0x221}
+_NUMBERED_BLOCKS = _CUSTOM_BLOCKS | {_JOURNAL, 0x204, 0x216, 0x221}
 """Blocks without a packet that Wireshark numbers as frames: custom blocks, systemd journal entries, Sysdig events."""
-_PROCESS, _MIN_PROCESS = (32622, 3), 28
+_PROCESS_ID, _MIN_PROCESS_SIZE = (32622, 3), 28
 """Owner and type of the custom blocks in which Wireshark 5 describes processes, and their smallest size.
 
 Wireshark does not count these as frames.
 """
-MAX_PROCESSES, _LARGEST_PROCESS = 1 << 14, 1 << 13
+MAX_PROCESSES, _MAX_PROCESS_SIZE = 1 << 14, 1 << 13
 """How many processes of a section are kept at most, and the size of the largest block for one."""
 
 
-def _process(body: bytes, order: str) -> bytes:
+def _little_endian_process(body: bytes, order: str) -> bytes:
     """Return a block about a process in little-endian form. ``order``: the byte order of ``body``, ``<`` or ``>``."""
     if order == "<":
         return body
-    return struct.pack("<IIII", *struct.unpack_from(">IIII", body)) + _kept_options(body[16:], order) + bytes(4)
+    return (
+        struct.pack("<IIII", *struct.unpack_from(">IIII", body)) + _little_endian_options(body[16:], order) + bytes(4)
+    )
 
 
 def _interface(block: bytes, order: str, section: bytes) -> _Interface:
@@ -247,14 +255,16 @@ def _interface(block: bytes, order: str, section: bytes) -> _Interface:
             resolution = value[0]
         elif code == _OFFSET and len(value) == 8:
             (offset,) = struct.unpack(order + "q", value)
-    options = _kept_options(block[16:-4], order, _INTERFACE_NUMBERS, without=(_RESOLUTION, _OFFSET))
+    options = _little_endian_options(block[16:-4], order, _INTERFACE_NUMBERS, without=(_RESOLUTION, _OFFSET))
     remarks = Remarks(b"", options, section) if options or section else _NO_REMARKS
     if resolution & 0x80:
         return _Interface(linktype, snap_length, 9, resolution & 0x7F, offset * 10**9, remarks)
     return _Interface(linktype, snap_length, resolution, 0, offset * 10**resolution, remarks)
 
 
-def _kept_options(data: bytes, order: str, numbers: Container[int] = (), without: Container[int] = ()) -> bytes:
+def _little_endian_options(
+    data: bytes, order: str, numbers: Container[int] = (), without: Container[int] = ()
+) -> bytes:
     """Re-encode options as little-endian, without the end marker. ``order``: their byte order, ``<`` or ``>``.
 
     ``numbers``: the codes of the options whose value is a number. ``without``: the codes to leave out.

@@ -102,26 +102,26 @@ def _skip_text(feed: Feed) -> None:
     feed.start = feed.more(feed.start, 4096)
     text = _TEXT_BEFORE.match(feed.start)
     if not text:
-        raise (CutOff if feed.size == 0 else CaptureError)(f"{feed.name}: {_why_no_capture(feed)}")
+        raise (CutOff if feed.size == 0 else CaptureError)(f"{feed.name}: {_why_not_a_capture(feed)}")
     feed.start = feed.start[text.end() :]
 
 
-def _why_no_capture(feed: Feed) -> str:
+def _why_not_a_capture(feed: Feed) -> str:
     """Return an error message that says what the file seems to be instead of a capture, and what to do about it."""
-    start, none = feed.start, "not a pcap or pcapng capture"
+    start, not_a_capture = feed.start, "not a pcap or pcapng capture"
     if feed.size == 0:
-        return f"{none}: the file is empty"
+        return f"{not_a_capture}: the file is empty"
     if start.startswith(_PCAPNG.replace(b"\n", b"\r\n")):
         return THROUGH_TERMINAL
     if start.startswith((b"\xff\xfe", "\N{REPLACEMENT CHARACTER}".encode())):
         return "this capture was saved as text, which corrupted it (> in PowerShell): use > in cmd, or tcpdump -w"
     if start.startswith(_ARCHIVES) or start.startswith(_TAR, _TAR_AT):
-        return f"{none}: this is an archive, so unpack it first"
+        return f"{not_a_capture}: this is an archive, so unpack it first"
     if _TEXT.fullmatch(start):
-        return f"{none}: this is text; use -w to make tcpdump or tshark save a capture"
+        return f"{not_a_capture}: this is text; use -w to make tcpdump or tshark save a capture"
     if not start:
-        return f"{none}: the compressed file {feed.trouble}" if feed.trouble else none
-    return f"{none}; if it is in another capture format, convert it with editcap"
+        return f"{not_a_capture}: the compressed file {feed.failure}" if feed.failure else not_a_capture
+    return f"{not_a_capture}; if it is in another capture format, convert it with editcap"
 
 
 def in_time(
@@ -140,10 +140,10 @@ def numbered_in_time(
 ) -> Iterator[Frame]:
     """Do the same as ``in_time``, for captures that already have their numbers."""
     if as_given or len(sources) < 2 or any(hasattr(source, "read") for source in sources.values()):
-        return chain.from_iterable(_with_number(place, read(source)) for place, source in sources.items())
+        return chain.from_iterable(_with_number(number, read(source)) for number, source in sources.items())
     # looking at a pipe would use up its first frames, so it is opened at once
-    first = {place: float("-inf") if is_pipe(source) else first_time(source) for place, source in sources.items()}
-    return merged(first, lambda place: read(sources[place]))
+    first = {number: float("-inf") if is_pipe(source) else first_time(source) for number, source in sources.items()}
+    return merged(first, lambda number: read(sources[number]))
 
 
 def take_later_captures(sources: Iterable[Source]) -> list[Source]:
@@ -163,35 +163,35 @@ def merged(first: Mapping[int, float], read: Callable[[int], Iterable[Frame]]) -
     reach this time. ``read``: returns the frames of a capture by its number.
     """
     waiting = deque(sorted(first, key=first.__getitem__))
-    open_: list[tuple[float, int, Frame, Iterator[Frame]]] = []  # sorted by the time of the next frame
-    while open_ or waiting:
-        while waiting and (not open_ or first[waiting[0]] <= open_[0][0]):
-            place = waiting.popleft()
-            frames = _with_number(place, read(place))
+    heap: list[tuple[float, int, Frame, Iterator[Frame]]] = []  # sorted by the time of the next frame
+    while heap or waiting:
+        while waiting and (not heap or first[waiting[0]] <= heap[0][0]):
+            number = waiting.popleft()
+            frames = _with_number(number, read(number))
             if (frame := next(frames, None)) is not None:
-                heappush(open_, (_time(frame), place, frame, frames))
-        if not open_:
+                heappush(heap, (_time(frame), number, frame, frames))
+        if not heap:
             continue
-        _, place, frame, frames = open_[0]
+        _, number, frame, frames = heap[0]
         yield frame
-        if len(open_) == 1 and not waiting:
+        if len(heap) == 1 and not waiting:
             yield from frames
             return
         if (following := next(frames, None)) is None:
-            heappop(open_)
+            heappop(heap)
         else:
-            heapreplace(open_, (_time(following), place, following, frames))
+            heapreplace(heap, (_time(following), number, following, frames))
 
 
-def _with_number(place: int, frames: Iterable[Frame]) -> Iterator[Frame]:
-    """Yield the frames of a capture, each with ``place`` as the number of its capture."""
-    return iter(frames) if not place else _numbered(place, frames)
+def _with_number(number: int, frames: Iterable[Frame]) -> Iterator[Frame]:
+    """Yield the frames of a capture, each with ``number`` as the number of its capture."""
+    return iter(frames) if not number else _numbered(number, frames)
 
 
-def _numbered(place: int, frames: Iterable[Frame]) -> Iterator[Frame]:
+def _numbered(number: int, frames: Iterable[Frame]) -> Iterator[Frame]:
     new = tuple.__new__  # a fifth of the cost of _replace
     for frame in frames:
-        numbered: Any = new(type(frame), (*frame[:-1], place))
+        numbered: Any = new(type(frame), (*frame[:-1], number))
         if type(frame) is not Frame:
             numbered.__dict__ = frame.__dict__
         yield numbered

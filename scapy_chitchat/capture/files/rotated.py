@@ -22,14 +22,14 @@ _COMPRESSED = re.compile(r"\.(gz|xz|zst|lz4|bz2)$")
 _TIME_OF_DAY = r"(?<![0-9])(?<![0-9][-_:.])[0-2][0-9](?:[-_:.][0-5][0-9]){2}(?![-_:.]?[0-9])"
 _COUNTER = re.compile(rf"(?:[0-9]{{4}}|{_TIME_OF_DAY}).*|[0-9]+(?!.*[0-9])")
 """The part of a name that changes between files: everything from a long number or a time on, or the last number."""
-_LONGEST_PAUSE = 10
-"""The longest gap between consecutive rotated files, in seconds. After a longer one, we read further back to be sure."""
+_MAX_GAP = 10
+"""The longest gap between consecutive rotated files, in seconds. After a longer one, we check earlier files too."""
 
 
 def series_of(file: str) -> tuple[str, str]:
     """Return what the paths of all files of one rotation have in common."""
     folder, name = os.path.split(file)
-    return folder, _COUNTER.sub(lambda found: re.sub("[0-9]+", "", found[0]), _COMPRESSED.sub("", name))
+    return folder, _COUNTER.sub(lambda match: re.sub("[0-9]+", "", match[0]), _COMPRESSED.sub("", name))
 
 
 def last_time(file: str) -> float:
@@ -54,7 +54,7 @@ def within(files: Sequence[str], start: float, end: float) -> list[str]:
     for name, series in by_series.items():
         for place in reversed(range(len(series) - (name in continued))):
             ended = last_time(series[place])
-            if any(0 <= first[following] - ended <= _LONGEST_PAUSE for following in series[place + 1 : place + 2]):
+            if any(0 <= first[following] - ended <= _MAX_GAP for following in series[place + 1 : place + 2]):
                 needed.difference_update(series[: place + 1])  # they are rotated, so the earlier ones have ended, too
                 break
             if ended < start:

@@ -31,11 +31,11 @@ Source: TypeAlias = "str | os.PathLike[str] | IO[bytes]"
 
 CHUNK = 1 << 18
 """How many bytes are read at a time."""
-MAX_PACKINGS = 4
+MAX_COMPRESSION_LAYERS = 4
 """How many layers of compression we unpack, as in a gzip file inside a gzip file."""
 LONGEST_MAGIC = 6
 """How many of the first bytes show the format of a file."""
-_LONGEST_WAIT = 60.0
+_MAX_WAIT = 60.0
 """The longest single wait for a pipe, in seconds. A deadline may be further away than system calls accept."""
 
 
@@ -111,7 +111,7 @@ class Feed:
         self._before_waiting = before_waiting if before_waiting and is_pipe(source) else None
         self.size: int | None = None
         """The size of the file on disk, before any decompression. None if the source isn't a regular file."""
-        self.trouble = ""
+        self.failure = ""
         """Why reading ended early, such as "is damaged". Empty if it didn't."""
         self._opened: IO[bytes] | None = None
         self._surplus = b""
@@ -120,7 +120,7 @@ class Feed:
         can_time_out = is_pipe(source) and sys.platform != "win32"
         has_deadline = can_time_out and self._time_left() < inf
         stream = self._open(source, waits_for_writer=not has_deadline)
-        # Unlike read1(), read() blocks until it has the full size. The stream may be a pipe, so we can't read ahead.
+        # Without read1() we can't read ahead: the stream may be a pipe, and read() waits for the full size.
         self._reads_ahead = hasattr(stream, "read1")
         self._read = getattr(stream, "read1", stream.read)
         self.pipe: PipeReader | None = None
@@ -138,7 +138,7 @@ class Feed:
     def _read_in_time(self, pipe: PipeReader, size: int) -> bytes:
         """Return the next bytes of a pipe, or raise TimeIsUp."""
         while (left := self._time_left()) > 0:
-            timeout = None if left == inf else min(left, _LONGEST_WAIT)
+            timeout = None if left == inf else min(left, _MAX_WAIT)
             if (data := pipe.read(size, timeout)) is not None:
                 return data
         self.close()
@@ -162,7 +162,7 @@ class Feed:
 
     def _decompress(self) -> None:
         """Add a decompressor for each layer of compression that the first bytes reveal."""
-        for _ in range(MAX_PACKINGS):
+        for _ in range(MAX_COMPRESSION_LAYERS):
             if not (magic := magic_of(self.start)):
                 return
             pieces = decompressed(magic, self.start, partial(self._read, CHUNK))
@@ -176,7 +176,7 @@ class Feed:
                 ) from None
         if magic_of(self.start):
             self.close()
-            raise CaptureError(f"{self.name}: the file has more than {MAX_PACKINGS} layers of compression")
+            raise CaptureError(f"{self.name}: the file has more than {MAX_COMPRESSION_LAYERS} layers of compression")
 
     def more(self, rest: bytes, needed: int) -> bytes:
         """Return ``rest`` followed by new bytes, at least ``needed`` in total. Fewer means that the source has ended."""
@@ -187,31 +187,31 @@ class Feed:
             self._before_waiting()
         try:
             while have < needed:
-                got = self._read(max(CHUNK, needed - have) if self._reads_ahead else needed - have)
-                if not got:
+                chunk = self._read(max(CHUNK, needed - have) if self._reads_ahead else needed - have)
+                if not chunk:
                     break
-                parts.append(got)
-                have += len(got)
+                parts.append(chunk)
+                have += len(chunk)
         except Damaged as error:
-            self.trouble = str(error)
+            self.failure = str(error)
         except OSError:
-            self.trouble = "cannot be read"
+            self.failure = "cannot be read"
         return b"".join(parts)
 
     def skip(self, count: int) -> bool:
         """Skip ``count`` bytes of the source. Return False if it ends before that."""
         while count > 0:
-            got = self.more(b"", min(count, CHUNK))
-            if not got:
+            chunk = self.more(b"", min(count, CHUNK))
+            if not chunk:
                 return False
-            self._surplus = got[count:]
-            count -= len(got)
+            self._surplus = chunk[count:]
+            count -= len(chunk)
         return True
 
     def error(self, number: int, what: str = "") -> CaptureError:
         """Return the error for a capture that ends after frame ``number``. ``what``: why, such as "is damaged"."""
-        if self.trouble or what:
-            return CaptureError(f"{self.name}: the capture {self.trouble or what} after frame {number}")
+        if self.failure or what:
+            return CaptureError(f"{self.name}: the capture {self.failure or what} after frame {number}")
         return CutOff(f"{self.name}: the capture is cut off after frame {number}")
 
     def position(self) -> int:

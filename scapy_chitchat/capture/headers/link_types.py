@@ -131,13 +131,13 @@ def _radiotap(data: bytes, offset: int) -> NextHeader | None:
     size, present = struct.unpack_from("<HI", data, offset + 2)
     if not present & _RADIOTAP_FLAGS:
         return NextHeader(_wireless, offset + size)
-    place, more = 8, present
+    position, more = 8, present
     while more & _RADIOTAP_MORE:
-        (more,) = struct.unpack_from("<I", data, offset + place)
-        place += 4
+        (more,) = struct.unpack_from("<I", data, offset + position)
+        position += 4
     if present & _RADIOTAP_TIME:  # eight bytes, aligned to eight
-        place = (place + 7) // 8 * 8 + 8
-    return NextHeader(_wireless_padded if data[offset + place] & _RADIOTAP_PADDED else _wireless, offset + size)
+        position = (position + 7) // 8 * 8 + 8
+    return NextHeader(_wireless_padded if data[offset + position] & _RADIOTAP_PADDED else _wireless, offset + size)
 
 
 def _prism(data: bytes, offset: int) -> NextHeader | None:
@@ -157,16 +157,16 @@ def _nflog(data: bytes, offset: int) -> NextHeader | None:
     Both byte orders are tried: only the right one leads to the end of the list. Raises IndexError if neither does.
     """
     for order in "<>":
-        place = offset + 4
-        while place + 4 <= len(data):
-            size, kind = struct.unpack_from(order + "HH", data, place)
+        position = offset + 4
+        while position + 4 <= len(data):
+            size, kind = struct.unpack_from(order + "HH", data, position)
             if size < 4:
                 break
             if kind == _NFLOG_PAYLOAD:
-                return NextHeader(ip, place + 4)
-            place += (size + 3) // 4 * 4
+                return NextHeader(ip, position + 4)
+            position += (size + 3) // 4 * 4
         else:
-            if place >= len(data):
+            if position >= len(data):
                 return None
     raise IndexError
 
@@ -195,17 +195,17 @@ _ERF_IP = {22, 23}
 
 def _erf(data: bytes, offset: int) -> NextHeader | None:
     """Read a record of Endace's capture cards: a header of 16 bytes, extension headers, and a frame."""
-    kind, place = data[offset + 8], offset + 16
+    kind, position = data[offset + 8], offset + 16
     more = kind & 0x80
     while more:
-        more = data[place] & 0x80
-        place += 8
+        more = data[position] & 0x80
+        position += 8
     kind &= 0x7F
     if kind in _ERF_ETHERNET:
-        return NextHeader(ethernet, place + 2)
+        return NextHeader(ethernet, position + 2)
     if kind in _ERF_HDLC:
-        return NextHeader(cisco_hdlc, place)
-    return NextHeader(ip, place) if kind in _ERF_IP else None
+        return NextHeader(cisco_hdlc, position)
+    return NextHeader(ip, position) if kind in _ERF_IP else None
 
 
 _JUNIPER_MAGIC = b"MGC"
@@ -219,12 +219,12 @@ def _juniper(opener: Opener) -> Opener:
     def opened(data: bytes, offset: int) -> NextHeader | None:
         if data[offset : offset + 3] != _JUNIPER_MAGIC:  # old releases write no header
             return NextHeader(opener, offset)
-        flags, place = data[offset + 3], offset + 4
+        flags, position = data[offset + 3], offset + 4
         if flags & _JUNIPER_EXTENSIONS:
-            place += 2 + u16(data, place)
+            position += 2 + u16(data, position)
         if not flags & _JUNIPER_WITHOUT_LINK:
-            return NextHeader(opener, place)
-        return NextHeader(ip, place + 4) if struct.unpack_from("<I", data, place)[0] in _JUNIPER_IP else None
+            return NextHeader(opener, position)
+        return NextHeader(ip, position + 4) if struct.unpack_from("<I", data, position)[0] in _JUNIPER_IP else None
 
     return opened
 
@@ -233,13 +233,13 @@ def tzsp(data: bytes, offset: int) -> NextHeader | None:
     """Read a header of the TaZmen Sniffer Protocol. It has the type of the captured frame that follows, and tags."""
     if data[offset] != 1 or data[offset + 1] > 1:
         return None
-    kind, place = u16(data, offset + 2), offset + 4
-    while data[place] != _TZSP_END:
-        place += 1 if data[place] == _TZSP_PADDING else 2 + data[place + 1]
+    kind, position = u16(data, offset + 2), offset + 4
+    while data[position] != _TZSP_END:
+        position += 1 if data[position] == _TZSP_PADDING else 2 + data[position + 1]
     opener = _TZSP.get(kind)
     if opener is None:
-        return NextHeader(unknown, place, f"TZSP with protocol {kind}")
-    return NextHeader(opener, place + 1, "tzsp")
+        return NextHeader(unknown, position, f"TZSP with protocol {kind}")
+    return NextHeader(opener, position + 1, "tzsp")
 
 
 _TZSP_END, _TZSP_PADDING = 1, 0

@@ -41,32 +41,32 @@ _ERSPAN_2, _ERSPAN_3, _TRANSPARENT_ETHERNET, _PPTP, _WCCP = 0x88BE, 0x22EB, 0x65
 def gre(data: bytes, offset: int) -> NextHeader | None:
     """Read a GRE header (RFC 2784 and 2890), also with PPP in it (PPTP)."""
     flags, kind = u16(data, offset), u16(data, offset + 2)
-    version, place = flags & 7, offset + 4
+    version, position = flags & 7, offset + 4
     if version > 1 or flags & _ROUTING or (version == 1 and kind != _PPTP):
         return None
     if flags & _CHECKSUM:
-        place += 4
+        position += 4
     key = None
     if flags & _KEY:
-        (key,) = struct.unpack_from(">I", data, place)
-        place += 4
+        (key,) = struct.unpack_from(">I", data, position)
+        position += 4
     if flags & _SEQUENCE:
-        place += 4
+        position += 4
     if version == 1:
-        return NextHeader(ppp, place + (4 if flags & _ACKNOWLEDGEMENT else 0), "pptp")
+        return NextHeader(ppp, position + (4 if flags & _ACKNOWLEDGEMENT else 0), "pptp")
     if kind == _ERSPAN_2:
-        return NextHeader(_erspan_2, place) if flags & _SEQUENCE else NextHeader(ethernet, place, "erspan")
+        return NextHeader(_erspan_2, position) if flags & _SEQUENCE else NextHeader(ethernet, position, "erspan")
     if kind == _ERSPAN_3:
-        return NextHeader(_erspan_3, place)
+        return NextHeader(_erspan_3, position)
     if kind == _TRANSPARENT_ETHERNET and key is not None:
         text = f"nvgre {key >> 8}"
-        return NextHeader(ethernet, place, text, text)
+        return NextHeader(ethernet, position, text, text)
     if kind == _WCCP:
-        return NextHeader(ip, place if data[place] >> 4 == 4 else place + 4, "gre")
+        return NextHeader(ip, position if data[position] >> 4 == 4 else position + 4, "gre")
     opener = ETHERTYPES.get(kind)
     if opener is None:
-        return NextHeader(unknown, place, f"GRE with protocol 0x{kind:04x}") if kind else None
-    return NextHeader(opener, place, "gre" if key is None else f"gre {key}")
+        return NextHeader(unknown, position, f"GRE with protocol 0x{kind:04x}") if kind else None
+    return NextHeader(opener, position, "gre" if key is None else f"gre {key}")
 
 
 def _erspan_2(data: bytes, offset: int) -> NextHeader | None:
@@ -173,10 +173,10 @@ def _gue(data: bytes, offset: int) -> NextHeader | None:
         return _inner_ip(data, offset, "gue")
     if version or data[offset] & _GUE_CONTROL:
         return None
-    opener, place = OVER_IPV4.get(data[offset + 1]), offset + 4 + (data[offset] & 0x1F) * 4
+    opener, position = OVER_IPV4.get(data[offset + 1]), offset + 4 + (data[offset] & 0x1F) * 4
     if opener is None:
-        return NextHeader(unknown, place, f"GUE with IP protocol {data[offset + 1]}")
-    return _named("gue", opener(data, place))
+        return NextHeader(unknown, position, f"GUE with IP protocol {data[offset + 1]}")
+    return _named("gue", opener(data, position))
 
 
 def _fou(data: bytes, offset: int) -> NextHeader | None:
@@ -201,12 +201,12 @@ def _l2tp(data: bytes, offset: int) -> NextHeader | None:
         return _l2tp_3(data, offset + 8, int.from_bytes(data[offset + 4 : offset + 8], "big"))
     if version != 2:
         return None
-    place = offset + (4 if flags & _L2TP_LENGTH else 2)
-    text = f"l2tp {u16(data, place)}/{u16(data, place + 2)}"
-    place += 4 + (4 if flags & _L2TP_SEQUENCE else 0)
+    position = offset + (4 if flags & _L2TP_LENGTH else 2)
+    text = f"l2tp {u16(data, position)}/{u16(data, position + 2)}"
+    position += 4 + (4 if flags & _L2TP_SEQUENCE else 0)
     if flags & _L2TP_OFFSET:
-        place += 2 + u16(data, place)
-    return NextHeader(ppp, place, text)
+        position += 2 + u16(data, position)
+    return NextHeader(ppp, position, text)
 
 
 def _l2tp_3(data: bytes, offset: int, session: int) -> NextHeader | None:
@@ -226,17 +226,17 @@ def _gtp_u(data: bytes, offset: int) -> NextHeader | None:
     flags = data[offset]
     if flags >> 4 != 3 or data[offset + 1] != _GTP_DATA:
         return None
-    place, following = offset + 8, 0
+    position, following = offset + 8, 0
     if flags & _GTP_MORE:
         following = data[offset + 11] if flags & _GTP_EXTENSION else 0
-        place = offset + 12
+        position = offset + 12
     while following:
-        size = data[place] * 4
+        size = data[position] * 4
         if not size:
             return None
-        place += size
-        following = data[place - 1]
-    return _inner_ip(data, place, f"gtp-u 0x{int.from_bytes(data[offset + 4 : offset + 8], 'big'):08x}")
+        position += size
+        following = data[position - 1]
+    return _inner_ip(data, position, f"gtp-u 0x{int.from_bytes(data[offset + 4 : offset + 8], 'big'):08x}")
 
 
 def _teredo(data: bytes, offset: int) -> NextHeader | None:

@@ -49,16 +49,16 @@ def interface_name(word: str, way: str) -> str:
 
 def open_backend(settings: LiveSettings, names: Sequence[str]) -> PacketSocket | CapturingProgram:
     """Begin to capture in the first way that works. Raises CaptureError with the reasons, and with advice."""
-    how = {"tunnels": settings.tunnels, "promiscuous": settings.promiscuous}
+    options = {"tunnels": settings.tunnels, "promiscuous": settings.promiscuous}
     reasons = []
     if _has_sockets(settings.way):
         with suppress(PermissionError):
-            return PacketSocket(names, settings.ports, **how)
+            return PacketSocket(names, settings.ports, **options)
     elif settings.way == "socket":
         raise CaptureError("only Linux has packet sockets: leave out --capture-with")
     for name in (name for name in PROGRAMS if settings.way in ("auto", name)):
         try:
-            *others, last = commands(name, names, settings.ports, **how)
+            *others, last = commands(name, names, settings.ports, **options)
             for command in others:
                 with suppress(CaptureError):
                     return CapturingProgram(name, command, names[0])
@@ -66,17 +66,19 @@ def open_backend(settings: LiveSettings, names: Sequence[str]) -> PacketSocket |
         except CaptureError as error:
             reasons.append(str(error).rstrip("."))
     if _has_sockets(settings.way):
-        special = [reason for reason in reasons if not _is_about_rights(reason)]
+        special = [reason for reason in reasons if not _is_permission_problem(reason)]
         raise CaptureError(
             "; ".join([f"capturing needs root or CAP_NET_RAW: {privileges.how_to_get_the_right()}", *special])
         )
-    is_forbidden = all(map(_is_about_rights, reasons)) and (settings.way == "auto" or "installed" not in reasons[0])
+    is_forbidden = all(map(_is_permission_problem, reasons)) and (
+        settings.way == "auto" or "installed" not in reasons[0]
+    )
     if is_forbidden:
         reasons.append(privileges.how_to_get_the_right(on_any=ANY in names))
     raise CaptureError("; ".join(reasons))
 
 
-def _is_about_rights(reason: str) -> bool:
+def _is_permission_problem(reason: str) -> bool:
     return any(word in reason.lower() for word in ("permission", "permitted", "not installed", "npcap"))
 
 

@@ -28,7 +28,7 @@ _VLANS = (0x8100, 0x88A8)
 _IPV4, _IPV6 = 0x0800, 0x86DD
 _FRAGMENT, _AUTHENTICATION = 44, 51
 _OTHER_EXTENSIONS = (0, 43, _AUTHENTICATION, 60)
-_IS_FRAGMENT = 0x3FFF
+_FRAGMENT_BITS = 0x3FFF
 _MAX_PORTS = 50
 """With more ports than this, the kernel passes all UDP, because the program's jumps would get too long."""
 
@@ -56,8 +56,8 @@ class _FilterProgram:
     def program(self) -> bytes:
         """Return the filter program in the binary form that the kernel reads."""
         out = b""
-        for place, (operation, value, *targets) in enumerate(self.code):
-            jumps = [self.labels[name] - place - 1 if name else 0 for name in targets]
+        for index, (operation, value, *targets) in enumerate(self.code):
+            jumps = [self.labels[name] - index - 1 if name else 0 for name in targets]
             out += struct.pack("@HBBI", operation, *jumps, value)
         return out
 
@@ -70,9 +70,9 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
     """
     if len(ports) > _MAX_PORTS:
         ports = ()
-    announced = set(_VLANS)
+    accepted_ethertypes = set(_VLANS)
     if tunnels:
-        announced |= set(ETHERTYPES) - {_IPV4, _IPV6}
+        accepted_ethertypes |= set(ETHERTYPES) - {_IPV4, _IPV6}
     code = _FilterProgram()
     if interfaces:
         code.add(_LOAD_WORD, _INTERFACE)
@@ -86,13 +86,13 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
     code.label("any way")
     code.add(_LOAD_WORD, _PROTOCOL)
     code.compare([_IPV6], "IPv6")
-    code.compare(sorted(announced), "take IPv4")
+    code.compare(sorted(accepted_ethertypes), "take IPv4")
     code.add(_IF_EQUAL, _IPV4, "", "drop IPv4")
     code.add(_LOAD_BYTE, _IP + 9)
     code.compare(sorted({*OVER_IPV4, _AUTHENTICATION}) if tunnels else (), "take IPv4")
     code.add(_IF_EQUAL, PROTOCOL_UDP, "", "drop IPv4")
     code.add(_LOAD_HALF, _IP + 6)
-    code.add(_IF_SET, _IS_FRAGMENT, "take IPv4")
+    code.add(_IF_SET, _FRAGMENT_BITS, "take IPv4")
     code.add(_LOAD_BYTE, _IP)
     code.add(_AND, 15)
     code.add(_SHIFT_LEFT, 2)
@@ -108,23 +108,23 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
 
 
 def _compare_datagram(
-    code: _FilterProgram, name: str, loads: tuple[int, int], place: int, ports: Collection[int], tunnels: bool
+    code: _FilterProgram, name: str, loads: tuple[int, int], udp_at: int, ports: Collection[int], tunnels: bool
 ) -> None:
     """Append instructions that accept only UDP datagrams from or to ``ports``, or all if ``ports`` is empty.
 
     ``name``: "IPv4" or "IPv6", for the labels. ``loads``: the codes of the instructions that load 16 and 32 bits.
-    ``place``: the offset of the UDP header, but for IPv4 that of the IP header, whose length the kernel adds.
+    ``udp_at``: the offset of the UDP header, but for IPv4 that of the IP header, whose length the kernel adds.
     ``tunnels``: accept tunnels over UDP, too.
     """
-    half, word = loads
+    load_half, load_word = loads
     wanted = {*ports, *(PORTS if tunnels else ())}
     for offset in (0, 2) if ports else ():
-        code.add(half, place + offset)
+        code.add(load_half, udp_at + offset)
         code.compare(sorted(wanted), f"take {name}")
     if not ports:
         code.add(_RETURN, LARGEST_FRAME)
     elif tunnels:
-        code.add(word, place + 8)
+        code.add(load_word, udp_at + 8)
         code.compare([int.from_bytes(VXLAN_START, "big")], f"take {name}")
     code.label(f"drop {name}")
     code.add(_RETURN, 0)
@@ -136,7 +136,7 @@ def udp_expression(ports: Collection[int] = (), *, tunnels: bool = False) -> str
     """Return the filter of ``udp_filter`` in the language of pcap-filter(7)."""
     ports = () if len(ports) > _MAX_PORTS else ports
     terms = [f"udp port {port}" for port in sorted({*ports, *(PORTS if tunnels else ())})] if ports else ["udp"]
-    terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {_IS_FRAGMENT} != 0)")
+    terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {_FRAGMENT_BITS} != 0)")
     terms += [f"ip6[6] = {header}" for header in (_FRAGMENT, *_OTHER_EXTENSIONS)]
     # not the word "vlan", which is an error on links without VLANs, such as loopback
     terms += [f"ether proto {kind}" for kind in sorted(set(ETHERTYPES) - {_IPV4, _IPV6} if tunnels else _VLANS)]

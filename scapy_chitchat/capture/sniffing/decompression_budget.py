@@ -46,7 +46,7 @@ def without_oversized(datagrams: Iterable[Datagram], counters: Counters) -> Iter
             (is_small and unpacked <= SMALLEST_ITEM * free_items)
             or type_of(data) is None
             or (is_small and count_items(data, free_items) is not None)
-            or budget.pays_for(datagram, unpacked)
+            or budget.try_charge(datagram, unpacked)
         ):
             yield datagram
         else:
@@ -59,7 +59,7 @@ class _Budget:
         self._buckets: dict[object, tuple[float, float]] = {}
         """(work left, time of the last update in seconds) by (address, port), by address, and under None for all."""
 
-    def pays_for(self, datagram: Datagram, unpacked: int) -> bool:
+    def try_charge(self, datagram: Datagram, unpacked: int) -> bool:
         """Return True if a message may be read. The work to find that out is charged, too."""
         if len(self._buckets) > _MAX_BUCKETS:
             self._buckets = {None: self._buckets[None]}
@@ -67,11 +67,11 @@ class _Budget:
         for key, rate in zip(((datagram.source, datagram.source_port), datagram.source, None), RATES, strict=True):
             work, since = self._buckets.get(key, (rate * BURST_SECONDS, now))
             left[key] = min(work + max(now - since, 0) * rate, rate * BURST_SECONDS)
-        for_bytes = unpacked // BYTES_PER_ITEM
-        most = int(min(left.values())) - for_bytes
-        if most <= 0:
+        byte_cost = unpacked // BYTES_PER_ITEM
+        max_items = int(min(left.values())) - byte_cost
+        if max_items <= 0:
             return False
-        items = count_items(datagram.data, most)
-        cost = for_bytes + (most if items is None else items)
+        items = count_items(datagram.data, max_items)
+        cost = byte_cost + (max_items if items is None else items)
         self._buckets.update((key, (work - cost, now)) for key, work in left.items())
         return items is not None

@@ -36,7 +36,7 @@ BUFFER_MIB = 64
 """The size of the program's kernel buffer, and also of our own queue of frames."""
 POLL_SECONDS = 0.02
 """How long to wait for frames before None is yielded."""
-PATIENCE = 30.0
+START_TIMEOUT = 30.0
 """Seconds for the program to start. On Windows, the user may be asked for permission."""
 
 _FRAME_COST = 400
@@ -62,10 +62,10 @@ def commands(
                 "tcpdump can only capture on one interface: specify just one, or install Wireshark's dumpcap"
             )
         return [[path, *options, "-U", "-n", "-B", str(BUFFER_MIB * 1024), "-i", interfaces[0], expression]]
-    each = [word for interface in interfaces for word in ("-i", interface)]
+    interface_options = [word for interface in interfaces for word in ("-i", interface)]
     if len(interfaces) > 1:  # it then queues the frames of its threads, by default only 1,000
         options += ["-C", str(BUFFER_MIB << 20), "-N", str((BUFFER_MIB << 20) // _FRAME_COST)]
-    plain = [path, *options, "-q", "-B", str(BUFFER_MIB), "-f", expression, *each]
+    plain = [path, *options, "-q", "-B", str(BUFFER_MIB), "-f", expression, *interface_options]
     # only this link type says on which interface a frame was; libpcap has it since 1.10
     return [[*plain, "-y", "LINUX_SLL2"], plain] if sys.platform == "linux" and [*interfaces] == [ANY] else [plain]
 
@@ -83,12 +83,12 @@ class CapturingProgram:
         self.is_drained = False
         self._remarks = Remarks(b"", name_option(interface), b"")
         self._frames: deque[Frame] = deque()
-        self._read_bytes = self._taken_bytes = self._no_room = self._dropped = 0
+        self._read_bytes = self._taken_bytes = self._queue_drops = self._dropped = 0
         self._lines: deque[str] = deque(maxlen=10)
         self._capture: CaptureFile | None = None
-        self._trouble = ""
+        self._read_error = ""
         self._is_listening = False
-        self.taken: list[str] = []
+        self.reported_interfaces: list[str] = []
         """The names of the interfaces that dumpcap says it is capturing on."""
         self._process = subprocess.Popen(
             [sys.executable, "-I", "-S", supervisor.__file__, *command],
@@ -99,7 +99,7 @@ class CapturingProgram:
             start_new_session=True,  # so that Ctrl-C doesn't stop it before we have the last frames
             creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
         )
-        self._orders = cast("IO[bytes]", self._process.stdin)
+        self._supervisor_input = cast("IO[bytes]", self._process.stdin)
         self._threads = [Thread(target=read, daemon=True) for read in (self._read_frames, self._read_lines)]
         for thread in self._threads:
             thread.start()
@@ -115,7 +115,7 @@ class CapturingProgram:
         return self._capture.linktype if self._capture else None
 
     def _wait_for_start(self) -> None:
-        until = time.monotonic() + PATIENCE
+        until = time.monotonic() + START_TIMEOUT
         while self.linktype is None and time.monotonic() < until:
             if not self._threads[0].is_alive():
                 raise self._failure()
@@ -123,15 +123,15 @@ class CapturingProgram:
                 until = min(until, time.monotonic() + 1)
             time.sleep(POLL_SECONDS)
         if self.linktype is None and not self._is_listening:
-            raise CaptureError(f"{self.program} did not start capturing within {PATIENCE:g} s")
+            raise CaptureError(f"{self.program} did not start capturing within {START_TIMEOUT:g} s")
         until = time.monotonic() + 0.5  # dumpcap has printed "Capturing on" by now, but another thread reads it
-        while self.program == "dumpcap" and not self.taken and time.monotonic() < until:
+        while self.program == "dumpcap" and not self.reported_interfaces and time.monotonic() < until:
             time.sleep(POLL_SECONDS)
 
     def _failure(self) -> CaptureError:
         self.close()
-        said = " ".join(self.news()[:2]) or self._trouble or f"{self.program} exited without an error message"
-        return CaptureError(said)
+        message = " ".join(self.news()[:2]) or self._read_error or f"{self.program} exited without an error message"
+        return CaptureError(message)
 
     def _read_frames(self) -> None:
         """Move frames from the pipe to the queue. If that is full, drop them here, where we can count them at once."""
@@ -140,7 +140,7 @@ class CapturingProgram:
             self._capture = CaptureFile(cast("IO[bytes]", self._process.stdout))
             for frame in self._capture:
                 if self._read_bytes - self._taken_bytes > BUFFER_MIB << 20:
-                    self._no_room += 1
+                    self._queue_drops += 1
                     continue
                 if not isinstance(frame, RemarkedFrame):
                     frame = RemarkedFrame(*frame)
@@ -148,21 +148,21 @@ class CapturingProgram:
                 self._read_bytes += len(frame.data) + _FRAME_COST
                 self._frames.append(frame)
         except CaptureError:
-            self._trouble = f"{self.program} did not write a complete capture"
+            self._read_error = f"{self.program} did not write a complete capture"
 
     def _read_lines(self) -> None:
         for raw in cast("IO[bytes]", self._process.stderr):
             line = raw.decode(errors="replace").strip()
             self._is_listening |= "listening on " in line
             if line.startswith("Capturing on "):
-                self.taken = re.findall(r"'(.*?)'(?=,| and|$)", line)
+                self.reported_interfaces = re.findall(r"'(.*?)'(?=,| and|$)", line)
             if drops := _DROPS.search(line):  # tcpdump gives the total so far, dumpcap each interface at the end
                 self._dropped = int(drops[1]) if drops[1] else self._dropped + int(drops[2])
             elif line and not _ROUTINE.match(line):
                 self._lines.append(line)
 
     def __iter__(self) -> Iterator[Frame | None]:
-        frames, idle, asked = self._frames, 0.0, time.monotonic()
+        frames, idle, last_request = self._frames, 0.0, time.monotonic()
         while True:
             has_ended = not self._threads[0].is_alive()
             for _ in range(len(frames)):
@@ -171,10 +171,10 @@ class CapturingProgram:
                 yield frame
             if has_ended:
                 raise self._failure()
-            if self.program == "tcpdump" and os.name == "posix" and time.monotonic() > asked + 2:
-                asked = time.monotonic()
+            if self.program == "tcpdump" and os.name == "posix" and time.monotonic() > last_request + 2:
+                last_request = time.monotonic()
                 with suppress(OSError):
-                    os.write(self._orders.fileno(), b"\n")
+                    os.write(self._supervisor_input.fileno(), b"\n")
             if not frames:
                 self.is_drained = idle >= PROGRAMS[self.program]  # in polls: the clock also runs during Ctrl-Z
                 yield None
@@ -183,7 +183,7 @@ class CapturingProgram:
 
     def dropped(self) -> int:
         """Return how many frames have been dropped so far. dumpcap only reports its own drops when it exits."""
-        return self._dropped + self._no_room
+        return self._dropped + self._queue_drops
 
     def news(self) -> list[str]:
         """Return the program's warnings and errors since the last call."""
@@ -194,7 +194,7 @@ class CapturingProgram:
     def close(self) -> None:
         """Stop the program, and wait for its final output."""
         with suppress(OSError):
-            self._orders.close()
+            self._supervisor_input.close()
         with suppress(subprocess.TimeoutExpired):
             self._process.wait(3)
         for thread, pipe in zip(self._threads, (self._process.stdout, self._process.stderr), strict=True):

@@ -32,7 +32,7 @@ from scapy_chitchat.capture.sniffing.dumpcap_tcpdump import CapturingProgram
 from scapy_chitchat.capture.sniffing.packet_socket import ANY, PacketSocket
 from scapy_chitchat.capture.sniffing.recording import Recording
 from scapy_chitchat.capture.sniffing.timers import ChoreTimer, LossReports
-from scapy_chitchat.capture.sniffing.userspace_filter import OwnPackets
+from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter
 from scapy_chitchat.capture.writing import WriteError
 from scapy_chitchat.net.interfaces import LinkWatch
 from scapy_chitchat.util.signals import end_at_once, on_ctrl_c, on_signals
@@ -41,7 +41,7 @@ from scapy_chitchat.util.text import counted
 FRAGMENTS_WAIT = 5.0
 """Seconds after which a datagram with missing fragments is reported as lost."""
 SHOW_AFTER_END = 1.5
-"""How many seconds we keep yielding the backlog after the deadline. The rest is only saved, so that we exit promptly."""
+"""How many seconds we keep yielding the backlog after the deadline. The rest is only saved, to exit promptly."""
 _FRAMES_PER_TICK = 64
 """How often a busy capture ticks. Lower values cost more per frame, and higher ones delay the chores."""
 _NANOSECOND_DECIMALS = 9
@@ -89,8 +89,8 @@ class LiveSource:
             opened.enter_context(on_signals(["SIGUSR2"], self._timer.flush_requested))
             self._opened = opened.pop_all()
         self._links = LinkWatch([] if ANY in self.names or not hasattr(socket, "AF_PACKET") else self.names)
-        self._own = OwnPackets(settings.ports, tunnels=settings.tunnels)
-        self._incoming = self._own.of(self._backend) if settings.ports else iter(self._backend)
+        self._filter = PortFilter(settings.ports, tunnels=settings.tunnels)
+        self._incoming = self._filter.select(self._backend) if settings.ports else iter(self._backend)
 
     @property
     def delay(self) -> int:
@@ -143,8 +143,8 @@ class LiveSource:
         try:
             for frame in self._incoming:
                 if frame is None:
-                    now = (self._own.skipped_at or time.time_ns()) - backend.delay
-                    if deadline.is_late(now) and (backend.is_drained or self._own.skipped_at):
+                    now = (self._filter.skipped_at or time.time_ns()) - backend.delay
+                    if deadline.is_late(now) and (backend.is_drained or self._filter.skipped_at):
                         break
                 else:
                     now = frame.time if frame.decimals == _NANOSECOND_DECIMALS else frame.nanoseconds
@@ -156,7 +156,7 @@ class LiveSource:
                         recording.frame(frame)
                     yield frame
                 countdown -= 1
-                if countdown and (frame or self._own.skipped_at):
+                if countdown and (frame or self._filter.skipped_at):
                     continue
                 countdown = _FRAMES_PER_TICK
                 if self._timer.start_if_due(time.monotonic()):
@@ -177,7 +177,7 @@ class LiveSource:
         clock = time.monotonic()
         self._is_over = self._deadline.has_passed
         self._deadline.synchronize()
-        for frame in self._own.overdue(now):
+        for frame in self._filter.overdue(now):
             if self._recording:
                 self._recording.frame(frame)
             yield frame
@@ -239,9 +239,12 @@ class LiveSource:
     @property
     def place(self) -> str:
         """The interfaces in words, such as "eth0, eth1"."""
-        taken = self._backend.taken if isinstance(self._backend, CapturingProgram) else []
-        if taken and not {*self.names} <= {*taken, *(each.rpartition(": ")[2] for each in taken)}:
-            return ", ".join(taken)  # dumpcap also accepts a number, or the start of a description
+        reported_interfaces = self._backend.reported_interfaces if isinstance(self._backend, CapturingProgram) else []
+        if reported_interfaces and not {*self.names} <= {
+            *reported_interfaces,
+            *(name.rpartition(": ")[2] for name in reported_interfaces),
+        }:
+            return ", ".join(reported_interfaces)  # dumpcap also accepts a number, or the start of a description
         return "all interfaces" if ANY in self.names else ", ".join(self.names)
 
     @property

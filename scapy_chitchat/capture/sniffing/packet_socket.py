@@ -45,14 +45,14 @@ _TIMESPEC = struct.Struct("@ll")
 _MEMBERSHIP = struct.Struct("@iHH8x")
 _PROMISCUOUS = 1
 _AUXDATA = struct.Struct("@I10xHHH")
-"""Part of ``struct tpacket_auxdata``: the status, the IP offset, and the VLAN tag that the kernel removed (TCI, TPID)."""
+"""From ``tpacket_auxdata``: the status, the IP offset, and the VLAN tag that the kernel removed (TCI, TPID)."""
 _HAS_TAG = 0x10
 """The bit of the status that is set if the frame had a VLAN tag."""
 _TAG = struct.Struct("!HH")
 _MAX_SENDERS = 4096
 
 
-class _Common(NamedTuple):
+class _FrameTemplate(NamedTuple):
     """What all frames with the same socket address have in common. It is cached, so that we only build it once."""
 
     header: bytes
@@ -99,7 +99,7 @@ class PacketSocket:
             if is_bound:
                 self._socket.bind((names[0], _ALL_PROTOCOLS))
             else:
-                self._forget_what_came()
+                self._discard_early_packets()
             for index in named if promiscuous else ():  # the kernel ends it with the socket
                 self._socket.setsockopt(_SOL_PACKET, _PACKET_ADD_MEMBERSHIP, _MEMBERSHIP.pack(index, _PROMISCUOUS, 0))
         except BaseException:
@@ -108,9 +108,11 @@ class PacketSocket:
 
     def _prepare(self, program: bytes) -> None:
         receiver = self._socket
-        kept = ctypes.create_string_buffer(program)
+        program_buffer = ctypes.create_string_buffer(program)
         count = len(program) // 8
-        receiver.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("@HP", count, ctypes.addressof(kept)))
+        receiver.setsockopt(
+            socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("@HP", count, ctypes.addressof(program_buffer))
+        )
         receiver.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
         receiver.setsockopt(_SOL_PACKET, _PACKET_AUXDATA, 1)
         receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("@ll", 0, int(IDLE_SECONDS * 1_000_000)))
@@ -119,7 +121,7 @@ class PacketSocket:
         except PermissionError:
             receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER)
 
-    def _forget_what_came(self) -> None:
+    def _discard_early_packets(self) -> None:
         """Discard the packets that arrived before the filter was attached, and reset the drop count."""
         with suppress(BlockingIOError):
             for _ in range(_MAX_SENDERS):  # more than fit into the small buffer from before the filter
@@ -129,17 +131,17 @@ class PacketSocket:
 
     def __iter__(self) -> Iterator[Frame | None]:
         buffer = memoryview(bytearray(LARGEST_FRAME))
-        room = socket.CMSG_SPACE(_TIMESPEC.size) + socket.CMSG_SPACE(_AUXDATA.size)
-        receive, into = self._socket.recvmsg_into, [buffer]
-        seconds_and_rest, tag_of, linktype, new = _TIMESPEC.unpack, _AUXDATA.unpack, self.linktype, tuple.__new__
+        ancillary_size = socket.CMSG_SPACE(_TIMESPEC.size) + socket.CMSG_SPACE(_AUXDATA.size)
+        receive, buffers = self._socket.recvmsg_into, [buffer]
+        unpack_time, unpack_auxdata, linktype, new = _TIMESPEC.unpack, _AUXDATA.unpack, self.linktype, tuple.__new__
         tag_at = 12 if linktype == ETHERNET else 14
         # as plain numbers: sums of Python's named flags cost more than the rest of a turn
         wait, at_once = int(socket.MSG_TRUNC), int(socket.MSG_TRUNC | socket.MSG_DONTWAIT)
-        senders: dict[Any, _Common] = {}
+        templates: dict[Any, _FrameTemplate] = {}
         number, flags = 0, at_once
         while True:
             try:
-                size, notes, _, sender = receive(into, room, flags)
+                size, ancillary, _, sender = receive(buffers, ancillary_size, flags)
             except BlockingIOError:
                 yield None  # and then wait for a moment
                 flags = wait
@@ -151,35 +153,37 @@ class PacketSocket:
                 continue
             flags = at_once
             number += 1
-            if sender not in senders:
-                if len(senders) >= _MAX_SENDERS:
-                    senders.clear()
-                senders[sender] = self._describe(*sender)
-            header, start, interface, attributes = senders[sender]
-            (_, _, timestamp), (_, _, auxdata) = notes
-            seconds, rest = seconds_and_rest(timestamp)
-            status, ip_at, tag, tag_type = tag_of(auxdata)
+            if sender not in templates:
+                if len(templates) >= _MAX_SENDERS:
+                    templates.clear()
+                templates[sender] = self._template_for(*sender)
+            header, start, interface, attributes = templates[sender]
+            (_, _, timestamp), (_, _, auxdata) = ancillary
+            seconds, nanoseconds = unpack_time(timestamp)
+            status, ip_at, tag, tag_type = unpack_auxdata(auxdata)
             start = ip_at if start is None else start
             data = header + buffer[start:size]
             size += len(header) - start
             if status & _HAS_TAG:
                 data = b"".join((data[:tag_at], _TAG.pack(tag_type, tag), data[tag_at:]))
                 size += _TAG.size
-            frame = new(RemarkedFrame, (number, seconds * 1_000_000_000 + rest, 9, linktype, data, size, interface, 0))
+            frame = new(
+                RemarkedFrame, (number, seconds * 1_000_000_000 + nanoseconds, 9, linktype, data, size, interface, 0)
+            )
             frame.__dict__ = attributes
             yield frame
 
-    def _describe(self, name: str, protocol: int, direction: int, kind: int, address: bytes) -> _Common:
+    def _template_for(self, name: str, protocol: int, direction: int, kind: int, address: bytes) -> _FrameTemplate:
         """Return what the frames from this socket address have in common. The arguments are the address's fields."""
         remarks = Remarks(direction_option(outgoing=direction == _OUTGOING), name_option(name), b"")
         number = self._numbers.setdefault(name, len(self._numbers))
         attributes: dict[str, object] = {"remarks": remarks, "processes": _NO_PROCESSES}
         if self.linktype == ETHERNET:
-            return _Common(b"", 0, number, attributes)
+            return _FrameTemplate(b"", 0, number, attributes)
         header = _COOKED_HEADER.pack(direction, kind, len(address), address, protocol)
         if kind in (ETHERNET_HARDWARE, LOOPBACK_HARDWARE):  # keep the frame's EtherType: it may start a VLAN tag
-            return _Common(header[:-2], 12, number, attributes)
-        return _Common(header, None, number, attributes)
+            return _FrameTemplate(header[:-2], 12, number, attributes)
+        return _FrameTemplate(header, None, number, attributes)
 
     def take_link_down(self) -> bool:
         """Return True if a link has gone down since the last call."""

@@ -52,7 +52,7 @@ def account_for(user: str) -> Account | None:
         return None
     sudo = os.environ.get("SUDO_UID", "")
     account = _account(user or (sudo if sudo.isdecimal() else "nobody"))
-    if not any(account.uid in each for each in _user_ids()):
+    if not any(account.uid in id_range for id_range in _user_ids()):
         if user:
             raise CaptureError(f"this user namespace has no user {user}: leave out --user")
         return None  # as after unshare -r: outside, this root is an ordinary user
@@ -91,7 +91,7 @@ def _set_groups(groups: list[int]) -> None:
 
 
 @contextmanager
-def _changing() -> Iterator[None]:
+def _explain_failure() -> Iterator[None]:
     """Convert a failure to change the user or groups into a CaptureError with advice."""
     try:
         yield
@@ -109,7 +109,7 @@ def acting_as(account: Account | None) -> Iterator[None]:
         yield
         return
     gid, groups = os.getegid(), os.getgroups()
-    with _changing():
+    with _explain_failure():
         _set_groups(account.groups)
         os.setegid(account.gid)
         os.seteuid(account.uid)
@@ -130,7 +130,7 @@ def drop(account: Account | None) -> str:
     if account and not account.uid:
         return ""
     folders = _open_module_folders() if hasattr(os, "O_DIRECTORY") else {}
-    with _changing():
+    with _explain_failure():
         if account:
             if sys.platform == "linux":
                 ctypes.CDLL(None).prctl(_PR_SET_KEEPCAPS, 1, 0, 0, 0)
@@ -170,21 +170,21 @@ def _reach_modules_by_descriptor(folders: dict[str, int]) -> str:
 
     Return the folder of a package that is still unreadable, or an empty text.
     """
-    unreadable, instead = [], {}
+    unreadable, proc_paths = [], {}
     for folder, descriptor in folders.items():
         if os.access(folder, os.R_OK | os.X_OK):
             os.close(descriptor)
         else:
-            instead[folder] = f"/proc/self/fd/{descriptor}"
+            proc_paths[folder] = f"/proc/self/fd/{descriptor}"
     for path in _search_paths():
-        for place, folder in enumerate(path):
-            root = max((root for root in instead if f"{folder}/".startswith(f"{root}/")), key=len, default="")
-            path[place] = instead.get(root, "") + folder.removeprefix(root)
+        for index, folder in enumerate(path):
+            root = max((root for root in proc_paths if f"{folder}/".startswith(f"{root}/")), key=len, default="")
+            path[index] = proc_paths.get(root, "") + folder.removeprefix(root)
             try:
                 if path is not sys.path:  # that may have a private working folder, from which nothing more is needed
-                    Path(path[place], "__init__.py").read_bytes()
+                    Path(path[index], "__init__.py").read_bytes()
             except OSError as error:
-                if isinstance(error, PermissionError) or (root and not os.path.isdir(path[place])):
+                if isinstance(error, PermissionError) or (root and not os.path.isdir(path[index])):
                     unreadable.append(folder)
     return min(unreadable, key=len, default="")
 

@@ -12,15 +12,15 @@ import sys
 import threading
 import time
 
-PATIENCE = 2.0
+EXIT_TIMEOUT = 2.0
 """How many seconds the program gets to exit before it is killed."""
 
 
-def _obey(program: "subprocess.Popen[bytes]") -> None:
+def _follow_input(program: "subprocess.Popen[bytes]") -> None:
     while os.read(0, 1024):
         program.send_signal(getattr(signal, "SIGINFO", None) or signal.SIGUSR1)
     _stop(program)
-    time.sleep(PATIENCE)
+    time.sleep(EXIT_TIMEOUT)
     program.kill()
 
 
@@ -37,7 +37,7 @@ def main() -> int:
         print(error.strerror, file=sys.stderr)
         return 1
     signal.signal(signal.SIGTERM, lambda *_: _stop(program))
-    threading.Thread(target=_obey, args=[program], daemon=True).start()
+    threading.Thread(target=_follow_input, args=[program], daemon=True).start()
     return program.wait()
 
 

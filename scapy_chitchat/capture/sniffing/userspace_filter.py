@@ -35,7 +35,7 @@ class _HeldFragment(NamedTuple):
     frame: Frame
 
 
-class OwnPackets:
+class PortFilter:
     """Selects the frames and fragments of UDP datagrams to or from ``ports``. ``tunnels``: also select all tunnels."""
 
     def __init__(self, ports: Collection[int], *, tunnels: bool) -> None:
@@ -49,14 +49,14 @@ class OwnPackets:
         self.skipped_at = 0
         """If the last None stands for a foreign frame, its time in nanoseconds since 1970. Otherwise 0."""
 
-    def of(self, frames: Iterable[Frame | None]) -> Iterator[Frame | None]:
+    def select(self, frames: Iterable[Frame | None]) -> Iterator[Frame | None]:
         """Yield the wanted frames, and each None. The frames must have passed the filter of bpf.py."""
         for frame in frames:
             if frame is not None:
                 data = frame.data
                 type_at, at = USUAL_HEADERS.get(frame.linktype, (0, 0))
                 if not at or data[type_at : type_at + 2] != b"\x08\0" or data[at + 6 : at + 8] not in _UNFRAGMENTED:
-                    if wanted := self._sort(frame):
+                    if wanted := self._classify(frame):
                         yield from wanted
                     else:  # a flood of foreign frames must not stop the caller's clock
                         self.skipped_at = frame.nanoseconds
@@ -74,7 +74,7 @@ class OwnPackets:
                 found.append(frame)
         return found
 
-    def _sort(self, frame: Frame) -> Sequence[Frame]:
+    def _classify(self, frame: Frame) -> Sequence[Frame]:
         """Return the frames that are wanted now that this one has come."""
         try:
             at = ip_offset(frame.linktype, frame.data)
@@ -101,7 +101,7 @@ class OwnPackets:
             self._hosts.add(key[:-4])
         earlier = [held for its, held in self._held if its == key]
         if earlier:
-            self._held = deque(each for each in self._held if each.key != key)
+            self._held = deque(held for held in self._held if held.key != key)
         return [*earlier, frame] if is_wanted else []
 
     def _is_wanted(self, protocol: int, payload: bytes) -> bool:
