@@ -126,7 +126,10 @@ def ppp(data: bytes, offset: int) -> NextHeader | None:
     """Read a PPP header: address and control, which may be left out, and a protocol of one or two bytes."""
     if data[offset] == 0xFF and data[offset + 1] == 0x03:
         offset += 2
-    kind, size = (data[offset], 1) if data[offset] & 1 else (u16(data, offset), 2)
+    if data[offset] & 1:  # only the last byte of a protocol number is odd
+        kind, size = data[offset], 1
+    else:
+        kind, size = u16(data, offset), 2
     if kind == _PPP_MPLS:
         return NextHeader(mpls, offset + size)
     opener = _PPP.get(kind)

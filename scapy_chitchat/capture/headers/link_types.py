@@ -74,8 +74,9 @@ def _pflog(data: bytes, offset: int) -> NextHeader | None:
 
 def _token_ring(data: bytes, offset: int) -> NextHeader | None:
     """Read a Token Ring header. It contains a route if the first bit of the sender's address is set."""
-    routed = data[offset + 8] & 0x80
-    return NextHeader(llc, offset + 14 + (data[offset + 14] & 0x1F if routed else 0))
+    has_route = data[offset + 8] & 0x80
+    route_size = data[offset + 14] & 0x1F if has_route else 0
+    return NextHeader(llc, offset + 14 + route_size)
 
 
 def _ip_over_infiniband(data: bytes, offset: int) -> NextHeader | None:
@@ -104,19 +105,25 @@ def _ppp_with_direction(data: bytes, offset: int) -> NextHeader | None:
 
 # --- wireless ---
 
-_DATA_FRAME, _PROTECTED, _QOS = 2, 0x40, 8
+_DATA_FRAME = 2
+_NO_DATA, _QOS = 4, 8  # bits of the subtype
+_FOUR_ADDRESSES, _PROTECTED, _HT_CONTROL = 0x03, 0x40, 0x80  # bits of the flags
 
 
 def _wireless(data: bytes, offset: int, alignment: int = 1) -> NextHeader | None:
     """Read the header of an IEEE 802.11 frame. Return None if the frame is encrypted or has no data."""
     control, flags = data[offset], data[offset + 1]
+    frame_type = (control >> 2) & 3
     subtype = control >> 4
-    if control >> 2 & 3 != _DATA_FRAME or flags & _PROTECTED or subtype & 4:
+    if frame_type != _DATA_FRAME or subtype & _NO_DATA or flags & _PROTECTED:
         return None
-    size = 30 if flags & 3 == 3 else 24
+    size = 30 if flags & _FOUR_ADDRESSES == _FOUR_ADDRESSES else 24
     if subtype & _QOS:
-        size += 2 + (4 if flags & 0x80 else 0)
-    return NextHeader(llc, offset + size + -size % alignment)
+        size += 2
+        if flags & _HT_CONTROL:
+            size += 4
+    padding = -size % alignment
+    return NextHeader(llc, offset + size + padding)
 
 
 _wireless_padded = partial(_wireless, alignment=4)
@@ -131,7 +138,9 @@ def _radiotap(data: bytes, offset: int) -> NextHeader | None:
     size, present = struct.unpack_from("<HI", data, offset + 2)
     if not present & _RADIOTAP_FLAGS:
         return NextHeader(_wireless, offset + size)
-    position, more = 8, present
+    # The flags come after any further "present" bitmaps, and after the time if there is one.
+    position = 8
+    more = present
     while more & _RADIOTAP_MORE:
         (more,) = struct.unpack_from("<I", data, offset + position)
         position += 4
@@ -142,8 +151,9 @@ def _radiotap(data: bytes, offset: int) -> NextHeader | None:
 
 def _prism(data: bytes, offset: int) -> NextHeader | None:
     """Read a Prism header. Its length may be in either byte order, and the wrong order gives a huge number."""
-    little, big = struct.unpack_from("<I", data, offset + 4)[0], struct.unpack_from(">I", data, offset + 4)[0]
-    return NextHeader(_wireless, offset + min(little, big))
+    (little_endian,) = struct.unpack_from("<I", data, offset + 4)
+    (big_endian,) = struct.unpack_from(">I", data, offset + 4)
+    return NextHeader(_wireless, offset + min(little_endian, big_endian))
 
 
 # --- wrappers around another frame or packet ---
@@ -299,38 +309,38 @@ LINKS: dict[int, Opener] = {
 """The opener of the first header of a frame, by link type."""
 
 
-_PRIVATE = ("private use", "its meaning is known to the user who chose it")
-_JUNIPER_OTHER = ("Juniper Networks", "headers of line cards, which are not described in public")
+_PRIVATE = ("private use", "only whoever assigned the number knows the format")
+_JUNIPER_OTHER = ("Juniper Networks", "the line card headers aren't publicly documented")
 
 UNREAD: dict[int, tuple[str, str]] = {
-    3: ("AX.25", "amateur radio; IP is rare on it"),
-    7: ("ARCNET", "three header layouts, out of use"),
-    8: ("SLIP", "the header depends on the system that captured"),
-    99: ("Symantec Enterprise Firewall", "the header is not described in public"),
-    129: ("Linux ARCNET", "as ARCNET"),
+    3: ("AX.25", "used for amateur radio, and rarely carries IP"),
+    7: ("ARCNET", "obsolete, and has three different header layouts"),
+    8: ("SLIP", "the header depends on the capturing system"),
+    99: ("Symantec Enterprise Firewall", "the header isn't publicly documented"),
+    129: ("Linux ARCNET", "see ARCNET"),
     **dict.fromkeys((130, 131, 132, 133, 134, 135, 136, 137), _JUNIPER_OTHER),
-    143: ("DOCSIS", "cable modems: several headers before Ethernet"),
+    143: ("DOCSIS", "used by cable modems, with several headers in front of Ethernet"),
     **dict.fromkeys((147, 148, *range(150, 163)), _PRIVATE),
     163: ("802.11 with AVS header", "replaced by radiotap, which is supported"),
     **dict.fromkeys((164, 168, 174, 183, 194, 200, 232, 233, 234, 238), _JUNIPER_OTHER),
-    189: ("USB", "IP only inside the protocols of network adapters"),
-    195: ("IEEE 802.15.4", "IP only as 6LoWPAN, which is compressed"),
-    220: ("Linux USB", "as USB"),
-    230: ("IEEE 802.15.4 without checksum", "as IEEE 802.15.4"),
+    189: ("USB", "only carries IP inside each network adapter's own protocol"),
+    195: ("IEEE 802.15.4", "only carries IP as 6LoWPAN, which is compressed"),
+    220: ("Linux USB", "see USB"),
+    230: ("IEEE 802.15.4 without checksum", "see IEEE 802.15.4"),
     247: ("InfiniBand", "capture on the IPoIB device instead, which is supported"),
-    249: ("Windows USB", "as USB"),
-    251: ("Bluetooth LE", "IP only as 6LoWPAN, which is compressed"),
-    252: ("Wireshark exported PDUs", "no IP packets: export the original frames"),
-    253: ("Linux netlink", "messages of the kernel, not of a network"),
-    265: ("Radio Data System", "text of radio stations, no IP"),
-    272: ("Nordic Bluetooth LE sniffer", "as Bluetooth LE"),
-    274: ("IEEE 802.3 mPackets", "Ethernet frames may be split in fragments"),
-    280: ("VPP graph dispatcher traces", "traces of packet processing; capture on the interface instead"),
-    281: ("Broadcom DSA tags", "frames inside a switch; capture on the switch's port instead"),
-    282: ("prepended Broadcom DSA tags", "as Broadcom DSA tags"),
-    283: ("IEEE 802.15.4 with TAP header", "as IEEE 802.15.4"),
-    284: ("Marvell DSA tags", "as Broadcom DSA tags"),
-    285: ("Marvell EDSA tags", "as Broadcom DSA tags"),
+    249: ("Windows USB", "see USB"),
+    251: ("Bluetooth LE", "only carries IP as 6LoWPAN, which is compressed"),
+    252: ("Wireshark exported PDUs", "has no IP packets; export the original frames instead"),
+    253: ("Linux netlink", "carries kernel messages, not network traffic"),
+    265: ("Radio Data System", "carries text from radio stations, not IP"),
+    272: ("Nordic Bluetooth LE sniffer", "see Bluetooth LE"),
+    274: ("IEEE 802.3 mPackets", "Ethernet frames may be split into fragments"),
+    280: ("VPP graph dispatcher traces", "a trace of packet processing; capture on the interface instead"),
+    281: ("Broadcom DSA tags", "only used inside a switch; capture on the switch's port instead"),
+    282: ("prepended Broadcom DSA tags", "see Broadcom DSA tags"),
+    283: ("IEEE 802.15.4 with TAP header", "see IEEE 802.15.4"),
+    284: ("Marvell DSA tags", "see Broadcom DSA tags"),
+    285: ("Marvell EDSA tags", "see Broadcom DSA tags"),
 }
 """The unsupported link types, each with its name in the IETF's list and the reason why we don't read it."""
 
@@ -352,7 +362,8 @@ def ip_offset(linktype: int, data: bytes) -> int | None:
     for _step in range(MAX_STEPS):
         if opener is ip:
             return at
-        if (step := opener(data, at)) is None or step.text:
+        step = opener(data, at)
+        if step is None or step.text:
             break
         opener, at, _, _ = step
     return None
@@ -363,7 +374,10 @@ def link_header(linktype: int, data: bytes) -> bytes:
 
     The result is empty if the frame has no Ethernet header, or if its IP packet is missing or in a tunnel.
     """
+    if linktype != ETHERNET:
+        return b""
     try:
-        return data[: ip_offset(linktype, data) or 0] if linktype == ETHERNET else b""
+        offset = ip_offset(linktype, data)
     except IndexError:
         return b""
+    return b"" if offset is None else data[:offset]

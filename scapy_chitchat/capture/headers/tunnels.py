@@ -34,16 +34,31 @@ def _inner_ip(data: bytes, offset: int, text: str, versions: tuple[int, ...] = (
     return NextHeader(ip, offset, text) if data[offset] >> 4 in versions else None
 
 
-_CHECKSUM, _ROUTING, _KEY, _SEQUENCE, _ACKNOWLEDGEMENT = 0x8000, 0x4000, 0x2000, 0x1000, 0x0080
-_ERSPAN_2, _ERSPAN_3, _TRANSPARENT_ETHERNET, _PPTP, _WCCP = 0x88BE, 0x22EB, 0x6558, 0x880B, 0x883E
+# GRE flags, each of which announces an optional field
+_CHECKSUM = 0x8000
+_ROUTING = 0x4000
+_KEY = 0x2000
+_SEQUENCE = 0x1000
+_ACKNOWLEDGEMENT = 0x0080
+
+# GRE protocol types that need special handling
+_ERSPAN_2 = 0x88BE
+_ERSPAN_3 = 0x22EB
+_TRANSPARENT_ETHERNET = 0x6558
+_PPTP = 0x880B
+_WCCP = 0x883E
 
 
 def gre(data: bytes, offset: int) -> NextHeader | None:
     """Read a GRE header (RFC 2784 and 2890), also with PPP in it (PPTP)."""
     flags, kind = u16(data, offset), u16(data, offset + 2)
-    version, position = flags & 7, offset + 4
-    if version > 1 or flags & _ROUTING or (version == 1 and kind != _PPTP):
+    version = flags & 7
+    if version > 1 or flags & _ROUTING:
         return None
+    if version == 1 and kind != _PPTP:
+        return None
+
+    position = offset + 4
     if flags & _CHECKSUM:
         position += 4
     key = None
@@ -52,16 +67,19 @@ def gre(data: bytes, offset: int) -> NextHeader | None:
         position += 4
     if flags & _SEQUENCE:
         position += 4
+
     if version == 1:
-        return NextHeader(ppp, position + (4 if flags & _ACKNOWLEDGEMENT else 0), "pptp")
-    if kind == _ERSPAN_2:
+        if flags & _ACKNOWLEDGEMENT:
+            position += 4
+        return NextHeader(ppp, position, "pptp")
+    if kind == _ERSPAN_2:  # without a sequence number, it is type I, which has no header of its own
         return NextHeader(_erspan_2, position) if flags & _SEQUENCE else NextHeader(ethernet, position, "erspan")
     if kind == _ERSPAN_3:
         return NextHeader(_erspan_3, position)
     if kind == _TRANSPARENT_ETHERNET and key is not None:
         text = f"nvgre {key >> 8}"
         return NextHeader(ethernet, position, text, text)
-    if kind == _WCCP:
+    if kind == _WCCP:  # may have a 4-byte redirect header before the IP packet
         return NextHeader(ip, position if data[position] >> 4 == 4 else position + 4, "gre")
     opener = ETHERTYPES.get(kind)
     if opener is None:
@@ -76,8 +94,9 @@ def _erspan_2(data: bytes, offset: int) -> NextHeader | None:
 def _erspan_3(data: bytes, offset: int) -> NextHeader | None:
     """Read an ERSPAN header of type III. A mirrored Ethernet frame or IP packet follows."""
     size = 20 if data[offset + 11] & 1 else 12
-    is_ip = data[offset + 10] >> 2 & 0x1F == 2
-    return NextHeader(ip if is_ip else ethernet, offset + size, f"erspan {u16(data, offset + 2) & 0x3FF}")
+    frame_type = (data[offset + 10] >> 2) & 0x1F
+    opener = ip if frame_type == 2 else ethernet
+    return NextHeader(opener, offset + size, f"erspan {u16(data, offset + 2) & 0x3FF}")
 
 
 def _ether_ip(data: bytes, offset: int) -> NextHeader | None:
@@ -113,12 +132,20 @@ OVER_IPV6: dict[int, Opener] = {
 
 # --- over UDP ---
 
+_VXLAN_HAS_ID = 0x08
+_VXLAN_HAS_PROTOCOL = 0x04  # only in VXLAN-GPE
+
+
+def _u24(data: bytes, offset: int) -> int:
+    """Return the three bytes at an offset as a big-endian number, which is how tunnels identify virtual networks."""
+    return int.from_bytes(data[offset : offset + 3], "big")
+
 
 def _vxlan(data: bytes, offset: int) -> NextHeader | None:
     """Read a VXLAN header (RFC 7348), also with a group policy."""
-    if not data[offset] & 0x08 or data[offset] & 0x04:
+    if not data[offset] & _VXLAN_HAS_ID or data[offset] & _VXLAN_HAS_PROTOCOL:
         return None
-    text = f"vxlan {int.from_bytes(data[offset + 4 : offset + 7], 'big')}"
+    text = f"vxlan {_u24(data, offset + 4)}"
     return NextHeader(ethernet, offset + 8, text, text)
 
 
@@ -137,24 +164,24 @@ _GPE = {1: ip, 2: ip, 3: ethernet, 4: nsh, 5: mpls}
 
 def _vxlan_gpe(data: bytes, offset: int) -> NextHeader | None:
     """Read a VXLAN-GPE header, which names the protocol of the data in the tunnel."""
-    if not data[offset] & 0x04:
+    if not data[offset] & _VXLAN_HAS_PROTOCOL:
         return _vxlan(data, offset)
     opener = _GPE.get(data[offset + 3])
     if opener is None:
         return NextHeader(unknown, offset, f"VXLAN-GPE with protocol {data[offset + 3]}")
-    text = f"vxlan-gpe {int.from_bytes(data[offset + 4 : offset + 7], 'big')}"
+    text = f"vxlan-gpe {_u24(data, offset + 4)}"
     return NextHeader(opener, offset + 8, text, text)
 
 
 def _geneve(data: bytes, offset: int) -> NextHeader | None:
     """Read a Geneve header (RFC 8926) with its options."""
-    if data[offset] >> 6:
+    if data[offset] >> 6:  # the version must be 0
         return None
     kind = u16(data, offset + 2)
     opener = ETHERTYPES.get(kind)
     if opener is None:
         return NextHeader(unknown, offset, f"Geneve with protocol 0x{kind:04x}")
-    text = f"geneve {int.from_bytes(data[offset + 4 : offset + 7], 'big')}"
+    text = f"geneve {_u24(data, offset + 4)}"
     return NextHeader(opener, offset + 8 + (data[offset] & 0x3F) * 4, text, text)
 
 
@@ -173,7 +200,8 @@ def _gue(data: bytes, offset: int) -> NextHeader | None:
         return _inner_ip(data, offset, "gue")
     if version or data[offset] & _GUE_CONTROL:
         return None
-    opener, position = OVER_IPV4.get(data[offset + 1]), offset + 4 + (data[offset] & 0x1F) * 4
+    opener = OVER_IPV4.get(data[offset + 1])
+    position = offset + 4 + (data[offset] & 0x1F) * 4
     if opener is None:
         return NextHeader(unknown, position, f"GUE with IP protocol {data[offset + 1]}")
     return _named("gue", opener(data, position))
@@ -226,7 +254,8 @@ def _gtp_u(data: bytes, offset: int) -> NextHeader | None:
     flags = data[offset]
     if flags >> 4 != 3 or data[offset + 1] != _GTP_DATA:
         return None
-    position, following = offset + 8, 0
+    position = offset + 8
+    following = 0  # the type of the next extension header
     if flags & _GTP_MORE:
         following = data[offset + 11] if flags & _GTP_EXTENSION else 0
         position = offset + 12
@@ -253,7 +282,7 @@ _LISP_INSTANCE = 0x08
 
 def _lisp(data: bytes, offset: int) -> NextHeader | None:
     """Read a LISP header (RFC 9300). It may have the number of an instance, which is a virtual network."""
-    instance = int.from_bytes(data[offset + 4 : offset + 7], "big") if data[offset] & _LISP_INSTANCE else 0
+    instance = _u24(data, offset + 4) if data[offset] & _LISP_INSTANCE else 0
     return _inner_ip(data, offset + 8, f"lisp {instance}")
 
 
