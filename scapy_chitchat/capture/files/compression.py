@@ -96,8 +96,10 @@ def decompressed(magic: bytes, start: bytes, more: Callable[[], bytes]) -> Itera
     while data.startswith(magic):
         decompressor = DECOMPRESSORS[magic]()
         while not decompressor.eof:
-            if not data and decompressor.needs_input and not (data := more()):
-                raise Damaged("is cut off")
+            if not data and decompressor.needs_input:
+                data = more()
+                if not data:
+                    raise Damaged("is cut off")
             try:
                 piece = decompressor.decompress(data, max_length=PIECE)
             except _ERRORS:
@@ -106,5 +108,8 @@ def decompressed(magic: bytes, start: bytes, more: Callable[[], bytes]) -> Itera
             if piece:
                 yield piece
         data = decompressor.unused_data or b""
-        while len(data) < len(magic) and (got := more()):
-            data += got
+        while len(data) < len(magic):  # read enough to see whether another stream follows
+            chunk = more()
+            if not chunk:
+                break
+            data += chunk

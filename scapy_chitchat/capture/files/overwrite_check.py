@@ -53,35 +53,50 @@ class OutputIsArgument(OutputError):
 
 
 def check_outputs(files: Sequence[NamedFile]) -> None:
-    """Raise OutputError if an output is an input, is named twice, or cannot be written. Change no file."""
-    outputs: dict[object, NamedFile] = {}
+    """Raise OutputError if an output is also an input, is given twice, or can't be written. No file is changed."""
+    existing: dict[object, NamedFile] = {}
+    for identity, file in _distinct_outputs(files).items():
+        if isinstance(identity, tuple) and file.role in _FILES_WRITTEN:  # only existing files have (device, inode)
+            existing[identity] = file
+    if standard_output := _identity("-", sys.stdout):  # the shell may have redirected it to one of the inputs
+        existing.setdefault(standard_output, NamedFile("", "output", "-"))
+    if not existing:
+        return
     for file in files:
-        if file.role in (*_FILES_WRITTEN, "folder") and not (file.role == "folder" and is_remote(file.path)):
-            if identity := _identity(file.path, sys.stdout):
-                first = outputs.setdefault(identity, file)
-                if first is not file:
-                    raise OutputError(
-                        f"{first.option} and {file.option} both write to {_shown(file)}: give each a different path"
-                    )
-            _check_writable(file)
-    existing = {key: file for key, file in outputs.items() if isinstance(key, tuple) and file.role in _FILES_WRITTEN}
-    if printed := _identity("-", sys.stdout):
-        existing.setdefault(printed, NamedFile("", "output", "-"))
-    for file in files if existing else ():
-        for path in _paths_read(file):
-            if output := existing.get(_identity(path, sys.stdin)):
-                if file.option:
-                    raise OutputError(
-                        f"{_shown(output)} is the input for {file.option}: choose a different output file"
-                    )
-                raise OutputIsArgument(
-                    f"{_shown(output)} is one of the captures to read: choose a different output file"
-                )
+        _check_not_overwritten(file, existing)
     for file in existing.values():
-        if file.role == "result" and is_capture(file.path):  # -o *.pcap, without the name of the output
+        if file.role == "result" and is_capture(file.path):  # as in "-o *.pcap", where the output's name was forgotten
             raise OutputError(
                 f"{_shown(file)} is a capture, which {file.option} would overwrite: choose a different output file"
             )
+
+
+def _distinct_outputs(files: Sequence[NamedFile]) -> dict[object, NamedFile]:
+    """Return the outputs by their ``_identity``. Raises OutputError if one is given twice or can't be written."""
+    outputs: dict[object, NamedFile] = {}
+    for file in files:
+        is_local_folder = file.role == "folder" and not is_remote(file.path)
+        if file.role not in _FILES_WRITTEN and not is_local_folder:
+            continue
+        if identity := _identity(file.path, sys.stdout):
+            first = outputs.setdefault(identity, file)
+            if first is not file:
+                raise OutputError(
+                    f"{first.option} and {file.option} both write to {_shown(file)}: give each a different path"
+                )
+        _check_writable(file)
+    return outputs
+
+
+def _check_not_overwritten(file: NamedFile, outputs: dict[object, NamedFile]) -> None:
+    """Raise OutputError if anything that the command reads because of ``file`` is one of the ``outputs``."""
+    for path in _paths_read(file):
+        output = outputs.get(_identity(path, sys.stdin))
+        if output is None:
+            continue
+        if file.option:
+            raise OutputError(f"{_shown(output)} is the input for {file.option}: choose a different output file")
+        raise OutputIsArgument(f"{_shown(output)} is one of the captures to read: choose a different output file")
 
 
 def _shown(output: NamedFile) -> str:

@@ -90,19 +90,22 @@ def _frame_groups(feed: Feed, buffer: bytes, layout: _Layout) -> Iterator[Iterab
     """
     read_header, header_size, decimals, linktype = layout
     number = 0
-    while len(buffer := feed.more(buffer, header_size)) >= header_size:
+    while True:
+        buffer = feed.more(buffer, header_size)
+        if len(buffer) < header_size:
+            break
         seconds, fraction, captured, length = read_header(buffer, 0)
         end = header_size + captured
+        # If the header itself has an LF, its sizes may be corrupt, so don't wait for that many bytes.
         if b"\n" not in buffer[:header_size] and captured <= LARGEST_FRAME:
             buffer = feed.more(buffer, end)
         record = buffer[:end]
         if b"\n" in record:
-            if b"\n" not in record.replace(b"\r\n", b""):
-                buffer, is_sound = _record_follows(feed, buffer, layout)
-                if not is_sound and _record_follows(feed, buffer, layout, through_terminal=True)[1]:
-                    raise CaptureError(f"{feed.name}: {THROUGH_TERMINAL}")
+            has_bare_lf = b"\n" in record.replace(b"\r\n", b"")
+            if not has_bare_lf:
+                buffer = _check_for_terminal(feed, buffer, layout)
             break
-        if not 0 < captured <= LARGEST_FRAME or len(record) < end:
+        if not 0 < captured <= LARGEST_FRAME or len(record) < end:  # leave anything unusual to _records
             break
         number += 1
         yield (Frame(number, seconds * 10**decimals + fraction, decimals, linktype, record[header_size:], length),)
@@ -110,26 +113,43 @@ def _frame_groups(feed: Feed, buffer: bytes, layout: _Layout) -> Iterator[Iterab
     yield _records(feed, buffer, layout, number)
 
 
-def _record_follows(
+def _check_for_terminal(feed: Feed, buffer: bytes, layout: _Layout) -> bytes:
+    """Raise CaptureError if the next records only make sense after turning CR LF back into LF.
+
+    Return the buffer, which may now hold more of the file.
+    """
+    buffer, is_plausible = _peek_at_records(feed, buffer, layout)
+    if not is_plausible:
+        _, is_plausible_after_repair = _peek_at_records(feed, buffer, layout, through_terminal=True)
+        if is_plausible_after_repair:
+            raise CaptureError(f"{feed.name}: {THROUGH_TERMINAL}")
+    return buffer
+
+
+def _peek_at_records(
     feed: Feed, buffer: bytes, layout: _Layout, *, through_terminal: bool = False
 ) -> tuple[bytes, bool]:
-    """Return the buffer, maybe with more of the file, and True if the next two records in it are plausible.
+    """Return the buffer, which may now hold more of the file, and whether its first two record headers are plausible.
 
-    At the end of the file, one is enough. ``through_terminal``: replace each CR LF by LF before the check.
+    One is enough if the file ends after that record. ``through_terminal``: replace each CR LF with LF before checking.
     """
-    at, first = 0, None
+    at = 0
+    first_seconds = None
     for _ in range(2):
-        while True:
+        while True:  # read until we have the header; that can take several tries, as replacing shrinks the data
             data = buffer.replace(b"\r\n", b"\n") if through_terminal else buffer
-            missing, size = at + layout.header_size - len(data), len(buffer)
+            missing = at + layout.header_size - len(data)
             if missing <= 0:
                 break
-            buffer = feed.more(buffer, size + missing)
-            if len(buffer) == size:
+            old_size = len(buffer)
+            buffer = feed.more(buffer, old_size + missing)
+            if len(buffer) == old_size:  # the end of the file
                 return buffer, len(data) == at
         seconds, fraction, captured, length = layout.read_header(data, at)
-        first = seconds if first is None else first
-        if fraction >= 10**layout.decimals or captured > min(length, LARGEST_FRAME) or abs(seconds - first) > _MAX_GAP:
+        if first_seconds is None:
+            first_seconds = seconds
+        is_time_plausible = fraction < 10**layout.decimals and abs(seconds - first_seconds) <= _MAX_GAP
+        if not is_time_plausible or captured > min(length, LARGEST_FRAME):
             return buffer, False
         at += layout.header_size + captured
     return buffer, True
@@ -146,40 +166,49 @@ def _records(feed: Feed, buffer: bytes, layout: _Layout, number: int) -> Iterato
     ``buffer``. ``at`` is the read position in the buffer, and ``size`` is the buffer's length.
     """
     read_header, header_size, decimals, linktype = layout
-    unit = 10**decimals
+    ticks_per_second = 10**decimals
     new = tuple.__new__  # half the cost of calling the class
     at, size = 0, len(buffer)
     while True:
+        # Read the record's header.
         if at + header_size > size:
-            buffer, at = feed.more(buffer[at:], header_size), 0
-            size = len(buffer)
+            buffer = feed.more(buffer[at:], header_size)
+            at, size = 0, len(buffer)
             if size < header_size:
                 if size or feed.failure:
                     raise feed.error(number)
                 return
         seconds, fraction, captured, length = read_header(buffer, at)
+
+        # Both sizes are 0 in an empty record, but also in a run of zeros and in the header of another file.
         if not captured and not length:
-            buffer, at = feed.more(buffer[at:], len(_ZEROS)), 0
-            size = len(buffer)
+            buffer = feed.more(buffer[at:], len(_ZEROS))
+            at, size = 0, len(buffer)
             if buffer.startswith(_ZEROS):
                 raise feed.error(number, "contains only zeros")
-            if buffer[:4] in _MAGICS:  # another capture, after "cat a.pcap b.pcap" or "tcpdump -w - >> a.pcap"
+            if buffer[:4] in _MAGICS:  # after "cat a.pcap b.pcap" or "tcpdump -w - >> a.pcap"
                 read_header, header_size, decimals, linktype = _read_file_header(feed, buffer)
-                unit, at = 10**decimals, HEADER_SIZE
+                ticks_per_second = 10**decimals
+                at = HEADER_SIZE
                 continue
+
+        # Read the frame. Anything beyond LARGEST_FRAME is skipped without being buffered.
         at += header_size
         end = at + captured
         if end > size:
             if captured > LARGEST_RECORD:
                 raise feed.error(number, "is damaged")
             kept = min(captured, LARGEST_FRAME)
-            buffer, at = feed.more(buffer[at:], kept), 0
-            size, end = len(buffer), captured
-            if size < kept or (end > size and not feed.skip(end - size)):
+            buffer = feed.more(buffer[at:], kept)
+            at, size = 0, len(buffer)
+            end = captured
+            if size < kept:
+                raise feed.error(number)
+            if end > size and not feed.skip(end - size):
                 raise feed.error(number)
         number += 1
         data = buffer[at:end] if captured <= LARGEST_FRAME else buffer[at : at + LARGEST_FRAME]
-        yield new(Frame, (number, seconds * unit + fraction, decimals, linktype, data, length, 0, 0))
+        yield new(Frame, (number, seconds * ticks_per_second + fraction, decimals, linktype, data, length, 0, 0))
         at = end
-        if at > size:
+        if at > size:  # we skipped past the end of the buffer
             buffer, at, size = b"", 0, 0

@@ -102,7 +102,8 @@ def _skip_text(feed: Feed) -> None:
     feed.start = feed.more(feed.start, 4096)
     text = _TEXT_BEFORE.match(feed.start)
     if not text:
-        raise (CutOff if feed.size == 0 else CaptureError)(f"{feed.name}: {_why_not_a_capture(feed)}")
+        error_class = CutOff if feed.size == 0 else CaptureError  # an empty file may be about to be written
+        raise error_class(f"{feed.name}: {_why_not_a_capture(feed)}")
     feed.start = feed.start[text.end() :]
 
 
@@ -141,7 +142,7 @@ def numbered_in_time(
     """Do the same as ``in_time``, for captures that already have their numbers."""
     if as_given or len(sources) < 2 or any(hasattr(source, "read") for source in sources.values()):
         return chain.from_iterable(_with_number(number, read(source)) for number, source in sources.items())
-    # looking at a pipe would use up its first frames, so it is opened at once
+    # Peeking at a pipe would consume its first frames, so it counts as starting before everything else.
     first = {number: float("-inf") if is_pipe(source) else first_time(source) for number, source in sources.items()}
     return merged(first, lambda number: read(sources[number]))
 
@@ -162,25 +163,31 @@ def merged(first: Mapping[int, float], read: Callable[[int], Iterable[Frame]]) -
     ``first``: the time of each capture's first frame, in seconds since 1970. A capture is opened when the merged frames
     reach this time. ``read``: returns the frames of a capture by its number.
     """
-    waiting = deque(sorted(first, key=first.__getitem__))
-    heap: list[tuple[float, int, Frame, Iterator[Frame]]] = []  # sorted by the time of the next frame
-    while heap or waiting:
-        while waiting and (not heap or first[waiting[0]] <= heap[0][0]):
-            number = waiting.popleft()
+    unopened = deque(sorted(first, key=first.__getitem__))
+    # One entry per open capture: (the time of its next frame, its number, that frame, its remaining frames).
+    heap: list[tuple[float, int, Frame, Iterator[Frame]]] = []
+    while heap or unopened:
+        while unopened:
+            if heap and first[unopened[0]] > heap[0][0]:  # not needed yet
+                break
+            number = unopened.popleft()
             frames = _with_number(number, read(number))
-            if (frame := next(frames, None)) is not None:
+            frame = next(frames, None)
+            if frame is not None:
                 heappush(heap, (_time(frame), number, frame, frames))
         if not heap:
-            continue
+            return
+
         _, number, frame, frames = heap[0]
         yield frame
-        if len(heap) == 1 and not waiting:
+        if len(heap) == 1 and not unopened:  # nothing left to merge with
             yield from frames
             return
-        if (following := next(frames, None)) is None:
+        next_frame = next(frames, None)
+        if next_frame is None:
             heappop(heap)
         else:
-            heapreplace(heap, (_time(following), number, following, frames))
+            heapreplace(heap, (_time(next_frame), number, next_frame, frames))
 
 
 def _with_number(number: int, frames: Iterable[Frame]) -> Iterator[Frame]:
@@ -192,7 +199,7 @@ def _numbered(number: int, frames: Iterable[Frame]) -> Iterator[Frame]:
     new = tuple.__new__  # a fifth of the cost of _replace
     for frame in frames:
         numbered: Any = new(type(frame), (*frame[:-1], number))
-        if type(frame) is not Frame:
+        if type(frame) is not Frame:  # subclasses have attributes outside the tuple
             numbered.__dict__ = frame.__dict__
         yield numbered
 

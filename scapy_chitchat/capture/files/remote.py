@@ -40,7 +40,8 @@ def remote_files(name: str) -> list[str]:
             found = files.glob(path, detail=True).values()
         else:
             found = files.ls(path, detail=True)
-        return [files.unstrip_protocol(each) for each in sorted(each["name"] for each in found if _is_file(each))]
+        paths = sorted(entry["name"] for entry in found if _is_file(entry))
+        return [files.unstrip_protocol(path) for path in paths]
 
 
 def _is_file(listed: dict[str, Any]) -> bool:
@@ -89,4 +90,6 @@ def _errors_in_one_line() -> Iterator[None]:
 
 def cause_of(error: Exception) -> str:
     """Return a one-line description of a storage error. These often have no ``strerror``."""
-    return " ".join(str(getattr(error, "strerror", None) or error).split()) or type(error).__name__
+    cause = getattr(error, "strerror", None) or error
+    line = " ".join(str(cause).split())
+    return line or type(error).__name__

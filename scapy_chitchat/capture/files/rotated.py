@@ -25,11 +25,15 @@ _COUNTER = re.compile(rf"(?:[0-9]{{4}}|{_TIME_OF_DAY}).*|[0-9]+(?!.*[0-9])")
 _MAX_GAP = 10
 """The longest gap between consecutive rotated files, in seconds. After a longer one, we check earlier files too."""
 
+_RECENT = 60
+"""A file that was modified within this many seconds may still be growing."""
+
 
 def series_of(file: str) -> tuple[str, str]:
     """Return what the paths of all files of one rotation have in common."""
     folder, name = os.path.split(file)
-    return folder, _COUNTER.sub(lambda match: re.sub("[0-9]+", "", match[0]), _COMPRESSED.sub("", name))
+    name = _COMPRESSED.sub("", name)
+    return folder, _COUNTER.sub(lambda counter: re.sub("[0-9]+", "", counter[0]), name)
 
 
 def last_time(file: str) -> float:
@@ -42,40 +46,60 @@ def last_time(file: str) -> float:
 
 
 def within(files: Sequence[str], start: float, end: float) -> list[str]:
-    """Return the files that may have frames from ``start`` to ``end``, in seconds since 1970; at least one file."""
+    """Return the files that may have frames from ``start`` to ``end``, in seconds since 1970. Always at least one."""
     first = {file: first_time(file) for file in files}
-    # a file without a readable frame stays, so that its error is reported
+    # Keep any file without a readable frame, so that its error gets reported.
     needed = {file for file in files if first[file] <= end or first[file] == float("inf")}
-    by_series: dict[tuple[str, str], list[str]] = {}
+
+    early_files: dict[tuple[str, str], list[str]] = {}  # those that begin by ``start``, by series and in order
     for file in sorted(files, key=first.__getitem__):
         if first[file] <= start:
-            by_series.setdefault(series_of(file), []).append(file)
-    continued = {series_of(file) for file in files if first[file] > start}
-    for name, series in by_series.items():
-        for place in reversed(range(len(series) - (name in continued))):
-            ended = last_time(series[place])
-            if any(0 <= first[following] - ended <= _MAX_GAP for following in series[place + 1 : place + 2]):
-                needed.difference_update(series[: place + 1])  # they are rotated, so the earlier ones have ended, too
-                break
-            if ended < start:
-                needed.discard(series[place])
-    return [file for file in files if file in needed] or [min(files, key=first.__getitem__)]
+            early_files.setdefault(series_of(file), []).append(file)
+    continuing_series = {series_of(file) for file in files if first[file] > start}
+    for series, members in early_files.items():
+        needed -= _ended_before(start, members, first, is_continued=series in continuing_series)
+
+    if not needed:
+        return [min(files, key=first.__getitem__)]
+    return [file for file in files if file in needed]
+
+
+def _ended_before(start: float, files: list[str], first: dict[str, float], *, is_continued: bool) -> set[str]:
+    """Return which of a series' ``files`` end before ``start``. They are in order, and all begin by then.
+
+    Finding the end of a file means reading all of it, so we work backwards and stop at the first proof of rotation.
+    ``first``: when each file begins. ``is_continued``: the series goes on after these, so the last one is kept unread.
+    """
+    ended = set()
+    candidates = len(files) - 1 if is_continued else len(files)
+    for index in reversed(range(candidates)):
+        end = last_time(files[index])
+        has_successor = index + 1 < len(files)
+        if has_successor and 0 <= first[files[index + 1]] - end <= _MAX_GAP:
+            ended.update(files[: index + 1])  # they are rotated, so the earlier ones have ended too
+            break
+        if end < start:
+            ended.add(files[index])
+    return ended
 
 
 def is_being_written(file: str, files: Sequence[str], *, was_named: bool) -> bool:
-    """Return whether a file among ``files`` is the newest of rotated ones, or may be the first and is fresh.
+    """Return True if ``file`` is the newest of a rotated series in ``files``, or is recent and may be the first of one.
 
-    ``was_named``: the user gave the file by its name, and not by a folder or a pattern.
+    ``was_named``: the user specified this very file, rather than a folder or a pattern.
     """
-    earlier = [other for other in files if other != file and series_of(other) == series_of(file)]
-    if not all(map(os.path.isfile, (file, *earlier))):
+    others = [other for other in files if other != file]
+    same_series = [other for other in others if series_of(other) == series_of(file)]
+    if not all(map(os.path.isfile, (file, *same_series))):
         return False
-    # Any number of a name may count the files, as in eth0.pcap and eth0.pcap1. Their times tell.
-    alike = [other for other in files if other != file and _without_digits(other) == _without_digits(file)]
-    if _follows(file, earlier) or _follows(file, list(filter(os.path.isfile, alike))):
+    if _follows(file, same_series):
         return True
-    is_last = all(first_time(other) < last_time(file) for other in earlier)
-    return is_last and not was_named and time.time() - os.path.getmtime(file) < 60
+    # ``series_of`` may have picked the wrong number, as in eth0.pcap and eth0.pcap1, so also try ignoring all digits.
+    similar = [other for other in others if _without_digits(other) == _without_digits(file)]
+    if _follows(file, list(filter(os.path.isfile, similar))):
+        return True
+    is_last = all(first_time(other) < last_time(file) for other in same_series)
+    return is_last and not was_named and time.time() - os.path.getmtime(file) < _RECENT
 
 
 def _without_digits(file: str) -> tuple[str, str]:

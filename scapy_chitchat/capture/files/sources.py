@@ -125,7 +125,8 @@ class Feed:
         self._read = getattr(stream, "read1", stream.read)
         self.pipe: PipeReader | None = None
         """None unless the source is a pipe that we can wait for with a timeout."""
-        if can_time_out and (descriptor := _descriptor_of(stream)) is not None:
+        descriptor = _descriptor_of(stream) if can_time_out else None
+        if descriptor is not None:
             self.pipe = PipeReader(descriptor, self._read)
             self._read = partial(self._read_in_time, self.pipe)
         self.start = self.more(b"", LONGEST_MAGIC)
@@ -139,7 +140,8 @@ class Feed:
         """Return the next bytes of a pipe, or raise TimeIsUp."""
         while (left := self._time_left()) > 0:
             timeout = None if left == inf else min(left, _MAX_WAIT)
-            if (data := pipe.read(size, timeout)) is not None:
+            data = pipe.read(size, timeout)
+            if data is not None:
                 return data
         self.close()
         raise TimeIsUp
@@ -163,10 +165,12 @@ class Feed:
     def _decompress(self) -> None:
         """Add a decompressor for each layer of compression that the first bytes reveal."""
         for _ in range(MAX_COMPRESSION_LAYERS):
-            if not (magic := magic_of(self.start)):
+            magic = magic_of(self.start)
+            if not magic:
                 return
             pieces = decompressed(magic, self.start, partial(self._read, CHUNK))
-            self._read, self._reads_ahead = lambda _, pieces=pieces: next(pieces, b""), True
+            self._read = lambda _size, pieces=pieces: next(pieces, b"")  # the default binds this layer's iterator
+            self._reads_ahead = True
             try:
                 self.start = self.more(b"", LONGEST_MAGIC)
             except ImportError:
@@ -179,15 +183,17 @@ class Feed:
             raise CaptureError(f"{self.name}: the file has more than {MAX_COMPRESSION_LAYERS} layers of compression")
 
     def more(self, rest: bytes, needed: int) -> bytes:
-        """Return ``rest`` followed by new bytes, at least ``needed`` in total. Fewer means that the source has ended."""
+        """Return ``rest`` followed by new bytes, at least ``needed`` in total. Fewer means the source has ended."""
         if self._surplus:
             rest, self._surplus = rest + self._surplus, b""
-        parts, have = [rest], len(rest)
+        parts = [rest]
+        have = len(rest)
         if self._before_waiting and have < needed:
             self._before_waiting()
         try:
             while have < needed:
-                chunk = self._read(max(CHUNK, needed - have) if self._reads_ahead else needed - have)
+                missing = needed - have
+                chunk = self._read(max(CHUNK, missing) if self._reads_ahead else missing)
                 if not chunk:
                     break
                 parts.append(chunk)
@@ -257,7 +263,8 @@ def expand(names: Iterable[str]) -> list[str]:
             except OSError as error:
                 raise CaptureError(f"{name}: {error}") from None
         elif name != "-" and os.path.isdir(name):
-            new, missing = _captures_in(name), "no captures in this folder"
+            new = _captures_in(name)
+            missing = "no captures in this folder"
         elif glob.has_magic(name) and not os.path.lexists(name):
             matched = sorted(glob.glob(name, recursive=True))
             inside = (_captures_in(path) if os.path.isdir(path) else [path] for path in matched)
