@@ -125,7 +125,8 @@ class ChitchatSession(DefaultSession):
         except EOFError:
             self._warn_of_missing_fragments(inf)
             raise
-        if packet and (message := self.process(packet)):
+        message = self.process(packet) if packet else None
+        if message:
             self._warn_of_truncation(sock, is_packet_socket=is_live)
             yield message
         joined, self._joined = self._joined, []
@@ -167,8 +168,11 @@ class ChitchatSession(DefaultSession):
 
     def _warn_of_missing_fragments(self, before: float) -> None:
         """Warn if a message from before this time (seconds since 1970) has only its first fragment."""
-        is_explained = self._warned & {_DROPPED, _DROPPED_BY_LIBPCAP, _ONLY_FIRST_FRAGMENT}
-        if not (is_explained or self.counters.reassembled) and self._reader.has_lone_first_fragment(before):
+        if self._warned & {_DROPPED, _DROPPED_BY_LIBPCAP, _ONLY_FIRST_FRAGMENT}:  # the user already has an explanation
+            return
+        if self.counters.reassembled:  # later fragments do get through, so a port filter isn't to blame
+            return
+        if self._reader.has_lone_first_fragment(before):
             self._warn_once(_ONLY_FIRST_FRAGMENT)
 
     def _warn_once(self, text: str) -> None:
@@ -183,7 +187,7 @@ class ChitchatSession(DefaultSession):
         """
         linktype = link_type_of(layer)
         frame = Frame(self.counters.frames + 1, round(seconds * 10**6), 6, linktype, data, length)
-        self._warn_of_missing_fragments(seconds - 1)
+        self._warn_of_missing_fragments(before=seconds - 1)  # give the other fragments a second to arrive
         whole = self._reader.read(frame)
         datagrams = [whole] if whole else self._reader.take_joined()
         picked = (self._wanted.pick(datagram, self.counters) for datagram in datagrams)
@@ -260,7 +264,7 @@ def _reassembled(pkt: Packet, ip: Packet, datagram: Datagram, data_layer: type[P
     if isinstance(header, IP):
         header.flags -= "MF"
         header.frag = 0
-        del header.len, header.chksum
+        del header.len, header.chksum  # so that Scapy computes them again
     else:
         header.nh = PROTOCOL_UDP
         del header.plen

@@ -43,39 +43,50 @@ def _has_sockets(way: str) -> bool:
 
 def interface_name(word: str, way: str) -> str:
     """Return the name of an interface, which may be given by its number in ``interface_list``."""
-    listed = dict(socket.if_nameindex()) if word.isdecimal() and _has_sockets(way) else {}
-    return word if word in listed.values() or not listed else listed.get(int(word), word)
+    if not (word.isdecimal() and _has_sockets(way)):
+        return word
+    names = dict(socket.if_nameindex())
+    if not names or word in names.values():  # an interface can have a number as its name
+        return word
+    return names.get(int(word), word)
 
 
 def open_backend(settings: LiveSettings, names: Sequence[str]) -> PacketSocket | CapturingProgram:
-    """Begin to capture in the first way that works. Raises CaptureError with the reasons, and with advice."""
+    """Start capturing with the first backend that works. Raises CaptureError with the reasons and advice."""
     options = {"tunnels": settings.tunnels, "promiscuous": settings.promiscuous}
-    reasons = []
     if _has_sockets(settings.way):
         with suppress(PermissionError):
             return PacketSocket(names, settings.ports, **options)
     elif settings.way == "socket":
         raise CaptureError("only Linux has packet sockets: leave out --capture-with")
-    for name in (name for name in PROGRAMS if settings.way in ("auto", name)):
+
+    reasons = []
+    for program in _allowed_programs(settings.way):
         try:
-            *others, last = commands(name, names, settings.ports, **options)
-            for command in others:
+            *preferred, fallback = commands(program, names, settings.ports, **options)
+            for command in preferred:
                 with suppress(CaptureError):
-                    return CapturingProgram(name, command, names[0])
-            return CapturingProgram(name, last, names[0])
+                    return CapturingProgram(program, command, names[0])
+            return CapturingProgram(program, fallback, names[0])
         except CaptureError as error:
             reasons.append(str(error).rstrip("."))
-    if _has_sockets(settings.way):
-        special = [reason for reason in reasons if not _is_permission_problem(reason)]
-        raise CaptureError(
-            "; ".join([f"capturing needs root or CAP_NET_RAW: {privileges.how_to_get_the_right()}", *special])
-        )
-    is_forbidden = all(map(_is_permission_problem, reasons)) and (
-        settings.way == "auto" or "installed" not in reasons[0]
-    )
-    if is_forbidden:
-        reasons.append(privileges.how_to_get_the_right(on_any=ANY in names))
-    raise CaptureError("; ".join(reasons))
+    raise CaptureError("; ".join(_with_advice(reasons, settings.way, on_any=ANY in names)))
+
+
+def _allowed_programs(way: str) -> list[str]:
+    return [program for program in PROGRAMS if way in ("auto", program)]
+
+
+def _with_advice(reasons: list[str], way: str, *, on_any: bool) -> list[str]:
+    """Return the parts of the error message when no backend works. ``reasons``: why each program failed."""
+    if _has_sockets(way):  # the socket was refused, so the programs' permission errors add nothing
+        other_reasons = [reason for reason in reasons if not _is_permission_problem(reason)]
+        return [f"capturing needs root or CAP_NET_RAW: {privileges.how_to_get_the_right()}", *other_reasons]
+    if not all(map(_is_permission_problem, reasons)):
+        return reasons
+    if way != "auto" and "installed" in reasons[0]:  # the program that the user asked for is simply missing
+        return reasons
+    return [*reasons, privileges.how_to_get_the_right(on_any=on_any)]
 
 
 def _is_permission_problem(reason: str) -> bool:
@@ -86,7 +97,7 @@ def interface_list(way: str) -> str:
     """Return the interfaces that can be named, one per line and with its number. Raises CaptureError."""
     if _has_sockets(way):
         return "".join(f"{number}. {name}\n" for number, name in socket.if_nameindex()) + f"{ANY} (all of them)"
-    for path in filter(None, (find_program(name) for name in PROGRAMS if way in ("auto", name))):
+    for path in filter(None, map(find_program, _allowed_programs(way))):
         listed = subprocess.run([path, "-D"], capture_output=True, encoding="utf-8", errors="replace", check=False)
         if listed.returncode:
             raise CaptureError(" ".join(listed.stderr.split()))

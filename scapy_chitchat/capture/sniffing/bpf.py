@@ -19,10 +19,19 @@ from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, 
 from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP
 
-_LOAD_WORD, _LOAD_HALF, _LOAD_BYTE, _LOAD_WORD_AT_X, _LOAD_HALF_AT_X = 0x20, 0x28, 0x30, 0x40, 0x48
-_AND, _SHIFT_LEFT, _TO_X, _RETURN, _IF_EQUAL, _IF_SET = 0x54, 0x64, 0x07, 0x06, 0x15, 0x45
-_PROTOCOL, _PACKET_TYPE, _INTERFACE, _HARDWARE = 0xFFFFF000, 0xFFFFF004, 0xFFFFF008, 0xFFFFF01C  # beside the bytes
-_IP = 0xFFF00000  # offsets from here count from the IP header, whatever the link layer
+# Opcodes. X is the index register.
+_LOAD_WORD, _LOAD_HALF, _LOAD_BYTE = 0x20, 0x28, 0x30
+_LOAD_WORD_AT_X, _LOAD_HALF_AT_X = 0x40, 0x48
+_AND, _SHIFT_LEFT, _TO_X = 0x54, 0x64, 0x07
+_IF_EQUAL, _IF_SET, _RETURN = 0x15, 0x45, 0x06
+
+# Loading from these offsets gives the kernel's metadata instead of the packet's bytes (SKF_AD_* in linux/filter.h).
+_PROTOCOL = 0xFFFFF000
+_PACKET_TYPE = 0xFFFFF004
+_INTERFACE = 0xFFFFF008
+_HARDWARE = 0xFFFFF01C
+_IP = 0xFFF00000
+"""Offsets from here are relative to the IP header, whatever the link layer (SKF_NET_OFF)."""
 _OUTGOING = 4
 _VLANS = (0x8100, 0x88A8)
 _IPV4, _IPV6 = 0x0800, 0x86DD
@@ -76,33 +85,41 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
     code = _FilterProgram()
     if interfaces:
         code.add(_LOAD_WORD, _INTERFACE)
-        code.compare(interfaces, "named")
+        code.compare(interfaces, "wanted interface")
         code.add(_RETURN, 0)
-        code.label("named")
+        code.label("wanted interface")
+
+    # Loopback shows each packet twice, so drop the outgoing copy. Jumps are short, so these checks borrow the nearest
+    # exits, which are IPv4's.
     code.add(_LOAD_WORD, _HARDWARE)
-    code.add(_IF_EQUAL, LOOPBACK_HARDWARE, "", "any way")
+    code.add(_IF_EQUAL, LOOPBACK_HARDWARE, otherwise="EtherType")
     code.add(_LOAD_WORD, _PACKET_TYPE)
-    code.add(_IF_EQUAL, _OUTGOING, "drop IPv4")
-    code.label("any way")
+    code.add(_IF_EQUAL, _OUTGOING, then="drop IPv4")
+
+    code.label("EtherType")
     code.add(_LOAD_WORD, _PROTOCOL)
     code.compare([_IPV6], "IPv6")
     code.compare(sorted(accepted_ethertypes), "take IPv4")
-    code.add(_IF_EQUAL, _IPV4, "", "drop IPv4")
-    code.add(_LOAD_BYTE, _IP + 9)
-    code.compare(sorted({*OVER_IPV4, _AUTHENTICATION}) if tunnels else (), "take IPv4")
-    code.add(_IF_EQUAL, PROTOCOL_UDP, "", "drop IPv4")
-    code.add(_LOAD_HALF, _IP + 6)
-    code.add(_IF_SET, _FRAGMENT_BITS, "take IPv4")
-    code.add(_LOAD_BYTE, _IP)
+    code.add(_IF_EQUAL, _IPV4, otherwise="drop IPv4")
+
+    code.add(_LOAD_BYTE, _IP + 9)  # protocol
+    if tunnels:
+        code.compare(sorted({*OVER_IPV4, _AUTHENTICATION}), "take IPv4")
+    code.add(_IF_EQUAL, PROTOCOL_UDP, otherwise="drop IPv4")
+    code.add(_LOAD_HALF, _IP + 6)  # flags and fragment offset
+    code.add(_IF_SET, _FRAGMENT_BITS, then="take IPv4")
+    code.add(_LOAD_BYTE, _IP)  # X = (first byte & 15) * 4, the size of the IP header
     code.add(_AND, 15)
     code.add(_SHIFT_LEFT, 2)
     code.add(_TO_X)
     _compare_datagram(code, "IPv4", (_LOAD_HALF_AT_X, _LOAD_WORD_AT_X), _IP, ports, tunnels)
+
     code.label("IPv6")
-    code.add(_LOAD_BYTE, _IP + 6)
+    code.add(_LOAD_BYTE, _IP + 6)  # next header
     code.compare((_FRAGMENT, *_OTHER_EXTENSIONS), "take IPv6")
-    code.compare(sorted(OVER_IPV6) if tunnels else (), "take IPv6")
-    code.add(_IF_EQUAL, PROTOCOL_UDP, "", "drop IPv6")
+    if tunnels:
+        code.compare(sorted(OVER_IPV6), "take IPv6")
+    code.add(_IF_EQUAL, PROTOCOL_UDP, otherwise="drop IPv6")
     _compare_datagram(code, "IPv6", (_LOAD_HALF, _LOAD_WORD), _IP + 40, ports, tunnels)
     return code.program()
 
@@ -117,29 +134,39 @@ def _compare_datagram(
     ``tunnels``: accept tunnels over UDP, too.
     """
     load_half, load_word = loads
-    wanted = {*ports, *(PORTS if tunnels else ())}
-    for offset in (0, 2) if ports else ():
-        code.add(load_half, udp_at + offset)
-        code.compare(sorted(wanted), f"take {name}")
-    if not ports:
+    if ports:
+        for port_at in (udp_at, udp_at + 2):
+            code.add(load_half, port_at)
+            code.compare(_accepted_ports(ports, tunnels), f"take {name}")
+        if tunnels:
+            code.add(load_word, udp_at + 8)
+            code.compare([int.from_bytes(VXLAN_START, "big")], f"take {name}")
+    else:
         code.add(_RETURN, LARGEST_FRAME)
-    elif tunnels:
-        code.add(load_word, udp_at + 8)
-        code.compare([int.from_bytes(VXLAN_START, "big")], f"take {name}")
     code.label(f"drop {name}")
     code.add(_RETURN, 0)
     code.label(f"take {name}")
     code.add(_RETURN, LARGEST_FRAME)
 
 
+def _accepted_ports(ports: Collection[int], tunnels: bool) -> list[int]:
+    accepted = set(ports)
+    if tunnels:
+        accepted.update(PORTS)
+    return sorted(accepted)
+
+
 def udp_expression(ports: Collection[int] = (), *, tunnels: bool = False) -> str:
     """Return the filter of ``udp_filter`` in the language of pcap-filter(7)."""
-    ports = () if len(ports) > _MAX_PORTS else ports
-    terms = [f"udp port {port}" for port in sorted({*ports, *(PORTS if tunnels else ())})] if ports else ["udp"]
+    if 0 < len(ports) <= _MAX_PORTS:
+        terms = [f"udp port {port}" for port in _accepted_ports(ports, tunnels)]
+    else:
+        terms = ["udp"]
     terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {_FRAGMENT_BITS} != 0)")
     terms += [f"ip6[6] = {header}" for header in (_FRAGMENT, *_OTHER_EXTENSIONS)]
-    # not the word "vlan", which is an error on links without VLANs, such as loopback
-    terms += [f"ether proto {kind}" for kind in sorted(set(ETHERTYPES) - {_IPV4, _IPV6} if tunnels else _VLANS)]
+    # We can't use the "vlan" keyword, because it is an error on links without VLANs, such as loopback.
+    ethertypes = set(ETHERTYPES) - {_IPV4, _IPV6} if tunnels else set(_VLANS)
+    terms += [f"ether proto {kind}" for kind in sorted(ethertypes)]
     if tunnels:
         vxlan = int.from_bytes(VXLAN_START, "big")
         terms += [f"udp[8:4] = {vxlan}", f"(ip6[6] = {PROTOCOL_UDP} and ip6[48:4] = {vxlan})"]

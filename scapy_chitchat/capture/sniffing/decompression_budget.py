@@ -28,30 +28,38 @@ BURST_SECONDS = 5
 BYTES_PER_ITEM = 512
 """Decompressed bytes that cost as much as one item."""
 
-FREE_GROWTH, FREE_ITEMS = 32, 10_000
-"""A message is free up to this multiple of its size plus one block, with one item for each byte up to this number."""
+FREE_GROWTH = 32
+"""To be free, a message may decompress to at most this multiple of its size, plus one block."""
+FREE_ITEMS = 10_000
+"""To be free, a message may have at most one item per byte, and never more than this."""
 SMALLEST_ITEM = min(least_size(record, version) for record in OPERATIONS for version in ProtocolVersion)
 """Bytes of the smallest operation."""
 _MAX_BUCKETS = 4096
+"""Beyond this many buckets, we forget all but the shared one, so that spoofed senders can't use up our memory."""
 
 
 def without_oversized(datagrams: Iterable[Datagram], counters: Counters) -> Iterator[Datagram]:
     """Yield the datagrams, but skip and count the messages for which the budget has no room."""
     budget = _Budget()
     for datagram in datagrams:
-        data = datagram.data
-        unpacked, free_items = unpacked_size(data), min(len(data), FREE_ITEMS)
-        is_small = unpacked <= MAX_BLOCK_OUTPUT + FREE_GROWTH * len(data)
-        if (
-            (is_small and unpacked <= SMALLEST_ITEM * free_items)
-            or type_of(data) is None
-            or (is_small and count_items(data, free_items) is not None)
-            or budget.try_charge(datagram, unpacked)
-        ):
+        unpacked = unpacked_size(datagram.data)
+        if _is_free(datagram.data, unpacked) or budget.try_charge(datagram, unpacked):
             yield datagram
         else:
             counters.oversized += 1
             counters.oversized_from = join_address(datagram.source, datagram.source_port)
+
+
+def _is_free(data: bytes, unpacked: int) -> bool:
+    """Return True if the work for a message is in proportion to its size. ``unpacked``: its decompressed size."""
+    size = len(data)
+    free_items = min(size, FREE_ITEMS)
+    is_small = unpacked <= MAX_BLOCK_OUTPUT + FREE_GROWTH * size
+    if is_small and unpacked <= SMALLEST_ITEM * free_items:  # there is no room for too many items, so don't count
+        return True
+    if type_of(data) is None:  # it won't be decoded
+        return True
+    return is_small and count_items(data, free_items) is not None
 
 
 class _Budget:
@@ -60,18 +68,24 @@ class _Budget:
         """(work left, time of the last update in seconds) by (address, port), by address, and under None for all."""
 
     def try_charge(self, datagram: Datagram, unpacked: int) -> bool:
-        """Return True if a message may be read. The work to find that out is charged, too."""
+        """Return True if the buckets can pay for a message. Counting its items is charged even if they can't."""
         if len(self._buckets) > _MAX_BUCKETS:
             self._buckets = {None: self._buckets[None]}
-        now, left = datagram.nanoseconds / 10**9, {}
-        for key, rate in zip(((datagram.source, datagram.source_port), datagram.source, None), RATES, strict=True):
-            work, since = self._buckets.get(key, (rate * BURST_SECONDS, now))
-            left[key] = min(work + max(now - since, 0) * rate, rate * BURST_SECONDS)
+        now = datagram.nanoseconds / 10**9
+        keys = ((datagram.source, datagram.source_port), datagram.source, None)
+        available = {}
+        for key, rate in zip(keys, RATES, strict=True):
+            capacity = rate * BURST_SECONDS
+            work, since = self._buckets.get(key, (capacity, now))
+            refill = max(now - since, 0) * rate
+            available[key] = min(work + refill, capacity)
+
         byte_cost = unpacked // BYTES_PER_ITEM
-        max_items = int(min(left.values())) - byte_cost
+        max_items = int(min(available.values())) - byte_cost
         if max_items <= 0:
             return False
-        items = count_items(datagram.data, max_items)
+        items = count_items(datagram.data, max_items)  # None if there are more
         cost = byte_cost + (max_items if items is None else items)
-        self._buckets.update((key, (work - cost, now)) for key, work in left.items())
+        for key, work in available.items():
+            self._buckets[key] = (work - cost, now)
         return items is not None

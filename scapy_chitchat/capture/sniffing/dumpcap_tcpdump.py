@@ -39,6 +39,8 @@ POLL_SECONDS = 0.02
 START_TIMEOUT = 30.0
 """Seconds for the program to start. On Windows, the user may be asked for permission."""
 
+_COUNTS_EVERY = 2
+"""Seconds between requests for tcpdump's drop count."""
 _FRAME_COST = 400
 """The estimated memory overhead of a queued frame, in bytes."""
 _DROPS = re.compile(r"(\d+) packets? dropped by kernel|^Packets received/dropped on interface .*: \d+/(\d+) ")
@@ -52,22 +54,32 @@ def commands(
     name: str, interfaces: Sequence[str], ports: Collection[int], *, tunnels: bool, promiscuous: bool
 ) -> list[list[str]]:
     """Return the command lines to try for the program ``name``. Raises CaptureError if it cannot do the job."""
-    path, expression = find_program(name), udp_expression(ports, tunnels=tunnels)
+    path = find_program(name)
     if path is None:
         raise CaptureError(f"{name} is not installed")
-    options = ["-w", "-", *([] if promiscuous and [*interfaces] != [ANY] else ["-p"])]  # any has no such mode
+    expression = udp_expression(ports, tunnels=tunnels)
+    is_any = list(interfaces) == [ANY]
+    options = ["-w", "-"]
+    if is_any or not promiscuous:  # ``any`` has no promiscuous mode
+        options.append("-p")
+
     if name == "tcpdump":
         if len(interfaces) > 1:
             raise CaptureError(
                 "tcpdump can only capture on one interface: specify just one, or install Wireshark's dumpcap"
             )
         return [[path, *options, "-U", "-n", "-B", str(BUFFER_MIB * 1024), "-i", interfaces[0], expression]]
-    interface_options = [word for interface in interfaces for word in ("-i", interface)]
-    if len(interfaces) > 1:  # it then queues the frames of its threads, by default only 1,000
-        options += ["-C", str(BUFFER_MIB << 20), "-N", str((BUFFER_MIB << 20) // _FRAME_COST)]
-    plain = [path, *options, "-q", "-B", str(BUFFER_MIB), "-f", expression, *interface_options]
-    # only this link type says on which interface a frame was; libpcap has it since 1.10
-    return [[*plain, "-y", "LINUX_SLL2"], plain] if sys.platform == "linux" and [*interfaces] == [ANY] else [plain]
+
+    if len(interfaces) > 1:  # dumpcap then queues the frames from its threads, by default only 1,000 of them
+        queue_bytes = BUFFER_MIB << 20
+        options += ["-C", str(queue_bytes), "-N", str(queue_bytes // _FRAME_COST)]
+    command = [path, *options, "-q", "-B", str(BUFFER_MIB), "-f", expression]
+    for interface in interfaces:
+        command += ["-i", interface]
+    if is_any and sys.platform == "linux":
+        # Only this link type records each frame's interface, but it needs libpcap 1.10.
+        return [[*command, "-y", "LINUX_SLL2"], command]
+    return [command]
 
 
 class CapturingProgram:
@@ -83,7 +95,9 @@ class CapturingProgram:
         self.is_drained = False
         self._remarks = Remarks(b"", name_option(interface), b"")
         self._frames: deque[Frame] = deque()
-        self._read_bytes = self._taken_bytes = self._queue_drops = self._dropped = 0
+        # The queue's size is the difference between these two. Each is written by only one thread, so we need no lock.
+        self._read_bytes = self._taken_bytes = 0
+        self._queue_drops = self._dropped = 0
         self._lines: deque[str] = deque(maxlen=10)
         self._capture: CaptureFile | None = None
         self._read_error = ""
@@ -153,33 +167,41 @@ class CapturingProgram:
     def _read_lines(self) -> None:
         for raw in cast("IO[bytes]", self._process.stderr):
             line = raw.decode(errors="replace").strip()
-            self._is_listening |= "listening on " in line
+            if "listening on " in line:
+                self._is_listening = True
             if line.startswith("Capturing on "):
                 self.reported_interfaces = re.findall(r"'(.*?)'(?=,| and|$)", line)
-            if drops := _DROPS.search(line):  # tcpdump gives the total so far, dumpcap each interface at the end
-                self._dropped = int(drops[1]) if drops[1] else self._dropped + int(drops[2])
+            drops = _DROPS.search(line)
+            if drops and drops[1]:  # tcpdump reports the total so far
+                self._dropped = int(drops[1])
+            elif drops:  # dumpcap reports each interface when it exits
+                self._dropped += int(drops[2])
             elif line and not _ROUTINE.match(line):
                 self._lines.append(line)
 
     def __iter__(self) -> Iterator[Frame | None]:
-        frames, idle, last_request = self._frames, 0.0, time.monotonic()
+        frames = self._frames
+        idle_seconds = 0.0  # counted in polls, because the clock keeps running during Ctrl-Z
+        last_request = time.monotonic()
         while True:
-            has_ended = not self._threads[0].is_alive()
+            has_ended = not self._threads[0].is_alive()  # check first, so that we can't miss its last frames
             for _ in range(len(frames)):
-                frame, idle = frames.popleft(), 0.0
+                frame = frames.popleft()
+                idle_seconds = 0.0
                 self._taken_bytes += len(frame.data) + _FRAME_COST
                 yield frame
             if has_ended:
                 raise self._failure()
-            if self.program == "tcpdump" and os.name == "posix" and time.monotonic() > last_request + 2:
+            can_request_counts = self.program == "tcpdump" and os.name == "posix"
+            if can_request_counts and time.monotonic() > last_request + _COUNTS_EVERY:
                 last_request = time.monotonic()
                 with suppress(OSError):
                     os.write(self._supervisor_input.fileno(), b"\n")
             if not frames:
-                self.is_drained = idle >= PROGRAMS[self.program]  # in polls: the clock also runs during Ctrl-Z
+                self.is_drained = idle_seconds >= PROGRAMS[self.program]
                 yield None
                 time.sleep(POLL_SECONDS)
-                idle += POLL_SECONDS
+                idle_seconds += POLL_SECONDS
 
     def dropped(self) -> int:
         """Return how many frames have been dropped so far. dumpcap only reports its own drops when it exits."""

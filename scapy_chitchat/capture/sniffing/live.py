@@ -88,7 +88,8 @@ class LiveSource:
             opened.enter_context(on_signals(["SIGUSR1", "SIGINFO"], self._timer.counts_requested))
             opened.enter_context(on_signals(["SIGUSR2"], self._timer.flush_requested))
             self._opened = opened.pop_all()
-        self._links = LinkWatch([] if ANY in self.names or not hasattr(socket, "AF_PACKET") else self.names)
+        can_watch_links = ANY not in self.names and hasattr(socket, "AF_PACKET")
+        self._links = LinkWatch(self.names if can_watch_links else [])
         self._filter = PortFilter(settings.ports, tunnels=settings.tunnels)
         self._incoming = self._filter.select(self._backend) if settings.ports else iter(self._backend)
 
@@ -138,25 +139,33 @@ class LiveSource:
                     return
 
     def _saved_frames(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
+        """Run the capture's main loop: like ``frames``, but without a limit on how long the backlog may take."""
         backend, recording, deadline = self._backend, self._recording, self._deadline
         countdown = _FRAMES_PER_TICK
         try:
             for frame in self._incoming:
                 if frame is None:
-                    now = (self._filter.skipped_at or time.time_ns()) - backend.delay
-                    if deadline.is_late(now) and (backend.is_drained or self._filter.skipped_at):
+                    # Either there is nothing to read, or the filter skipped a frame and has left us its time.
+                    skipped_at = self._filter.skipped_at
+                    is_idle = not skipped_at
+                    now = (time.time_ns() if is_idle else skipped_at) - backend.delay
+                    has_caught_up = backend.is_drained or not is_idle
+                    if has_caught_up and deadline.is_late(now):
                         break
                 else:
+                    is_idle = False
+                    # This runs for every frame, so it avoids calling ``nanoseconds`` and ``is_late`` where it can.
                     now = frame.time if frame.decimals == _NANOSECOND_DECIMALS else frame.nanoseconds
                     if now >= deadline.frame_time and deadline.has_passed:
                         if now >= deadline.frame_time + backend.delay:
                             break
-                        continue  # dumpcap mixes its interfaces in batches
+                        continue  # dumpcap delivers each interface in batches, so earlier frames may still follow
                     if recording:
                         recording.frame(frame)
                     yield frame
+
                 countdown -= 1
-                if countdown and (frame or self._filter.skipped_at):
+                if countdown and not is_idle:
                     continue
                 countdown = _FRAMES_PER_TICK
                 if self._timer.start_if_due(time.monotonic()):
@@ -167,8 +176,10 @@ class LiveSource:
                     if recording:
                         recording.flush()
                     yield None
-        except (CaptureError, WriteError) as error:
-            if not (self.is_interrupted and isinstance(error, CaptureError)):  # systemd signals dumpcap, too
+        except WriteError as error:
+            self.failure = str(error)
+        except CaptureError as error:
+            if not self.is_interrupted:  # systemd signals dumpcap along with us, so its exit isn't a failure then
                 self.failure = str(error)
         self._incoming = iter(())
 
@@ -239,12 +250,12 @@ class LiveSource:
     @property
     def place(self) -> str:
         """The interfaces in words, such as "eth0, eth1"."""
-        reported_interfaces = self._backend.reported_interfaces if isinstance(self._backend, CapturingProgram) else []
-        if reported_interfaces and not {*self.names} <= {
-            *reported_interfaces,
-            *(name.rpartition(": ")[2] for name in reported_interfaces),
-        }:
-            return ", ".join(reported_interfaces)  # dumpcap also accepts a number, or the start of a description
+        if isinstance(self._backend, CapturingProgram) and self._backend.reported_interfaces:
+            # dumpcap also accepts a number or the start of a description. In that case, show what it chose.
+            reported = self._backend.reported_interfaces
+            short_names = [name.rpartition(": ")[2] for name in reported]
+            if not set(self.names).issubset(reported + short_names):
+                return ", ".join(reported)
         return "all interfaces" if ANY in self.names else ", ".join(self.names)
 
     @property

@@ -84,24 +84,28 @@ class PacketSocket:
         self, names: Sequence[str], ports: Collection[int] = (), *, tunnels: bool = False, promiscuous: bool = True
     ) -> None:
         kinds = {_hardware(name) for name in names if name != ANY}
-        named = [] if ANY in names else [socket.if_nametoindex(name) for name in names]
-        self.linktype = ETHERNET if named and kinds <= {ETHERNET_HARDWARE, LOOPBACK_HARDWARE} else _COOKED
+        indexes = [] if ANY in names else [socket.if_nametoindex(name) for name in names]
+        is_all_ethernet = kinds <= {ETHERNET_HARDWARE, LOOPBACK_HARDWARE}
+        self.linktype = ETHERNET if indexes and is_all_ethernet else _COOKED
         self._went_down = False
         """True if the kernel has reported that the only interface went down. The caller resets it."""
         self._numbers = {name: number for number, name in enumerate(names)}
         self._dropped = 0
-        is_bound = len(named) == 1
+        is_bound = len(indexes) == 1
         # With protocol 0, nothing arrives until bind(), when the filter is in place. But bind() takes one interface,
         # so a socket for several starts receiving at once, and we have to discard its first packets.
-        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0 if is_bound else socket.htons(_ALL_PROTOCOLS))
+        protocol = 0 if is_bound else socket.htons(_ALL_PROTOCOLS)
+        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, protocol)
         try:
-            self._prepare(udp_filter(ports, tunnels=tunnels, interfaces=() if is_bound else named))
+            self._prepare(udp_filter(ports, tunnels=tunnels, interfaces=() if is_bound else indexes))
             if is_bound:
                 self._socket.bind((names[0], _ALL_PROTOCOLS))
             else:
                 self._discard_early_packets()
-            for index in named if promiscuous else ():  # the kernel ends it with the socket
-                self._socket.setsockopt(_SOL_PACKET, _PACKET_ADD_MEMBERSHIP, _MEMBERSHIP.pack(index, _PROMISCUOUS, 0))
+            if promiscuous:  # the kernel undoes this when the socket is closed
+                for index in indexes:
+                    membership = _MEMBERSHIP.pack(index, _PROMISCUOUS, 0)
+                    self._socket.setsockopt(_SOL_PACKET, _PACKET_ADD_MEMBERSHIP, membership)
         except BaseException:
             self._socket.close()
             raise
@@ -109,7 +113,7 @@ class PacketSocket:
     def _prepare(self, program: bytes) -> None:
         receiver = self._socket
         program_buffer = ctypes.create_string_buffer(program)
-        count = len(program) // 8
+        count = len(program) // 8  # instructions
         receiver.setsockopt(
             socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("@HP", count, ctypes.addressof(program_buffer))
         )
@@ -130,29 +134,37 @@ class PacketSocket:
         self._dropped = 0
 
     def __iter__(self) -> Iterator[Frame | None]:
+        # The loop has to keep up with bursts, so everything that it needs is looked up in advance.
         buffer = memoryview(bytearray(LARGEST_FRAME))
+        buffers = [buffer]
         ancillary_size = socket.CMSG_SPACE(_TIMESPEC.size) + socket.CMSG_SPACE(_AUXDATA.size)
-        receive, buffers = self._socket.recvmsg_into, [buffer]
-        unpack_time, unpack_auxdata, linktype, new = _TIMESPEC.unpack, _AUXDATA.unpack, self.linktype, tuple.__new__
+        receive = self._socket.recvmsg_into
+        unpack_time, unpack_auxdata = _TIMESPEC.unpack, _AUXDATA.unpack
+        new = tuple.__new__  # faster than calling the class
+        linktype = self.linktype
         tag_at = 12 if linktype == ETHERNET else 14
-        # as plain numbers: sums of Python's named flags cost more than the rest of a turn
-        wait, at_once = int(socket.MSG_TRUNC), int(socket.MSG_TRUNC | socket.MSG_DONTWAIT)
+        # Plain ints, because combining enum flags would cost more than the rest of the loop.
+        blocking = int(socket.MSG_TRUNC)
+        nonblocking = int(socket.MSG_TRUNC | socket.MSG_DONTWAIT)
+
         templates: dict[Any, _FrameTemplate] = {}
-        number, flags = 0, at_once
+        number = 0
+        flags = nonblocking
         while True:
             try:
                 size, ancillary, _, sender = receive(buffers, ancillary_size, flags)
             except BlockingIOError:
-                yield None  # and then wait for a moment
-                flags = wait
+                yield None
+                flags = blocking  # now that the caller knows we are idle, wait for up to IDLE_SECONDS
                 continue
             except OSError as error:
                 if error.errno != errno.ENETDOWN:
                     raise CaptureError(f"{', '.join(self._numbers)}: {error.strerror}") from None
-                self._went_down = True  # the kernel goes on when the link is up again
+                self._went_down = True  # the kernel resumes the capture when the link is up again
                 continue
-            flags = at_once
+            flags = nonblocking
             number += 1
+
             if sender not in templates:
                 if len(templates) >= _MAX_SENDERS:
                     templates.clear()
@@ -161,15 +173,16 @@ class PacketSocket:
             (_, _, timestamp), (_, _, auxdata) = ancillary
             seconds, nanoseconds = unpack_time(timestamp)
             status, ip_at, tag, tag_type = unpack_auxdata(auxdata)
-            start = ip_at if start is None else start
+
+            if start is None:
+                start = ip_at
             data = header + buffer[start:size]
             size += len(header) - start
-            if status & _HAS_TAG:
+            if status & _HAS_TAG:  # put back the VLAN tag that the kernel removed
                 data = b"".join((data[:tag_at], _TAG.pack(tag_type, tag), data[tag_at:]))
                 size += _TAG.size
-            frame = new(
-                RemarkedFrame, (number, seconds * 1_000_000_000 + nanoseconds, 9, linktype, data, size, interface, 0)
-            )
+            time = seconds * 1_000_000_000 + nanoseconds
+            frame = new(RemarkedFrame, (number, time, 9, linktype, data, size, interface, 0))
             frame.__dict__ = attributes
             yield frame
 

@@ -24,7 +24,13 @@ from typing import NamedTuple
 from scapy_chitchat.capture.files.sources import CaptureError
 
 _NOBODY = 65534
-_CAPSET_VERSION_3, _CAP_DAC_READ_SEARCH, _PR_SET_KEEPCAPS = 0x20080522, 2, 8
+_ID_LIMIT = 2**32 - 1
+"""User and group IDs are below this. The value itself means "no ID" to the kernel."""
+_CAPSET_VERSION_3 = 0x20080522
+_CAP_DAC_READ_SEARCH = 2
+"""The capability to read any file."""
+_PR_SET_KEEPCAPS = 8
+"""Stops setuid() from clearing all capabilities, so that we can choose afterwards which ones to keep."""
 
 
 class Account(NamedTuple):
@@ -50,8 +56,9 @@ def account_for(user: str) -> Account | None:
         if user and (not hasattr(os, "geteuid") or _account(user).uid != os.geteuid()):
             raise CaptureError("--user only works when you run as root")
         return None
-    sudo = os.environ.get("SUDO_UID", "")
-    account = _account(user or (sudo if sudo.isdecimal() else "nobody"))
+    sudo_uid = os.environ.get("SUDO_UID", "")
+    default_user = sudo_uid if sudo_uid.isdecimal() else "nobody"
+    account = _account(user or default_user)
     if not any(account.uid in id_range for id_range in _user_ids()):
         if user:
             raise CaptureError(f"this user namespace has no user {user}: leave out --user")
@@ -71,9 +78,12 @@ def _account(user: str) -> Account:
             raise CaptureError(f"there is no user {user}: specify one with --user") from None
         uid = gid = int(name) if name.isdecimal() else _NOBODY  # containers often have no entry for their user
         groups = [gid]
-    if (group and not group.isdecimal()) or max(uid, int(group or 0)) >= 2**32 - 1:
+    is_valid_group = not group or (group.isdecimal() and int(group) < _ID_LIMIT)
+    if uid >= _ID_LIMIT or not is_valid_group:
         raise CaptureError(f"--user {user}: expected a name, UID or UID:GID")
-    return Account(name, uid, int(group), [int(group)]) if group else Account(name, uid, gid, groups)
+    if group:
+        return Account(name, uid, int(group), [int(group)])
+    return Account(name, uid, gid, groups)
 
 
 def _user_ids() -> list[range]:
@@ -122,11 +132,7 @@ def acting_as(account: Account | None) -> Iterator[None]:
 
 
 def drop(account: Account | None) -> str:
-    """Continue as ``account`` and without capabilities. Return a warning, or an empty text. Raises CaptureError.
-
-    Python and libraries import modules when they first need them, perhaps hours later, from folders that the new user
-    may not reach, such as those in root's home. So these folders are opened now, and Python finds them by /proc.
-    """
+    """Switch to ``account`` and drop all capabilities. Return a warning, or an empty string. Raises CaptureError."""
     if account and not account.uid:
         return ""
     folders = _open_module_folders() if hasattr(os, "O_DIRECTORY") else {}
@@ -138,12 +144,14 @@ def drop(account: Account | None) -> str:
             os.setgid(account.gid)
             os.setuid(account.uid)
     unreadable = _reach_modules_by_descriptor(folders)
-    advice = f"the user {account.name if account else os.environ.get('USER', '')} cannot read {unreadable}"
-    if not _keep_capabilities(1 << _CAP_DAC_READ_SEARCH if unreadable else 0):
-        raise CaptureError(f"{advice}: make it readable with chmod -R o+rX, or add --user root")
-    return (
-        unreadable and f"{advice}, so the process keeps permission to read all files; use chmod -R o+rX to avoid that"
-    )
+    user = account.name if account else os.environ.get("USER", "")
+    problem = f"the user {user} cannot read {unreadable}"
+    needed_capabilities = 1 << _CAP_DAC_READ_SEARCH if unreadable else 0
+    if not _keep_capabilities(needed_capabilities):
+        raise CaptureError(f"{problem}: make it readable with chmod -R o+rX, or add --user root")
+    if not unreadable:
+        return ""
+    return f"{problem}, so the process keeps permission to read all files; use chmod -R o+rX to avoid that"
 
 
 def _search_paths() -> list[list[str]]:
@@ -157,43 +165,58 @@ def _open_module_folders() -> dict[str, int]:
 
     A folder doesn't need its own if its parent is also such a folder, and every user can enter that parent.
     """
-    folders, opened = {folder for path in _search_paths() for folder in path}, {}
+    folders = {folder for path in _search_paths() for folder in path}
+    opened = {}
     for folder in folders:
         with suppress(OSError):  # it may not exist, or be a zip file
-            if (parent := os.path.dirname(folder)) not in folders or not os.stat(parent).st_mode & stat.S_IXOTH:
+            parent = os.path.dirname(folder)
+            is_reachable_from_parent = parent in folders and os.stat(parent).st_mode & stat.S_IXOTH
+            if not is_reachable_from_parent:
                 opened[folder] = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     return opened
 
 
 def _reach_modules_by_descriptor(folders: dict[str, int]) -> str:
-    """Let Python import through /proc/self/fd from the ``folders`` that this user cannot reach.
+    """Make Python import through /proc/self/fd from those ``folders`` that this user can't reach.
 
-    Return the folder of a package that is still unreadable, or an empty text.
+    Return the folder of a package that is still unreadable, or an empty string.
     """
-    unreadable, proc_paths = [], {}
+    proc_paths = {}
     for folder, descriptor in folders.items():
         if os.access(folder, os.R_OK | os.X_OK):
             os.close(descriptor)
         else:
             proc_paths[folder] = f"/proc/self/fd/{descriptor}"
+
+    unreadable = []
     for path in _search_paths():
         for index, folder in enumerate(path):
-            root = max((root for root in proc_paths if f"{folder}/".startswith(f"{root}/")), key=len, default="")
+            ancestors = [root for root in proc_paths if f"{folder}/".startswith(f"{root}/")]
+            root = max(ancestors, key=len, default="")
             path[index] = proc_paths.get(root, "") + folder.removeprefix(root)
-            try:
-                if path is not sys.path:  # that may have a private working folder, from which nothing more is needed
-                    Path(path[index], "__init__.py").read_bytes()
-            except OSError as error:
-                if isinstance(error, PermissionError) or (root and not os.path.isdir(path[index])):
-                    unreadable.append(folder)
+            if path is sys.path:  # it may include a private working folder, from which we need nothing more
+                continue
+            if _is_package_unreadable(path[index], is_redirected=bool(root)):
+                unreadable.append(folder)
     return min(unreadable, key=len, default="")
+
+
+def _is_package_unreadable(folder: str, *, is_redirected: bool) -> bool:
+    try:
+        Path(folder, "__init__.py").read_bytes()
+    except PermissionError:
+        return True
+    except OSError:  # a package doesn't need an __init__.py, but a redirected one does need /proc
+        return is_redirected and not os.path.isdir(folder)
+    return False
 
 
 def _keep_capabilities(mask: int) -> bool:
     """Drop all capabilities except those in ``mask``. Return False if these cannot be kept."""
     if sys.platform != "linux":
         return not mask
-    header, sets = struct.pack("=Ii", _CAPSET_VERSION_3, 0), struct.pack("=6I", mask, mask, 0, 0, 0, 0)
+    header = struct.pack("=Ii", _CAPSET_VERSION_3, 0)
+    sets = struct.pack("=6I", mask, mask, 0, 0, 0, 0)  # effective, permitted, inheritable; then their upper halves
     return not ctypes.CDLL(None).capset(header, sets)
 
 
@@ -202,7 +225,7 @@ def how_to_get_the_right(*, on_any: bool = False) -> str:
     if sys.platform == "win32":
         return "install Wireshark with Npcap"
     if is_root():
-        if sum(map(len, _user_ids())) < 2**32 - 1:
+        if sum(map(len, _user_ids())) < _ID_LIMIT:
             return "root in a user namespace can only capture in its own network namespace: capture on the host"
         return (
             "root doesn't have CAP_NET_RAW here: add it to the container, for example with docker run --cap-add NET_RAW"

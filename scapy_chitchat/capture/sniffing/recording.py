@@ -29,7 +29,7 @@ class Recording:
         self._linktype: int | None = None
         self._interfaces: Sequence[str] = ()
         self._held: dict[str, CaptureWriter] = {}
-        later = [*map(self._name, range(1, files))] if size else []
+        later = [self._name(number) for number in range(1, files)] if size else []
         with acting_as(account):
             closed_to_user = [name for name in later if not _may_write(name)]
             if size and not files and not _may_write(self._name(1)):
@@ -40,10 +40,11 @@ class Recording:
             writer = None
             with suppress(PermissionError):
                 writer = CaptureWriter(self._name(0))
-        if size and not files:
+        if size and not files:  # without a limit, an earlier run may have left any number of files
             later = [*takewhile(os.path.exists, map(self._name, count(1)))]
         self.earlier = [name for name in later if os.path.exists(name) and os.path.getsize(name)]
         """Files left by an earlier run. They are kept until the rotation reaches them."""
+        # We are root again, so open whatever the user couldn't.
         if writer is None:
             writer = self._held[self._name(0)] = CaptureWriter(self._name(0))
         self._held.update((name, CaptureWriter(name)) for name in closed_to_user)
@@ -51,7 +52,8 @@ class Recording:
 
     def _name(self, number: int) -> str:
         if self._size and self._files:
-            return f"{self._path}{number % self._files:0{len(str(self._files - 1))}}"
+            width = len(str(self._files - 1))
+            return f"{self._path}{number % self._files:0{width}}"
         return f"{self._path}{number or ''}"
 
     def begin(self, linktype: int | None, interfaces: Sequence[str]) -> None:

@@ -35,6 +35,18 @@ class _HeldFragment(NamedTuple):
     frame: Frame
 
 
+class _PacketStart(NamedTuple):
+    """What the filter needs to know about an IP packet."""
+
+    key: bytes
+    """For a fragment, both addresses and then four bytes of identification. Empty for a whole packet."""
+    is_first: bool
+    """True for a whole packet or a first fragment, which are the ones with ports."""
+    protocol: int
+    payload: bytes
+    """The first bytes of the payload: enough for a UDP header and the start of a VXLAN header."""
+
+
 class PortFilter:
     """Selects the frames and fragments of UDP datagrams to or from ``ports``. ``tunnels``: also select all tunnels."""
 
@@ -52,57 +64,73 @@ class PortFilter:
     def select(self, frames: Iterable[Frame | None]) -> Iterator[Frame | None]:
         """Yield the wanted frames, and each None. The frames must have passed the filter of bpf.py."""
         for frame in frames:
-            if frame is not None:
-                data = frame.data
-                type_at, at = USUAL_HEADERS.get(frame.linktype, (0, 0))
-                if not at or data[type_at : type_at + 2] != b"\x08\0" or data[at + 6 : at + 8] not in _UNFRAGMENTED:
-                    if wanted := self._classify(frame):
-                        yield from wanted
-                    else:  # a flood of foreign frames must not stop the caller's clock
-                        self.skipped_at = frame.nanoseconds
-                        yield None
-                        self.skipped_at = 0
-                    continue
-            yield frame
+            if frame is None:
+                yield None
+                continue
+            # The kernel has already filtered unfragmented IPv4, which is nearly all of the traffic.
+            data = frame.data
+            type_at, ip_at = USUAL_HEADERS.get(frame.linktype, (0, 0))
+            is_ipv4 = ip_at and data[type_at : type_at + 2] == b"\x08\0"
+            if is_ipv4 and data[ip_at + 6 : ip_at + 8] in _UNFRAGMENTED:
+                yield frame
+                continue
+            wanted = self._classify(frame)
+            if wanted:
+                yield from wanted
+            else:  # a flood of unwanted frames must not stop the caller's clock
+                self.skipped_at = frame.nanoseconds
+                yield None
+                self.skipped_at = 0
 
     def overdue(self, now: int) -> list[Frame]:
         """Stop holding the fragments that have waited too long, and return those between hosts known to gossip."""
-        found = []
-        while self._held and (len(self._held) > MAX_HELD or abs(now - self._held[0].frame.nanoseconds) > HOLD):
-            key, frame = self._held.popleft()
-            if key[:-4] in self._hosts:
-                found.append(frame)
-        return found
+        released = []
+        while self._held:
+            key, frame = self._held[0]
+            if len(self._held) <= MAX_HELD and abs(now - frame.nanoseconds) <= HOLD:
+                break
+            self._held.popleft()
+            if _addresses(key) in self._hosts:
+                released.append(frame)
+        return released
 
     def _classify(self, frame: Frame) -> Sequence[Frame]:
-        """Return the frames that are wanted now that this one has come."""
+        """Return the frames to pass on now that this one has arrived."""
         try:
             at = ip_offset(frame.linktype, frame.data)
             if at is None:
                 return [frame] if self._tunnels else []
-            key, is_first, protocol, payload = _parts(frame.data, at)
-            is_wanted = is_first and self._is_wanted(protocol, payload)
+            packet = _parse_ip(frame.data, at)
+            is_wanted = packet.is_first and self._is_wanted(packet.protocol, packet.payload)
         except (IndexError, KeyError, struct.error):
-            return [frame]  # the reader counts what is damaged or of an unknown link type
-        if not key:
+            return [frame]  # the reader counts corrupt frames and unknown link types
+        if not packet.key:
             return [frame] if is_wanted else []
-        now = frame.nanoseconds
-        if not is_first:
-            is_wanted, since = self._verdicts.get(key, (False, 0))
-            if abs(now - since) <= HOLD:
-                return [frame] if is_wanted else []
-            self._held.append(_HeldFragment(key, frame))
-            return self.overdue(now)
-        self._verdicts.pop(key, None)
-        self._verdicts[key] = is_wanted, now
+        if packet.is_first:
+            return self._first_fragment(packet.key, frame, is_wanted=is_wanted)
+        return self._later_fragment(packet.key, frame)
+
+    def _first_fragment(self, key: bytes, frame: Frame, *, is_wanted: bool) -> Sequence[Frame]:
+        """Remember the verdict on a datagram, and apply it to the fragments that were waiting for it."""
+        self._verdicts.pop(key, None)  # so that it moves to the end
+        self._verdicts[key] = is_wanted, frame.nanoseconds
         if len(self._verdicts) > MAX_KNOWN:
             self._verdicts.popitem(last=False)
         if is_wanted and len(self._hosts) < MAX_KNOWN:
-            self._hosts.add(key[:-4])
-        earlier = [held for its, held in self._held if its == key]
+            self._hosts.add(_addresses(key))
+        earlier = [held.frame for held in self._held if held.key == key]
         if earlier:
             self._held = deque(held for held in self._held if held.key != key)
         return [*earlier, frame] if is_wanted else []
+
+    def _later_fragment(self, key: bytes, frame: Frame) -> Sequence[Frame]:
+        """Apply the verdict on this fragment's datagram, or hold the fragment if there isn't a recent one."""
+        now = frame.nanoseconds
+        is_wanted, since = self._verdicts.get(key, (False, 0))
+        if abs(now - since) <= HOLD:
+            return [frame] if is_wanted else []
+        self._held.append(_HeldFragment(key, frame))
+        return self.overdue(now)
 
     def _is_wanted(self, protocol: int, payload: bytes) -> bool:
         if protocol != PROTOCOL_UDP:
@@ -111,24 +139,33 @@ class PortFilter:
         return is_vxlan or not self._ports.isdisjoint(struct.unpack_from(">HH", payload))
 
 
-def _parts(data: bytes, at: int) -> tuple[bytes, bool, int, bytes]:
-    """Return four things about the IP packet at offset ``at``.
+def _addresses(key: bytes) -> bytes:
+    """Return a fragment's key without the identification."""
+    return key[:-4]
 
-    They are the addresses and identification if it is a fragment; whether it has the start of the payload; the protocol
-    of the payload; and its first bytes.
-    """
-    key, offset = b"", 0
+
+def _parse_ip(data: bytes, at: int) -> _PacketStart:
+    """Read the IP headers at offset ``at``. Raises IndexError or struct.error if they are truncated."""
+    key = b""
+    fragment_offset = 0
     if data[at] >> 4 == 4:
-        (place,) = struct.unpack_from(">H", data, at + 6)
-        if place & 0x3FFF:
-            key, offset = data[at + 12 : at + 20] + data[at + 4 : at + 6] * 2, place & 0x1FFF
-        protocol, start = data[at + 9], at + (data[at] & 15) * 4
+        (fragment_field,) = struct.unpack_from(">H", data, at + 6)
+        if fragment_field & 0x3FFF:  # more fragments follow, or the offset isn't 0
+            identification = data[at + 4 : at + 6] * 2  # doubled to the size that it has in IPv6
+            key = data[at + 12 : at + 20] + identification
+            fragment_offset = fragment_field & 0x1FFF
+        protocol = data[at + 9]
+        start = at + (data[at] & 15) * 4
     else:
-        protocol, start = data[at + 6], at + 40
-        while not offset and protocol in (*_EXTENSION_HEADERS, _FRAGMENT_HEADER):
+        protocol = data[at + 6]
+        start = at + 40
+        # In a later fragment, what follows the fragment header is just data.
+        while not fragment_offset and protocol in (*_EXTENSION_HEADERS, _FRAGMENT_HEADER):
             size = (data[start + 1] + 1) * 8
             if protocol == _FRAGMENT_HEADER:
-                key, size = data[at + 8 : at + 40] + data[start + 4 : start + 8], 8
-                offset = struct.unpack_from(">H", data, start + 2)[0] >> 3
-            protocol, start = data[start], start + size
-    return key, not offset, protocol, data[start : start + 12]
+                size = 8
+                key = data[at + 8 : at + 40] + data[start + 4 : start + 8]
+                fragment_offset = struct.unpack_from(">H", data, start + 2)[0] >> 3
+            protocol = data[start]
+            start += size
+    return _PacketStart(key, fragment_offset == 0, protocol, data[start : start + 12])
