@@ -152,7 +152,8 @@ class CaptureSet:
                     unreadable = counters.unreadable
                     yield frame  # by the time we resume, the caller has updated the counters for this frame
                     has_frames = True
-                    is_readable = is_readable or counters.unreadable == unreadable
+                    if counters.unreadable == unreadable:
+                        is_readable = True
                     if not frame.number % 1000:
                         self._bytes_read += frames.position() - position
                         position = frames.position()
@@ -160,12 +161,14 @@ class CaptureSet:
                 self._bytes_read += (frames.size or 0) - position
         except CaptureError as error:
             was_named = file in self.arguments
-            if not (isinstance(error, CutOff) and is_being_written(str(file), self._all_files, was_named=was_named)):
+            is_growing = isinstance(error, CutOff) and is_being_written(str(file), self._all_files, was_named=was_named)
+            if not is_growing:
                 self._fail(error, report or self.report)
         finally:
             self._being_read.pop(file, None)
         self._ended.add(file)
-        self.failed |= has_frames and not is_readable
+        if has_frames and not is_readable:  # none of its frames had a supported link type
+            self.failed = True
 
     def _fail(self, error: CaptureError, report: Callable[[str], None] | None) -> None:
         self.failed = True

@@ -92,8 +92,8 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     yield counters.several_messages, "datagram", f"with several messages, of which only the first was read: {fix}"
     yield counters.short, "frame", "skipped: the headers are truncated or corrupt"
     links = ", ".join(map(link_name, sorted(counters.unreadable_links)))
-    is_or_are = "s {} are" if len(counters.unreadable_links) > 1 else " {} is"
-    yield counters.unreadable, "frame", f"skipped: link type{is_or_are.format(links)} not supported"
+    subject = f"link types {links} are" if len(counters.unreadable_links) > 1 else f"link type {links} is"
+    yield counters.unreadable, "frame", f"skipped: {subject} not supported"
     for tunnel, count in sorted(counters.unknown_inside.items()):
         yield count, "packet", f"skipped: cannot look inside {tunnel}"
     yield counters.too_deep, "packet", "skipped: too many nested tunnels"

@@ -3,7 +3,7 @@
 
 ``DatagramReader.read`` runs once per frame, so it has a fast path for the common case: a single, complete chitchat
 message in plain IPv4, whose headers are all read with one ``struct`` call. Every other frame takes the general path,
-which would give the same result for the common case too::
+which would give the same datagram for the common case too::
 
     _skip_headers   skips link layers, VLAN tags and tunnel headers (see headers/ethertypes.py)
     _ip             reads the IP header
@@ -27,7 +27,7 @@ from itertools import repeat
 from typing import Any, NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.counters import Counters
-from scapy_chitchat.capture.duplicates import Duplicates, Sighting
+from scapy_chitchat.capture.duplicates import Duplicates, RawEnds, Sighting
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
 from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS, Opener, ip, unknown
@@ -87,7 +87,8 @@ class DatagramFrame(Frame):
     def of(cls, datagram: Datagram, *, is_message: bool) -> DatagramFrame:
         """Return the frame for a datagram."""
         frame = cls(datagram.frame, datagram.time, datagram.decimals, RAW_IP, b"", 0, datagram.interface)
-        frame.datagram, frame.is_message = datagram, is_message
+        frame.datagram = datagram
+        frame.is_message = is_message
         return frame
 
 
@@ -101,42 +102,51 @@ class _Encapsulation(NamedTuple):
 _NO_ENCAPSULATION = _Encapsulation()
 
 _Packet: TypeAlias = "tuple[bytes, bytes, int, int, _Encapsulation]"
-"""What the fragments of an IP packet have in common: source, destination, identification (or 0), protocol, tunnels."""
+"""Identifies an IP packet across its fragments: (source, destination, identification or 0, protocol, encapsulation).
 
-_FRAGMENT_BITS = 0x3FFF
-"""The bits of an IPv4 header for the offset and for more fragments. All are 0 if a packet is no fragment."""
-_IPV4 = struct.Struct(">BxHHHxB2x4s4s").unpack_from
-_IPV6 = struct.Struct(">xxxxHBx16s16s").unpack_from
-_FRAGMENT = struct.Struct(">xxHI").unpack_from
-_UDP = struct.Struct(">HHH").unpack_from
+It is a plain tuple because one is created for each frame on the general path, and a NamedTuple is slower to create.
+"""
+
+_MORE_FRAGMENTS = 0x2000
+_FRAGMENT_OFFSET = 0x1FFF
+_FRAGMENT_BITS = _MORE_FRAGMENTS | _FRAGMENT_OFFSET
+"""The bits of IPv4's flags and offset field that are all 0 unless the packet is a fragment."""
+_IPV6_FRAGMENT_BITS = 0xFFF9
+"""The same for an IPv6 fragment header, where the offset is in the top 13 bits and the flag in the lowest."""
+_IPV4_HEADER_SIZE = 20
+_IPV6_HEADER_SIZE = 40
+
+_unpack_ipv4 = struct.Struct(">BxHHHxB2x4s4s").unpack_from
+_unpack_ipv6 = struct.Struct(">xxxxHBx16s16s").unpack_from
+_unpack_fragment_header = struct.Struct(">xxHI").unpack_from
+_unpack_udp = struct.Struct(">HHH").unpack_from
 
 
 class _PlainLayout(NamedTuple):
-    """The positions of the headers in frames that hold a UDP datagram in IPv4 without options, VLANs or tunnels."""
+    """Where the fast path finds the headers of a UDP datagram in IPv4 without options, VLANs or tunnels."""
 
     unpack: Callable[[bytes], tuple[Any, ...]]
-    """Returns ``head`` and the values that are needed from the headers."""
-    head: bytes
-    ip: int
-    """The offset of the IP header."""
-    data: int
-    """The offset of the datagram's data."""
+    """Returns (signature, IP length, flags and offset, protocol, both addresses and ports as bytes, UDP length)."""
+    signature: bytes
+    """The expected EtherType and first IP byte."""
+    ip_at: int
+    data_at: int
 
 
 def _plain_layout(type_at: int, ethertype: bytes) -> _PlainLayout:
     """Return the layout of IPv4 frames. ``type_at``: the offset of ``ethertype``, which is empty if there is none."""
-    head = ethertype + b"\x45"
-    form = struct.Struct(f">{type_at}x{len(head)}sxHxxHxB2x12sHxx")
-    return _PlainLayout(form.unpack_from, head, type_at + len(ethertype), form.size)
+    signature = ethertype + b"\x45"  # version 4, with a 20-byte header
+    headers = struct.Struct(f">{type_at}x{len(signature)}sxHxxHxB2x12sHxx")
+    return _PlainLayout(headers.unpack_from, signature, type_at + len(ethertype), headers.size)
 
 
 _PLAIN_LAYOUTS = {
-    1: _plain_layout(12, b"\x08\x00"),
-    113: _plain_layout(14, b"\x08\x00"),
-    101: _plain_layout(0, b""),
-    228: _plain_layout(0, b""),
+    1: _plain_layout(12, b"\x08\x00"),  # Ethernet
+    113: _plain_layout(14, b"\x08\x00"),  # Linux cooked
+    101: _plain_layout(0, b""),  # raw IP
+    228: _plain_layout(0, b""),  # raw IPv4
 }
-"""The layout of nearly all frames, by link type: one call reads all headers."""
+"""The link types that have a fast path."""
 
 
 class _EndpointCache(dict[bytes, tuple[str, int, str, int]]):
@@ -162,7 +172,7 @@ _EXTENSION_HEADERS = frozenset({0, 43, 60, 135, 139, 140, _AUTHENTICATION, _FRAG
 _IP_TYPES = frozenset({b"\x08\x00", b"\x86\xdd"})
 _MAGIC = MAGIC.to_bytes(2, "little")
 _FIRST_BYTE, _RARE_BYTE = _MAGIC[0], _MAGIC[1:]
-"""The two bytes of the magic number. The second one is rare: it is faster to search for than both."""
+"""The two bytes of the magic number. The second is rare in messages, and one byte is faster to search for than two."""
 _new = tuple.__new__
 """Creates a NamedTuple in half the time that calling its class takes. Every field must be given, in order."""
 
@@ -181,6 +191,7 @@ class DatagramReader:
         self._reassembler = Reassembler(self.counters)
         self._duplicates = Duplicates() if drop_duplicates else None
         self._previous_frame = NO_FRAME
+        # Finding duplicates takes the IP identification, which the fast path doesn't read.
         self._plain_layouts = {} if drop_duplicates else _PLAIN_LAYOUTS
         self._keep_frames = keep_frames
         self._packet_frames: tuple[Frame, ...] = ()
@@ -192,33 +203,32 @@ class DatagramReader:
 
         If Linux coalesced several datagrams into the frame (GRO), this returns None, and ``take_joined`` returns them.
         """
-        number, time, decimals, linktype, data, length_sent, interface, capture = frame
-        counters, size = self.counters, len(data)
+        number, time, decimals, linktype, data, wire_length, interface, capture = frame
+        size = len(data)
+        counters = self.counters
         counters.frames += 1
         counters.bytes += size
         if self._keep_frames:
             self._packet_frames = (frame,)
-        plain = self._plain_layouts.get(linktype)
-        if plain is not None and size > plain.data:
-            unpack, wanted, ip_at, data_at = plain
-            head, total, place, protocol, between, length = unpack(data)
-            if (
-                head == wanted
-                and protocol == PROTOCOL_UDP
-                and total == length + 20
-                and size >= ip_at + total
-                and not place & _FRAGMENT_BITS
-                # it has the magic number at its start, and no second one
-                and ((held := data[data_at : ip_at + total]).rfind(_RARE_BYTE) == 1 or held.rfind(_MAGIC) == 0)
-                and held[0] == _FIRST_BYTE
-            ):
-                counters.datagrams += 1
-                self._previous_frame = frame
-                source, source_port, destination, destination_port = _ENDPOINTS[between]
-                # with ``*ends`` instead of these names, reading a message would take 5 % longer
-                return _new(
-                    Datagram,
-                    (
+
+        # The fast path. It is written out here because each function call would add noticeably to its cost.
+        layout = self._plain_layouts.get(linktype)
+        if layout is not None and size > layout.data_at:
+            unpack, expected_signature, ip_at, data_at = layout
+            signature, ip_length, fragment_field, protocol, raw_ends, udp_length = unpack(data)
+            is_plain_udp = signature == expected_signature and protocol == PROTOCOL_UDP
+            is_complete = size >= ip_at + ip_length and not fragment_field & _FRAGMENT_BITS
+            if is_plain_udp and is_complete and ip_length == udp_length + _IPV4_HEADER_SIZE:
+                payload = data[data_at : ip_at + ip_length]
+                # The magic number must be at the start and nowhere else, since a second one could mean GRO.
+                # Searching backwards checks both at once, and the one-byte search usually settles it.
+                has_single_magic = payload.rfind(_RARE_BYTE) == 1 or payload.rfind(_MAGIC) == 0
+                if has_single_magic and payload[0] == _FIRST_BYTE:
+                    counters.datagrams += 1
+                    self._previous_frame = frame
+                    # Using ``*ends`` below instead of these four names makes reading a message 5 % slower.
+                    source, source_port, destination, destination_port = _ENDPOINTS[raw_ends]
+                    fields = (
                         number,
                         time,
                         decimals,
@@ -226,34 +236,34 @@ class DatagramReader:
                         source_port,
                         destination,
                         destination_port,
-                        held,
-                        False,
-                        (),
+                        payload,
+                        False,  # cut
+                        (),  # tunnel
                         self._packet_frames,
                         capture,
                         interface,
-                        "",
-                    ),
-                )
+                        "",  # network
+                    )
+                    return _new(Datagram, fields)
+
         if type(frame) is DatagramFrame:
-            given = frame.datagram
-            sender, receiver = address_bytes(given.source), address_bytes(given.destination)
-            ends = sender, given.source_port, receiver, given.destination_port
-            counters.cut_frames += bool(given.cut)
-            return self._datagram(frame, ends, given.data, given.cut, 0, _Encapsulation(given.tunnel, given.network))
-        if length_sent > size:
+            return self._given_datagram(frame)
+
+        # The general path.
+        is_cut = wire_length > size
+        if is_cut:
             counters.cut_frames += 1
         try:
             opener = LINKS[linktype]
             if opener is ip:
                 return self._ip(frame, data, 0, _NO_ENCAPSULATION)
             type_at, header_size = USUAL_HEADERS.get(linktype, (0, 0))
-            if header_size and data[type_at : type_at + 2] in _IP_TYPES:
+            if header_size and data[type_at : type_at + 2] in _IP_TYPES:  # a shortcut: IP follows directly
                 return self._ip(frame, data, header_size, _NO_ENCAPSULATION)
-            return self._skip_headers(frame, opener, data, cut=length_sent > size)
+            return self._skip_headers(frame, opener, data, cut=is_cut)
         except (struct.error, IndexError):
             counters.short += 1
-        except KeyError as error:
+        except KeyError as error:  # from LINKS, either above or for the frame inside a wrapper such as PPI
             counters.unreadable += 1
             counters.unreadable_links.add(error.args[0])
         finally:
@@ -281,185 +291,205 @@ class DatagramReader:
         """Count the packets that are still missing fragments. Call this at the end of the capture."""
         self._reassembler.finish()
 
+    def _given_datagram(self, frame: DatagramFrame) -> Datagram | None:
+        """Count and return a datagram that a program passed in, unless it is a duplicate."""
+        given = frame.datagram
+        ends = address_bytes(given.source), given.source_port, address_bytes(given.destination), given.destination_port
+        if given.cut:
+            self.counters.cut_frames += 1
+        return self._datagram(frame, ends, given.data, given.cut, 0, _Encapsulation(given.tunnel, given.network))
+
     def _skip_headers(
         self, frame: Frame, opener: Opener, data: bytes, at: int = 0, outer: _Packet | None = None, *, cut: bool
     ) -> Datagram | None:
         """Read one header after another up to an IP packet, and return the datagram in it, or None.
 
-        ``opener``: reads the first header, at offset ``at`` of ``data``. ``data``: the bytes of the frame, or those in
-        a tunnel. ``outer``: the IP packet that contains the tunnel, or None. ``cut``: ``data`` lacks its end.
+        ``opener``: reads the first header, at offset ``at`` of ``data``. ``data``: the frame, or a tunnel's payload.
+        ``outer``: the IP packet that carries that tunnel. ``cut``: whether ``data`` is truncated.
         """
-        tunnel, network = outer[4] if outer else _NO_ENCAPSULATION
-        ends = f" {address_text(outer[0])} > {address_text(outer[1])}" if outer else ""
-        for _ in range(MAX_STEPS):
-            step = opener(data, at)
-            if step is None:
+        if outer:
+            outer_source, outer_destination, _, _, (tunnels, network) = outer
+            outer_ends = f" {address_text(outer_source)} > {address_text(outer_destination)}"
+        else:
+            tunnels, network = _NO_ENCAPSULATION
+            outer_ends = ""
+
+        for _step in range(MAX_STEPS):
+            next_header = opener(data, at)
+            if next_header is None:
                 return None
-            opener, at, text, inside = step
-            if text:
+            opener, at, tunnel, inner_network = next_header
+            if tunnel:
                 self.counters.tunnels += 1
                 if at == len(data) and not cut:  # an acknowledgement or a keepalive has no payload
                     return None
             if opener is unknown:
-                self.counters.unknown_inside[text] = self.counters.unknown_inside.get(text, 0) + 1
+                self.counters.unknown_inside[tunnel] = self.counters.unknown_inside.get(tunnel, 0) + 1
                 return None
-            if text:
-                tunnel, ends = (*tunnel, text + ends), ""
-            if inside:
-                network = f"{network}, {inside}" if network else inside
-            if len(tunnel) > MAX_TUNNELS:
+            if tunnel:
+                tunnels = (*tunnels, tunnel + outer_ends)
+                outer_ends = ""  # the addresses only belong to the first tunnel in the outer packet
+            if inner_network:
+                network = f"{network}, {inner_network}" if network else inner_network
+            if len(tunnels) > MAX_TUNNELS:
                 break
             if opener is ip:
-                return self._ip(frame, data, at, _Encapsulation(tunnel, network))
+                return self._ip(frame, data, at, _Encapsulation(tunnels, network))
         self.counters.too_deep += 1
         return None
 
     def _ip(self, frame: Frame, data: bytes, at: int, encapsulation: _Encapsulation) -> Datagram | None:
-        """Return the datagram that the IP packet at offset ``at`` of ``data`` contains or completes, or None.
-
-        ``encapsulation``: the tunnels and virtual networks around the packet.
-        """
-        version, place = data[at] >> 4, 0
+        """Return the datagram that the IP packet at offset ``at`` of ``data`` contains or completes, or None."""
+        version = data[at] >> 4
+        # In both versions, the length is 0 if it was left for the network card to fill in.
         if version == 4:
-            first, total, ident, place, protocol, source, destination = _IPV4(data, at)
+            first_byte, total_length, ident, fragment_field, protocol, source, destination = _unpack_ipv4(data, at)
             if protocol != PROTOCOL_UDP and protocol not in OVER_IPV4 and protocol != _AUTHENTICATION:
                 return None
-            start = at + (first & 15) * 4
-            length = at + total - start if total else len(data) - start  # 0: the network card would have filled it in
+            start = at + (first_byte & 15) * 4
+            length = at + total_length - start if total_length else len(data) - start
         elif version == 6:
-            length, protocol, source, destination = _IPV6(data, at)
-            start, ident = at + 40, 0
-            length = length or len(data) - start
+            length, protocol, source, destination = _unpack_ipv6(data, at)
+            start = at + _IPV6_HEADER_SIZE
+            if not length:
+                length = len(data) - start
+            ident = fragment_field = 0  # IPv6 has these in an extension header
         else:
             return None
+
         packet = (source, destination, ident, protocol, encapsulation)
-        if place & _FRAGMENT_BITS:
-            return self._fragment(frame, packet, place, length, data[start : start + length])
+        if fragment_field & _FRAGMENT_BITS:
+            return self._fragment(frame, packet, fragment_field, length, data[start : start + length])
         if protocol != PROTOCOL_UDP:
             return self._read_payload(frame, packet, data[start : start + length], length)
-        if version == 4 and length < (whole := _UDP(data, start)[2]) <= len(data) - start:
-            length = whole  # Npcap sees it before the network card divides it: the IP length is that of the first part
+        if version == 4:
+            # Npcap can see a whole datagram before the network card splits it, with the IP length of the first part.
+            _, _, udp_length = _unpack_udp(data, start)
+            if length < udp_length <= len(data) - start:
+                length = udp_length
         payload = data[start : start + length]
-        return self._udp(frame, packet, payload, len(payload) < length)
+        return self._udp(frame, packet, payload, cut=len(payload) < length)
 
     def _read_payload(
         self, frame: Frame, packet: _Packet, payload: bytes, length: int, *, reassembled: bool = False
     ) -> Datagram | None:
-        """Return the datagram in the payload of an IP packet, or the one that it completes if it is a fragment.
+        """Skip any extension headers in an IP payload, and return the datagram that it contains or completes.
 
-        ``packet``: the packet's addresses, identification, protocol and tunnels. ``length``: the size of the payload on
-        the wire. ``reassembled``: the payload was reassembled from fragments.
+        ``length``: the size of the payload on the wire. ``reassembled``: whether it was reassembled from fragments.
         """
         source, destination, ident, protocol, encapsulation = packet
-        at, is_cut = 0, len(payload) < length
+        is_cut = len(payload) < length
+        at = 0
         while protocol in _EXTENSION_HEADERS:
-            following = payload[at]
-            if protocol != _FRAGMENT_HEADER:
-                at += (payload[at + 1] + 2) * 4 if protocol == _AUTHENTICATION else (payload[at + 1] + 1) * 8
-            elif reassembled:
+            next_protocol = payload[at]
+            if protocol == _AUTHENTICATION:
+                at += (payload[at + 1] + 2) * 4
+            elif protocol != _FRAGMENT_HEADER:
+                at += (payload[at + 1] + 1) * 8
+            elif reassembled:  # a packet can only have one fragment header
                 return None
             else:
-                place, ident = _FRAGMENT(payload, at)
+                ipv6_field, ident = _unpack_fragment_header(payload, at)
                 at += 8
-                if place & 0xFFF9:
-                    # as IPv4 has it: the offset in units of eight bytes, and a bit for more to come
-                    place = place >> 3 | (0x2000 if place & 1 else 0)
-                    packet = (source, destination, ident, following, encapsulation)
-                    return self._fragment(frame, packet, place, length - at, payload[at:])
-                reassembled = True  # the packet has the header, but is in one piece
-                packet = (source, destination, ident, following, encapsulation)
-            protocol = following
-        if protocol == PROTOCOL_UDP:
-            return self._udp(frame, packet, payload[at:], is_cut)
-        opener = (OVER_IPV4 if len(source) == 4 else OVER_IPV6).get(protocol)
-        return self._skip_headers(frame, opener, payload, at, packet, cut=is_cut) if opener else None
+                packet = (source, destination, ident, next_protocol, encapsulation)
+                if ipv6_field & _IPV6_FRAGMENT_BITS:
+                    fragment_field = ipv6_field >> 3  # convert it to IPv4's layout
+                    if ipv6_field & 1:
+                        fragment_field |= _MORE_FRAGMENTS
+                    return self._fragment(frame, packet, fragment_field, length - at, payload[at:])
+                reassembled = True  # the packet has a fragment header, but is in one piece
+            protocol = next_protocol
 
-    def _fragment(self, frame: Frame, packet: _Packet, place: int, length: int, payload: bytes) -> Datagram | None:
-        """Return the datagram that a fragment of ``packet`` completes, or None. ``place``: flags and offset (IPv4)."""
-        now, before = frame.time / 10**frame.decimals, self._previous_frame
-        # one frame that is far ahead proves nothing
-        sure = before.time / 10**before.decimals if before.number else now
-        offset = (place & 0x1FFF) * 8
-        more = place & 0x2000 != 0
-        piece = Piece(offset, more, length if length > 0 else 0, payload, self._packet_frames, now)
-        whole = self._reassembler.add(packet, piece, sure if sure < now else now)
+        if protocol == PROTOCOL_UDP:
+            return self._udp(frame, packet, payload[at:], cut=is_cut)
+        tunnel_openers = OVER_IPV4 if len(source) == 4 else OVER_IPV6
+        opener = tunnel_openers.get(protocol)
+        if opener is None:
+            return None
+        return self._skip_headers(frame, opener, payload, at, packet, cut=is_cut)
+
+    def _fragment(
+        self, frame: Frame, packet: _Packet, fragment_field: int, length: int, payload: bytes
+    ) -> Datagram | None:
+        """Return the datagram that a fragment completes, or None. ``fragment_field``: flags and offset, as in IPv4."""
+        now = frame.time / 10**frame.decimals
+        # A single timestamp that jumps ahead may be wrong, so only trust a time that the previous frame reached too.
+        previous = self._previous_frame
+        previous_time = previous.time / 10**previous.decimals if previous.number else now
+        confirmed_time = previous_time if previous_time < now else now
+
+        offset = (fragment_field & _FRAGMENT_OFFSET) * 8
+        more = (fragment_field & _MORE_FRAGMENTS) != 0
+        if length < 0:  # a corrupt header
+            length = 0
+        piece = Piece(offset, more, length, payload, self._packet_frames, now)
+        whole = self._reassembler.add(packet, piece, confirmed_time)
         if whole is None:
             return None
         self._packet_frames = whole.frames
         return self._read_payload(frame, packet, whole.data, whole.length, reassembled=True)
 
-    def _udp(self, frame: Frame, packet: _Packet, payload: bytes, cut: bool) -> Datagram | None:
-        """Return the datagram in an IP payload, or the one in its tunnel. ``cut``: ``payload`` lacks its end."""
+    def _udp(self, frame: Frame, packet: _Packet, payload: bytes, *, cut: bool) -> Datagram | None:
+        """Return the datagram in an IP payload, or the one tunnelled in it. ``cut``: the payload is truncated."""
         source, destination, ident, _, encapsulation = packet
-        source_port, destination_port, length = _UDP(payload)
-        data = payload[8:length] if length >= 8 else payload[8:]
-        if data[:2] != _MAGIC:
+        source_port, destination_port, length = _unpack_udp(payload)
+        end = length if length >= UDP_HEADER_SIZE else None  # a jumbogram has length 0
+        data = payload[UDP_HEADER_SIZE:end]
+
+        if data[:2] != _MAGIC:  # gossip may use a tunnel's port
             opener = PORTS.get(destination_port) or PORTS.get(source_port)
             if opener is None and data[:4] == VXLAN_START:
                 opener = vxlan_on_any_port
             if opener is not None and _is_tunnel(opener, data):
                 return self._skip_headers(frame, opener, data, 0, packet, cut=cut or len(payload) < length)
+
         ends = (source, source_port, destination, destination_port)
         missing = max(length - UDP_HEADER_SIZE - len(data), 0) if cut else False
-        # what Linux joined is in one frame
+        # A second magic number suggests GRO, but only in a datagram that came in one frame.
         if data.find(_MAGIC, 2) > 0 and length <= frame.length:
-            size = joined_size(source + destination, payload)
-            if size is None:
+            part_size = joined_size(source + destination, payload)
+            if part_size is None:
                 self.counters.several_messages += 1
-            elif size:
-                for place, start in enumerate(range(0, len(data), size)):
-                    part = data[start : start + size]
-                    lacks = missing and min(missing, size - len(part))
-                    datagram = self._datagram(frame, ends, part, lacks, ident and ident + place, encapsulation)
-                    if datagram:
-                        self._joined.append(datagram)
+            elif part_size:
+                self._split_joined(frame, packet, ends, data, missing, part_size)
                 return None
         return self._datagram(frame, ends, data, missing, ident, encapsulation)
 
+    def _split_joined(
+        self, frame: Frame, packet: _Packet, ends: RawEnds, data: bytes, missing: int, part_size: int
+    ) -> None:
+        """Split what GRO coalesced, and keep the datagrams for ``take_joined``. ``missing``: the bytes truncated."""
+        _, _, first_ident, _, encapsulation = packet
+        for index, start in enumerate(range(0, len(data), part_size)):
+            part = data[start : start + part_size]
+            part_missing = min(missing, part_size - len(part)) if missing else missing
+            ident = first_ident + index if first_ident else 0  # assume that the original packets were consecutive
+            datagram = self._datagram(frame, ends, part, part_missing, ident, encapsulation)
+            if datagram:
+                self._joined.append(datagram)
+
     def _datagram(
-        self,
-        frame: Frame,
-        ends: tuple[bytes, int, bytes, int],
-        data: bytes,
-        cut: int,
-        ident: int,
-        encapsulation: _Encapsulation,
+        self, frame: Frame, ends: RawEnds, data: bytes, cut: int, ident: int, encapsulation: _Encapsulation
     ) -> Datagram | None:
         """Return a new Datagram, or None if it was captured before and the reader drops duplicates.
 
-        ``cut``: the bytes that were not captured. ``ident``: the identification of the IP packet, or 0 if it has
-        none. ``encapsulation``: the tunnels and virtual networks around the packet.
+        ``cut``: as in Datagram. ``ident``: the identification of the IP packet, or 0 if it has none.
         """
+        number, time, decimals, linktype, frame_data, _, interface, capture = frame
+        tunnel, network = encapsulation
         if self._duplicates:
-            header = frame.data[: USUAL_HEADERS.get(frame.linktype, (0, 0))[1]]
-            seconds = frame.time / 10**frame.decimals
-            sighting = Sighting(
-                seconds, frame.number, (frame.interface, header), ident, encapsulation.tunnel, frame.capture
-            )
-            if self._duplicates.is_copy(ends, data, sighting):
+            _, header_size = USUAL_HEADERS.get(linktype, (0, 0))
+            link = (interface, frame_data[:header_size])
+            sighting = Sighting(time / 10**decimals, number, link, ident, tunnel, capture)
+            if self._duplicates.check_and_remember(ends, data, sighting):
                 self.counters.duplicates += 1
                 return None
         self.counters.datagrams += 1
         source, source_port, destination, destination_port = ends
-        ends_as_text = address_text(source), source_port, address_text(destination), destination_port
-        number, time, decimals, _, _, _, interface, capture = frame
-        tunnel, network = encapsulation
-        return _new(
-            Datagram,
-            (
-                number,
-                time,
-                decimals,
-                *ends_as_text,
-                data,
-                cut,
-                tunnel,
-                self._packet_frames,
-                capture,
-                interface,
-                network,
-            ),
-        )
+        text_ends = address_text(source), source_port, address_text(destination), destination_port
+        frames = self._packet_frames
+        fields = (number, time, decimals, *text_ends, data, cut, tunnel, frames, capture, interface, network)
+        return _new(Datagram, fields)
 
 
 def _is_tunnel(opener: Opener, data: bytes) -> bool:

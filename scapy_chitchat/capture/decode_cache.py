@@ -44,8 +44,11 @@ class Contents(msgspec.Struct, eq=False):
 
 def rest_of_json(message: Message | JsonObject | None, more: dict[str, Any]) -> bytes:
     """Return the end of a message's JSON, after time and addresses: its values, the items of ``more``, and "}"."""
-    end = msgspec.json.encode(more)
-    return harmless_json(msgspec.json.encode(message)[1:-1] + b"," + end[1:] if message else end[1:])
+    more_json = msgspec.json.encode(more)[1:]  # without "{"
+    if not message:
+        return harmless_json(more_json)
+    message_json = msgspec.json.encode(message)[1:-1]  # without either brace
+    return harmless_json(message_json + b"," + more_json)
 
 
 MAX_RECENT = 256

@@ -24,7 +24,7 @@ The project has three duplicate filters, because each works with different evide
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 from zlib import crc32
 
 from scapy_chitchat.wire.headers import stated_type
@@ -37,6 +37,10 @@ MAX_REMEMBERED = 8192
 _MAX_SIGHTINGS = 16
 """How many sightings of the same datagram are remembered. Each new one is compared with all of them."""
 _MAX_DISTANCES = 64
+"""How many different distances between a frame and its copy are learned."""
+
+RawEnds: TypeAlias = tuple[bytes, int, bytes, int]
+"""A datagram's source, source port, destination and destination port, with the addresses as bytes."""
 
 
 class Sighting(NamedTuple):
@@ -59,33 +63,36 @@ class Duplicates:
         self._seen: OrderedDict[object, list[Sighting]] = OrderedDict()
         self._start_times: dict[int, float] = {}  # by capture
         self._copies_across_links = False
-        self._distances: dict[int, float] = {}  # frames between the two: the most seconds
+        self._distances: dict[int, float] = {}
+        """For each distance in frames at which a SynAck has been copied, the longest gap in seconds."""
 
-    def is_copy(self, ends: tuple[bytes, int, bytes, int], data: bytes, sighting: Sighting) -> bool:
-        """Return True if a datagram was captured before. Otherwise remember it. ``ends``: both addresses and ports."""
+    def check_and_remember(self, ends: RawEnds, data: bytes, sighting: Sighting) -> bool:
+        """Return True if a datagram is a copy of an earlier one. Otherwise, remember it."""
         self._start_times.setdefault(sighting.capture, sighting.time)
         # hash() differs between processes, and a distributed export passes this object from one to the next.
         key = ends, sighting.ident, len(data), crc32(data)
         seen = self._seen.get(key)
-        if seen is not None:
-            seen[:] = [earlier for earlier in seen if abs(sighting.time - earlier.time) <= DUPLICATE_WITHIN]
-            for index, first in enumerate(seen):
-                if self._match_and_learn(first, sighting, data):
-                    # With an identification, a third sighting is another copy. Without one, it may be a real repeat.
-                    if not sighting.ident:
-                        del seen[index]
-                    return True
-            seen.append(sighting)
-            del seen[:-_MAX_SIGHTINGS]
-        else:
+        if seen is None:
             self._seen[key] = [sighting]
             if len(self._seen) > MAX_REMEMBERED:
                 self._seen.popitem(last=False)
+            return False
+
+        seen[:] = [earlier for earlier in seen if abs(sighting.time - earlier.time) <= DUPLICATE_WITHIN]
+        for index, earlier in enumerate(seen):
+            if self._match_and_learn(earlier, sighting, data):
+                # With an identification, a third sighting is another copy. Without one, it may be a real repeat.
+                if not sighting.ident:
+                    del seen[index]
+                return True
+        seen.append(sighting)
+        del seen[:-_MAX_SIGHTINGS]
         self._seen.move_to_end(key)
         return False
 
     def _match_and_learn(self, first: Sighting, second: Sighting, data: bytes) -> bool:
-        if second.ident or first.tunnel != second.tunnel:
+        """Return True if ``second`` is a copy of ``first``, by the rules above. Learn from SynAcks."""
+        if second.ident or first.tunnel != second.tunnel:  # the identification is part of the key, so it matches
             return True
         if first.capture != second.capture and self._start_times[second.capture] <= first.time:
             return True

@@ -35,21 +35,30 @@ def joined_size(addresses: bytes, segment: bytes) -> int | None:
     The last datagram may be smaller. The result is None if there are several messages, but the checksum does not show
     whether Linux joined them. ``addresses``: the sender's and the receiver's. ``segment``: the UDP header and the data.
     """
-    length, stated_checksum = int.from_bytes(segment[4:6], "big"), segment[6:UDP_HEADER_SIZE]
-    data = segment[UDP_HEADER_SIZE:length]
+    udp_length = int.from_bytes(segment[4:6], "big")
+    stated_checksum = segment[6:UDP_HEADER_SIZE]
+    data = segment[UDP_HEADER_SIZE:udp_length]
     sizes = _possible_sizes(data)
-    if (
-        not sizes or stated_checksum == b"\0\0" or _is_loopback(addresses)
-    ):  # Linux joins none without checksum or on loopback
+    if not sizes:
         return 0
+    if stated_checksum == b"\0\0" or _is_loopback(addresses):  # Linux never coalesces these
+        return 0
+
+    ports = segment[:4]
     for size in sizes:
-        if stated_checksum in (_partial_checksum(addresses, size), _checksum(addresses, segment[:4], data[:size])):
-            return size
-    if stated_checksum == _checksum(addresses, segment[:4], data):
+        if stated_checksum in (_partial_checksum(addresses, size), _checksum(addresses, ports, data[:size])):
+            return size  # rx-gro-list
+    if stated_checksum == _checksum(addresses, ports, data):
         return 0
+
+    # A message may contain something that looks like a header, so only accept a size that leaves the first one whole.
     start = next(_find_headers(data)).start()
     size = next((size for size in sizes if _is_whole(data[start:size])), 0)
-    return size if not size or stated_checksum == _partial_checksum(addresses, length - UDP_HEADER_SIZE) else None
+    if not size:
+        return 0
+    if stated_checksum == _partial_checksum(addresses, udp_length - UDP_HEADER_SIZE):
+        return size  # rx-udp-gro-forwarding
+    return None
 
 
 def _possible_sizes(data: bytes) -> list[int]:

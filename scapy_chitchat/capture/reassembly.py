@@ -80,28 +80,43 @@ class _PartialPacket:
         self.pieces: dict[int, Piece] = {}
         """The fragments by offset."""
         self.cost = PACKET_COST
-        self.covered = 0  # a bit for every eight bytes
-        self.full = -1  # what covers the whole, once the last fragment is there
-        self.size = -1  # of the whole, once the last fragment is there
+        """The estimated memory that the packet takes, in bytes."""
+        self.covered = 0
+        """A bitmap with one bit for each 8 bytes received. A 24-byte fragment at offset 16 sets 0b11100."""
+        self.full = -1
+        """The value that ``covered`` will have when the packet is complete, or -1 until the last fragment arrives."""
+        self.size = -1
+        """The size of the payload, or -1 until the last fragment arrives."""
 
     def add(self, piece: Piece) -> bool:
         """Add a fragment, or ignore it if all its bytes are known. Return False if it contradicts the others."""
-        offset, more, length = piece.offset, piece.more, piece.length
-        end = offset + length
-        units = length >> 3 if more else length + 7 >> 3
-        place = (1 << units) - 1 << (offset >> 3)
-        common = self.covered & place
-        if self.size >= 0 and (end > self.size or not (more or end == self.size)):
-            return False
-        if common == place:
+        offset = piece.offset
+        end = offset + piece.length
+        is_last = not piece.more
+        if self.size >= 0:
+            if end > self.size:
+                return False
+            if is_last and end != self.size:
+                return False
+
+        # Only the last fragment may end partway through an 8-byte unit. In any other, those bytes are ignored.
+        end_unit = (end + 7) // 8
+        units = (piece.length + 7) // 8 if is_last else piece.length // 8
+        bits = ((1 << units) - 1) << (offset // 8)
+        overlap = self.covered & bits
+        if overlap == bits:  # a copy
             if offset in self.pieces:
                 self.pieces[offset] = structs.replace(self.pieces[offset], time=piece.time)
             return True
-        if common or not (more or self.covered >> (end + 7 >> 3) == 0):
+        if overlap:
             return False
-        if not more:
-            self.size, self.full = end, (1 << (end + 7 >> 3)) - 1
-        self.covered |= place
+
+        if is_last:
+            if self.covered >> end_unit:  # we already have bytes beyond this end
+                return False
+            self.size = end
+            self.full = (1 << end_unit) - 1
+        self.covered |= bits
         self.pieces[offset] = piece
         self.cost += len(piece.data) + PIECE_COST
         if piece.frames:
@@ -122,13 +137,18 @@ class _PartialPacket:
 
     def assemble(self) -> Payload:
         """Return the payload of the complete packet."""
-        out, frames = bytearray(), list[Frame]()
+        data = bytearray()
+        frames: list[Frame] = []
         for offset in sorted(self.pieces):
             piece = self.pieces[offset]
             frames += piece.frames
-            if len(out) == offset:  # otherwise an earlier fragment was truncated, and the data ends there
-                out += piece.data[: piece.length & ~7] if piece.more else piece.data
-        return Payload(bytes(out), self.size, tuple(frames))
+            if len(data) != offset:  # an earlier fragment was truncated, so the data ends there
+                continue
+            if piece.more:
+                data += piece.data[: piece.length // 8 * 8]
+            else:
+                data += piece.data
+        return Payload(bytes(data), self.size, tuple(frames))
 
 
 class _CompletedPacket(NamedTuple):
@@ -153,50 +173,57 @@ class Reassembler:
         self._completed: OrderedDict[Hashable, _CompletedPacket] = OrderedDict()
         self._cost = 0
 
-    def add(self, key: Hashable, piece: Piece, confirmed_time: float) -> Payload | None:
-        """Add a fragment. Return the payload of its packet if the packet is complete now, otherwise None.
+    def add(self, packet_id: Hashable, piece: Piece, confirmed_time: float) -> Payload | None:
+        """Add a fragment. Return the payload of its packet if that is now complete, or else None.
 
-        ``key``: what the fragments of one packet have in common. The time of the ``piece`` may be wrong.
-        ``confirmed_time``: the time of the frame before, or the piece's if that is earlier. If even ``confirmed_time`` is more than
-        FRAGMENT_TIMEOUT after the packet's first fragment, the packet is given up, and a new one begins.
+        ``packet_id``: what the fragments of one packet have in common. ``confirmed_time``: the earlier of this frame's
+        time and the previous frame's. Unlike ``piece.time``, a single bad timestamp can't move it forward.
         """
         now = piece.time
         self.counters.fragments += 1
-        packet = self._waiting.get(key)
+        packet = self._waiting.get(packet_id)
         if packet is None or packet.is_repeat:
-            packet = self._start_packet(key, packet, now, piece)
-        elif now - packet.since > FRAGMENT_TIMEOUT and (
-            confirmed_time - packet.since > FRAGMENT_TIMEOUT or packet.overlaps or packet.contradicts(piece)
-        ):
-            packet = self._restart(key, now)
+            packet = self._start_packet(packet_id, packet, now, piece)
+        elif now - packet.since > FRAGMENT_TIMEOUT:
+            # Either the identification has been reused, or this timestamp is wrong. Look for more evidence.
+            has_expired = confirmed_time - packet.since > FRAGMENT_TIMEOUT
+            if has_expired or packet.overlaps or packet.contradicts(piece):
+                packet = self._restart(packet_id, now)
         if packet.overlaps:
             return None
-        before = packet.cost
-        fits = packet.add(piece)
-        self._cost += packet.cost - before
-        if (not fits or packet.covered == packet.full) and now - packet.since > FRAGMENT_TIMEOUT:
-            # no later frame shows that the time of this one is wrong: it belongs to another packet
-            packet = self._restart(key, now)
-            before = packet.cost
-            fits = packet.add(piece)
-            self._cost += packet.cost - before
+
+        fits = self._add_piece(packet, piece)
+        is_final = not fits or packet.covered == packet.full
+        if is_final and now - packet.since > FRAGMENT_TIMEOUT:
+            # We can't wait for a later frame to disprove the timestamp. Believe it, rather than mix two packets.
+            packet = self._restart(packet_id, now)
+            fits = self._add_piece(packet, piece)
+
         if not fits:
-            self._drop(key, now)
+            self._drop(packet_id, now)
         elif packet.covered == packet.full:
-            self._forget(key)
-            self._remember(key, now, packet)
+            self._forget(packet_id)
+            self._remember(packet_id, now, packet)
             self.counters.reassembled += 1
             return packet.assemble()
         while len(self._waiting) > MAX_WAITING or self._cost > MAX_WAITING_BYTES:
-            self._give_up(next(iter(self._waiting)))
+            oldest = next(iter(self._waiting))
+            self._give_up(oldest)
         return None
+
+    def _add_piece(self, packet: _PartialPacket, piece: Piece) -> bool:
+        """Call ``packet.add``, and keep our total of the memory in use up to date."""
+        cost_before = packet.cost
+        fits = packet.add(piece)
+        self._cost += packet.cost - cost_before
+        return fits
 
     def _start_packet(
         self, packet_id: Hashable, copies: _PartialPacket | None, now: float, piece: Piece
     ) -> _PartialPacket:
-        """Return the packet for a fragment: ``copies`` if the fragment repeats one of a complete packet, or a new one.
+        """Return the packet to add a fragment to, when no real packet is waiting for it.
 
-        ``copies``: an incomplete packet that has only such repeated fragments, or None.
+        ``copies``: the packet that has been collecting late copies under this ID, if any. Another copy joins it.
         """
         is_repeat = self._repeats_complete_packet(packet_id, now, piece)
         if copies is not None:
@@ -212,7 +239,8 @@ class Reassembler:
         old = self._waiting[packet_id]
         recent = old.take_recent(now)
         self._give_up(packet_id)
-        packet = self._waiting[packet_id] = _PartialPacket(min((piece.time for piece in recent), default=now), False)
+        since = min((piece.time for piece in recent), default=now)
+        packet = self._waiting[packet_id] = _PartialPacket(since, is_repeat=False)
         for piece in recent:
             packet.add(piece)
         self._cost += packet.cost
@@ -246,7 +274,8 @@ class Reassembler:
         packet = self._forget(packet_id)
         if not packet.is_repeat and not packet.overlaps:
             self.counters.incomplete += 1
-            self.counters.first_only += list(packet.pieces) == [0]
+            if list(packet.pieces) == [0]:
+                self.counters.first_only += 1
             self._report_loss(packet)
 
     def _report_loss(self, packet: _PartialPacket) -> None:

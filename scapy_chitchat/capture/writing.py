@@ -8,7 +8,7 @@ import struct
 import sys
 from collections.abc import Callable, Iterable
 from types import TracebackType
-from typing import BinaryIO
+from typing import BinaryIO, TypeAlias
 
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame, Processes, RemarkedFrame, Remarks
 from scapy_chitchat.net.packets import Endpoints, ip_packets
@@ -19,12 +19,25 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 
 _RESOLUTION = struct.Struct("<HHBxxx")
 _NANOSECONDS = 9
-_COMMENT, _NAME, _FLAGS, _DROPPED = 1, 2, 2, 5
-"""Codes of options: of any block, of an interface, of a packet, and of statistics."""
+_BYTE_ORDER_MAGIC = 0x1A2B3C4D
+
+# Block types
+_SECTION = 0x0A0D0D0A
+_INTERFACE = 1
 _STATISTICS = 5
+_PACKET = 6
+_PROCESS = 0x0BAD  # a custom block
+
+# Option codes. Apart from the comment, their meaning depends on the type of block.
+_COMMENT = 1
+_NAME = 2  # if_name
+_TIME_RESOLUTION = 9  # if_tsresol
+_FLAGS = 2  # epb_flags
+_DROPPED = 5  # isb_ifdrop
 _END_OF_OPTIONS = bytes(4)
-_PROCESS = 0x0BAD
-"""The type of the custom blocks that describe processes."""
+
+_Interface: TypeAlias = tuple[int, int, int, bytes]
+"""(link type, decimals of its timestamps, index in the original capture, encoded options)."""
 _NO_REMARKS = Remarks(b"", b"", b"")
 
 LAST_MOMENT = 2**64 - 1
@@ -67,7 +80,8 @@ def _open(path: FilePath) -> BinaryIO:
     file = open_output(path, "ab")
     if is_printed_to:
         os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
-        if isinstance(printed := getattr(sys.stdout, "buffer", None), DiscardingWriter):
+        printed = getattr(sys.stdout, "buffer", None)
+        if isinstance(printed, DiscardingWriter):
             printed.is_standard_output = False
     return file
 
@@ -110,7 +124,7 @@ class CaptureWriter:
 
     def _reset(self) -> None:
         self._begun = False
-        self._interfaces: dict[tuple[int, int, int, bytes], int] = {}
+        self._interfaces: dict[_Interface, int] = {}
         self.size = 0
         """The bytes of the packets in the file."""
         self._last_frame: Frame | None = None
@@ -141,16 +155,19 @@ class CaptureWriter:
         if isinstance(frame, RemarkedFrame) and frame.processes.blocks:
             self._write_processes(frame.processes)
         interface = (frame.linktype, frame.decimals, frame.interface, remarks.interface)
-        options = remarks.packet and remarks.packet + _END_OF_OPTIONS
+        options = remarks.packet + _END_OF_OPTIONS if remarks.packet else b""
         self._write_packet(interface, frame.data, frame.time, frame.length, options)
 
     def begin(self, remarks: bytes = b"") -> None:
         """Replace the file with an empty capture, unless that has been done. ``remarks``: the section's options."""
-        if not self._begun:
-            if self._is_unchanged:
-                self._call(self._file.truncate, 0)
-            self._begun, self._is_unchanged = True, False
-            self._call(self._file.write, _block(0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1), remarks))
+        if self._begun:
+            return
+        if self._is_unchanged:
+            self._call(self._file.truncate, 0)
+        self._begun = True
+        self._is_unchanged = False
+        body = struct.pack("<IHHq", _BYTE_ORDER_MAGIC, 1, 0, -1)  # version 1.0, section length unknown
+        self._call(self._file.write, _block(_SECTION, body, remarks))
 
     def empty(self) -> None:
         """Truncate the file, so that a new capture can begin in it."""
@@ -165,16 +182,21 @@ class CaptureWriter:
 
     def statistics(self, dropped: int, nanoseconds: int) -> None:
         """Record how many frames were dropped up to a time. Wireshark shows it in the properties of the file."""
-        if self._interfaces:
-            ticks = nanoseconds * 10 ** next(iter(self._interfaces))[1] // 10**_NANOSECONDS
-            options = _option(_COMMENT, b"Dropped on all interfaces since the capture began")
-            options += _option(_DROPPED, struct.pack("<Q", dropped))
-            self._call(self._file.write, _block(_STATISTICS, struct.pack("<III", 0, *divmod(ticks, 1 << 32)), options))
+        if not self._interfaces:
+            return
+        _, decimals, _, _ = next(iter(self._interfaces))  # the total is recorded on the first interface
+        ticks = nanoseconds * 10**decimals // 10**_NANOSECONDS
+        high, low = divmod(ticks, 1 << 32)
+        options = _option(_COMMENT, b"Dropped on all interfaces since the capture began")
+        options += _option(_DROPPED, struct.pack("<Q", dropped))
+        self._call(self._file.write, _block(_STATISTICS, struct.pack("<III", 0, high, low), options))
 
-    def _add_interface(self, interface: tuple[int, int, int, bytes]) -> int:
+    def _add_interface(self, interface: _Interface) -> int:
         linktype, decimals, _, remarks = interface
         body = struct.pack("<HHI", linktype, 0, 0)
-        self._call(self._file.write, _block(1, body, _RESOLUTION.pack(9, 1, decimals) + remarks))
+        self._call(
+            self._file.write, _block(_INTERFACE, body, _RESOLUTION.pack(_TIME_RESOLUTION, 1, decimals) + remarks)
+        )
         return self._interfaces.setdefault(interface, len(self._interfaces))
 
     def _write_processes(self, processes: Processes) -> None:
@@ -185,19 +207,17 @@ class CaptureWriter:
                 self._call(self._file.write, _block(_PROCESS, body, b""))
             self._processes[processes] = len(processes.blocks)
 
-    def _write_packet(
-        self, interface: tuple[int, int, int, bytes], packet: bytes, time: int, length: int, options: bytes = b""
-    ) -> None:
-        """Write a packet. If its interface is new, describe that first. ``time``: in the units of the interface.
+    def _write_packet(self, interface: _Interface, packet: bytes, time: int, length: int, options: bytes = b"") -> None:
+        """Write a packet, preceded by its interface if that is new.
 
-        ``interface``: link type, decimals of times, number in the original capture, options. ``length``: on the wire.
+        ``time``: in the interface's units. ``length``: the size on the wire.
         """
         number = self._interfaces.get(interface)
         if number is None:
             number = self._add_interface(interface)
         size = 32 + len(packet) + (-len(packet) % 4) + len(options)
         high, low = divmod(min(max(time, 0), LAST_MOMENT), 1 << 32)
-        head = struct.pack("<IIIIIII", 6, size, number, high, low, len(packet), length)
+        head = struct.pack("<IIIIIII", _PACKET, size, number, high, low, len(packet), length)
         self._call(self._file.write, b"".join((head, _padded(packet), options, struct.pack("<I", size))))
         self.packets += 1
         self.size += size
