@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reading compressed captures."""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+import lzma
+import struct
+import tracemalloc
+from collections.abc import Callable
+
+import lz4.frame
+import pytest
+import zstandard
+
+from scapy_chitchat.capture import CaptureError
+from tests.capture.reading import read
+from tests.support.capture_files import capture
+from tests.support.wrapped import FRAME4, IP4
+
+PACKINGS: list[Callable[[bytes], bytes]] = [
+    gzip.compress,
+    zstandard.compress,
+    lzma.compress,
+    lz4.frame.compress,
+    bz2.compress,
+]
+
+
+@pytest.mark.parametrize("pack", PACKINGS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
+def test_packed_captures_are_known_by_their_content(pack: Callable[[bytes], bytes]) -> None:
+    data = capture([(0, bytes(FRAME4))] * 5000, linktype=1)
+    assert len(read(pack(data))[0]) == 5000
+    assert len(read(pack(data[:1000]) + pack(data[1000:]))[0]) == 5000, "several streams are one"
+    with pytest.raises(CaptureError, match="is cut off"):
+        read(pack(data)[:-20])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("pack", PACKINGS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
+def test_what_is_unpacked_is_bounded_by_what_is_asked_for(pack: Callable[[bytes], bytes]) -> None:
+    bomb = pack(capture([(0, IP4)]) + struct.pack("<IIII", 0, 0, 120 << 20, 120 << 20) + bytes(100 << 20))
+    tracemalloc.start()
+    try:
+        with pytest.raises(CaptureError, match="after frame 1"):
+            read(bomb)
+        _, most = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert most < 40 << 20

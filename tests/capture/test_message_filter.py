@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Telling messages from other datagrams: signed, encrypted, old or truncated ones."""
+
+from __future__ import annotations
+
+import struct
+
+import pytest
+from scapy.layers.inet import IP, UDP
+from scapy.layers.vxlan import VXLAN
+from scapy.packet import Raw
+
+from scapy_chitchat.capture import notes
+from scapy_chitchat.net.addresses import address_text
+from tests.capture.reading import read
+from tests.support.capture_files import START, capture
+from tests.support.wrapped import FRAME4, SYN
+
+
+def sealed(port: int, data: bytes) -> bytes:
+    return bytes(IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=port, dport=port) / Raw(data))
+
+
+def test_a_signature_before_the_message_is_told_of_and_can_be_skipped() -> None:
+    data = capture([(0, sealed(7280, b"\xaa" * 64 + SYN))])
+    found, counters = read(data)
+    assert found == []
+    assert list(notes(counters)) == [
+        "1 datagram skipped on a chitchat port: a message starts after 64 bytes, so try --skip-bytes 64"
+    ]
+    assert read(data, skip_bytes=64)[0] == [SYN]
+
+
+def test_messages_on_ports_that_are_not_asked_for_are_no_strange_datagrams() -> None:
+    found, counters = read(capture([(0, sealed(7280, SYN))]), ports=[53])
+    assert found == []
+    assert list(notes(counters)) == []
+
+
+def test_sealed_messages_are_opened_by_who_can() -> None:
+    frames = [(0.0, sealed(7280, bytes(each ^ 0x55 for each in SYN))), (0.0, sealed(7280, b"\xff"))]
+
+    def unwrap(data: bytes) -> bytes | None:
+        return None if data == b"\xff" else bytes(each ^ 0x55 for each in data)
+
+    found, counters = read(capture(frames), unwrap=unwrap)
+    assert (found, counters.other) == ([SYN], 1)
+
+
+@pytest.mark.parametrize(("port", "said"), [(7280, 1), (7282, 1), (10000, 0), (9999, 0)])
+def test_foreign_datagrams_are_spoken_of_where_gossip_alone_is_at_home(port: int, said: int) -> None:
+    _, counters = read(capture([(0, sealed(port, b"\xffsomething else"))]))
+    assert len(list(notes(counters))) == said
+
+
+NAMED = b"\x06\0node-0"
+RUN, PLACE, VERSIONS = bytes(8), b"\x04\x7f\0\0\1\x70\x1c", bytes(16)
+
+
+@pytest.mark.parametrize(
+    ("data", "said"),
+    [
+        (b"\0\1\0" + NAMED + RUN + PLACE + VERSIONS + b"\1\0c", 1),
+        (b"\1\1\0" + NAMED + PLACE + VERSIONS, 1),
+        (bytes.fromhex("000100002112a442") + bytes(12), 0),
+        (bytes.fromhex("000100442112a442") + bytes(80), 0),
+        (bytes.fromhex("010100442112a442") + bytes(80), 0),
+        (b"\0" * 40, 0),
+        (b"\3", 0),
+    ],
+    ids=["0.7", "0.5", "STUN request", "STUN request with attributes", "STUN answer", "zeros", "one byte"],
+)
+def test_only_what_names_nodes_is_called_an_old_message(data: bytes, said: int) -> None:
+    found, counters = read(capture([(0, sealed(10000, data))]))
+    assert (found, counters.old) == ([], said)
+    assert ["older than 0.8" in line for line in notes(counters)] == [True] * said
+
+
+def in_vxlan(snap: int) -> bytes:
+    """A message in VXLAN, of whose packet a traffic mirror sends only the start."""
+    return bytes(IP(src="10.0.0.8", dst="10.0.0.9") / UDP(sport=4789, dport=4789) / VXLAN(vni=1) / bytes(FRAME4)[:snap])
+
+
+def test_packets_that_a_mirror_cut_are_distinguished_from_a_snap_length() -> None:
+    mirrored = in_vxlan(len(FRAME4) - 4)
+    _, counters = read(capture([(0, mirrored)]))
+    (note,) = notes(counters)
+    assert note.startswith("1 message truncated before reaching the capture")
+    assert "mirror session's packet length" in note
+    record = struct.pack("<IIII", START, 0, len(mirrored) - 4, len(mirrored))
+    _, counters = read(capture([]) + record + mirrored[:-4])
+    assert list(notes(counters)) == ["1 message truncated by the capture's snap length: capture with -s 0"]
+
+
+@pytest.mark.parametrize("kept", [0, 1, 2, 3])
+def test_datagrams_that_are_cut_before_their_header_are_not_called_encrypted(kept: int) -> None:
+    packet = sealed(7280, SYN)
+    record = struct.pack("<IIII", START, 0, 28 + kept, len(packet))
+    _, counters = read(capture([]) + record + packet[: 28 + kept])
+    assert list(notes(counters)) == ["1 message truncated by the capture's snap length: capture with -s 0"]
+
+
+@pytest.mark.parametrize(
+    ("raw", "text"),
+    [
+        ("00000000000000000000000000030001", "::3:1"),
+        ("00000000000000000000000000000001", "::1"),
+        ("00000000000000000000000000000000", "::"),
+        ("00000000000000000000ffff0a000001", "::ffff:10.0.0.1"),
+        ("20010db8000000010001000100010001", "2001:db8:0:1:1:1:1:1"),
+        ("fd000000000000000000000000000001", "fd00::1"),
+    ],
+)
+def test_addresses_are_spelt_as_nodes_do(raw: str, text: str) -> None:
+    assert address_text(bytes.fromhex(raw)) == text

@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reassembling IP fragments: wrong times, overlaps, copies and limits."""
+
+from __future__ import annotations
+
+import struct
+import tracemalloc
+from collections.abc import Callable
+
+import pytest
+from scapy.layers.inet import UDP
+from scapy.packet import Raw
+
+from scapy_chitchat.capture import Counters, notes
+from scapy_chitchat.capture.reassembly import MAX_REMEMBERED, MAX_WAITING_BYTES, Piece, Reassembler
+from tests.capture.reading import LARGE, pieces, read
+from tests.support.capture_files import capture
+from tests.support.wrapped import IP4, SYN
+
+
+def test_a_frame_with_a_time_far_ahead_throws_nothing_away() -> None:
+    first, *rest = pieces()
+    ahead = (100.0, IP4)
+    found, counters = read(capture([(0, first), ahead, *((0.001, each) for each in rest)]))
+    assert (found, counters.incomplete) == ([SYN, LARGE], 0)
+    late = [(0, first), (100.0, rest[0]), *((0.001, each) for each in rest[1:])]
+    assert read(capture(late))[0] == [LARGE]
+
+
+def test_a_fragment_that_comes_twice_at_the_end_is_no_loss() -> None:
+    doubled = [(0.0, each) for each in pieces() for _ in range(2)]
+    found, counters = read(capture(doubled))
+    assert (found, counters.incomplete) == ([LARGE], 0)
+
+
+def test_a_datagram_with_the_number_of_an_old_one_is_not_mixed_with_it() -> None:
+    other = LARGE[:-1] + b"\x07"
+    old, new = pieces(), pieces(payload=other)
+    found, counters = read(capture([(0, old[0]), *((60, each) for each in new)]))
+    assert (found, counters.incomplete) == ([other], 1)
+
+
+def part(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
+    """A fragment of LARGE in UDP: so many bytes from a place on, or others."""
+    payload = bytes(UDP(sport=7280, dport=7281) / Raw(LARGE))
+    place = at // 8 | (0x2000 if more else 0)
+    head = struct.pack(">BBHHHBBH", 0x45, 0, 20 + size, 7, place, 64, 17, 0) + bytes([10, 0, 0, 1, 10, 0, 0, 2])
+    return head + (fill * size or payload[at : at + size].ljust(size, b"x"))
+
+
+def part6(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
+    """The same in IPv6."""
+    data = part(at, size, more=more, fill=fill)[20:]
+    head = struct.pack(">IHBB", 0x60000000, 8 + len(data), 44, 64) + bytes(15) + b"\1" + bytes(15) + b"\2"
+    return head + struct.pack(">BBHI", 17, 0, at | more, 7) + data
+
+
+REST = len(LARGE) + 8 - 2400
+
+
+@pytest.mark.parametrize("made", [part, part6])
+@pytest.mark.parametrize(
+    "liar",
+    [
+        {"at": 800, "size": 2400, "fill": b"x"},
+        {"at": 2392, "size": REST + 8, "more": False},
+        {"at": 2400, "size": REST + 100, "more": False},
+        {"at": 2400, "size": 80, "more": False},
+    ],
+    ids=["in the middle", "at the start", "another end behind", "another end before"],
+)
+def test_fragments_that_overlap_are_dropped_with_their_datagram(
+    made: Callable[..., bytes], liar: dict[str, int]
+) -> None:
+    """As Linux does for both versions (net/ipv4/inet_fragment.c) and RFC 5722 demands."""
+    last = made(2400, REST, more=False)
+    frames = [(0.0, each) for each in (made(0, 1200), last, made(**liar), made(1200, 1200))]
+    found, counters = read(capture(frames))
+    assert (found, counters.overlapping, counters.incomplete) == ([], 1, 0)
+    assert list(notes(counters)) == ["1 datagram skipped: the fragments overlap, so a node would drop them too"]
+    later = [(60.0, each) for each in (made(0, 1200), made(1200, 1200), last)]
+    assert read(capture([*frames, *later]))[0] == [LARGE]
+
+
+@pytest.mark.parametrize("made", [part, part6])
+def test_fragments_that_were_split_once_more_on_the_way_are_copies(made: Callable[..., bytes]) -> None:
+    """A router captured on both sides, the second of which takes smaller packets."""
+    last = made(2400, REST, more=False)
+    frames = [made(0, 2400), made(0, 1200), made(1200, 1200), made(0, 2400), last]
+    found, counters = read(capture([(0, each) for each in frames]))
+    assert (found, counters.overlapping, counters.incomplete) == ([LARGE], 0, 0)
+
+
+@pytest.mark.parametrize("before", ["whole", "incomplete"])
+def test_a_number_that_is_used_again_with_the_last_fragments_first(before: str) -> None:
+    """No other frame lies between, so nothing but the fragments' own times tells the datagrams apart."""
+    first, *rest = pieces()
+    changed = bytearray(first)
+    changed[40] ^= 1
+    old = [first, *rest] if before == "whole" else [first]
+    new = [(60 + number / 1000, each) for number, each in enumerate([*reversed(rest), bytes(changed)])]
+    found, counters = read(capture([*((0, each) for each in old), *new]))
+    wanted = bytearray(LARGE)
+    wanted[40 - 28] ^= 1
+    assert (found[-1], len(found)) == (bytes(wanted), 1 + (before == "whole"))
+    assert counters.incomplete == (before == "incomplete")
+
+
+@pytest.mark.long
+def test_what_waits_is_bounded_with_what_it_costs() -> None:
+    counters = Counters()
+    waiting = Reassembler(counters)
+    tracemalloc.start()
+    try:
+        for key in range(600):
+            for offset in range(0, 8 * 500, 8):
+                waiting.add((key,), Piece(offset, True, 8, bytes(8), (), 0.0), 0.0)
+        _, most = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert counters.incomplete > 0
+    assert most < 1.5 * MAX_WAITING_BYTES
+
+
+@pytest.mark.parametrize("others", [MAX_REMEMBERED - 1, MAX_REMEMBERED])
+def test_so_many_packets_are_known_when_their_fragments_come_again(others: int) -> None:
+    counters = Counters()
+    waiting = Reassembler(counters)
+    halves = (Piece(0, True, 8, b"one half", (), 0.0), Piece(8, False, 9, b"the other", (), 0.0))
+    for key in range(others + 1):
+        for piece in halves:
+            waiting.add(key, piece, 0.0)
+    assert counters.reassembled == others + 1
+    waiting.add(0, halves[1], 0.0)
+    waiting.finish()
+    assert counters.incomplete == (others == MAX_REMEMBERED)
