@@ -2,7 +2,7 @@
 """Runs a live capture for any command: opens it, drops privileges, filters and saves frames, and reports losses.
 
 Frames come from a backend (backends.py) until a deadline (deadline.py). When there is no frame to read, the backend
-yields None, so the loop in ``LiveSource._saved_frames`` keeps running on a quiet network. On each None, and after every
+yields None, so the loop in ``LiveSource._saved_frames`` keeps running on a quiet network. When idle, and after every
 few frames, the loop *ticks*: it tells the caller the time, and does the periodic *chores* if they are due.
 
 Signal handlers only move the deadline or a timer (timers.py), and leave the work to that loop. This way, a signal never
