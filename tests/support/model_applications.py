@@ -389,8 +389,8 @@ class ModelTarget(Target):
         super().__init__(("127.0.0.1", 7280), "model", "c")
         self.application, self.clock, self.has_bug = application, clock, has_bug
         self.pick = random.Random(seed)
-        self.check = sys.executable if {bug.symptom for bug in application.bugs} & {"check", "request"} else ""
-        self.context = replace(self.context, receiver=NODE)
+        self.launcher.check = sys.executable if {bug.symptom for bug in application.bugs} & {"check", "request"} else ""
+        self.prober.context = replace(self.prober.context, receiver=NODE)
         # the model takes the place of the process and of the network
         self.launcher.launch = self._launch
         self.launcher.has_crashed = self._has_crashed
@@ -420,7 +420,7 @@ class ModelTarget(Target):
             return None
         self.node.heartbeat += 1
         own = SimpleNamespace(heartbeat=self.node.heartbeat)
-        self.view = SimpleNamespace(generations=ChainMap({NODE: own}, self.node.members), keys=self._own_keys)
+        self.prober.view = SimpleNamespace(generations=ChainMap({NODE: own}, self.node.members), keys=self._own_keys)
         return ANSWER
 
     def _own_keys(self, _):

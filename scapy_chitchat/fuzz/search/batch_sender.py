@@ -106,7 +106,7 @@ class BatchSender:
     def refresh_for(self, batch: CaseBatch) -> None:
         """Restart the target before this batch if data of earlier cases could prevent a failure."""
         target = self._target
-        is_worn = self._is_damaged or self._cases_since_start >= FRESH_AFTER or target.answer_size > HEAVY
+        is_worn = self._is_damaged or self._cases_since_start >= FRESH_AFTER or target.prober.view.size > HEAVY
         if (
             target.launcher.command
             and self._cases_since_start

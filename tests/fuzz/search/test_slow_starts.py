@@ -42,10 +42,10 @@ def test_minimize_says_how_long_it_needs_and_spares_starts():
         first = Minimization(finding, target)
         first.run(10, lambda _: None)
         assert not first.finding.cause
-        starts, second = target.starts, Minimization(first.finding, target)
+        starts, second = target.starter.starts, Minimization(first.finding, target)
         second.run(first.seconds_needed, lambda _: None)
     assert SLOW.bugs[0].is_true(second.finding.cause)
-    assert (second.seconds_needed, target.starts - starts <= 9) == (0, True)
+    assert (second.seconds_needed, target.starter.starts - starts <= 9) == (0, True)
 
 
 @pytest.mark.parametrize("loading", [0.8, 13])
