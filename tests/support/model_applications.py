@@ -455,7 +455,7 @@ def campaign_of(application, clock, seed, seconds, stop_on_first=False, captured
     """Run a campaign as far as its planned tests go, and return it. It writes no folders."""
     with (
         closing(ModelTarget(application, clock, seed)) as target,
-        mock.patch.object(key_search, "DRAWN", 0),
+        mock.patch.object(key_search, "RANDOM_DEVIATIONS", 0),
         mock.patch.multiple(finding_store, write_finding=lambda *_: None, remove_finding=lambda _: None),
     ):
         plan = Plan(seed, ("keys",), seconds=seconds, stop_on_first=stop_on_first)

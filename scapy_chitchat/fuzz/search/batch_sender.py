@@ -21,7 +21,7 @@ from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, write_finding
 from scapy_chitchat.fuzz.findings.trial import Trial
-from scapy_chitchat.fuzz.search.batches import BatchQueue, CaseBatch, shares_of
+from scapy_chitchat.fuzz.search.batches import BatchQueue, CaseBatch, divide_cases
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.pause import count_messages, pause_seconds
@@ -95,7 +95,7 @@ class BatchSender:
     def queue(self, cases: int) -> BatchQueue:
         """Return the queue that makes so many cases. Close it after use."""
         maker = (self._plan.seed, self._target.prober.context.captured, self._target.prober.allow_remote)
-        return BatchQueue(maker, self._choose, self._context_for, shares_of(cases, [*self._weights]))
+        return BatchQueue(maker, self._choose, self._context_for, divide_cases(cases, [*self._weights]))
 
     def restart(self) -> None:
         """Start a fresh target, and forget what the last one got."""
@@ -212,7 +212,7 @@ class BatchSender:
     def take_failure(self, failure: Failure, batch: CaseBatch) -> None:
         """Add a finding for a failure after this batch, or count an earlier one. Then start a fresh target."""
         self._progress.failures += 1
-        earlier = self._findings.of(failure)
+        earlier = self._findings.for_failure(failure)
         # another case is only reduced if none was reproducible until now
         is_settled = earlier and (earlier.confirmed or earlier.deviations or earlier.known or earlier.of_crate)
         if earlier and (is_settled or earlier.seen >= MAX_ATTEMPTS or not self._target.launcher.command):
@@ -235,7 +235,7 @@ class BatchSender:
         """
         if group == RESTARTED.group or self._target.launcher.check:
             return True
-        return not (self._findings.has(group) or self._progress.suspicions[group] >= MAX_ATTEMPTS)
+        return not (self._findings.in_group(group) or self._progress.suspicions[group] >= MAX_ATTEMPTS)
 
     def _take_verdicts(self, failures: Sequence[Failure], batch: CaseBatch) -> None:
         """Add a finding for each failure that fresh targets repeat. Count the other failures as suspicions."""
@@ -243,7 +243,7 @@ class BatchSender:
         starts, lived = target.starter.starts, target.lived
         context = target.prober.context  # each fresh target has another id
         for failure in failures:
-            if earlier := self._findings.of(failure):
+            if earlier := self._findings.for_failure(failure):
                 earlier.seen += 1
                 continue
             if suspicions[failure.group] < MAX_ATTEMPTS:

@@ -24,7 +24,7 @@ from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.replay.remote_addresses import heard_nodes
 from scapy_chitchat.util.workers import Worker
 
-AHEAD = 8
+BATCHES_AHEAD = 8
 """Number of batches that are ordered ahead."""
 
 MAX_WAITING = 0.3
@@ -72,7 +72,7 @@ def _fits(messages: Sequence[bytes]) -> bool:
     return is_small and pause_seconds(messages) <= MAX_WAITING
 
 
-def shares_of(cases: int, strategies: Sequence[str]) -> dict[str, int]:
+def divide_cases(cases: int, strategies: Sequence[str]) -> dict[str, int]:
     """Divide a number of cases among strategies by their shares. Single cases come first, up to a quarter of all."""
     counts = {name: min(STRATEGIES[name].single_cases, cases // 4) for name in strategies}
     left, shares = cases - sum(counts.values()), sum(STRATEGIES[name].share for name in strategies)
@@ -174,11 +174,11 @@ class BatchQueue:
         return batch
 
     def _order(self) -> None:
-        """Fill the queue up to AHEAD batches, and have them made.
+        """Fill the queue up to BATCHES_AHEAD batches, and have them made.
 
         If a strategy needs to know what the target holds, its batch is only made when it is the first in the queue.
         """
-        while (left := list(+self._cases_left)) and len(self._orders) < AHEAD:
+        while (left := list(+self._cases_left)) and len(self._orders) < BATCHES_AHEAD:
             strategy, most = self._choose(left)
             most = min(most, self._cases_left[strategy])
             self._cases_left[strategy] -= most

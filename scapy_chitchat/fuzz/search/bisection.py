@@ -37,7 +37,7 @@ def first_culprit(
     return suspects[0]
 
 
-def fewest(suspects: Sequence[Member], fails: Callable[[list[Member]], bool]) -> list[Member]:
+def joint_culprits(suspects: Sequence[Member], fails: Callable[[list[Member]], bool]) -> list[Member]:
     """Return the earliest members that have failed together in the last test, or none if it takes too many."""
     needed: list[Member] = []
     while suspects and len(needed) < MAX_CULPRITS:

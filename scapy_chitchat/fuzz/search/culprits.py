@@ -26,12 +26,12 @@ import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, with_members
-from scapy_chitchat.fuzz.search.bisection import fewest, first_culprit
+from scapy_chitchat.fuzz.search.bisection import first_culprit, joint_culprits
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Player, Test
 from scapy_chitchat.fuzz.search.members import LifeStep
-from scapy_chitchat.fuzz.strategies.keys import KEYLESS, LATE, PLAIN, SECOND, Deviation
+from scapy_chitchat.fuzz.strategies.keys import KEYLESS, LATE, PLAIN, SECOND_PLAIN, Deviation
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import KEYS
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Startup
@@ -53,7 +53,7 @@ LATE_KEYS_SHARE = 1 / 3
 CROWD = 50
 """The number of plain members among which a request is hardly ever routed to the real node."""
 
-PLAIN_PAIR = (PLAIN, SECOND)
+PLAIN_PAIR = (PLAIN, SECOND_PLAIN)
 """They are in every test, so that ``fuzz minimize`` has a control in the case of an unfinished finding."""
 
 
@@ -100,7 +100,7 @@ class CulpritSearch:
         """
         had_verdicts = bool(self._plain_groups) or not self.checks.while_live
         for group in self._plain_groups:
-            self._findings.doubt(group)
+            self._findings.retract_causes(group)
         self._plain_groups.clear()
         self.last_step = LifeStep.CHECK
         if not self.checks.while_live:
@@ -115,8 +115,8 @@ class CulpritSearch:
         if failed and failed.failure.kind == "check" and self._needs_real_members(failed):
             return self.play(test)
         if not failed:
-            self._passed.update(dict.fromkeys(test.deviations, test.last))
-        elif LifeStep.JOIN < failed.test.last < LifeStep.CHECK:
+            self._passed.update(dict.fromkeys(test.deviations, test.last_step))
+        elif LifeStep.JOIN < failed.test.last_step < LifeStep.CHECK:
             self.lags.append(failed.lag)
         return failed
 
@@ -132,39 +132,39 @@ class CulpritSearch:
 
         Nothing listens at the addresses of played members, so it is no bug if a request that is routed to one fails.
         """
-        has_passed_live = failed.test.last >= LifeStep.DEATH and failed.test.wait >= TIMER_WAIT
-        if failed.test.last is LifeStep.CHECK or has_passed_live or self._is_check_understood:
+        has_passed_live = failed.test.last_step >= LifeStep.DEATH and failed.test.wait >= TIMER_WAIT
+        if failed.test.last_step is LifeStep.CHECK or has_passed_live or self._is_check_understood:
             return False
-        crowd = [PLAIN, *(SECOND._replace(turn=number) for number in range(min(len(failed.members), CROWD)))]
+        crowd = [PLAIN, *(SECOND_PLAIN._replace(turn=number) for number in range(min(len(failed.members), CROWD)))]
         lived = min(pause_seconds(failed.messages) + failed.final_wait, waiting.SLOWEST)
         lenient = self.checks._replace(while_live=False)
         live = Test(crowd, LifeStep.LIVE, lived, checks=self.checks, keys=failed.test.keys)
         again = self._play_alone(live)
         fails_live = again is not None and again.failure.kind == "check"
-        is_harmless = fails_live and self._play_alone(live._replace(last=LifeStep.CHECK, checks=lenient)) is None
+        is_harmless = fails_live and self._play_alone(live._replace(last_step=LifeStep.CHECK, checks=lenient)) is None
         self._is_check_understood, self.checks = True, lenient if is_harmless else self.checks
-        if is_harmless and (finding := self._findings.has(failed.failure.group, with_cause=False)):
+        if is_harmless and (finding := self._findings.in_group(failed.failure.group, with_cause=False)):
             self._findings.withdraw(finding)
         return is_harmless
 
     def explain(self, first: FailedTest, likely: Sequence[Deviation]) -> None:
         """Find the cause of a failure: steps 2 to 5 above. ``likely``: the members to bisect at first."""
         failed, members = first, first.test.deviations
-        is_too_far = self.last_step is None or first.test.last > self.last_step
-        if (is_too_far or self._outdated(first)) and self._findings.has(first.failure.group, with_cause=True):
+        is_too_far = self.last_step is None or first.test.last_step > self.last_step
+        if (is_too_far or self._outdated(first)) and self._findings.in_group(first.failure.group, with_cause=True):
             return  # plain members have failed in that way meanwhile, or the members will be tested with newer keys
-        if any(self._schedule.put_off(culprit, likely) for culprit in self._culprits[first.failure.group]):
+        if any(self._schedule.defer_similar(culprit, likely) for culprit in self._culprits[first.failure.group]):
             return
-        if LifeStep.DEATH <= first.test.last < LifeStep.CHECK and first.test.wait < waiting.SLOWEST:
+        if LifeStep.DEATH <= first.test.last_step < LifeStep.CHECK and first.test.wait < waiting.SLOWEST:
             # the application may only have been slow to notice an earlier step
             wait = min(LAG_MARGIN * first.seconds, waiting.SLOWEST)
-            failed = self.play(first.test._replace(last=LifeStep.CHANGE, wait=wait)) or first
+            failed = self.play(first.test._replace(last_step=LifeStep.CHANGE, wait=wait)) or first
         if self._bisect(failed, likely if failed is first else members):
             return
-        suspects = [*self._suspects(first, members), *first.earlier][: self._player.most_members]
+        suspects = [*self._suspects(first, members), *first.earlier][: self._player.max_members]
         last = self.last_step or LifeStep.JOIN
         slow = self.play(
-            first.test._replace(deviations=suspects, last=last, wait=waiting.SLOWEST, needs_fresh_node=True)
+            first.test._replace(deviations=suspects, last_step=last, wait=waiting.SLOWEST, needs_fresh_node=True)
         )
         if not (slow and (self._bisect(slow, suspects, is_retry=True) or self._bisect_slowly(slow))):
             self._schedule.drop(likely)
@@ -176,13 +176,13 @@ class CulpritSearch:
 
         If a longer one has passed with the same keys, a short one shows whether a value has expired since.
         """
-        last, needed = failed.test.last, max(CONTROL_TIMES * failed.lag, failed.test.wait)
+        last, needed = failed.test.last_step, max(CONTROL_TIMES * failed.lag, failed.test.wait)
         wait = min(CONTROL_WAIT * max(1, math.ceil(needed / CONTROL_WAIT)), waiting.SLOWEST)
         if last >= LifeStep.DEATH:
             wait = waiting.SLOWEST
         elif wait <= CONTROL_WAIT and self.last_step is not None:
             last = max(last, min(LifeStep.CHANGE, self.last_step))  # so that it serves for other failures, too
-        control = failed.test._replace(deviations=[LATE], last=last, wait=wait, needs_fresh_node=True)
+        control = failed.test._replace(deviations=[LATE], last_step=last, wait=wait, needs_fresh_node=True)
         if any(passed.covers(control) for passed in self._controls):
             control = failed.test._replace(deviations=[LATE])
         if plain := self.play(control):
@@ -197,7 +197,7 @@ class CulpritSearch:
         finding = self._finding(failed)
         has_watched = False
         if not self._outdated(failed):
-            self._findings.doubt(finding.group)
+            self._findings.retract_causes(finding.group)
             run_seconds = self._findings.plan.seconds or math.inf
             has_watched = self._player.await_late_keys(min(LONGEST_START, LATE_KEYS_SHARE * run_seconds))
         if outdated := self._outdated(failed):
@@ -206,14 +206,14 @@ class CulpritSearch:
         if self._fails_alone(finding, failed.seconds + 1, has_watched=has_watched):
             if finding.kind in COST_KINDS:
                 self.checks = self.checks._replace(costs=False)
-                self._findings.withdraw(self._findings.has(finding.group) or finding)
+                self._findings.withdraw(self._findings.in_group(finding.group) or finding)
                 return
         elif named := self._name_plain_cause(failed):
             self._target.starter.startup.least_age = named.startup.least_age
             if len(named.deviations) == 1 and len(self._player.real.values) > 1 and self._leave_out_key(failed):
                 return
         self._plain_groups.add(finding.group)
-        self.last_step = failed.test.last.previous
+        self.last_step = failed.test.last_step.previous
 
     def _fails_alone(self, finding: CampaignFinding, seconds: float, *, has_watched: bool) -> bool:
         """Return True if a node without members fails like the finding within ``seconds`` after it has started.
@@ -240,7 +240,7 @@ class CulpritSearch:
 
     def _name_plain_cause(self, failed: FailedTest) -> CampaignFinding | None:
         """Name one plain member as the cause, early or late. Name two only if one passes with all the time it needs."""
-        for member in (LATE, PLAIN) if failed.test.last is LifeStep.CHANGE else (PLAIN, LATE):
+        for member in (LATE, PLAIN) if failed.test.last_step is LifeStep.CHANGE else (PLAIN, LATE):
             if named := self._name_cause(self._finding(failed, [member])):
                 return named
         one = failing_form(self._target, self._finding(failed, [PLAIN]))
@@ -279,11 +279,11 @@ class CulpritSearch:
         ``is_retry``: wait for a timer in any case, and for the age that the node had. Mostly, neither matters.
         """
         failures = [failed]
-        age = failed.test.least_age if is_retry else 0.0
+        age = failed.test.min_age if is_retry else 0.0
         wait = partial(self._wait_for, failures, for_timer=is_retry or failed.test.wait > TIMER_WAIT)
 
         def fails(deviations: list[Deviation]) -> bool:
-            again = self.play(Test(deviations, failures[-1].test.last, wait(), age, keys=failed.test.keys))
+            again = self.play(Test(deviations, failures[-1].test.last_step, wait(), age, keys=failed.test.keys))
             if again:
                 failures.append(again)
             return again is not None
@@ -292,15 +292,15 @@ class CulpritSearch:
         if not suspects:
             return self._control_fails(failed)
         start = self._target.starter.start_seconds
-        seconds = max(self._player.seconds_of(failed.test.last, wait()) - start, wait())
+        seconds = max(self._player.estimate_seconds(failed.test.last_step, wait()) - start, wait())
         culprit = first_culprit(suspects, fails, seconds, start, lambda each: self._odds(each, failed))
         last = failures[-1]
-        last = last._replace(test=last.test._replace(least_age=age), lag=max(each.lag for each in failures))
+        last = last._replace(test=last.test._replace(min_age=age), lag=max(each.lag for each in failures))
         return self._blame(last, [culprit]) or self._control_fails(failed)
 
     def _wait_for(self, failures: Sequence[FailedTest], *, for_timer: bool) -> float:
         """Return the wait with which the last of these failures is likely to occur again."""
-        step = failures[-1].test.last
+        step = failures[-1].test.last_step
         if for_timer:
             least = TIMER_WAIT
         elif step is LifeStep.JOIN and self._player.is_start_quick:
@@ -319,7 +319,7 @@ class CulpritSearch:
                 failures.append(again)
             return again is not None
 
-        culprits = fewest([each for each in failed.test.deviations if each not in PLAIN_PAIR], fails)
+        culprits = joint_culprits([each for each in failed.test.deviations if each not in PLAIN_PAIR], fails)
         if len(culprits) == 1:  # it may need any other member
             return self._blame(failures[-1], culprits) or self._blame(failures[-1], [PLAIN, *culprits])
         return bool(culprits) and self._blame(failures[-1], culprits)
@@ -331,7 +331,7 @@ class CulpritSearch:
 
     def _odds(self, suspect: Deviation, failed: FailedTest) -> tuple[bool, bool, bool, int]:
         """Return how unlikely it is that a member has caused a failure."""
-        step = failed.test.last
+        step = failed.test.last_step
         acts_then = bool(suspect.life) if step > LifeStep.CHANGE else suspect.is_later == (step is LifeStep.CHANGE)
         has_passed = failed.test.wait <= QUICK_WAIT and suspect in self._passed and self._passed[suspect] >= step
         return self._schedule.waits_for_fix(suspect), has_passed, not acts_then, suspect.rank
@@ -351,7 +351,7 @@ class CulpritSearch:
         self._culprits[failed.failure.group] += culprits
         self._schedule.drop(culprits)
         for culprit in culprits:
-            self._schedule.put_off(culprit, [culprit])
+            self._schedule.defer_similar(culprit, [culprit])
         return True
 
     def _name_cause(self, finding: CampaignFinding) -> CampaignFinding | None:
@@ -364,14 +364,14 @@ class CulpritSearch:
     def _finding(self, failed: FailedTest, culprits: Sequence[Deviation] = ()) -> CampaignFinding:
         """Return the finding for a failed test. With ``culprits``, its case has only these members."""
         finding = self._findings.new(failed.failure, KEYS, 0, failed.messages, failed.context)
-        dies = failed.test.last >= LifeStep.DEATH
+        dies = failed.test.last_step >= LifeStep.DEATH
         rewritten = [key for key in failed.test.keys or () if key in self._player.real.rewritten]
         finding.deviations = {
             member.id.node_id: member.described(dies=dies, rewritten=rewritten) for member in failed.members
         }
         finding.waits, finding.node_keys, finding.unfinished = failed.final_wait, failed.node_keys, not culprits
         startup = self._target.starter.startup
-        finding.startup = Startup(dict(startup.late_keys), max(startup.least_age, failed.test.least_age))
+        finding.startup = Startup(dict(startup.late_keys), max(startup.least_age, failed.test.min_age))
         if not culprits:
             return finding
         members = dict(zip(failed.test.deviations, failed.members, strict=True))

@@ -82,14 +82,14 @@ class Findings:
         """Return True if the user has listed a failure as known."""
         return self.plan.known.has(failure.group, failure.symptom, failure.release)
 
-    def of(self, failure: Failure) -> CampaignFinding | None:
+    def for_failure(self, failure: Failure) -> CampaignFinding | None:
         """Return the finding for a failure, or None if there is none yet."""
         is_known = self.is_known(failure)
         return next(
             (each for each in self.progress.findings if (each.group, each.known) == (failure.group, is_known)), None
         )
 
-    def has(self, group: str, *, with_cause: bool | None = None) -> CampaignFinding | None:
+    def in_group(self, group: str, *, with_cause: bool | None = None) -> CampaignFinding | None:
         """Return a finding of this group, or None. ``with_cause``: only one that has a cause, or one that has none."""
         found = (each for each in self.progress.findings if each.group == group)
         return next((each for each in found if with_cause in (None, bool(each.cause))), None)
@@ -111,7 +111,7 @@ class Findings:
         is_in_place = earlier and earlier.section == finding.section
         write_finding(finding, Path(earlier.folder) if earlier and is_in_place else self._new_folder(finding))
 
-    def doubt(self, group: str) -> None:
+    def retract_causes(self, group: str) -> None:
         """Take back the causes in a group, because a control has failed in that way."""
         for finding in self.progress.findings:
             if finding.group == group and finding.cause:

@@ -79,7 +79,7 @@ class KeyLearner:
         """Take the first keys of a fresh node."""
         self._watch.restart(self._target.prober.own_keys())
 
-    def for_node(
+    def adapt_to_node(
         self, node_keys: dict[str, str], real_keys: Mapping[str, str], deviations: Sequence[Deviation]
     ) -> tuple[dict[str, str], list[Deviation]]:
         """Return real keys and some deviations, with the ids that the present node has in its own keys."""

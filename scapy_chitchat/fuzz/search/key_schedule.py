@@ -73,10 +73,12 @@ class Schedule:
                 self._begin(deviation)
 
     def next_test(
-        self, most: int, is_held: Callable[[Deviation], bool], *, goes_on: bool
+        self, most: int, is_held: Callable[[Deviation], bool], *, include_deferred: bool
     ) -> tuple[Stage, list[Deviation]] | None:
-        """Return the stage and the members of the next test. ``goes_on``: also retest what waits for a fix."""
-        free = (each for each in self._waiting if not is_held(each) and (goes_on or not self.waits_for_fix(each)))
+        """Return the stage and the members of the next test. ``include_deferred``: also retest what waits for a fix."""
+        free = (
+            each for each in self._waiting if not is_held(each) and (include_deferred or not self.waits_for_fix(each))
+        )
         places = {each: self._place(each) for each in free}
         if not places:
             return None
@@ -110,7 +112,7 @@ class Schedule:
             self._dropped.add(deviation)
             self._waiting.pop(deviation, None)
 
-    def put_off(self, culprit: Deviation, among: Iterable[Deviation]) -> bool:
+    def defer_similar(self, culprit: Deviation, among: Iterable[Deviation]) -> bool:
         """Put off the deviations that are most like a culprit, or less alike ones if those are put off already.
 
         Return False if that would spare none of the deviations ``among`` which the culprit's bug has shown.

@@ -19,7 +19,7 @@ from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, Player, Test
-from scapy_chitchat.fuzz.search.members import LifeStep, lives_of
+from scapy_chitchat.fuzz.search.members import LifeStep, life_deviations
 from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of, fields_of
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
@@ -28,10 +28,10 @@ from scapy_chitchat.fuzz.targets.target import Target
 MAX_WITHOUT_RESTART = 200
 """The most deviations for a node that the fuzzer cannot restart: it keeps all members."""
 
-DRAWN = 500
+RANDOM_DEVIATIONS = 500
 """How many deviations with random values are added at a time."""
 
-CHEAP = 0.5
+CHEAP_TEST_SECONDS = 0.5
 """Seconds of a failed test, with the start, up to which a whole search costs less than one life of members."""
 
 HALVING_TESTS = 2
@@ -98,7 +98,7 @@ class KeySearch:
     def _read(self) -> list[Deviation]:
         # if a failure has only one field left, the application has read that, though maybe not each part of it
         failing = [Deviation(each.fields[0][0]) for each in self._failures.open if len(each.fields) == 1]
-        return [*self.player.read, *self._culprit_search.culprits, *failing]
+        return [*self.player.tested, *self._culprit_search.culprits, *failing]
 
     @property
     def unvaried(self) -> list[str]:
@@ -112,25 +112,25 @@ class KeySearch:
             has_withdrawn = bool(deviations) and self._culprit_search.withdraw_plain_verdicts()
             if has_changed or has_withdrawn:
                 self.schedule.repeat()
-        self.schedule.add([*deviations, *lives_of(self._target.prober.context.receiver, self.real.values)])
+        self.schedule.add([*deviations, *life_deviations(self._target.prober.context.receiver, self.real.values)])
 
     @property
     def seconds_left(self) -> float:
         """About how long the planned tests and the open searches would still take, if no further bug shows."""
         player, seconds = self.player, 0.0
         for stage in (Stage.QUICK, Stage.TIMER, Stage.SLOW):
-            tests = math.ceil(self.schedule.waiting_for(stage) / player.most_members)
-            seconds += tests * player.seconds_of(self._culprit_search.last_step or LifeStep.JOIN, _wait_of(stage))
+            tests = math.ceil(self.schedule.waiting_for(stage) / player.max_members)
+            seconds += tests * player.estimate_seconds(self._culprit_search.last_step or LifeStep.JOIN, _wait_of(stage))
         for failure in self._failures.open:
-            control = player.seconds_of(failure.failed.test.last, waiting.SLOWEST)
+            control = player.estimate_seconds(failure.failed.test.last_step, waiting.SLOWEST)
             seconds += control + (PROOF_TESTS + len(failure.suspects).bit_length()) * self._seconds_of(failure)
         return seconds
 
     # --- the tasks; None if there is none of a kind ---
 
-    def to_find(self) -> Task | None:
+    def find_task(self) -> Task | None:
         """Return the test that gets the most fields a second through their likeliest deviations, unread keys first."""
-        read = set(map(field_of, self.player.read))
+        read = set(map(field_of, self.player.tested))
 
         def worth(fields: Collection[KeyField], seconds: float) -> tuple[bool, float]:
             return any(key and (key, field) not in read for key, field in fields), len(fields) / seconds
@@ -147,11 +147,11 @@ class KeySearch:
                 return partial(self._run, stage, test)
             if stage is Stage.QUICK and new:
                 # a test that finds something ends halfway, on average
-                seconds = max(self.player.seconds_of(test.last, test.wait), CHEAP) / 2
+                seconds = max(self.player.estimate_seconds(test.last_step, test.wait), CHEAP_TEST_SECONDS) / 2
                 tasks.append((worth(new, seconds), partial(self._run, stage, test)))
         return max(tasks, key=lambda each: each[0])[1] if tasks else None
 
-    def to_confirm(self) -> Task | None:
+    def confirm_task(self) -> Task | None:
         """Return the first try of a finding on a fresh node, the quickest first."""
         untried = [each for each in self._findings.progress.findings if each.deviations and not each.tries]
         if not (untried and self._target.launcher.command):
@@ -159,21 +159,21 @@ class KeySearch:
         quickest = min(untried, key=lambda each: (each.known, Trial(self._target, each).seconds))
         return partial(self._findings.confirm, quickest)
 
-    def to_explain(self, longest: float = math.inf, *, only_new: bool = False) -> Task | None:
+    def explain_task(self, longest: float = math.inf, *, only_new: bool = False) -> Task | None:
         """Return the search for a cause whose tests take at most ``longest`` seconds, the quickest first.
 
         Failures like one that has its cause come last; ``only_new`` leaves them out.
         """
         quick = [each for each in self._failures.open if self._seconds_of(each) <= longest]
-        new = [each for each in quick if not self._findings.has(each.failed.failure.group, with_cause=True)]
+        new = [each for each in quick if not self._findings.in_group(each.failed.failure.group, with_cause=True)]
         chosen = new if new or only_new else quick
         return partial(self._explain, min(chosen, key=self._seconds_of)) if chosen else None
 
-    def to_continue(self, *, goes_on: bool) -> Task | None:
+    def continue_task(self, *, goes_on: bool) -> Task | None:
         """Return any other planned test. ``goes_on``: also test what was put off, and random values."""
         planned = self._next_test(goes_on=goes_on and self.is_patient)
         if planned is None and goes_on and self.real.values:
-            self.schedule.add(self.real.drawn(self._draw) for _ in range(DRAWN))
+            self.schedule.add(self.real.drawn(self._draw) for _ in range(RANDOM_DEVIATIONS))
             planned = self._next_test(goes_on=False)
         return partial(self._run, *planned) if planned else None
 
@@ -185,7 +185,7 @@ class KeySearch:
             0.01,
             min(
                 self._target.starter.start_seconds + failure.failed.seconds,
-                self.player.seconds_of(test.last, test.wait),
+                self.player.estimate_seconds(test.last_step, test.wait),
             ),
         )
 
@@ -198,9 +198,9 @@ class KeySearch:
         return max(QUICK_WAIT, search.usual_wait) if search.lags else _wait_of(Stage.TIMER)
 
     def _next_test(self, *, goes_on: bool) -> tuple[Stage, Test] | None:
-        held, last_step = self._failures.held(), self._culprit_search.last_step
+        held, last_step = self._failures.held_fields(), self._culprit_search.last_step
         planned = self.schedule.next_test(
-            self.player.most_members, lambda each: field_of(each) in held, goes_on=goes_on
+            self.player.max_members, lambda each: field_of(each) in held, include_deferred=goes_on
         )
         if planned is None or last_step is None:
             return None
@@ -227,9 +227,9 @@ class KeySearch:
         first, second = failure.halves()
         test = failure.failed.test
         wait = max(
-            self._first_wait if test.last > LifeStep.JOIN else 0.0, min(LAG_MARGIN * failure.failed.lag, test.wait)
+            self._first_wait if test.last_step > LifeStep.JOIN else 0.0, min(LAG_MARGIN * failure.failed.lag, test.wait)
         )
-        if failed := self._culprit_search.play(Test(first.suspects, test.last, wait)):
+        if failed := self._culprit_search.play(Test(first.suspects, test.last_step, wait)):
             self._failures.close(failure)  # if this is another failure, the first one will show again
             self._failures.add(failed)
         else:
@@ -239,7 +239,7 @@ class KeySearch:
         culprits_before = len(self._culprit_search.culprits)
         with self._findings.reducing():
             self._culprit_search.explain(failure.failed, failure.suspects)
-        is_explained = self._findings.has(failure.failed.failure.group, with_cause=True)
+        is_explained = self._findings.in_group(failure.failed.failure.group, with_cause=True)
         if not is_explained and len(self._culprit_search.culprits) > culprits_before:
             return  # the search has met another bug, so this one stays open
         if len(failure.fields) == 1:

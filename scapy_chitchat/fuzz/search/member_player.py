@@ -27,8 +27,8 @@ from scapy_chitchat.fuzz.search.members import (
     MemberFactory,
     first_step,
     generations_of,
-    messages_of,
     seconds_until_dead,
+    step_messages,
 )
 from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.keys import Deviation, MadeUpMember
@@ -93,10 +93,10 @@ class Test(NamedTuple):
     """Members that are played together, how far and how fast."""
 
     deviations: Sequence[Deviation]
-    last: LifeStep
+    last_step: LifeStep
     wait: float
     """Seconds that the application gets after each step."""
-    least_age: float = 0.0
+    min_age: float = 0.0
     """How long the node has to have run before."""
     needs_fresh_node: bool = False
     """True if no member of an earlier test may be in the node, even if a start is slow."""
@@ -110,8 +110,8 @@ class Test(NamedTuple):
 
     def covers(self, other: Test) -> bool:
         """Return True if this test gives a bug at least the chances that the other does."""
-        is_as_long = self.last >= other.last and self.wait >= other.wait
-        return is_as_long and self.least_age >= other.least_age - SAME_AGE and self.keys == other.keys
+        is_as_long = self.last_step >= other.last_step and self.wait >= other.wait
+        return is_as_long and self.min_age >= other.min_age - SAME_AGE and self.keys == other.keys
 
 
 class FailedTest(NamedTuple):
@@ -146,7 +146,7 @@ class Player:
         """The number of members that were played."""
         self.live_members = 0
         """The number of them that the node held with three heartbeats for a round, which makes them live."""
-        self.read: dict[Deviation, None] = {}
+        self.tested: dict[Deviation, None] = {}
         """The deviations that a live member has shown for the whole wait of a test."""
         self._kinds_seen: set[str] = set()
         self._target = target
@@ -161,7 +161,7 @@ class Player:
         self._longest_round = 0.1
 
     @property
-    def most_members(self) -> int:
+    def max_members(self) -> int:
         """The most members of one test."""
         with_keys = 1 + sum(len(key) + len(value) + KEY_VALUE_BYTES for key, value in self.real.values.items())
         return min(self._room_in_digest, KEY_BYTES // with_keys)
@@ -175,11 +175,11 @@ class Player:
         """True if a fresh node costs little time."""
         return self._target.starter.start_seconds < QUICK_START
 
-    def seconds_of(self, last: LifeStep, wait: float) -> float:
+    def estimate_seconds(self, last: LifeStep, wait: float) -> float:
         """Return about how long a test up to a step takes on a fresh node, if it passes."""
         steps = min(last, LifeStep.LAST_DEATH if self._target.launcher.check else LifeStep.RETURN)
         deaths = (steps >= LifeStep.DEATH) + (steps >= LifeStep.LAST_DEATH)
-        dying = seconds_until_dead(self.most_members, lived=(LifeStep.DEATH - LifeStep.LIVE) * wait)
+        dying = seconds_until_dead(self.max_members, lived=(LifeStep.DEATH - LifeStep.LIVE) * wait)
         return self._target.starter.start_seconds + steps * (self._longest_round + wait) + deaths * dying
 
     def await_late_keys(self, age: float) -> bool:
@@ -207,7 +207,7 @@ class Player:
         target, node_keys = self._target, self._target.prober.own_keys()
         wanted = self.real.values if test.keys is None else test.keys
         keys = {key: value for key, value in wanted.items() if key in self.real.values}  # one may be left out by now
-        members = self._factory.members(*self._learner.for_node(node_keys, keys, test.deviations))
+        members = self._factory.members(*self._learner.adapt_to_node(node_keys, keys, test.deviations))
         self._held += generations_of(members)
         self.members += len(members)
         target.prober.probe_digest = [entry(member, 0, 0, MAX_U64) for member in self._held]
@@ -236,8 +236,8 @@ class Player:
             self._learner.node_restarted()
             self._factory = MemberFactory(target.prober.context.receiver, target.prober.view.generations)
             self._held, self._played, self._start_number = [], [], target.starter.starts
-        if test.least_age > target.starter.age:
-            await_failure(target, test.least_age - target.starter.age)
+        if test.min_age > target.starter.age:
+            await_failure(target, test.min_age - target.starter.age)
 
     def _play_steps(self, test: Test, members: list[MadeUpMember], node_keys: dict[str, str]) -> FailedTest | None:
         target, started = self._target, time.monotonic()
@@ -248,21 +248,21 @@ class Player:
         sent: list[bytes] = []
         waits = 0.0
         for step in LifeStep:
-            if step > test.last or (step >= LifeStep.LAST_DEATH and not target.launcher.check):
+            if step > test.last_step or (step >= LifeStep.LAST_DEATH and not target.launcher.check):
                 break
-            if messages := messages_of(step, members):
+            if messages := step_messages(step, members):
                 sent += [Pause(round(waits * 1000)), *messages] if step > LifeStep.LIVE else messages
                 waits = 0.0
                 self.messages += len(messages)
                 target.play(messages)
-            elif step is not test.last:
+            elif step is not test.last_step:
                 continue
             failure, lag, needed = self._watch_step(step, test, members, costs, time.monotonic() - started)
             waits += needed
             if failure:
                 return FailedTest(
                     failure=failure,
-                    test=test._replace(last=step, least_age=age),
+                    test=test._replace(last_step=step, min_age=age),
                     members=members,
                     messages=tuple(sent),
                     final_wait=waits,
@@ -272,7 +272,7 @@ class Player:
                     context=target.prober.context,
                     node_keys=node_keys,
                 )
-            self.read.update((each, None) for each in test.deviations if first_step(each) <= step)
+            self.tested.update((each, None) for each in test.deviations if first_step(each) <= step)
         return None
 
     def _watch_step(
@@ -281,7 +281,7 @@ class Player:
         """Return the node's failure after a step, its lag, and the seconds that a repeat of the step has to wait."""
         if step is LifeStep.CHECK:
             return self._check_failure(step, test), 0.0, 0.0
-        is_judged = step > LifeStep.JOIN or step is test.last
+        is_judged = step > LifeStep.JOIN or step is test.last_step
         wait, started = max(test.wait_after(step) if is_judged else 0.0, self._at_once), time.monotonic()
         try:
             failure, for_detector = self._await_detector(step, members, lived)

@@ -49,7 +49,7 @@ class LifeStep(IntEnum):
         return None if self is LifeStep.JOIN else LifeStep(self - 1)
 
 
-def lives_of(node: ChitchatId, keys: Mapping[str, str]) -> list[Deviation]:
+def life_deviations(node: ChitchatId, keys: Mapping[str, str]) -> list[Deviation]:
     """Return the deviations of members that have the real ``keys`` of the ``node``, and an unusual life or identity."""
     host, _ = split_address(node.gossip_advertise_addr)
     addresses = [Deviation(key, value, life="node-address") for key, value in keys.items() if _word(host).search(value)]
@@ -172,7 +172,7 @@ def seconds_until_dead(members: int, lived: float) -> float:
     return _PHI * mean_interval + _DEATH_MARGIN
 
 
-def messages_of(step: LifeStep, members: Sequence[MadeUpMember]) -> CaseMessages:
+def step_messages(step: LifeStep, members: Sequence[MadeUpMember]) -> CaseMessages:
     """Return the messages of some members in one step of their lives."""
     twins, restarted = _successors(members, "twin"), _successors(members, "restarts")
     returning = [member for member in members if member.deviation.life == "returns"]

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from scapy_chitchat.fuzz.search.member_player import FailedTest
 from scapy_chitchat.fuzz.search.members import LifeStep, first_step
-from scapy_chitchat.fuzz.strategies.keys import PLAIN, SECOND, Deviation
+from scapy_chitchat.fuzz.strategies.keys import PLAIN, SECOND_PLAIN, Deviation
 
 KeyField = tuple[str, str]
 """A key and the first part of its value, or an empty text and a kind of life."""
@@ -57,18 +57,18 @@ class OpenFailures:
         self._repeats: dict[KeyField, str] = {}
         """Further fields that are held, because they seem to repeat an open failure, with its group."""
 
-    def held(self) -> set[KeyField]:
+    def held_fields(self) -> set[KeyField]:
         """Return the fields that no other test should have."""
         return {field for failure in self.open for field in failure.fields} | self._repeats.keys()
 
     def add(self, failed: FailedTest) -> None:
         """Hold the fields that were at work in the step after which a test has failed."""
-        step, group = max(failed.test.last, LifeStep.LIVE), failed.failure.group
-        members = [each for each in failed.test.deviations if each not in (PLAIN, SECOND)]
+        step, group = max(failed.test.last_step, LifeStep.LIVE), failed.failure.group
+        members = [each for each in failed.test.deviations if each not in (PLAIN, SECOND_PLAIN)]
         acting = [each for each in members if first_step(each) == step]
         fields = fields_of(acting or [each for each in members if first_step(each) <= step] or members or [PLAIN])
         # a bug in parsing a key shows with each of its fields
-        at_step = (failure for failure in self.open if failure.failed.test.last == failed.test.last)
+        at_step = (failure for failure in self.open if failure.failed.test.last_step == failed.test.last_step)
         of_group = ({key for key, _ in failure.fields} for failure in at_step if failure.failed.failure.group == group)
         keys = {key for some in of_group if len(some) == 1 for key in some if key}
         if repeats := [field for field in fields if field[0] in keys]:

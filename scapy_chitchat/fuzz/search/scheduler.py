@@ -19,7 +19,7 @@ import math
 from contextlib import suppress
 
 from scapy_chitchat.fuzz.search.finding_store import Findings
-from scapy_chitchat.fuzz.search.key_search import CHEAP, KeySearch, Task
+from scapy_chitchat.fuzz.search.key_search import CHEAP_TEST_SECONDS, KeySearch, Task
 from scapy_chitchat.fuzz.search.member_player import NewKeysError
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError
@@ -61,7 +61,7 @@ class Scheduler:
         return SHARE if self._search.real.values else KEYLESS_SHARE
 
     def step(self, *, goes_on: bool) -> bool:
-        """Run the next task. Return False if none is left, or no time. ``goes_on``: as in ``to_continue``."""
+        """Run the next task. Return False if none is left, or no time. ``goes_on``: as in ``continue_task``."""
         progress = self._findings.progress
         end = self._start + self.share * self._seconds
         if progress.seconds >= end and self._search.schedule.sent:
@@ -70,7 +70,11 @@ class Scheduler:
         if task is None:
             return False
         # the shortest run still sends a test, and a run without an end interrupts none
-        deadline = progress.started + max(end, progress.seconds + CHEAP) if self._findings.plan.seconds else math.inf
+        deadline = (
+            progress.started + max(end, progress.seconds + CHEAP_TEST_SECONDS)
+            if self._findings.plan.seconds
+            else math.inf
+        )
         with suppress(TimeUpError, NewKeysError), self._target.waiter.until(deadline):
             task()
         return True
@@ -79,10 +83,10 @@ class Scheduler:
         search, findings = self._search, self._findings
         if findings.is_enough():
             is_explained = any(each.fails and each.cause for each in findings.progress.findings)
-            return None if is_explained else search.to_confirm() or search.to_explain()
-        if cheap := search.to_explain(CHEAP):
-            return search.to_confirm() or cheap
+            return None if is_explained else search.confirm_task() or search.explain_task()
+        if cheap := search.explain_task(CHEAP_TEST_SECONDS):
+            return search.confirm_task() or cheap
         is_first_minute = findings.progress.seconds - self._start < FIRST_MINUTE
-        urgent = None if is_first_minute else search.to_explain(only_new=True)
-        task = urgent or search.to_find() or search.to_explain(QUICK_TEST, only_new=True) or search.to_confirm()
-        return task or search.to_explain() or search.to_continue(goes_on=goes_on)
+        urgent = None if is_first_minute else search.explain_task(only_new=True)
+        task = urgent or search.find_task() or search.explain_task(QUICK_TEST, only_new=True) or search.confirm_task()
+        return task or search.explain_task() or search.continue_task(goes_on=goes_on)

@@ -15,9 +15,9 @@ from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, patient_trials, with_members
 from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
-from scapy_chitchat.fuzz.search.bisection import QUICK_START, fewest, first_culprit
+from scapy_chitchat.fuzz.search.bisection import QUICK_START, first_culprit, joint_culprits
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT
-from scapy_chitchat.fuzz.strategies.keys import describes_plain_member, keys_in, kind_of
+from scapy_chitchat.fuzz.strategies.keys import describes_plain_member, key_pattern, keys_in
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Startup
 from scapy_chitchat.fuzz.targets.target import Target
@@ -81,19 +81,19 @@ class StoredCaseSearch:
         self._tell("waiting for keys that the node sets late")
         target = self._target
         Trial(target, structs.replace(finding, startup=Startup())).start()
-        expected = {kind_of(key) for key in target.prober.own_keys()}
-        expected.update(kind_of(op.key) for op in keys_in(finding.messages))
+        expected = {key_pattern(key) for key in target.prober.own_keys()}
+        expected.update(key_pattern(op.key) for op in keys_in(finding.messages))
         await_failure(target, LONGEST_START - target.starter.age)
         keys = (to_loopback(key, "")[0] for key in target.prober.own_keys())
-        return [key for key in keys if kind_of(key) not in expected]
+        return [key for key in keys if key_pattern(key) not in expected]
 
     def _guesses(self) -> Iterator[list[str]]:
         members = list(self._finding.deviations)
         seconds = pause_seconds(self._finding.messages) + self._wait
         yield [first_culprit(members, self._fails_in_turn, seconds, self._target.starter.start_seconds)]
         members = [name for name in members if name in self.best.deviations]
-        yield fewest(members, lambda names: self._fails(Trial(self._target, self._part(names)), names))
-        yield fewest(members, lambda names: failing_form(self._target, self._part(names)) is not None)
+        yield joint_culprits(members, lambda names: self._fails(Trial(self._target, self._part(names)), names))
+        yield joint_culprits(members, lambda names: failing_form(self._target, self._part(names)) is not None)
 
     def _part(self, names: list[str]) -> CampaignFinding:
         members = counted(len(self._finding.deviations), "member")

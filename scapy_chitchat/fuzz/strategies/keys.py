@@ -121,7 +121,7 @@ class Deviation(NamedTuple):
 
     def _with_rewritten(self, rewritten: Sequence[str]) -> str:
         """Return a description for a member that would otherwise wrongly be said to have the keys of a real one."""
-        if self.life == "only-key" and kind_of(self.key) in map(kind_of, rewritten):
+        if self.life == "only-key" and key_pattern(self.key) in map(key_pattern, rewritten):
             key_value = f"{quoted(self.key, 120)} = {quoted(self.value or '')}"
             return f"a member joins with the key {key_value}, in which {_REPLACED_HOSTS}"
         if not rewritten or self.key or self.life not in ("", "second", "late"):
@@ -132,30 +132,30 @@ class Deviation(NamedTuple):
     @property
     def subject(self) -> str:
         """What the deviation is about, in words that are the same at each start of the node."""
-        return f"key {quoted(kind_of(self.key, '*'), 300)}" if self.key else _SUBJECTS.get(self.life, "")
+        return f"key {quoted(key_pattern(self.key, '*'), 300)}" if self.key else _SUBJECTS.get(self.life, "")
 
 
 PLAIN = Deviation()
 """No deviation: a member with just the real keys."""
-SECOND, LATE, KEYLESS = Deviation(life="second"), Deviation(life="late"), Deviation(life="only-key")
+SECOND_PLAIN, LATE, KEYLESS = Deviation(life="second"), Deviation(life="late"), Deviation(life="only-key")
 """Further members for controls: another plain one, one that joins when others change a key, and one without keys."""
 
 
 def describes_plain_member(text: str) -> bool:
     """Return True if ``text``, from a stored finding, describes a member that doesn't deviate from the real keys."""
-    exact = {member.described(dies=dies) for member in (PLAIN, SECOND) for dies in (False, True)}
+    exact = {member.described(dies=dies) for member in (PLAIN, SECOND_PLAIN) for dies in (False, True)}
     return text in exact or text.startswith((f"a member {_ALMOST_REAL}", f"a second member {_ALMOST_REAL}"))
 
 
 @lru_cache(maxsize=4 * MAX_KEYS)
-def kind_of(key: str, number: str = "0") -> str:
+def key_pattern(key: str, number: str = "0") -> str:
     """Return what a key shares with those that differ only in their numbers and ids."""
     return re.sub(r"[^\W_]*\d[^\W_]*", number, key)
 
 
 def _shape_of(value: str) -> str:
     """Return what a value looks like, regardless of its numbers, its ids and the order of its JSON fields."""
-    return with_sorted_fields(kind_of(value))
+    return with_sorted_fields(key_pattern(value))
 
 
 _Ranked = tuple[Wrong, int, int]
@@ -180,8 +180,8 @@ class RealKeys:
 
     def leave_out(self, key: str) -> list[str]:
         """Remove a key and those of its kind for good, and return them."""
-        self._left_out.add(kind_of(key))
-        removed = self._alike.pop(kind_of(key), [])
+        self._left_out.add(key_pattern(key))
+        removed = self._alike.pop(key_pattern(key), [])
         for each in removed:
             del self.values[each]
         return removed
@@ -198,9 +198,9 @@ class RealKeys:
             if self._is_fixed and re.search(f"{HOST_KEY}$", key) and re.fullmatch(r"[A-Za-z][\w.-]*", value):
                 value = "localhost"  # the cruder rules of fuzz generate don't look at the key
             is_rewritten = (key, value) != (op.key, op.value)
-            if kind_of(key) in self._left_out:
+            if key_pattern(key) in self._left_out:
                 continue
-            alike = self._alike.setdefault(kind_of(key), [])
+            alike = self._alike.setdefault(key_pattern(key), [])
             size = sum(map(len, self.values.values())) + len(value) - len(self.values.get(key, ""))
             has_room = key in self.values or (len(self.values) < MAX_KEYS and len(alike) < MAX_ALIKE)
             if op.status == "Delete" or not key:
@@ -219,7 +219,7 @@ class RealKeys:
             else:
                 self.rewritten.discard(key)
             seen.setdefault(key, {})[value] = None
-        new = [key for key in seen if key == self._alike[kind_of(key)][0] and self._take_shape(key)]
+        new = [key for key in seen if key == self._alike[key_pattern(key)][0] and self._take_shape(key)]
         deviations = (each for key in new for each in self._deviations(key, list(seen[key])[-4:]))
         return [each for each in deviations if not self._has_other_host(each.name or each.key, each.value or "")]
 

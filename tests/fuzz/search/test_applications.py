@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from scapy_chitchat.fuzz.search.members import MemberFactory, lives_of
+from scapy_chitchat.fuzz.search.members import MemberFactory, life_deviations
 from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
 from scapy_chitchat.fuzz.targets.readiness import Startup, StartupWatch, translator
 from scapy_chitchat.records.identity import ChitchatId
@@ -50,7 +50,7 @@ def test_an_id_in_json_follows_the_member(node_id):
 
 
 def test_members_take_the_name_and_the_addresses_of_the_node():
-    members = {each.deviation.life: each for each in MemberFactory(NODE, []).members(KEYS, lives_of(NODE, KEYS))}
+    members = {each.deviation.life: each for each in MemberFactory(NODE, []).members(KEYS, life_deviations(NODE, KEYS))}
     assert members["node-name"].id[:2] == (NODE.node_id, 8)
     assert members["gossip-address"].id.gossip_advertise_addr == NODE.gossip_advertise_addr
     assert members["node-address"].deviation == Deviation("grpc", KEYS["grpc"], life="node-address")

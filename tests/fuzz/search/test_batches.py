@@ -8,7 +8,7 @@ from contextlib import closing
 from itertools import cycle
 
 from scapy_chitchat.fuzz import Context, case
-from scapy_chitchat.fuzz.search.batches import AHEAD, BatchQueue
+from scapy_chitchat.fuzz.search.batches import BATCHES_AHEAD, BatchQueue
 from scapy_chitchat.fuzz.strategies.draw import DEFAULT_RECEIVER
 
 CHOSEN = ("order", "liar", "strings", "numbers")
@@ -25,13 +25,13 @@ def test_batches_come_in_the_order_in_which_they_were_chosen() -> None:
     ahead = dict.fromkeys(CHOSEN, 0)
     firsts = dict.fromkeys(CHOSEN, 0)
     with closing(BatchQueue((3, (), True), lambda _: (next(names), 2), known, dict.fromkeys(CHOSEN, 1000))) as supply:
-        for now in range(1, 4 * AHEAD):
+        for now in range(1, 4 * BATCHES_AHEAD):
             batch = supply.take()
             assert (batch.strategy, batch.first) == (CHOSEN[(now - 1) % 4], firsts[batch.strategy])
             assert batch.cases[0] == case(batch.strategy, 3, batch.first, batch.context).messages
             firsts[batch.strategy] += 2
             ahead[batch.strategy] = max(ahead[batch.strategy], now - batch.context.receiver.generation_id)
-    assert ahead == {name: 1 if name == "liar" else AHEAD for name in CHOSEN}
+    assert ahead == {name: 1 if name == "liar" else BATCHES_AHEAD for name in CHOSEN}
 
 
 def test_there_are_as_many_cases_as_wanted() -> None:

@@ -71,9 +71,9 @@ def test_a_culprit_does_not_hide_the_other_parts_of_its_value():
     schedule = Schedule([Stage.QUICK], 10)
     schedule.add([alike, other])
     schedule.sent.update(dict.fromkeys([alike, other]))
-    while schedule.put_off(culprit, [alike, other]):
+    while schedule.defer_similar(culprit, [alike, other]):
         pass
-    assert schedule.next_test(10, lambda _: False, goes_on=False) == (Stage.QUICK, [other])
+    assert schedule.next_test(10, lambda _: False, include_deferred=False) == (Stage.QUICK, [other])
     assert schedule.waiting_for(Stage.QUICK) == 1
 
 
