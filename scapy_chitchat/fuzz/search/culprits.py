@@ -30,8 +30,8 @@ from scapy_chitchat.fuzz.search.bisection import first_culprit, joint_culprits
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Player, Test
-from scapy_chitchat.fuzz.search.members import LifeStep
-from scapy_chitchat.fuzz.strategies.keys import KEYLESS, LATE, PLAIN, SECOND_PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.deviations import KEYLESS, LATE, PLAIN, SECOND_PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import KEYS
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Startup
@@ -256,7 +256,7 @@ class CulpritSearch:
                 failures.append(again)
             return failures[-1] is again
 
-        alone = [Deviation(key, value, life="only-key") for key, value in (failed.test.keys or {}).items()]
+        alone = [KEYLESS._replace(key=key, value=value) for key, value in (failed.test.keys or {}).items()]
         control = failed.test._replace(deviations=[KEYLESS], wait=waiting.SLOWEST)
         if self._play_alone(control) or not fails(alone):
             return False

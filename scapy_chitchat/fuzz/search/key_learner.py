@@ -6,7 +6,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
-from scapy_chitchat.fuzz.strategies.keys import Deviation, RealKeys, keys_in
+from scapy_chitchat.fuzz.strategies.deviations import Deviation
+from scapy_chitchat.fuzz.strategies.keys import keys_in
+from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.fuzz.targets.prober import OBSERVER
 from scapy_chitchat.fuzz.targets.readiness import StartupWatch, translator
 from scapy_chitchat.fuzz.targets.target import Target

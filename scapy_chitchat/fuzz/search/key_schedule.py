@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from operator import attrgetter
 
-from scapy_chitchat.fuzz.strategies.keys import Deviation
+from scapy_chitchat.fuzz.strategies.deviations import Deviation
 
 
 class Stage(IntEnum):
@@ -56,7 +56,7 @@ class Schedule:
         """Accept the new ones of these deviations, the likeliest first."""
         for deviation in sorted(deviations, key=lambda each: (each.rank, each.turn, each.is_later)):
             # the node's address may differ from start to start
-            identity = deviation._replace(value=None) if deviation.life == "node-address" else deviation
+            identity = deviation._replace(value=None) if deviation.life_kind.keeps_node_address_in_key else deviation
             if self._room > 0 and identity not in self._known:
                 self._known.add(identity)
                 self._room -= 1

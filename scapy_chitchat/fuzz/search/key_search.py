@@ -19,10 +19,11 @@ from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, Player, Test
-from scapy_chitchat.fuzz.search.members import LifeStep, life_deviations
+from scapy_chitchat.fuzz.search.members import life_deviations
 from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of, fields_of
+from scapy_chitchat.fuzz.strategies.deviations import PLAIN, Deviation
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
-from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.target import Target
 
 MAX_WITHOUT_RESTART = 200

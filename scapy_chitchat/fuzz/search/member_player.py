@@ -22,16 +22,12 @@ from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, await_round
 from scapy_chitchat.fuzz.search.bisection import QUICK_START
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
-from scapy_chitchat.fuzz.search.members import (
-    LifeStep,
-    MemberFactory,
-    first_step,
-    generations_of,
-    seconds_until_dead,
-    step_messages,
-)
+from scapy_chitchat.fuzz.search.life_cycle import generations_of, seconds_until_dead, step_messages
+from scapy_chitchat.fuzz.search.members import MemberFactory
+from scapy_chitchat.fuzz.strategies.deviations import Deviation
 from scapy_chitchat.fuzz.strategies.draw import Context
-from scapy_chitchat.fuzz.strategies.keys import Deviation, MadeUpMember
+from scapy_chitchat.fuzz.strategies.keys import MadeUpMember
+from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.strategies.messages import entry
 from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
@@ -272,7 +268,7 @@ class Player:
                     context=target.prober.context,
                     node_keys=node_keys,
                 )
-            self.tested.update((each, None) for each in test.deviations if first_step(each) <= step)
+            self.tested.update((each, None) for each in test.deviations if each.first_step <= step)
         return None
 
     def _watch_step(

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from scapy_chitchat.fuzz.search.member_player import FailedTest
-from scapy_chitchat.fuzz.search.members import LifeStep, first_step
-from scapy_chitchat.fuzz.strategies.keys import PLAIN, SECOND_PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.deviations import PLAIN, SECOND_PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 
 KeyField = tuple[str, str]
 """A key and the first part of its value, or an empty text and a kind of life."""
@@ -65,8 +65,8 @@ class OpenFailures:
         """Hold the fields that were at work in the step after which a test has failed."""
         step, group = max(failed.test.last_step, LifeStep.LIVE), failed.failure.group
         members = [each for each in failed.test.deviations if each not in (PLAIN, SECOND_PLAIN)]
-        acting = [each for each in members if first_step(each) == step]
-        fields = fields_of(acting or [each for each in members if first_step(each) <= step] or members or [PLAIN])
+        acting = [each for each in members if each.first_step == step]
+        fields = fields_of(acting or [each for each in members if each.first_step <= step] or members or [PLAIN])
         # a bug in parsing a key shows with each of its fields
         at_step = (failure for failure in self.open if failure.failed.test.last_step == failed.test.last_step)
         of_group = ({key for key, _ in failure.fields} for failure in at_step if failure.failed.failure.group == group)

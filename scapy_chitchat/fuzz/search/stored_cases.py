@@ -17,7 +17,8 @@ from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, patient_tria
 from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
 from scapy_chitchat.fuzz.search.bisection import QUICK_START, first_culprit, joint_culprits
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT
-from scapy_chitchat.fuzz.strategies.keys import describes_plain_member, key_pattern, keys_in
+from scapy_chitchat.fuzz.strategies.deviations import describes_plain_member, key_pattern
+from scapy_chitchat.fuzz.strategies.keys import keys_in
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Startup
 from scapy_chitchat.fuzz.targets.target import Target

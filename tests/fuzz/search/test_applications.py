@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.fuzz.search.members import MemberFactory, life_deviations
-from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.deviations import PLAIN, Deviation
 from scapy_chitchat.fuzz.targets.readiness import Startup, StartupWatch, translator
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.testing.node import NodeUnderTest

@@ -9,9 +9,10 @@ import pytest
 from scapy_chitchat import encode
 from scapy_chitchat.fuzz.search import culprits
 from scapy_chitchat.fuzz.search.stored_cases import plain_members
+from scapy_chitchat.fuzz.strategies.deviations import Deviation
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
-from scapy_chitchat.fuzz.strategies.keys import Deviation, RealKeys
 from scapy_chitchat.fuzz.strategies.messages import ack, section
+from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.records.classes import KeyValueOp
 from tests.support.model_applications import Application, Bug, ModelTarget, campaign_of, virtual_time

@@ -8,7 +8,7 @@ import pytest
 
 from scapy_chitchat.fuzz.search.bisection import first_culprit
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
-from scapy_chitchat.fuzz.strategies.keys import Deviation
+from scapy_chitchat.fuzz.strategies.deviations import Deviation
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, campaign_of, virtual_time
 

@@ -13,8 +13,9 @@ from scapy_chitchat import encode, read_messages
 from scapy_chitchat.fuzz import Context, cases, read_finding
 from scapy_chitchat.fuzz.strategies.differences import difference
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
-from scapy_chitchat.fuzz.strategies.keys import RealKeys, keys_in
+from scapy_chitchat.fuzz.strategies.keys import keys_in
 from scapy_chitchat.fuzz.strategies.messages import ack, section
+from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.fuzz.strategies.wrong_values import wrong_values
 from scapy_chitchat.net.hosts import has_other_host, to_loopback
 from scapy_chitchat.records.classes import KeyValueOp

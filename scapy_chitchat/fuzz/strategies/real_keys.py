@@ -1,0 +1,269 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Keeps track of the keys that real members have, and derives deviations from them.
+
+For each key, there are deviations that omit it, delete it later, give it a wrong value (see wrong_values.py), or add a
+key with a similar but wrong name. Two things keep their number down:
+
+- Keys with the same *pattern*, such as ``shard:1`` and ``shard:2``, are presumably read by the same code, so only the
+  first one gets deviations.
+- When a value changes, it only gets new deviations if its *shape* is new, meaning that more than its numbers and IDs
+  changed. Going from ``loading`` to ``ready`` counts, but going from ``uptime=1`` to ``uptime=2`` doesn't.
+"""
+
+from __future__ import annotations
+
+import heapq
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
+from operator import attrgetter
+from typing import NamedTuple
+
+from scapy_chitchat.fuzz.strategies.deviations import LIKELIEST, LIKELY, RANDOM_PART, UNLIKELY, Deviation, key_pattern
+from scapy_chitchat.fuzz.strategies.draw import Draw
+from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
+from scapy_chitchat.fuzz.strategies.wrong_values import GARBAGE, Wrong, parts, wrong_values
+from scapy_chitchat.net.hosts import HOST_KEY, has_host, has_other_host, to_loopback
+from scapy_chitchat.records.classes import KeyValueOp
+
+MAX_KEYS = 64
+"""The most keys that a member gets. Any further keys go untested, but more keys leave room for fewer members."""
+
+MAX_ALIKE = 16
+"""The most keys with one pattern. Without this limit, a long series of numbered keys would crowd out the others."""
+
+MAX_BYTES = 32 * 1024
+"""The limit for a member's real values together, and for one wrong value. A member's keys are sent in one datagram."""
+
+MAX_SHAPES = 4
+"""How many shapes of one key's value get deviations. A growing list has a new shape with every item, so without a
+limit we would never finish. With too low a limit, we would miss the value that a node settles on after starting."""
+
+MAX_REAL_VALUES = 4
+"""How many of a key's most recent real values we keep. Each earlier one is tried as a deviation from the latest."""
+
+VARIANT_BYTES = 32 * 2**20
+"""Roughly how much memory the wrong values of one key may take. Beyond that, the least likely ones are left out."""
+
+_DEVIATION_OVERHEAD = 1000
+"""The bytes that we allow for a deviation in addition to its value."""
+
+
+class _RankedValue(NamedTuple):
+    wrong: Wrong
+    rank: int
+    turn: int
+
+
+class RealKeys:
+    """The keys of a real member, and the deviations from them.
+
+    ``is_fixed`` is for ``fuzz generate``, whose cases must stay the same from release to release. It turns off the
+    extra values and the more precise rules that a campaign uses.
+    """
+
+    def __init__(self, *, is_fixed: bool = False) -> None:
+        self.values: dict[str, str] = {}
+        """The latest value of each key. Hosts are replaced with loopback ones, since the application may connect."""
+        self.rewritten: set[str] = set()
+        """The keys in which a host was replaced, so that they aren't exactly what the real member has."""
+        self.seen_parts: dict[str, None] = {}
+        """An ordered set of the keys and the parts of their values, such as ``meta/cores``, even the untested ones."""
+        self._is_fixed = is_fixed
+        self._keys_by_pattern: dict[str, list[str]] = {}
+        self._shapes: dict[str, set[str]] = {}
+        """For each key, the shapes that have been given deviations."""
+        self._omitted_patterns: set[str] = set()
+
+    # --- the real keys ---
+
+    def learn(self, ops: Iterable[KeyValueOp]) -> list[Deviation]:
+        """Record the keys and values of real members. Return the deviations for any new keys and new shapes."""
+        values_seen: dict[str, dict[str, None]] = {}
+        for op in ops:
+            key = self._store(op)
+            if key is not None:
+                values_seen.setdefault(key, {})[self.values[key]] = None
+
+        deviations: list[Deviation] = []
+        for key, values in values_seen.items():
+            if self._needs_deviations(key):
+                self._shapes.setdefault(key, set()).add(_shape_of(self.values[key]))
+                deviations += self._deviations(key, list(values)[-MAX_REAL_VALUES:])
+        return [deviation for deviation in deviations if self._is_safe(deviation)]
+
+    def _store(self, op: KeyValueOp) -> str | None:
+        """Add a key-value pair to ``values``. Return the key under which it was stored, or None if it was skipped."""
+        key, value = self._with_loopback_hosts(op)
+        is_rewritten = (key, value) != (op.key, op.value)
+        pattern = key_pattern(key)
+        if op.status == "Delete" or not key or pattern in self._omitted_patterns:
+            return None
+
+        similar_keys = self._keys_by_pattern.setdefault(pattern, [])
+        if not similar_keys:
+            self.seen_parts[key] = None
+        if not self._has_room_for(key, value, similar_keys):
+            return None
+
+        if key not in self.values:
+            similar_keys.append(key)
+        elif self._is_only_reordered(key, value):
+            value = self.values[key]  # a control that has passed only stays valid while the values are the same
+        self.values[key] = value
+        if is_rewritten:
+            self.rewritten.add(key)
+        else:
+            self.rewritten.discard(key)
+        return key
+
+    def _with_loopback_hosts(self, op: KeyValueOp) -> tuple[str, str]:
+        key, value = to_loopback(op.key, op.value, lookalikes=self._is_fixed)
+        if self._is_fixed and re.search(f"{HOST_KEY}$", key) and re.fullmatch(r"[A-Za-z][\w.-]*", value):
+            value = "localhost"  # the cruder rules of fuzz generate don't look at the key
+        return key, value
+
+    def _has_room_for(self, key: str, value: str, similar_keys: list[str]) -> bool:
+        other_bytes = sum(map(len, self.values.values())) - len(self.values.get(key, ""))
+        if other_bytes + len(value) > MAX_BYTES:
+            return False
+        if key in self.values:
+            return True
+        return len(self.values) < MAX_KEYS and len(similar_keys) < MAX_ALIKE
+
+    def _is_only_reordered(self, key: str, value: str) -> bool:
+        """Return True if ``value`` is the key's current value with its JSON fields in a different order."""
+        if self._is_fixed or value == self.values[key]:
+            return False
+        return with_sorted_fields(value) == with_sorted_fields(self.values[key])
+
+    def leave_out(self, key: str) -> list[str]:
+        """Permanently remove a key and all others with the same pattern. Return the removed keys."""
+        pattern = key_pattern(key)
+        self._omitted_patterns.add(pattern)
+        removed_keys = self._keys_by_pattern.pop(pattern, [])
+        for removed_key in removed_keys:
+            del self.values[removed_key]
+        return removed_keys
+
+    # --- deviations ---
+
+    def outdated_in(self, earlier: Mapping[str, str]) -> list[Deviation]:
+        """Return how a member with the ``earlier`` real keys deviates from one with the latest keys."""
+        deviations = []
+        for key, shapes in self._shapes.items():
+            if key not in self.values:
+                continue
+            keeps_changing = len(shapes) >= MAX_SHAPES
+            if key not in earlier:
+                deviations.append(Deviation(key))
+            elif not keeps_changing and _shape_of(earlier[key]) != _shape_of(self.values[key]):
+                deviations.append(Deviation(key, earlier[key], fault="other", part="/real"))
+        return deviations
+
+    def drawn(self, draw: Draw) -> Deviation:
+        """Return a deviation in which one word or number of a real value is replaced with a random one."""
+        if not self.values:
+            return Deviation()
+        key = draw.pick(list(self.values))
+        value = self.values[key]
+        if not has_host(value):  # a random host could be a real machine
+            value = _with_random_word(value, draw)
+        if has_other_host(key, value, lookalikes=self._is_fixed):
+            value = GARBAGE
+        return Deviation(key, value, is_later=draw.chance(30), fault="other", part=RANDOM_PART, rank=UNLIKELY)
+
+    def _needs_deviations(self, key: str) -> bool:
+        """Return True if a key is the first with its pattern, and its value has a shape that we should test."""
+        if key != self._keys_by_pattern[key_pattern(key)][0]:
+            return False
+        known_shapes = self._shapes.get(key, set())
+        return _shape_of(self.values[key]) not in known_shapes and len(known_shapes) < MAX_SHAPES
+
+    def _is_safe(self, deviation: Deviation) -> bool:
+        """Return False if a deviation could make the application connect to another machine."""
+        key = deviation.name or deviation.key
+        return not has_other_host(key, deviation.value or "", lookalikes=self._is_fixed)
+
+    def _deviations(self, key: str, real_values: Sequence[str]) -> Iterator[Deviation]:
+        """Yield the deviations for one key. ``real_values``: the values that real members have had for it."""
+        yield Deviation(key)
+        yield Deviation(key, is_later=True)
+
+        for wrong, rank, turn in self._wrong_values_for(key, real_values):
+            deviation = Deviation(key, wrong.text, fault=wrong.fault, part=wrong.part, rank=rank, turn=turn)
+            yield deviation
+            if rank < UNLIKELY or wrong.fault == "other":
+                yield deviation._replace(is_later=True, rank=min(rank + 1, UNLIKELY))
+
+        value = self.values[key]
+        for wrong, rank, turn in self._ranked(key, _wrong_names(key)):
+            part = f"name{wrong.part}"
+            yield Deviation(key, value, wrong.text, fault=wrong.fault, part=part, rank=max(rank, LIKELY), turn=turn)
+
+    def _wrong_values_for(self, key: str, real_values: Sequence[str]) -> Iterable[_RankedValue]:
+        value = self.values[key]
+        made_up = self._recording_parts(key, wrong_values(value))
+        other_real = (Wrong(other, "other", "/real") for other in real_values if other != value)
+        ranked = self._ranked(value, chain(made_up, other_real))
+        if self._is_fixed:
+            return ranked
+        # Go breadth first, so that every part gets its first values before the memory runs out.
+        max_count = VARIANT_BYTES // (len(value) + _DEVIATION_OVERHEAD)
+        return heapq.nsmallest(max_count, ranked, key=attrgetter("rank", "turn"))
+
+    def _recording_parts(self, key: str, candidates: Iterable[Wrong]) -> Iterator[Wrong]:
+        """Pass the candidates through, and add their parts to ``seen_parts``."""
+        for wrong in candidates:
+            self.seen_parts[key + wrong.part] = None
+            yield wrong
+
+    def _ranked(self, real: str, candidates: Iterable[Wrong]) -> Iterator[_RankedValue]:
+        """Give each candidate its rank and turn. Skip duplicates, and any that equal the ``real`` string."""
+        seen_hashes = {hash(real)}  # the strings themselves could take too much memory
+        seen_faults: set[tuple[str, str]] = set()
+        turns: Counter[tuple[str, int]] = Counter()
+        for wrong in candidates:
+            if hash(wrong.text) in seen_hashes or len(wrong.text.encode()) > MAX_BYTES:
+                continue
+            if wrong.is_extra and self._is_fixed:
+                continue
+
+            if (wrong.fault, wrong.part) in seen_faults:
+                rank = UNLIKELY
+            elif wrong.part or wrong.fault in ("large", "other"):
+                rank = LIKELY
+            else:
+                rank = LIKELIEST
+            yield _RankedValue(wrong, rank, turns[wrong.part, rank])
+
+            seen_hashes.add(hash(wrong.text))
+            seen_faults.add((wrong.fault, wrong.part))
+            turns[wrong.part, rank] += 1
+
+
+def _shape_of(value: str) -> str:
+    """Return what a value looks like, regardless of its numbers, its IDs and the order of its JSON fields."""
+    return with_sorted_fields(key_pattern(value))
+
+
+def _with_random_word(value: str, draw: Draw) -> str:
+    words = list(re.finditer(r"\w+", value))
+    if not words:
+        return value
+    word = draw.pick(words)
+    replacement = str(draw.number()) if word[0].isdigit() else GARBAGE + draw.text()
+    return value[: word.start()] + replacement + value[word.end() :]
+
+
+def _wrong_names(key: str) -> Iterator[Wrong]:
+    """Yield wrong names for a key. They keep its first part, because applications subscribe to a prefix."""
+    separators = [separator for separator in ":/=@#." if separator in key[1:]]
+    if separators:
+        yield from parts(key, separators[0], first=1)
+    elif numbered := re.fullmatch(r"(\D+)(\d.*)", key):
+        prefix, number = numbered.groups()
+        for wrong in wrong_values(number):
+            yield wrong._replace(text=prefix + wrong.text)
+    yield Wrong(key + GARBAGE, "other", "/end")
