@@ -29,16 +29,14 @@ from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, with_members
 from scapy_chitchat.fuzz.search.bisection import first_culprit, joint_culprits
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
-from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Player, Test
+from scapy_chitchat.fuzz.search.member_player import Player
+from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, QUICK_WAIT, TIMER_WAIT, Checks, FailedTest, Test
 from scapy_chitchat.fuzz.strategies.deviations import KEYLESS, LATE, PLAIN, SECOND_PLAIN, Deviation
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import KEYS
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Startup
 from scapy_chitchat.fuzz.targets.target import Target
-
-QUICK_WAIT = 0.3
-"""Seconds that the application gets after each step of a quick life."""
 
 CONTROL_TIMES, CONTROL_WAIT = 10, 0.8
 """How many times as long as a failure took the control has to pass, and the unit in which its wait grows."""

@@ -1,9 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Learns the keys of real members from a node, also those that it sets late, and follows their ids across starts."""
+"""Learns which keys real members have, by reading them from the node. Two things make that harder than it sounds.
+
+A node may set some keys *late*, seconds after it has begun to gossip. Members that we created before then don't have
+those keys, so we keep looking during tests, and report when tests need to be repeated.
+
+A node may also put new IDs in its keys each time it starts, such as ``shard:01JAAA`` and then ``shard:01JBBB``. That
+must not look like a new key. So we store all keys with the IDs that they had when we first saw them, and translate in
+both directions: ``learn`` from the running node's IDs, and ``adapt_to_node`` back to them.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import islice
 
 from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
 from scapy_chitchat.fuzz.strategies.deviations import Deviation
@@ -15,84 +24,112 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 
-SETTLING = 6.0
-"""The most seconds for which the first node is watched for further keys after its check has passed."""
+MAX_SETTLING_SECONDS = 6.0
+"""How long to watch the first node for more keys after its check has passed. This delays the first test, but a key
+that we only notice later means repeating tests."""
 
 MAX_REPEATS = 4
-"""How often late keys make the tests begin again. Some nodes have keys that look new in each start."""
+"""How many times late keys may cause the tests to be repeated. Some nodes have keys that look new after every start, so
+without a limit we would never finish."""
 
-_LOOK_EVERY = 0.25
+_PROBE_INTERVAL = 0.25
+"""Seconds between two looks at the keys of the first node."""
+
+_MAX_TRACKED_KEYS = 1000
+"""How many of the node's keys we look at each time when we record their original IDs."""
 
 
 class KeyLearner:
-    """Keeps the ``real`` keys. ``on_keys``: gets the deviations from new keys, and whether they are late."""
+    """Keeps ``real`` up to date.
+
+    After each look at the node, ``on_keys`` is called with the deviations for any new keys, and whether they were late.
+    """
 
     def __init__(
         self, target: Target, captured: Sequence[bytes], on_keys: Callable[[list[Deviation], bool], None]
     ) -> None:
-        """Take the ``captured`` messages with their original hosts, so that ``real`` knows what it rewrites."""
+        """Pass ``captured`` with its original hosts, so that ``real`` knows which keys it has rewritten."""
         self.real = RealKeys()
-        self._target = target
-        self._repeats = 0
         self.oldest_age = 0.0
-        """The highest age at which a node's keys have been learned. Keys that it sets even later are still unknown."""
+        """The highest age at which we have read a node's keys. Any keys that it sets later are still unknown."""
+        self._target = target
         self._on_keys = on_keys
-        self._captured = list({op.key: op for op in keys_in(captured)}.values())
-        self._others = [member for member in target.prober.view.generations if not _is_forged(member)]
-        self._first_keys = target.prober.own_keys()
-        """The node's keys with the ids that they had when they were first seen, which ``real`` has too."""
-        self._watch = StartupWatch(target.starter.startup, self._first_keys)
-
-    def learn(self) -> bool:
-        """Learn the keys that real members have set by now. Return True if the node has only now got some."""
-        target = self._target
-        own = target.prober.own_keys()
-        self.oldest_age = max(self.oldest_age, target.starter.age)
-        has_changed = self._watch.see(own, target.starter.age)
-        as_first = translator(own, self._first_keys)
-        own = {as_first(key): as_first(value) for key, value in own.items()}
-        self._first_keys.update((key, own[key]) for key in list(own)[:1000] if key in self.real.values or has_changed)
-        others = (member for member in (*target.prober.context.members, *self._others) if not _is_forged(member))
-        ops = [
-            op
-            for member in others
-            if member != target.prober.context.receiver
-            for op in target.prober.view.keys(member).values()
-        ]
-        own_ops = [KeyValueOp(key, value, 1, "Set") for key, value in own.items()]
-        captured, self._captured = [op for op in self._captured if op.key not in own], []
-        self._repeats += has_changed
-        has_changed = has_changed and self._repeats <= MAX_REPEATS
-        # the node's own values count more than the capture's
-        self._on_keys(self.real.learn([*own_ops, *ops, *captured, *own_ops]), has_changed)
-        return has_changed
+        self._repeats = 0
+        latest_captured = {op.key: op for op in keys_in(captured)}
+        self._captured = list(latest_captured.values())
+        self._initial_members = [member for member in target.prober.view.generations if not _is_fake(member)]
+        self._original_keys = target.prober.own_keys()
+        """The node's keys with the IDs that they had when we first saw them. ``real`` uses the same IDs."""
+        self._startup_watch = StartupWatch(target.starter.startup, self._original_keys)
 
     def begin(self, *, is_start_quick: bool) -> None:
-        """Learn the first keys. Watch a node that has started slowly a little longer, before members influence it."""
+        """Learn the first keys. If the node was slow to start, watch it a little longer before members influence it."""
         target = self._target
+        watch = self._startup_watch
         if target.launcher.check and not is_start_quick:
-            self._watch.longest = target.starter.ready_age + min(target.starter.start_seconds, SETTLING)
-            while target.starter.age < self._watch.longest and not await_failure(target, _LOOK_EVERY):
+            watch.longest = target.starter.ready_age + min(target.starter.start_seconds, MAX_SETTLING_SECONDS)
+            while target.starter.age < watch.longest:
+                if await_failure(target, _PROBE_INTERVAL):
+                    break
                 self.learn()
-            self._watch.longest = self._repeats = 0
+            watch.longest = 0
+            self._repeats = 0  # no tests have run yet, so nothing had to be repeated
         self.learn()
 
     def node_restarted(self) -> None:
-        """Take the first keys of a fresh node."""
-        self._watch.restart(self._target.prober.own_keys())
+        """Take note of the keys that a fresh node starts with."""
+        self._startup_watch.restart(self._target.prober.own_keys())
+
+    def learn(self) -> bool:
+        """Learn the keys that real members have set by now. Return True if tests have to be repeated for late keys."""
+        starter = self._target.starter
+        current_keys = self._target.prober.own_keys()
+        self.oldest_age = max(self.oldest_age, starter.age)
+        has_late_keys = self._startup_watch.see(current_keys, starter.age)
+
+        to_original = translator(current_keys, self._original_keys)
+        node_keys = {to_original(key): to_original(value) for key, value in current_keys.items()}
+        for key, value in islice(node_keys.items(), _MAX_TRACKED_KEYS):
+            if has_late_keys or key in self.real.values:
+                self._original_keys[key] = value
+
+        node_ops = [KeyValueOp(key, value, 1, "Set") for key, value in node_keys.items()]
+        other_ops = self._keys_of_other_members()
+        captured_ops = [op for op in self._captured if op.key not in node_keys]
+        self._captured = []  # a capture doesn't change, so we only need to learn it once
+        # The node's own keys go first so that there is room for them, and last so that their values win.
+        deviations = self.real.learn([*node_ops, *other_ops, *captured_ops, *node_ops])
+
+        if has_late_keys:
+            self._repeats += 1
+        must_repeat = has_late_keys and self._repeats <= MAX_REPEATS
+        self._on_keys(deviations, must_repeat)
+        return must_repeat
+
+    def _keys_of_other_members(self) -> list[KeyValueOp]:
+        """Return the keys of the real members that the node knows, other than itself."""
+        prober = self._target.prober
+        ops: list[KeyValueOp] = []
+        for member in (*prober.context.members, *self._initial_members):
+            if member != prober.context.receiver and not _is_fake(member):
+                ops += prober.view.keys(member).values()
+        return ops
 
     def adapt_to_node(
         self, node_keys: dict[str, str], real_keys: Mapping[str, str], deviations: Sequence[Deviation]
     ) -> tuple[dict[str, str], list[Deviation]]:
-        """Return real keys and some deviations, with the ids that the present node has in its own keys."""
-        renewed = translator(self._first_keys, node_keys)
-        keys = {renewed(key): renewed(value) for key, value in real_keys.items()}
-        return keys, [
-            each._replace(key=renewed(each.key), name=renewed(each.name), value=each.value and renewed(each.value))
-            for each in deviations
-        ]
+        """Return ``real_keys`` and ``deviations`` with the IDs that the running node has in its ``node_keys``."""
+        to_current = translator(self._original_keys, node_keys)
+        keys = {to_current(key): to_current(value) for key, value in real_keys.items()}
+        adapted = []
+        for deviation in deviations:
+            value = to_current(deviation.value) if deviation.value else deviation.value
+            adapted.append(
+                deviation._replace(key=to_current(deviation.key), name=to_current(deviation.name), value=value)
+            )
+        return keys, adapted
 
 
-def _is_forged(member: ChitchatId) -> bool:
-    """Return True if a member is one of the fuzzer's, maybe of an earlier campaign."""
+def _is_fake(member: ChitchatId) -> bool:
+    """Return True if a member was made up by the fuzzer, possibly in an earlier campaign."""
     return member.node_id == OBSERVER or member.gossip_advertise_addr.startswith(("127.66.", "127.67."))

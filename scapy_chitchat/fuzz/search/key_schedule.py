@@ -1,9 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decides which deviations are tested next, and remembers how far each has come.
+"""Decides which deviations are tested next, and remembers how far each one has come.
 
-The first failure of a test hides all others. Deviations like a culprit would mostly show its bug again, so they are
-put off: at first those with its fault in its part of the value, and more each time that the bug shows again. Those in
-other parts of the value get their turn later. Those in the culprit's own part have to wait for a fix.
+Each deviation goes through a series of *stages*, which are tests with longer and longer waits.
+
+The first failure in a test hides all the others, and deviations that resemble a known culprit would mostly just trigger
+its bug again. So we *defer* them, one *family* at a time. If the culprit had too small a number in the field ``cores``
+of the key ``meta``, its families are, from narrow to wide:
+
+    ("meta", "/cores", "small")    the same fault in the same part
+    ("meta", "/cores", None)       any fault in the same part
+    ("meta", None, "small")        the same fault in any part
+    ("meta", None, None)           anything to do with that key
+
+The first family is deferred right away, and another one each time the same bug comes back. Deviations in the last two
+families just get their turn later. Those in the first two *wait for a fix*: once they have been sent, we only test them
+again if there is nothing else to do.
 """
 
 from __future__ import annotations
@@ -11,123 +22,163 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from operator import attrgetter
+from typing import NamedTuple
 
-from scapy_chitchat.fuzz.strategies.deviations import Deviation
+from scapy_chitchat.fuzz.strategies.deviations import RANDOM_PART, Deviation
 
 
 class Stage(IntEnum):
-    """The tests that a deviation has to pass, in their order."""
+    """The tests that a deviation has to pass, in order."""
 
     JOINING = 0
-    """The members only join, which takes no gossip round."""
+    """The members only join. That is enough for a key listener, and doesn't even take a gossip round."""
     QUICK = 1
-    """Their whole lives, for an application that reacts at once."""
+    """A full life cycle, for an application that reacts at once."""
     TIMER = 2
-    """The same for an application that reads its members every few seconds."""
+    """A full life cycle, for an application that polls its members every few seconds."""
     SLOW = 3
-    """The same for the slowest application."""
+    """A full life cycle, for the slowest application that we support."""
+
+
+_Family = tuple[str, str | None, str | None]
+"""A key, a part of its value and a fault. None matches anything."""
+
+
+class _Priority(NamedTuple):
+    """When a deviation gets its next test. The lowest comes first, and a test only has deviations with equal ones."""
+
+    waits_for_fix: bool
+    has_passed_life_cycle: bool
+    deferred_families: int
+    stage: Stage
 
 
 class Schedule:
-    """The deviations that wait for a test. ``stages``: the tests to run. ``most``: the most deviations to accept."""
+    """The deviations that are waiting for a test. It runs them through ``stages``, and accepts ``max_deviations``."""
 
-    def __init__(self, stages: Sequence[Stage], most: float) -> None:
+    def __init__(self, stages: Sequence[Stage], max_deviations: float) -> None:
         self.sent: dict[Deviation, None] = {}
+        """An ordered set of the deviations that have been in a test. KeySearch adds to it."""
         self._stages = stages
-        self._room = most
-        self._known: set[Deviation] = set()
-        self._waiting: dict[Deviation, Stage] = {}
-        """The next stage of each deviation that is not finished."""
+        self._room = max_deviations
+        self._accepted: set[Deviation] = set()
+        self._next_stage: dict[Deviation, Stage] = {}
+        """Has an entry for each deviation that is still waiting."""
         self._dropped: set[Deviation] = set()
-        self._put_off: set[object] = set()
-        """The likenesses of culprits."""
+        self._deferred_families: set[_Family] = set()
+
+    # --- what is waiting ---
 
     @property
     def unfinished(self) -> list[Deviation]:
-        """The deviations that have not been through all stages, without the random ones."""
-        return [each for each in self._waiting if each.part != "drawn"]
+        """The deviations that haven't been through all stages yet, not counting random ones."""
+        return [deviation for deviation in self._next_stage if deviation.part != RANDOM_PART]
 
     def waiting_for(self, stage: Stage) -> int:
-        """Return how many deviations have yet to pass a stage, without those that wait for a fix."""
-        planned = (each for each in self.unfinished if not self.waits_for_fix(each))
-        return sum(self._waiting[each] <= stage for each in planned) if stage in self._stages else 0
-
-    def add(self, deviations: Iterable[Deviation]) -> None:
-        """Accept the new ones of these deviations, the likeliest first."""
-        for deviation in sorted(deviations, key=lambda each: (each.rank, each.turn, each.is_later)):
-            # the node's address may differ from start to start
-            identity = deviation._replace(value=None) if deviation.life_kind.keeps_node_address_in_key else deviation
-            if self._room > 0 and identity not in self._known:
-                self._known.add(identity)
-                self._room -= 1
-                self._begin(deviation)
-
-    def _begin(self, deviation: Deviation) -> None:
-        is_seen_at_once = not (deviation.is_later or deviation.life)
-        self._waiting[deviation] = next(each for each in self._stages if each > Stage.JOINING or is_seen_at_once)
-
-    def repeat(self) -> None:
-        """Test all deviations again, because the members now have other keys."""
-        for deviation in self.sent:
-            if deviation not in self._dropped:
-                self._begin(deviation)
+        """Return how many deviations have yet to pass a stage, not counting those that wait for a fix."""
+        if stage not in self._stages:
+            return 0
+        planned = [deviation for deviation in self.unfinished if not self.waits_for_fix(deviation)]
+        return sum(self._next_stage[deviation] <= stage for deviation in planned)
 
     def next_test(
-        self, most: int, is_held: Callable[[Deviation], bool], *, include_deferred: bool
+        self, max_members: int, is_held: Callable[[Deviation], bool], *, include_deferred: bool
     ) -> tuple[Stage, list[Deviation]] | None:
-        """Return the stage and the members of the next test. ``include_deferred``: also retest what waits for a fix."""
-        free = (
-            each for each in self._waiting if not is_held(each) and (include_deferred or not self.waits_for_fix(each))
-        )
-        places = {each: self._place(each) for each in free}
-        if not places:
+        """Return the stage and the deviations of the next test, or None if nothing is ready.
+
+        ``is_held`` says which deviations to leave out. ``include_deferred`` allows those that wait for a fix.
+        """
+        priorities = {}
+        for deviation in self._next_stage:
+            if is_held(deviation):
+                continue
+            priority = self._priority(deviation)
+            if include_deferred or not priority.waits_for_fix:
+                priorities[deviation] = priority
+        if not priorities:
             return None
-        first = min(places.values())
-        fitting = sorted((each for each in places if places[each] == first), key=attrgetter("rank", "turn"))
-        return self._waiting[fitting[0]], fitting[:most]
 
-    def waits_for_fix(self, deviation: Deviation) -> bool:
-        """Return True if a deviation is so like a culprit that it would only show its bug again."""
-        in_own_part = _likenesses(deviation)[:2]
-        return deviation in self.sent and not self._put_off.isdisjoint(in_own_part)
+        best = min(priorities.values())
+        chosen = [deviation for deviation, priority in priorities.items() if priority == best]
+        chosen.sort(key=attrgetter("rank", "turn"))
+        return best.stage, chosen[:max_members]
 
-    def _place(self, deviation: Deviation) -> tuple[bool, bool, int, Stage]:
-        """Return what orders the tests. What has passed its first life is no longer put off."""
-        stage = self._waiting[deviation]
-        has_lived = stage > Stage.QUICK
-        return self.waits_for_fix(deviation), has_lived, 0 if has_lived else self._likeness(deviation), stage
+    def _priority(self, deviation: Deviation) -> _Priority:
+        stage = self._next_stage[deviation]
+        has_passed_life_cycle = stage > Stage.QUICK
+        # Once a deviation has passed a full life cycle, its resemblance to a culprit no longer delays it.
+        deferred_families = 0 if has_passed_life_cycle else self._count_deferred_families(deviation)
+        return _Priority(self.waits_for_fix(deviation), has_passed_life_cycle, deferred_families, stage)
+
+    # --- moving deviations along ---
+
+    def add(self, deviations: Iterable[Deviation]) -> None:
+        """Accept any deviations that are new. If there isn't room for all of them, keep the likeliest."""
+        for deviation in sorted(deviations, key=attrgetter("rank", "turn", "is_later")):
+            identity = deviation
+            if deviation.life_kind.keeps_node_address_in_key:
+                identity = deviation._replace(value=None)  # the node's address may change when it restarts
+            if self._room > 0 and identity not in self._accepted:
+                self._accepted.add(identity)
+                self._room -= 1
+                self._start_at_first_stage(deviation)
+
+    def repeat(self) -> None:
+        """Test all deviations again from the start, because the members' other keys have changed."""
+        for deviation in self.sent:
+            if deviation not in self._dropped:
+                self._start_at_first_stage(deviation)
+
+    def _start_at_first_stage(self, deviation: Deviation) -> None:
+        stages = self._stages
+        if deviation.is_later or deviation.life:  # a key listener has nothing to see when these members join
+            stages = [stage for stage in stages if stage is not Stage.JOINING]
+        self._next_stage[deviation] = stages[0]
 
     def advance(self, deviations: Iterable[Deviation], passed: Stage) -> None:
-        """Move deviations behind the stage that they have passed."""
-        following = next((each for each in self._stages if each > passed), None)
+        """Move deviations on to the stage after the one that they ``passed``. After the last one, they are finished."""
+        later_stages = [stage for stage in self._stages if stage > passed]
         for deviation in deviations:
-            if following is None:
-                self._waiting.pop(deviation, None)
-            elif deviation in self._waiting:
-                self._waiting[deviation] = following
+            if not later_stages:
+                self._next_stage.pop(deviation, None)
+            elif deviation in self._next_stage:
+                self._next_stage[deviation] = later_stages[0]
 
     def drop(self, deviations: Iterable[Deviation]) -> None:
         """Never test these deviations again."""
         for deviation in deviations:
             self._dropped.add(deviation)
-            self._waiting.pop(deviation, None)
+            self._next_stage.pop(deviation, None)
 
-    def defer_similar(self, culprit: Deviation, among: Iterable[Deviation]) -> bool:
-        """Put off the deviations that are most like a culprit, or less alike ones if those are put off already.
+    # --- deferring deviations that resemble a culprit ---
 
-        Return False if that would spare none of the deviations ``among`` which the culprit's bug has shown.
+    def defer_similar(self, culprit: Deviation, suspects: Iterable[Deviation]) -> bool:
+        """Defer the narrowest of a culprit's families that covers one of the ``suspects`` that isn't deferred yet.
+
+        Return False if there is no such family. In that case, deferring wouldn't keep the failure from coming back.
         """
-        present = {likeness for each in among if not self._likeness(each) for likeness in _likenesses(each)}
-        wider = next((each for each in _likenesses(culprit) if each in present), None)
-        if wider:
-            self._put_off.add(wider)
-        return wider is not None
+        suspect_families: set[_Family] = set()
+        for suspect in suspects:
+            if self._count_deferred_families(suspect) == 0:
+                suspect_families.update(_families(suspect))
+        for family in _families(culprit):
+            if family in suspect_families:
+                self._deferred_families.add(family)
+                return True
+        return False
 
-    def _likeness(self, deviation: Deviation) -> int:
-        return len(self._put_off.intersection(_likenesses(deviation)))
+    def waits_for_fix(self, deviation: Deviation) -> bool:
+        """Return True if a deviation is so similar to a culprit that it would only trigger the same bug again."""
+        same_part_families = _families(deviation)[:2]
+        return deviation in self.sent and not self._deferred_families.isdisjoint(same_part_families)
+
+    def _count_deferred_families(self, deviation: Deviation) -> int:
+        return len(self._deferred_families.intersection(_families(deviation)))
 
 
-def _likenesses(deviation: Deviation) -> tuple[object, ...]:
-    """Return what a deviation shares with those that may meet the same bug: with few at first, then with more."""
+def _families(deviation: Deviation) -> tuple[_Family, ...]:
+    """Return the families that a deviation belongs to, from narrow to wide. An unusual life doesn't have any."""
+    if deviation.life:
+        return ()
     key, part, fault = deviation.key, deviation.part, deviation.fault
-    return () if deviation.life else ((key, part, fault), (key, part, None), (key, None, fault), (key, None, None))
+    return (key, part, fault), (key, part, None), (key, None, fault), (key, None, None)

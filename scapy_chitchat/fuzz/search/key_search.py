@@ -14,11 +14,12 @@ from functools import partial
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.trial import Trial
-from scapy_chitchat.fuzz.search.culprits import QUICK_WAIT, CulpritSearch
+from scapy_chitchat.fuzz.search.culprits import CulpritSearch
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
-from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, Player, Test
+from scapy_chitchat.fuzz.search.member_player import Player
+from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, QUICK_WAIT, TIMER_WAIT, Checks, Test
 from scapy_chitchat.fuzz.search.members import life_deviations
 from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of, fields_of
 from scapy_chitchat.fuzz.strategies.deviations import PLAIN, Deviation
@@ -170,10 +171,10 @@ class KeySearch:
         chosen = new if new or only_new else quick
         return partial(self._explain, min(chosen, key=self._seconds_of)) if chosen else None
 
-    def continue_task(self, *, goes_on: bool) -> Task | None:
+    def continue_task(self, *, keep_going: bool) -> Task | None:
         """Return any other planned test. ``goes_on``: also test what was put off, and random values."""
-        planned = self._next_test(goes_on=goes_on and self.is_patient)
-        if planned is None and goes_on and self.real.values:
+        planned = self._next_test(goes_on=keep_going and self.is_patient)
+        if planned is None and keep_going and self.real.values:
             self.schedule.add(self.real.drawn(self._draw) for _ in range(RANDOM_DEVIATIONS))
             planned = self._next_test(goes_on=False)
         return partial(self._run, *planned) if planned else None

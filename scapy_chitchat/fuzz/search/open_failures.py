@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from scapy_chitchat.fuzz.search.member_player import FailedTest
+from scapy_chitchat.fuzz.search.member_tests import FailedTest
 from scapy_chitchat.fuzz.strategies.deviations import PLAIN, SECOND_PLAIN, Deviation
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 

@@ -1,16 +1,23 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decides what the strategy ``keys`` does next, and when it has to leave the rest of the time to the others.
+"""Decides what the ``keys`` strategy does next, and when it must hand the remaining time to the other strategies.
 
-1. **Find.** Each key and each kind of life gets its likeliest deviations.
-2. **Confirm.** Each finding is tried once on a fresh node.
-3. **Explain.** Each failure gets its cause. ``fuzz minimize`` does what is left.
-4. Go on with less likely deviations, and with longer waits. A further failure starts at 1 again.
+A campaign divides its time into periods (just one, if it has a time limit), and creates a Scheduler for each. It calls
+``step`` until that returns False, and gives the rest of the period to the other strategies. Each step runs one task,
+of the four kinds that KeySearch offers:
 
-After the first minute, explaining comes first: a finding without a cause is of little use, and a cause confirms it.
+- **Find:** try the likeliest deviations of each key and each kind of life.
+- **Confirm:** replay a finding once on a fresh node.
+- **Explain:** track a failure down to its culprit.
+- **Continue:** try the less likely deviations, and longer waits.
 
-The first tests wait for application timers of up to 5 s, and later ones for up to 10 s. A key counts as tested once a
-live member has had a faulty version of it for one whole wait. When a real value changes shape, as from ``loading`` to
-``ready``, its key is tested again, for up to ``MAX_SHAPES`` shapes.
+The hard choice is between finding and explaining. One explanation takes many tests, and every test that fails costs a
+restart of the node. Explaining each failure straight away would be simpler, but a short run would use up its time on
+the first few bugs and never see the rest. When we tried it on model applications, one-minute runs found 30 of 48 bugs
+instead of 45, while five-minute runs did equally well. So for the first minute, finding comes first, and
+``fuzz minimize`` can supply the causes later. After that, explaining comes first, because a finding without a cause is
+of little use.
+
+There is no queue. Priorities are worked out afresh at every step, so a new failure can change what happens next.
 """
 
 from __future__ import annotations
@@ -20,25 +27,38 @@ from contextlib import suppress
 
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_search import CHEAP_TEST_SECONDS, KeySearch, Task
-from scapy_chitchat.fuzz.search.member_player import NewKeysError
+from scapy_chitchat.fuzz.search.member_tests import NewKeysError
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 
-SHARE, FAILING_SHARE, KEYLESS_SHARE = 3 / 5, 9 / 10, 1 / 5
-"""The most of the time that an application gets: usually, once it has failed, and if its node has no keys."""
+# The shares trade tests of the application against tests of chitchat itself. They are upper limits: if ``keys`` runs
+# out of work sooner, the other strategies get the difference.
 
-FOR_OTHERS = 3.0
-"""The seconds, after a start, in which all other strategies can send a case."""
+DEFAULT_SHARE = 3 / 5
+"""The fraction of a period that ``keys`` gets while the application hasn't failed."""
 
-FIRST_MINUTE = 60.0
-"""Finding comes first for so many seconds. Afterwards, explaining does."""
+SHARE_AFTER_FAILURE = 9 / 10
+"""The most that it gets once the application has failed: there is now a bug to explain, and maybe more behind it."""
 
-QUICK_TEST = 3.0
-"""Seconds of a failed test, with the start, up to which its cause costs little more than confirming it."""
+SHARE_WITHOUT_KEYS = 1 / 5
+"""The fraction that it gets if the node has no keys, which leaves only the members' life cycles to vary."""
+
+OTHER_STRATEGIES_SECONDS = 3.0
+"""The time that we reserve for the other strategies. With less, some of them wouldn't get to send a single case."""
+
+FIND_FIRST_SECONDS = 60.0
+"""How long finding has priority in each period. A longer time finds more bugs in a short run, but explains fewer."""
+
+QUICK_TEST_SECONDS = 3.0
+"""If a failing test takes no longer than this, including the restart, we explain it rather than just confirm it. With a
+higher limit, one slow explanation could leave the other findings unconfirmed."""
 
 
 class Scheduler:
-    """Spends the next ``seconds`` of a campaign. ``is_alone``: no other strategy needs a share of them."""
+    """Runs the tasks of ``keys`` during the next ``seconds`` of a campaign.
+
+    ``is_alone`` is True if the campaign has no other strategies to leave time for.
+    """
 
     def __init__(
         self, search: KeySearch, target: Target, findings: Findings, seconds: float, *, is_alone: bool
@@ -46,47 +66,90 @@ class Scheduler:
         self._search = search
         self._target = target
         self._findings = findings
-        self._start = findings.progress.seconds
-        self._seconds = seconds
+        self._period_start = findings.progress.seconds
+        self._period_length = seconds
         self._is_alone = is_alone
 
     @property
     def share(self) -> float:
-        """The share of the time that the application gets, by what is known so far."""
-        if self._is_alone or self._findings.is_enough():
+        """The fraction of the period that ``keys`` may use. It changes as the search learns about the application."""
+        if self._is_alone:
             return 1.0
-        if any(each.deviations for each in self._findings.progress.findings):
-            reserve = (self._target.starter.start_seconds + FOR_OTHERS) / max(self._seconds, FOR_OTHERS)
-            return max(SHARE, min(FAILING_SHARE, 1 - reserve))
-        return SHARE if self._search.real.values else KEYLESS_SHARE
+        if self._findings.is_enough():
+            return 1.0  # the campaign is stopping at its first finding, so the other strategies won't run anyway
+
+        # Only findings from ``keys`` have deviations.
+        has_application_failed = any(finding.deviations for finding in self._findings.progress.findings)
+        if has_application_failed:
+            return self._share_after_failure()
+        if not self._search.real.values:
+            return SHARE_WITHOUT_KEYS
+        return DEFAULT_SHARE
+
+    def _share_after_failure(self) -> float:
+        reserved_seconds = self._target.starter.start_seconds + OTHER_STRATEGIES_SECONDS
+        period_length = max(self._period_length, OTHER_STRATEGIES_SECONDS)  # it may be zero
+        share = min(SHARE_AFTER_FAILURE, 1 - reserved_seconds / period_length)
+        return max(DEFAULT_SHARE, share)  # a failure never reduces our share
 
     def step(self, *, goes_on: bool) -> bool:
-        """Run the next task. Return False if none is left, or no time. ``goes_on``: as in ``continue_task``."""
-        progress = self._findings.progress
-        end = self._start + self.share * self._seconds
-        if progress.seconds >= end and self._search.schedule.sent:
+        """Run the most urgent task. Return False, without running any, if we are out of time or out of work.
+
+        With ``goes_on``, the search moves on to deferred and random deviations when the planned ones run out.
+        """
+        share_end = self._period_start + self.share * self._period_length
+        is_out_of_time = self._findings.progress.seconds >= share_end
+        has_sent_a_test = bool(self._search.schedule.sent)
+        if is_out_of_time and has_sent_a_test:  # however short the run, it should test something
             return False
-        task = self._next_task(goes_on=goes_on)
+
+        task = self._next_task(keep_going=goes_on)
         if task is None:
             return False
-        # the shortest run still sends a test, and a run without an end interrupts none
-        deadline = (
-            progress.started + max(end, progress.seconds + CHEAP_TEST_SECONDS)
-            if self._findings.plan.seconds
-            else math.inf
-        )
-        with suppress(TimeUpError, NewKeysError), self._target.waiter.until(deadline):
+
+        # An interrupted task is not an error. Any failure that it saw is already saved, and its unfinished work will be
+        # offered again.
+        with suppress(TimeUpError, NewKeysError), self._target.waiter.until(self._deadline(share_end)):
             task()
         return True
 
-    def _next_task(self, *, goes_on: bool) -> Task | None:
-        search, findings = self._search, self._findings
-        if findings.is_enough():
-            is_explained = any(each.fails and each.cause for each in findings.progress.findings)
-            return None if is_explained else search.confirm_task() or search.explain_task()
-        if cheap := search.explain_task(CHEAP_TEST_SECONDS):
-            return search.confirm_task() or cheap
-        is_first_minute = findings.progress.seconds - self._start < FIRST_MINUTE
-        urgent = None if is_first_minute else search.explain_task(only_new=True)
-        task = urgent or search.find_task() or search.explain_task(QUICK_TEST, only_new=True) or search.confirm_task()
-        return task or search.explain_task() or search.continue_task(goes_on=goes_on)
+    def _deadline(self, share_end: float) -> float:
+        """Return when to interrupt a task, as a ``time.monotonic`` value. ``share_end`` is in campaign time."""
+        if not self._findings.plan.seconds:
+            return math.inf  # the run has no time limit to meet, so let the task finish
+        progress = self._findings.progress
+        earliest = progress.seconds + CHEAP_TEST_SECONDS  # even a last-moment task gets long enough to send a test
+        return progress.started + max(share_end, earliest)
+
+    def _next_task(self, *, keep_going: bool) -> Task | None:
+        """Return the most urgent task. The order of the checks below is the scheduling policy."""
+        search = self._search
+        if self._findings.is_enough():
+            return self._task_before_stopping()
+
+        # When tests are this cheap, a whole explanation takes less time than one more test of a full life cycle.
+        if cheap_explanation := search.explain_task(CHEAP_TEST_SECONDS):
+            return search.confirm_task() or cheap_explanation
+
+        elapsed = self._findings.progress.seconds - self._period_start
+        if elapsed >= FIND_FIRST_SECONDS:
+            overdue_explanation = search.explain_task(only_new=True)
+            if overdue_explanation:
+                return overdue_explanation
+
+        if task := search.find_task():
+            return task
+        # An explanation includes a replay, so doing a quick one first saves a separate confirmation.
+        if task := search.explain_task(QUICK_TEST_SECONDS, only_new=True):
+            return task
+        if task := search.confirm_task():
+            return task
+        if task := search.explain_task():
+            return task
+        return search.continue_task(keep_going=keep_going)
+
+    def _task_before_stopping(self) -> Task | None:
+        """Return the remaining work of a campaign that stops at its first finding and has one: getting its cause."""
+        if any(finding.fails and finding.cause for finding in self._findings.progress.findings):
+            return None
+        return self._search.confirm_task() or self._search.explain_task()

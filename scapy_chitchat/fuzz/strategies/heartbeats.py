@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The heartbeats in a case of the strategy ``keys``, which decide how long its members live.
+"""The heartbeats in a case of the ``keys`` strategy, which decide how long its members live.
 
-A case has heartbeats only where a life begins or ends. A few in a row make members live. A long burst lowers the mean
-interval of their heartbeats, so that the node considers them dead soon after it. In between, members get a heartbeat
-every ``PULSE``, however long the pauses are: targets/pulse.py sends these, and findings/script.py writes them.
+A case only contains heartbeats where a life begins or ends. A few in a row make members live. A long burst lowers the
+mean interval between their heartbeats, so that the node considers them dead soon after it stops. In between, members
+have to be kept alive with a heartbeat every ``PULSE`` seconds, however long the pauses are. Those heartbeats aren't
+part of the case: targets/pulse.py sends them, and findings/script.py writes them into a finding's script.
 """
 
 from __future__ import annotations
@@ -21,34 +22,36 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 
 PULSE = 0.1
-"""Seconds between two heartbeats of a live member. A failure detector adapts to any steady interval."""
+"""Seconds between two heartbeats of a live member. A failure detector adapts to any steady interval, so a shorter one
+mostly adds load, while a longer one delays the moment at which a member is considered dead."""
 
-_BURST = 50
-"""The number of heartbeats in a row from which they are a member's last."""
+_MIN_BURST = 50
+"""This many heartbeats in a row mean that the members are about to die. It must be more than the two or three that
+make a member live, and no more than ``dying_heartbeats`` in search/life_cycle.py."""
 
 
 class Heartbeats(NamedTuple):
-    """Messages in a row that only raise the heartbeats of the same members."""
+    """Consecutive messages that do nothing but increase the heartbeats of the same members."""
 
     members: tuple[ChitchatId, ...]
     times: int
 
     @property
     def are_last(self) -> bool:
-        """Whether the members die after them."""
-        return self.times >= _BURST
+        """Whether the members die after these heartbeats."""
+        return self.times >= _MIN_BURST
 
     def live_after(self, live: Iterable[ChitchatId]) -> tuple[ChitchatId, ...]:
-        """Return the members that live after these heartbeats, if ``live`` did before."""
-        own = set(self.members)
-        others = tuple(each for each in live if each not in own)
+        """Return the members that are live after these heartbeats, given those that were ``live`` before."""
+        affected = set(self.members)
+        others = tuple(member for member in live if member not in affected)
         return others if self.are_last else others + self.members
 
 
 def heartbeat_message(
     members: Iterable[ChitchatId], heartbeat: int, known: Mapping[ChitchatId, NodeDigest] | None = None
 ) -> bytes:
-    """Return a SynAck with a heartbeat of some members. It asks for none of their keys.
+    """Return a SynAck with a heartbeat for some members. It claims the highest version, so it asks for no keys.
 
     ``known``: the node's own digest. A node answers with the keys of every member that a SynAck leaves out, so the
     other members are listed too, with a heartbeat of 0 that isn't a sign of life.
@@ -56,28 +59,34 @@ def heartbeat_message(
     digest = {member: entry(member, heartbeat, 0, MAX_U64) for member in members}
     others = [structs.replace(other, heartbeat=0) for member, other in (known or {}).items() if member not in digest]
     complete = encode(syn_ack([*digest.values(), *others], ()))
-    return complete if len(complete) <= MAX_DATAGRAM else encode(syn_ack([*digest.values()], ()))
+    if len(complete) <= MAX_DATAGRAM:
+        return complete
+    return encode(syn_ack([*digest.values()], ()))
 
 
 def with_grouped_heartbeats(messages: Sequence[bytes]) -> Iterator[bytes | Heartbeats]:
-    """Yield the items of a case, with one ``Heartbeats`` for each row of messages that have nothing else."""
-    for members, row in groupby(messages, _members_of_heartbeat):
+    """Yield the items of a case, replacing each run of heartbeat messages with one ``Heartbeats``."""
+    for members, run in groupby(messages, _members_of_heartbeat):
         if members:
-            yield Heartbeats(members, len(list(row)))
+            yield Heartbeats(members, len(list(run)))
         else:
-            yield from row
+            yield from run
 
 
 def ends_lives(messages: Sequence[bytes]) -> bool:
-    """Return whether messages end with the last heartbeats of some members."""
-    return any(isinstance(each, Heartbeats) and each.are_last for each in with_grouped_heartbeats(messages[-_BURST:]))
+    """Return whether the messages end with the last heartbeats of some members."""
+    final_items = with_grouped_heartbeats(messages[-_MIN_BURST:])
+    return any(isinstance(item, Heartbeats) and item.are_last for item in final_items)
 
 
 def _members_of_heartbeat(data: bytes) -> tuple[ChitchatId, ...]:
+    """Return the members in a message from ``heartbeat_message``, or none for any other message."""
     try:
         message = decode(data)
     except DecodeError:
         return ()
-    if not isinstance(message, SynAck) or message.delta or any(each.max_version != MAX_U64 for each in message.digest):
+    if not isinstance(message, SynAck) or message.delta:
+        return ()
+    if any(member.max_version != MAX_U64 for member in message.digest):
         return ()
     return tuple(map(id_of, message.digest))

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A strategy that plays nodes over time: they send heartbeats, write, fall silent, and come back."""
+"""A strategy that simulates nodes over time: they send heartbeats, write keys, go quiet, and come back.
+
+It targets chitchat's own handling of members. The life cycles that test an application are in life_kinds.py.
+"""
 
 from __future__ import annotations
 
@@ -16,24 +19,25 @@ from scapy_chitchat.records.sections import reached
 from scapy_chitchat.wire.protocol import MAX_U64
 
 HEARTBEATS = 4
-"""The most heartbeats in a row. A node considers no member alive before the third."""
+"""The most heartbeats in a row. A node doesn't consider a member live before the third, so it can't be much lower."""
 
-SHORT, LONG = 10, 150
-"""Milliseconds between two heartbeats, and of a silence. Only a node with a gossip interval of some 20 ms and grace
-periods of some 100 ms forgets members in this time."""
+SHORT = 10
+"""Milliseconds between two heartbeats. The fuzzer is idle during a pause, so longer ones mean fewer cases."""
+
+LONG = 150
+"""Milliseconds for which the members go quiet. This is only long enough for a node to forget them if its gossip
+interval is about 20 ms and its grace periods are about 100 ms. Waiting for the defaults would take far too long."""
 
 
 @strategy(share=1, structured=True)
 def lives(draw: Draw, case_number: int) -> CaseMessages:
     """Simulate members that gossip, stop, and restart with a higher, lower or unchanged generation_id."""
-    generations = [entry(generation, draw.between(1, 3)) for generation in draw.some(FAKE_NODES, 3) or FAKE_NODES[:1]]
+    nodes = draw.some(FAKE_NODES, 3) or FAKE_NODES[:1]
+    generations = [entry(node, draw.between(1, 3)) for node in nodes]
     messages: list[bytes] = []
     for _ in range(draw.between(1, 3)):
         for _ in range(draw.between(1, HEARTBEATS)):
-            generations = [
-                structs.replace(generation, heartbeat=min(generation.heartbeat + 1, MAX_U64))
-                for generation in generations
-            ]
+            generations = [_with_next_heartbeat(generation) for generation in generations]
             messages += [encode(_gossip(draw, generations)), Pause(SHORT)]
         writer = draw.below(len(generations))
         generations[writer], message = _write(draw, generations[writer])
@@ -45,8 +49,12 @@ def lives(draw: Draw, case_number: int) -> CaseMessages:
     return (*messages, encode(_gossip(draw, generations)))
 
 
+def _with_next_heartbeat(generation: NodeDigest) -> NodeDigest:
+    return structs.replace(generation, heartbeat=min(generation.heartbeat + 1, MAX_U64))
+
+
 def _gossip(draw: Draw, generations: list[NodeDigest]) -> Message:
-    """Return a Syn or a SynAck whose digest has the entries ``generations``."""
+    """Return a Syn or a SynAck with ``generations`` as its digest."""
     version = draw_version(draw)
     return syn(draw, generations, version) if draw.chance(50) else syn_ack(generations, (), version)
 
@@ -54,15 +62,14 @@ def _gossip(draw: Draw, generations: list[NodeDigest]) -> Message:
 def _write(draw: Draw, generation: NodeDigest) -> tuple[NodeDigest, Message]:
     """Let a generation write some keys. Return its new digest entry, and an Ack with the keys."""
     changes = key_values(draw, 4, generation.max_version)
-    highest = reached(changes[-1]) if changes else generation.max_version
-    collected = draw.pick((generation.last_gc_version, generation.last_gc_version, highest))
-    message = ack(section(id_of(generation), changes, collected, generation.max_version), draw_version(draw))
-    return entry(id_of(generation), generation.heartbeat, collected, highest), message
+    max_version = reached(changes[-1]) if changes else generation.max_version
+    last_gc_version = draw.pick((generation.last_gc_version, generation.last_gc_version, max_version))
+    message = ack(section(id_of(generation), changes, last_gc_version, generation.max_version), draw_version(draw))
+    return entry(id_of(generation), generation.heartbeat, last_gc_version, max_version), message
 
 
 def _restart(draw: Draw, generation: NodeDigest) -> NodeDigest:
     """Return the digest entry of a restarted node. Its generation_id may be lower, as if its clock was set back."""
-    generation_id = draw.pick(
-        (generation.generation_id, min(generation.generation_id + 1, MAX_U64), max(generation.generation_id - 1, 0))
-    )
-    return entry(id_of(generation)._replace(generation_id=generation_id), draw.between(1, 2))
+    old_id = generation.generation_id
+    new_id = draw.pick((old_id, min(old_id + 1, MAX_U64), max(old_id - 1, 0)))
+    return entry(id_of(generation)._replace(generation_id=new_id), draw.between(1, 2))
