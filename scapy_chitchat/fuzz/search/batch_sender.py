@@ -1,14 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Sends the cases against chitchat itself in batches, and turns failures into findings.
+"""Sends the cases that attack chitchat itself, and turns the failures that they cause into findings.
 
-A batch has cases of one strategy, and after it the target is asked whether it is alive. So a failure shows which
-strategy caused it, and a strategy that only repeats a known failure is used less often. Batches shrink while the target
-answers slowly, so that it is not mistaken for a dead one. A target that the fuzzer started is restarted regularly,
-because cases leave data in the node.
+Probing the node after every case would be slow, so we send a batch of cases from one strategy, and then look for two
+kinds of problem:
+
+- A *failure* means that the node has stopped working: it crashed, hangs, or fails the user's check.
+- A *verdict* comes from an oracle, and means that the node still works but its state is wrong. Verdicts can be false
+  alarms, so one only becomes a finding if a fresh node repeats it. Otherwise we count it as a *suspicion*.
+
+Three things adapt as the campaign runs. Batches grow while the node keeps up, and shrink when it slows down, so that we
+don't mistake a busy node for a dead one. A strategy loses weight if it is slow or keeps hitting a bug that we have
+already found. And the node is restarted regularly, because the data that cases leave behind can mask a bug.
 """
 
 from __future__ import annotations
 
+import math
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -28,42 +35,68 @@ from scapy_chitchat.fuzz.strategies.pause import count_messages, pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import STRATEGIES
 from scapy_chitchat.fuzz.targets.target import Target
 
-FRESH_AFTER = 5000
-"""Number of cases after which a target that the fuzzer started is restarted."""
+# --- when to restart the node ---
 
-HEAVY = 16 * 1024
-"""Size of an answer in bytes above which the target holds so much that it is restarted."""
+MAX_CASES_PER_NODE = 5000
+"""Restart after this many cases. Fewer means more time spent starting; more means a longer history to reduce."""
+
+MAX_ANSWER_BYTES = 16 * 1024
+"""Restart once the node's answer to a probe is larger than this, because it holds too much data from earlier cases."""
 
 FREE_START = 0.5
-"""Seconds up to which a start does not count. A slower target runs at least as long as it took to start."""
+"""A node that starts within this many seconds is restarted whenever it helps. A slower one first has to run for as long
+as it took to start, so that routine restarts don't take more than half of the time."""
 
-QUICK, SLOW = 0.02, 0.2
-"""Seconds for a batch and its probe. Below the first number the next batches grow, above the second they shrink."""
+# --- batch sizes ---
 
-LONG_PAUSES = 0.1
-"""Seconds of pauses above which a strategy is used less often. Pauses would take a fifth of the time otherwise."""
+QUICK_BATCH_SECONDS = 0.02
+"""If a batch and its probe take less than this, the strategy's batch size doubles. Larger batches need fewer probes."""
 
-STALLED = 0.5
-"""Seconds for a batch above which its strategy is used far less often: it has sent a decompression bomb."""
+SLOW_BATCH_SECONDS = 0.2
+"""If they take more than this, it is halved. With a much higher limit, a busy node could look like a dead one."""
 
 LARGEST_BATCH = 128
-"""The most cases between two probes. A batch doubles while the target is quick."""
+"""The most cases between two probes. With more, a failure leaves more cases to search through."""
 
-MAX_ATTEMPTS = 4
-"""Number of batches with the same failure that are reduced as long as none gives a reproducible case."""
+# --- choosing a strategy ---
+
+WEIGHT_PER_SHARE = 100
+"""A strategy's initial weight is its share times this. Weights are integers, so they need room to shrink."""
 
 MIN_WEIGHT = 25
-"""The lowest weight of a strategy. At the start it is 100 times its share."""
+"""The lowest weight. It keeps a strategy in use, since it may find other bugs than the one that it keeps hitting."""
 
-UNTRIED_SHARE = 25
-"""Percentage of batches for single cases until each has had its turn: reducing what they find takes seconds."""
+MILD_PENALTY = 0.8
+"""The factor for a strategy's weight after a batch with long pauses, or one that repeats a finding."""
 
-CHECK_EVERY = 1.0
-"""Seconds between two runs of the user's check."""
+CRATE_BUG_PENALTY = 0.5
+"""The factor after a batch that repeats a well-known bug in the chitchat crate, which costs a restart for nothing."""
+
+STALL_PENALTY = 0.25
+"""The factor after a batch that stalls the node."""
+
+LONG_PAUSE_SECONDS = 0.1
+"""A batch whose pauses add up to more than this is penalized. Otherwise, pauses would take a fifth of the time."""
+
+STALL_SECONDS = 0.5
+"""A batch that takes longer than this has stalled the node, typically with a decompression bomb. A lower limit would
+also penalize strategies for the hiccups of a busy machine."""
+
+SINGLE_CASE_PERCENT = 25
+"""The percentage of batches that go to single cases until each has had its turn. A higher one would hold up the other
+strategies, because reducing what these cases find takes seconds."""
+
+# --- failures ---
+
+MAX_ATTEMPTS = 4
+"""How many times we try to get a reproducible case for the same failure. Each attempt costs several restarts."""
+
+CHECK_INTERVAL = 1.0
+"""Seconds between two runs of the user's check. Each run holds up the cases, but rarer runs notice a failure later."""
 
 
 class BatchSender:
-    """Sends batches of the strategies ``names`` to a target. ``start``: starts a fresh target."""
+    """Sends batches from the strategies in ``names`` to a target. ``start`` is called to start a fresh node."""
 
     def __init__(
         self,
@@ -77,205 +110,262 @@ class BatchSender:
         self._target = target
         self._start = start
         self._findings = findings
-        self._plan, self._progress = findings.plan, findings.progress
+        self._plan = findings.plan
+        self._progress = findings.progress
         self._corpus = corpus
         self._explorer = explorer
-        self._weights = {name: STRATEGIES[name].share * 100 for name in names}
+
+        self._draw = Draw(self._plan.seed, Context())
+        self._weights = {name: STRATEGIES[name].share * WEIGHT_PER_SHARE for name in names}
         if explorer and "variation" in names:
             self._weights["variation"] *= explorer.varied
-        self._chooser = Draw(self._plan.seed, Context())
         self._batch_sizes = dict.fromkeys(names, 1)
         self._times_chosen: Counter[str] = Counter()
+        self._next_send_time = 0.0
+        self._next_check_time = 0.0
+
+        # What has happened to the running node.
         self._history: list[bytes] = []
         self._cases_since_start = 0
         self._is_damaged = False
-        """True if an oracle has found a fault in the present node."""
-        self._next_send = self._next_check = 0.0
+        """True if an oracle has found a fault in its state."""
+
+    # --- choosing the next batch ---
 
     def queue(self, cases: int) -> BatchQueue:
-        """Return the queue that makes so many cases. Close it after use."""
-        maker = (self._plan.seed, self._target.prober.context.captured, self._target.prober.allow_remote)
-        return BatchQueue(maker, self._choose, self._context_for, divide_cases(cases, [*self._weights]))
-
-    def restart(self) -> None:
-        """Start a fresh target, and forget what the last one got."""
-        self._start()
-        self._history.clear()
-        self._cases_since_start, self._is_damaged = 0, False
-
-    def refresh_for(self, batch: CaseBatch) -> None:
-        """Restart the target before this batch if data of earlier cases could prevent a failure."""
-        target = self._target
-        is_worn = self._is_damaged or self._cases_since_start >= FRESH_AFTER or target.prober.view.size > HEAVY
-        if (
-            target.launcher.command
-            and self._cases_since_start
-            and (is_worn or batch.is_single_case)
-            and self._has_paid_off()
-        ):
-            self.restart()
-
-    def _has_paid_off(self) -> bool:
-        """Return True if the target has run long enough for the time of its start, or if time does not count."""
-        target = self._target
-        return self._plan.cases is not None or target.starter.start_seconds <= max(
-            FREE_START, target.starter.age - target.starter.ready_age
-        )
-
-    # --- batches ---
-
-    def send(self, batch: CaseBatch) -> None:
-        """Send a batch, ask whether the target has failed, and leave a working one."""
-        progress, target = self._progress, self._target
-        batch = batch.addressed_to(target.prober.context)  # the target may have been restarted since
-        messages = batch.messages
-        self._keep_to_the_rate(len(messages))
-        progress.doing = batch.strategy
-        if target.launcher.command:  # only needed to reduce cases, which takes fresh targets
-            self._history += messages
-        started = time.monotonic()
-        target.send(messages)
-        failure = target.failure()
-        seconds = time.monotonic() - started - pause_seconds(messages)
-        self._resize_batches(batch.strategy, seconds, failure)
-        progress.cases += len(batch.cases)
-        progress.messages += count_messages(messages)
-        progress.by_strategy[batch.strategy] += len(batch.cases)
-        self._cases_since_start += len(batch.cases)
-        if pause_seconds(messages) > LONG_PAUSES or seconds > STALLED:
-            self._lower_weight(batch, 0.25 if seconds > STALLED else 0.8)
-        asked = time.monotonic()
-        verdicts = [] if failure else target.verdicts(self._is_wanted)
-        failure = failure or target.seen_panic()  # the oracles' questions may have caused one
-        if not (failure or verdicts) and asked >= self._next_check:
-            failure = self.check_failure()
-        progress.judging += time.monotonic() - asked
-        if failure:
-            self.take_failure(failure, batch)
-        elif verdicts:
-            self._take_verdicts(verdicts, batch)
-        elif self._explorer and self._explorer.has_new_code():
-            self._history += self._explorer.keep(batch.cases, self.restart)
-
-    def check_failure(self) -> Failure | None:
-        """Run the user's check, unless a reported fault in the node's state would explain its failure."""
-        failure = None if self._is_damaged else self._target.classifier.check_failure()
-        self._next_check = time.monotonic() + CHECK_EVERY
-        return failure
+        """Return a queue that generates the given number of cases. Close it after use."""
+        prober = self._target.prober
+        maker_arguments = (self._plan.seed, prober.context.captured, prober.allow_remote)
+        return BatchQueue(maker_arguments, self._choose, self._context_for, divide_cases(cases, list(self._weights)))
 
     def _choose(self, names: Sequence[str]) -> tuple[str, int]:
-        """Choose one of these strategies for the next batch. Return it, and the most cases for the batch."""
-        untried = [name for name in names if self._times_chosen[name] < STRATEGIES[name].single_cases]
-        if unused := [name for name in names if not self._times_chosen[name]]:
-            strategy = min(unused, key=lambda name: STRATEGIES[name].single_cases)  # traps cost restarts
-        elif untried and self._chooser.chance(UNTRIED_SHARE):
-            strategy = self._chooser.pick(untried)
+        """Choose one of these strategies for the next batch. Return it, and the maximum size of the batch."""
+        never_chosen = [name for name in names if not self._times_chosen[name]]
+        with_single_cases_left = [name for name in names if self._times_chosen[name] < STRATEGIES[name].single_cases]
+        if never_chosen:
+            # Every strategy gets a first turn. Those with single cases go last, since they tend to cost restarts.
+            strategy = min(never_chosen, key=lambda name: STRATEGIES[name].single_cases)
+        elif with_single_cases_left and self._draw.chance(SINGLE_CASE_PERCENT):
+            strategy = self._draw.pick(with_single_cases_left)
         else:
-            strategy = self._chooser.weighted([(self._weights[name], name) for name in names])
+            strategy = self._draw.weighted([(self._weights[name], name) for name in names])
         self._times_chosen[strategy] += 1
         return strategy, self._batch_sizes[strategy]
 
     def _context_for(self, strategy: str) -> Context:
-        """Return the target's ids. If ``learns`` is set for the strategy, add the target's digest and the corpus."""
-        context = replace(self._target.prober.context, captured=())  # the BatchMaker has the capture already
+        """Return the target's IDs. A strategy that ``learns`` also gets the target's digest and the corpus."""
+        prober = self._target.prober
+        context = replace(prober.context, captured=())  # the BatchMaker already has the capture
         if not STRATEGIES[strategy].learns:
             return context
-        return replace(
-            context, held=tuple(self._target.prober.view.generations.values()), corpus=tuple(self._corpus.cases)
-        )
+        return replace(context, held=tuple(prober.view.generations.values()), corpus=tuple(self._corpus.cases))
 
-    def _keep_to_the_rate(self, messages: int) -> None:
-        now = time.monotonic()
-        if self._next_send > now:
-            time.sleep(self._next_send - now)
-        self._next_send = max(self._next_send, now) + messages / self._plan.rate
+    def _adapt_to_speed(self, batch: CaseBatch, seconds: float, pauses: float, failure: Failure | None) -> None:
+        """Adjust a strategy's batch size and weight after a batch that took ``seconds``, not counting ``pauses``."""
+        size = self._batch_sizes.get(batch.strategy, 1)
+        if failure or seconds > SLOW_BATCH_SECONDS:  # the cases after a failure are wasted
+            self._batch_sizes[batch.strategy] = max(size // 2, 1)
+        elif seconds < QUICK_BATCH_SECONDS:
+            self._batch_sizes[batch.strategy] = min(size * 2, LARGEST_BATCH)
 
-    def _resize_batches(self, strategy: str, batch_seconds: float, failure: Failure | None) -> None:
-        """Double the next batches of a strategy after a quick one, and halve them after a slow one or a failure."""
-        size = self._batch_sizes.get(strategy, 1)
-        if failure or batch_seconds > SLOW:  # the messages after a failure are lost
-            self._batch_sizes[strategy] = max(size // 2, 1)
-        elif batch_seconds < QUICK:
-            self._batch_sizes[strategy] = min(size * 2, LARGEST_BATCH)
+        if seconds > STALL_SECONDS:
+            self._penalize(batch, STALL_PENALTY)
+        elif pauses > LONG_PAUSE_SECONDS:
+            self._penalize(batch, MILD_PENALTY)
 
-    def _lower_weight(self, batch: CaseBatch, factor: float) -> None:
-        """Use the strategy of this batch less often, because it took long or repeated a known failure.
-
-        Do nothing if the batch ``is_single_case``, because the strategy's other cases test something else.
-        """
-        weight = self._weights.get(batch.strategy)
-        if weight and not batch.is_single_case:
+    def _penalize(self, batch: CaseBatch, factor: float) -> None:
+        """Choose the strategy of this batch less often."""
+        if batch.strategy not in self._weights:
+            return  # the user supplied this case
+        if batch.is_single_case:
+            return  # the strategy's other cases test something else
+        weight = self._weights[batch.strategy]
+        if weight > 0:
             self._weights[batch.strategy] = max(int(weight * factor), MIN_WEIGHT)
+
+    # --- sending a batch ---
+
+    def send(self, batch: CaseBatch) -> None:
+        """Send a batch, and deal with any failure. Unless time is up, there is a working node afterwards."""
+        batch = batch.addressed_to(self._target.prober.context)  # the node may have been restarted in the meantime
+        failure = self._send_and_probe(batch)
+
+        judging_started = time.monotonic()
+        verdicts: list[Failure] = []
+        if not failure:
+            verdicts = self._target.verdicts(self._is_wanted)
+            failure = self._target.seen_panic()  # the oracles' questions may have caused one
+        seems_healthy = not failure and not verdicts
+        if seems_healthy and judging_started >= self._next_check_time:
+            failure = self.check_failure()
+        self._progress.judging += time.monotonic() - judging_started
+
+        if failure:
+            self.take_failure(failure, batch)
+        elif verdicts:
+            self._handle_verdicts(verdicts, batch)
+        elif self._explorer and self._explorer.has_new_code():
+            self._history += self._explorer.keep(batch.cases, self.restart)
+
+    def _send_and_probe(self, batch: CaseBatch) -> Failure | None:
+        """Send and count the cases of a batch. Return the failure if the node doesn't answer a probe afterwards."""
+        progress = self._progress
+        messages = batch.messages
+        self._wait_for_rate_limit(len(messages))
+        progress.doing = batch.strategy
+        if self._target.launcher.command:  # the history is only for reducing cases, which needs fresh nodes
+            self._history += messages
+
+        started = time.monotonic()
+        self._target.send(messages)
+        failure = self._target.failure()
+        elapsed = time.monotonic() - started
+        pauses = pause_seconds(messages)
+        self._adapt_to_speed(batch, elapsed - pauses, pauses, failure)
+
+        progress.cases += len(batch.cases)
+        progress.messages += count_messages(messages)
+        progress.by_strategy[batch.strategy] += len(batch.cases)
+        self._cases_since_start += len(batch.cases)
+        return failure
+
+    def _wait_for_rate_limit(self, message_count: int) -> None:
+        now = time.monotonic()
+        if self._next_send_time > now:
+            time.sleep(self._next_send_time - now)
+        self._next_send_time = max(self._next_send_time, now) + message_count / self._plan.rate
+
+    def check_failure(self) -> Failure | None:
+        """Run the user's check, unless we have already reported a fault in the node's state that could make it fail."""
+        failure = None if self._is_damaged else self._target.classifier.check_failure()
+        self._next_check_time = time.monotonic() + CHECK_INTERVAL
+        return failure
+
+    # --- restarting the node ---
+
+    def restart(self) -> None:
+        """Start a fresh node, and forget what we sent to the previous one."""
+        self._start()
+        self._history.clear()
+        self._cases_since_start = 0
+        self._is_damaged = False
+
+    def refresh_for(self, batch: CaseBatch) -> None:
+        """Restart the node before a batch if the data from earlier cases could mask a bug."""
+        if not self._target.launcher.command or self._cases_since_start == 0:
+            return
+        is_cluttered = self._cases_since_start >= MAX_CASES_PER_NODE or self._target.prober.view.size > MAX_ANSWER_BYTES
+        wants_fresh_node = is_cluttered or self._is_damaged or batch.is_single_case
+        if wants_fresh_node and self._can_afford_restart():
+            self.restart()
+
+    def _can_afford_restart(self) -> bool:
+        if self._plan.cases is not None:
+            return True  # with a fixed number of cases, a restart doesn't displace any
+        starter = self._target.starter
+        uptime = starter.age - starter.ready_age
+        return starter.start_seconds <= max(FREE_START, uptime)
+
+    def _restart_unless_time_is_up(self) -> None:
+        """Start a fresh node, unless it wouldn't get any more cases."""
+        time_limit = self._plan.seconds or math.inf
+        if self._target.launcher.command and self._progress.seconds >= time_limit:
+            return
+        self.restart()
 
     # --- failures ---
 
     def take_failure(self, failure: Failure, batch: CaseBatch) -> None:
-        """Add a finding for a failure after this batch, or count an earlier one. Then start a fresh target."""
+        """Add a finding for a failure after this batch, or count it as a repeat. Then start a fresh node."""
         self._progress.failures += 1
         earlier = self._findings.for_failure(failure)
-        # another case is only reduced if none was reproducible until now
-        is_settled = earlier and (earlier.confirmed or earlier.deviations or earlier.known or earlier.of_crate)
-        if earlier and (is_settled or earlier.seen >= MAX_ATTEMPTS or not self._target.launcher.command):
-            earlier.seen += 1
-            self._lower_weight(batch, 0.5 if earlier.of_crate else 0.8)
-        else:
+        if earlier is None or self._needs_better_case(earlier):
             self._add_finding(failure, batch, self._target.prober.context)
-        self._restart_unless_late()
+        else:
+            earlier.seen += 1
+            self._penalize(batch, CRATE_BUG_PENALTY if earlier.of_crate else MILD_PENALTY)
+        self._restart_unless_time_is_up()
 
-    def _restart_unless_late(self) -> None:
-        """Start a fresh target, except after the end of the plan's time, when it would get no case."""
-        if not (self._target.launcher.command and self._plan.seconds and self._progress.seconds >= self._plan.seconds):
-            self.restart()
-
-    def _is_wanted(self, group: str) -> bool:
-        """Return True if oracles should look for failures of this group.
-
-        They always look for restarts, and for everything if the user's check may fail because of it. They look for
-        another group until it has a finding, or MAX_ATTEMPTS failures that no fresh target repeated.
-        """
-        if group == RESTARTED.group or self._target.launcher.check:
-            return True
-        return not (self._findings.in_group(group) or self._progress.suspicions[group] >= MAX_ATTEMPTS)
-
-    def _take_verdicts(self, failures: Sequence[Failure], batch: CaseBatch) -> None:
-        """Add a finding for each failure that fresh targets repeat. Count the other failures as suspicions."""
-        target, suspicions = self._target, self._progress.suspicions
-        starts, lived = target.starter.starts, target.lived
-        context = target.prober.context  # each fresh target has another id
-        for failure in failures:
-            if earlier := self._findings.for_failure(failure):
-                earlier.seen += 1
-                continue
-            if suspicions[failure.group] < MAX_ATTEMPTS:
-                finding = self._add_finding(failure, batch, context)
-                if finding.confirmed or finding.known or self._is_kept(finding, lived):
-                    continue
-                self._findings.withdraw(finding)
-            suspicions[failure.group] += 1
-        self._is_damaged |= not (target.launcher.check and all(failure.by_design for failure in failures))
-        if target.starter.starts > starts or (self._is_damaged and self._has_paid_off()):
-            self._restart_unless_late()
-
-    def _is_kept(self, finding: CampaignFinding, lived: float) -> bool:
-        """Return True if a finding is kept, although its case did not fail in every try.
-
-        Keep a restart, unless the target also restarts without a case. ``lived``: how long the target ran before
-        it restarted. Keep other findings only if their case could not be tried, for lack of time or of fresh targets.
-        """
-        if not finding.is_restart:
-            return not finding.tries
-        with self._findings.reducing():
-            # a node that restarts by itself does so again within twice as long as it lived
-            return not Trial(self._target, finding).fails_alone(min(max(2 * lived, 1.0), 10.0))
+    def _needs_better_case(self, finding: CampaignFinding) -> bool:
+        """Return True if it is worth reducing another batch for a finding that we already have."""
+        if finding.confirmed:
+            return False
+        if finding.deviations:
+            return False  # it belongs to the ``keys`` strategy
+        if finding.known or finding.of_crate:
+            return False  # it isn't news to the user
+        return finding.seen < MAX_ATTEMPTS and bool(self._target.launcher.command)
 
     def _add_finding(self, failure: Failure, batch: CaseBatch, context: Context) -> CampaignFinding:
-        """Write a finding, reduce its case, and write it again. ``context``: the target's ids during the batch."""
+        """Save a finding, reduce its case, and write it again. ``context``: the target's IDs during the batch."""
         finding = self._findings.new(failure, batch.strategy, batch.first, batch.messages, context)
         self._findings.save(finding)
-        if (self._target.launcher.command or finding.is_restart) and not finding.known:
+        # Reducing needs fresh nodes. We get them by starting the node ourselves, or from a supervisor that restarts it.
+        can_reduce = self._target.launcher.command or finding.is_restart
+        if can_reduce and not finding.known:
             try:
                 self._findings.reduce(finding, tuple(self._history))
             finally:
                 finding.messages += failure.shown_by
                 write_finding(finding, Path(finding.folder))
         return finding
+
+    # --- verdicts ---
+
+    def _is_wanted(self, group: str) -> bool:
+        """Return True if the oracles should still look for failures in this group."""
+        if group == RESTARTED.group:
+            return True
+        if self._target.launcher.check:
+            return True  # we need to know about any damage that could make the user's check fail
+        if self._findings.in_group(group):
+            return False
+        return self._progress.suspicions[group] < MAX_ATTEMPTS
+
+    def _handle_verdicts(self, verdicts: Sequence[Failure], batch: CaseBatch) -> None:
+        """Record the oracles' verdicts after a batch, and replace the node if it is no longer fit for testing."""
+        target = self._target
+        # Reducing a case restarts the node, so take note of these first.
+        starts_before = target.starter.starts
+        lifetime = target.lived
+        context = target.prober.context
+        for verdict in verdicts:
+            self._record_verdict(verdict, batch, context, lifetime)
+
+        # If the protocol allows all of this, leave it to the user's check to say whether the application copes.
+        is_up_to_check = target.launcher.check and all(verdict.by_design for verdict in verdicts)
+        if not is_up_to_check:
+            self._is_damaged = True
+
+        was_used_for_replays = target.starter.starts > starts_before
+        if was_used_for_replays or (self._is_damaged and self._can_afford_restart()):
+            self._restart_unless_time_is_up()
+
+    def _record_verdict(self, verdict: Failure, batch: CaseBatch, context: Context, lifetime: float) -> None:
+        """Count a verdict as a repeat, a new finding or a suspicion. ``lifetime``: see ``Target.lived``."""
+        if earlier := self._findings.for_failure(verdict):
+            earlier.seen += 1
+            return
+        suspicions = self._progress.suspicions
+        if suspicions[verdict.group] >= MAX_ATTEMPTS:
+            suspicions[verdict.group] += 1
+            return
+
+        finding = self._add_finding(verdict, batch, context)
+        if finding.confirmed or finding.known:
+            return
+        if finding.is_restart:
+            restarts_by_itself = self._try_without_cases(finding, lifetime)
+            if not restarts_by_itself:
+                return
+        elif not finding.tries:
+            return  # we had no time or no fresh node to replay it, so it stands
+        self._findings.withdraw(finding)
+        suspicions[verdict.group] += 1
+
+    def _try_without_cases(self, finding: CampaignFinding, lifetime: float) -> bool:
+        """Leave the node alone for a while. Return True if it restarts anyway."""
+        # A node that restarts by itself should do so again within twice the time that it lasted before.
+        seconds = min(max(2 * lifetime, 1.0), 10.0)
+        with self._findings.reducing():
+            return Trial(self._target, finding).fails_alone(seconds)

@@ -341,7 +341,7 @@ class CulpritSearch:
         finding = self._finding(failed, culprits)
         earlier = self._findings.same_as(finding)
         if not (earlier and earlier.cause):
-            if not (finding.messages and self._findings.reproduces(finding)):
+            if not (finding.messages and self._findings.replay(finding)):
                 return False
             if self._control_fails(failed):  # it comes last, so that the next test can use its node
                 return True
@@ -354,7 +354,7 @@ class CulpritSearch:
 
     def _name_cause(self, finding: CampaignFinding) -> CampaignFinding | None:
         """Save and return a finding whose control has passed, if its case makes a fresh node fail again."""
-        if not (finding.messages and self._findings.reproduces(finding)):
+        if not (finding.messages and self._findings.replay(finding)):
             return None
         self._findings.save(finding, is_better=True)
         return finding

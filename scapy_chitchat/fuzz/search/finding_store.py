@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The findings of a campaign: lists them, writes their folders, and gives them time for further tries."""
+"""Keeps a campaign's findings, both in its progress and on disk, and decides how much time each one may take.
+
+A finding is saved as soon as the node fails, and is replaced whenever we get a better version of it, such as one with a
+smaller case or a cause. Replaying and reducing a case takes time that could be spent looking for other bugs, so in a
+run with a time limit, each finding only gets a share of the time that is left.
+"""
 
 from __future__ import annotations
 
@@ -19,40 +24,48 @@ from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, CaseMessages
 from scapy_chitchat.fuzz.targets.prober import PATIENCE
 from scapy_chitchat.fuzz.targets.target import Target
 
-NEW_SHARE, LISTED_SHARE = 1 / 3, 1 / 40
-"""The share of the time that is left which a new finding gets, and one of the crate or allowed by the protocol."""
+NEW_FINDING_SHARE = 1 / 3
+"""The share of the remaining time that a new finding gets. More gives smaller cases, but fewer other findings."""
 
-MIN_SECONDS = 3.0
-"""Seconds that a new finding gets at least, as long as so many are left."""
+MINOR_FINDING_SHARE = 1 / 40
+"""The share for a bug in the crate, or for behavior that the protocol allows. Most runs find several of these, so a
+larger share would use up the time on things that the user can't fix."""
 
-HURRIED_SECONDS = 0.3
-"""Seconds for repeating a proven case in a timed run. Only nodes that start and fail at once get a second try."""
+MIN_FINDING_SECONDS = 3.0
+"""The least time for a new finding, if that much is left. Otherwise, one near the end of a run couldn't be replayed."""
+
+MIN_FINDING_STARTS = 1.5
+"""The same minimum for a slow node, as a multiple of its startup time. It is roughly the time for one replay."""
 
 REDUCING_SHARE = 3 / 4
-"""The share of a finding's time for reducing it. The rest is for trying the result again."""
+"""The share of a finding's time that goes to reducing it. The rest is needed to confirm that the result still fails."""
 
-ONE_TRY = 1.5
-"""The time of one try, in starts of the node. A new finding gets at least that."""
+HURRIED_REPLAY_SECONDS = 0.3
+"""How long a timed run keeps repeating the replay of a culprit. More replays tell us how reliable the case is, but with
+this limit, only a node that starts and fails almost instantly gets a second one."""
 
 
 class Findings:
-    """Keeps the findings in ``progress``, and each in a folder below ``folder``. ``show``: gets what is being done."""
+    """Keeps the findings in ``progress``, and writes each one to a subfolder of ``folder``.
+
+    ``show_status`` is called with a description of what is being done.
+    """
 
     def __init__(
-        self, target: Target, plan: Plan, progress: CampaignProgress, folder: Path, show: Callable[[str], None]
+        self, target: Target, plan: Plan, progress: CampaignProgress, folder: Path, show_status: Callable[[str], None]
     ) -> None:
         self.plan = plan
         self.progress = progress
         self.end = math.inf
-        """The campaign's time in seconds at which its present part ends."""
+        """When the campaign's current period ends, in seconds since it began."""
         self._target = target
         self._folder = folder
-        self._show = show
+        self._show_status = show_status
 
     def new(
         self, failure: Failure, strategy: str, first_case: int, messages: CaseMessages, context: Context
     ) -> CampaignFinding:
-        """Return the finding for a failure, without listing it. ``context``: the target's ids for the messages."""
+        """Return an unsaved finding for a failure. ``context``: the target's IDs when the messages were sent."""
         target = self._target
         return CampaignFinding(
             group=failure.group,
@@ -78,117 +91,167 @@ class Findings:
             timeout=0.0 if target.prober.patience == PATIENCE else target.prober.patience,
         )
 
+    # --- looking findings up ---
+
     def is_known(self, failure: Failure) -> bool:
         """Return True if the user has listed a failure as known."""
         return self.plan.known.has(failure.group, failure.symptom, failure.release)
 
-    def for_failure(self, failure: Failure) -> CampaignFinding | None:
-        """Return the finding for a failure, or None if there is none yet."""
-        is_known = self.is_known(failure)
-        return next(
-            (each for each in self.progress.findings if (each.group, each.known) == (failure.group, is_known)), None
-        )
-
-    def in_group(self, group: str, *, with_cause: bool | None = None) -> CampaignFinding | None:
-        """Return a finding of this group, or None. ``with_cause``: only one that has a cause, or one that has none."""
-        found = (each for each in self.progress.findings if each.group == group)
-        return next((each for each in found if with_cause in (None, bool(each.cause))), None)
-
-    def same_as(self, finding: CampaignFinding) -> CampaignFinding | None:
-        """Return the listed form of a finding, or None."""
-        return next((each for each in self.progress.findings if finding.continues(each)), None)
-
-    def save(self, finding: CampaignFinding, *, is_better: bool = False, may_improve: bool = True) -> None:
-        """List a finding and write it. It replaces an earlier form if it ``is_better``, or ``may_improve`` and does."""
-        findings, earlier = self.progress.findings, self.same_as(finding)
-        if earlier and not (is_better or (may_improve and finding.improves(earlier))):
-            earlier.seen += 1
-            return
-        if earlier:
-            finding.seen, finding.after_seconds = earlier.seen + 1, earlier.after_seconds
-        place = findings.index(earlier) if earlier else len(findings)
-        findings[place : place + 1] = [finding]
-        is_in_place = earlier and earlier.section == finding.section
-        write_finding(finding, Path(earlier.folder) if earlier and is_in_place else self._new_folder(finding))
-
-    def retract_causes(self, group: str) -> None:
-        """Take back the causes in a group, because a control has failed in that way."""
-        for finding in self.progress.findings:
-            if finding.group == group and finding.cause:
-                finding.unfinished, finding.subject = True, ""
-                write_finding(finding, Path(finding.folder))
-
-    def _new_folder(self, finding: CampaignFinding) -> Path:
-        return self._folder / folder_name(
-            sum(each.section == finding.section for each in self.progress.findings), finding
-        )
-
-    def withdraw(self, finding: CampaignFinding) -> None:
-        """Remove a finding that further tries have not confirmed, with its folder. Later folders move up."""
-        self.progress.findings.remove(finding)
-        remove_finding(finding)
-        of_section = [each for each in self.progress.findings if each.section == finding.section]
-        for number, each in enumerate(of_section, 1):
-            folder = self._folder / folder_name(number, each)
-            if folder != Path(each.folder):
-                before = copy(each)
-                write_finding(each, folder)
-                remove_finding(before)
-
-    def reproduces(self, finding: CampaignFinding) -> bool:
-        """Try a case on fresh nodes: once, or several times if that is quick. Return True if one has failed."""
-        is_hurried = self.plan.seconds is not None and not self.plan.stop_on_first
-        with self.reducing():
-            seconds = 0.0 if finding.unfinished else HURRIED_SECONDS if is_hurried else QUICK_SECONDS
-            others = confirm_finding(finding, self._target, seconds, self._show)
-        for failure in others:
-            other = self.new(failure, finding.strategy, finding.first_case, finding.messages, finding.context)
-            other.deviations, other.node_keys, other.startup = finding.deviations, finding.node_keys, finding.startup
-            other.waits, other.unfinished = finding.waits, True
-            other.tries, other.reproduced = finding.tries, sum(each.group == failure.group for each in others)
-            self.save(other, may_improve=False)
-        return finding.reproduced > 0
-
-    def confirm(self, finding: CampaignFinding) -> None:
-        """Count how often the case of a listed finding fails. One of costs that no try repeats is a mere suspicion."""
-        if self.reproduces(finding) or finding.kind not in COST_KINDS:
-            write_finding(finding, Path(finding.folder))
-        else:
-            self.withdraw(finding)
-            self.progress.suspicions[finding.group] += 1
-
-    def reduce(self, finding: CampaignFinding, history: CaseMessages) -> None:
-        """Reduce the case of a finding in its share of the time. ``history``: all messages since the node's start."""
-        is_minor = bool(finding.section) and not (self.plan.stop_on_first and finding.fails)
-        limit = self._limit(is_minor=is_minor)
-        seconds = min(self.plan.narrow_seconds, limit * REDUCING_SHARE, QUICK_SECONDS if is_minor else math.inf)
-        with self.reducing():
-            narrow_finding(finding, self._target, history, seconds, self._show, limit)
-
-    def _limit(self, *, is_minor: bool) -> float:
-        """Return the most seconds for reducing and confirming a finding: no limit if no cases are lost by it."""
-        left = self.end - self.progress.seconds
-        if not self._target.launcher.command:
-            return math.inf
-        if is_minor:
-            return left * LISTED_SHARE
-        if self.plan.stop_on_first:
-            return max(left, MIN_SECONDS)
-        if len(self.progress.by_strategy) < len(self.plan.strategies or STRATEGIES):
-            return left * NEW_SHARE  # some strategies still wait for their first case
-        return min(left, max(left * NEW_SHARE, MIN_SECONDS, ONE_TRY * self._target.starter.start_seconds))
-
-    @contextmanager
-    def reducing(self) -> Iterator[None]:
-        """Count the time of the block as time for reducing, also the starts and the other such blocks in it."""
-        started, narrowing, reducing = time.monotonic(), self.progress.narrowing, self.progress.reducing
-        try:
-            yield
-        finally:
-            seconds = time.monotonic() - started
-            self.progress.narrowing = narrowing + seconds
-            self.progress.reducing = reducing + seconds
-
     def is_enough(self) -> bool:
         """Return True if the plan is to stop at the first finding, and there is one."""
         return self.plan.stop_on_first and any(finding.fails for finding in self.progress.findings)
+
+    def for_failure(self, failure: Failure) -> CampaignFinding | None:
+        """Return the finding for a failure, or None if there isn't one yet."""
+        is_known = self.is_known(failure)
+        for finding in self.progress.findings:
+            if finding.group == failure.group and finding.known == is_known:
+                return finding
+        return None
+
+    def in_group(self, group: str, *, with_cause: bool | None = None) -> CampaignFinding | None:
+        """Return the first finding in a group, if any. Set ``with_cause`` to require one with, or without, a cause."""
+        for finding in self.progress.findings:
+            if finding.group != group:
+                continue
+            if with_cause is None or with_cause == bool(finding.cause):
+                return finding
+        return None
+
+    def same_as(self, finding: CampaignFinding) -> CampaignFinding | None:
+        """Return the saved version of a finding, or None if there isn't one."""
+        return next((saved for saved in self.progress.findings if finding.continues(saved)), None)
+
+    # --- saving and removing ---
+
+    def save(self, finding: CampaignFinding, *, is_better: bool = False, may_improve: bool = True) -> None:
+        """Add a finding, and write its folder.
+
+        If there is already a version of it, keep the better one and count the repeat. ``is_better`` means that the new
+        version always wins, and ``may_improve=False`` means that it doesn't get compared.
+        """
+        findings = self.progress.findings
+        earlier = self.same_as(finding)
+        if earlier is None:
+            findings.append(finding)
+            write_finding(finding, self._new_folder(finding))
+            return
+
+        if may_improve and not is_better:
+            is_better = finding.improves(earlier)
+        if not is_better:
+            earlier.seen += 1
+            return
+
+        finding.seen = earlier.seen + 1
+        finding.after_seconds = earlier.after_seconds
+        findings[findings.index(earlier)] = finding
+        folder = Path(earlier.folder) if earlier.section == finding.section else self._new_folder(finding)
+        write_finding(finding, folder)
+
+    def _new_folder(self, finding: CampaignFinding) -> Path:
+        """Return the folder for a finding that has just been added. Each section of the report is numbered from 1."""
+        number = len(self._in_section_of(finding))
+        return self._folder / folder_name(number, finding)
+
+    def _in_section_of(self, finding: CampaignFinding) -> list[CampaignFinding]:
+        return [other for other in self.progress.findings if other.section == finding.section]
+
+    def retract_causes(self, group: str) -> None:
+        """Mark the causes of all findings in a group as unknown again."""
+        for finding in self.progress.findings:
+            if finding.group == group and finding.cause:
+                finding.unfinished = True
+                finding.subject = ""
+                write_finding(finding, Path(finding.folder))
+
+    def withdraw(self, finding: CampaignFinding) -> None:
+        """Remove a finding and its folder. Later folders are renumbered, so that they still match the summary."""
+        self.progress.findings.remove(finding)
+        remove_finding(finding)
+        for number, other in enumerate(self._in_section_of(finding), 1):
+            folder = self._folder / folder_name(number, other)
+            if folder != Path(other.folder):
+                at_old_folder = copy(other)  # write_finding updates ``folder``
+                write_finding(other, folder)
+                remove_finding(at_old_folder)
+
+    # --- replaying and reducing ---
+
+    def replay(self, finding: CampaignFinding) -> bool:
+        """Send a finding's case to a fresh node, several times if that is quick. Return True if it has ever failed.
+
+        This updates the finding's counts. If the node fails in a different way, that is saved as another finding.
+        """
+        with self.reducing():
+            other_failures = confirm_finding(finding, self._target, self._replay_seconds(finding), self._show_status)
+        for failure in other_failures:
+            other = self.new(failure, finding.strategy, finding.first_case, finding.messages, finding.context)
+            other.deviations = finding.deviations
+            other.node_keys = finding.node_keys
+            other.startup = finding.startup
+            other.waits = finding.waits
+            other.unfinished = True
+            other.tries = finding.tries
+            other.reproduced = sum(seen.group == failure.group for seen in other_failures)
+            self.save(other, may_improve=False)
+        return finding.reproduced > 0
+
+    def _replay_seconds(self, finding: CampaignFinding) -> float:
+        """Return how long to keep repeating a replay. It always runs at least once."""
+        if finding.unfinished:
+            return 0.0
+        if self.plan.seconds is not None and not self.plan.stop_on_first:
+            return HURRIED_REPLAY_SECONDS
+        return QUICK_SECONDS
+
+    def confirm(self, finding: CampaignFinding) -> None:
+        """Replay a saved finding, and record the result."""
+        has_failed_again = self.replay(finding)
+        if finding.kind in COST_KINDS and not has_failed_again:
+            # CPU and memory measurements are noisy, so one that we can't repeat only counts as a suspicion.
+            self.withdraw(finding)
+            self.progress.suspicions[finding.group] += 1
+        else:
+            write_finding(finding, Path(finding.folder))
+
+    def reduce(self, finding: CampaignFinding, history: CaseMessages) -> None:
+        """Reduce a finding's case within its share of the time. ``history``: all messages since the node started."""
+        ends_the_run = self.plan.stop_on_first and finding.fails
+        is_minor = bool(finding.section) and not ends_the_run  # the main section has an empty name
+        total_seconds = self._time_budget(is_minor=is_minor)
+        reducing_seconds = min(self.plan.narrow_seconds, total_seconds * REDUCING_SHARE)
+        if is_minor:
+            reducing_seconds = min(reducing_seconds, QUICK_SECONDS)
+        with self.reducing():
+            narrow_finding(finding, self._target, history, reducing_seconds, self._show_status, total_seconds)
+
+    def _time_budget(self, *, is_minor: bool) -> float:
+        """Return the most seconds for reducing and confirming a finding. It is infinite if the run has no deadline."""
+        if not self._target.launcher.command:
+            return math.inf
+        remaining = self.end - self.progress.seconds
+        if is_minor:
+            return remaining * MINOR_FINDING_SHARE
+        if self.plan.stop_on_first:
+            return max(remaining, MIN_FINDING_SECONDS)
+
+        share = remaining * NEW_FINDING_SHARE
+        if len(self.progress.by_strategy) < len(self.plan.strategies or STRATEGIES):
+            return share  # some strategies are still waiting to send their first case
+        minimum = max(MIN_FINDING_SECONDS, MIN_FINDING_STARTS * self._target.starter.start_seconds)
+        return min(remaining, max(share, minimum))
+
+    @contextmanager
+    def reducing(self) -> Iterator[None]:
+        """Count the time spent in the block as time for reducing, rather than for sending cases."""
+        started = time.monotonic()
+        narrowing_before = self.progress.narrowing
+        reducing_before = self.progress.reducing
+        try:
+            yield
+        finally:
+            # Restarts and nested blocks add to these totals too. Overwriting them avoids counting that time twice.
+            seconds = time.monotonic() - started
+            self.progress.narrowing = narrowing_before + seconds
+            self.progress.reducing = reducing_before + seconds
