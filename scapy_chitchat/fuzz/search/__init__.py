@@ -1,22 +1,46 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The two searches of a campaign: one for the bugs of the application, and one for those of chitchat itself.
+"""The two searches of a campaign: one for bugs in chitchat itself, and one for bugs in the application on top of it.
 
-Read this example first. A node has the keys slots=4 and zone=north, and divides by the slots of each live member.
+The first is simple. batch_sender.py sends batches of generated cases (batches.py), and checks after each batch that the
+node is still healthy. Both searches follow the campaign's plan.py, and report to finding_store.py.
 
-1. key_learner.py reads both keys from the node. strategies/keys.py makes some sixty *deviations* of them. A deviation
-   is the one thing in which a member differs from a real one: slots=0, no zone, a restart. A *plain* member has none.
-2. key_schedule.py chooses the deviations of the first test, and members.py makes a member for each.
-3. member_player.py sends all members through the steps of a life: they join, become live, change a key, and die. After
-   each step, it waits for the application. The node panics as soon as they are live.
-4. finding_store.py saves the whole test at once, as a finding whose cause is unknown.
-5. That panic would end every further test, so open_failures.py holds its *suspects* back. It does so by *field*: a
-   key, a field of a JSON value, or a kind of life. The members with a wrong zone pass alone, so that field is freed.
-6. culprits.py narrows the suspects down to the *culprit*, with bisection.py: slots=0. That member alone makes a fresh
-   node panic again, and the *control* passes: a test with only plain members. So the finding gets its cause: a member
-   joins with the key "slots" = "0". If the run ends before, stored_cases.py does this step for ``fuzz minimize``.
-7. key_schedule.py puts off similar deviations, such as slots=-1. The others go on to tests with longer waits.
+The rest of this package is the second search, known to users as the ``keys`` strategy.
 
-key_search.py offers these steps as tasks, and scheduler.py decides which one runs next.
+The problem
+-----------
 
-batch_sender.py tests chitchat itself, with cases from batches.py. Both searches follow the campaign's plan.py.
+An application reads the keys of the other cluster members, and tends to trust them. We look for members that make it
+fail. But it only sees a member after a gossip round, and may only look every few seconds, so trying one member at a
+time would take hours. Instead, we send hundreds at once. That leaves two problems: a failure doesn't tell us which
+member caused it, and the first bug to strike hides all the others.
+
+Terms
+-----
+
+- A *deviation* is the one way in which a fake member differs from a real one: slots=0, a missing key, a restart. Each
+  member has just one, so the code often uses a deviation to stand for its member. A *plain* member has none.
+- A *test* takes many members through the *steps* of a life cycle together: they join, go live, change a key, and die.
+  After each step, it *waits* for the application to react. A failure's *lag* is how far into that wait it appeared.
+- A *failure* is a crash, a hang, a failing user check, or excessive CPU or memory use. Failures that look the same,
+  such as panics on the same line, form a *group*. A *finding* is what we report for a group. It includes a *case*: the
+  messages that reproduce it.
+- The *culprit* is the member that causes a failure. A *control* is a test with only plain members.
+
+An example
+----------
+
+A node has the keys slots=4 and zone=north, and divides by the slots of each live member.
+
+1. key_learner.py reads both keys from the node, and strategies/real_keys.py derives some sixty deviations from them.
+2. key_schedule.py picks the deviations for the first test, and members.py creates a member for each one.
+3. member_player.py runs the test. The node panics as soon as the members are live.
+4. tester.py immediately saves the whole test as a finding, with an unknown cause.
+5. That panic would end every later test too, so open_failures.py holds the suspects back. The members with a wrong
+   zone then pass a test on their own, so they are released, and the search for other bugs can continue.
+6. culprits.py narrows the remaining suspects down to slots=0. That member alone makes a fresh node panic, and the
+   control passes, so the finding gets its cause: a member joins with the key "slots" = "0". If the campaign ends
+   before this step, ``fuzz minimize`` can do it later with stored_cases.py.
+7. key_schedule.py defers similar deviations, such as slots=-1. The others go on to tests with longer waits.
+
+Start reading at key_search.py, which offers these steps as tasks. scheduler.py decides which task runs next.
 """

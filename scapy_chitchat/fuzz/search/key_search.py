@@ -1,9 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds the deviations of strategies/keys.py that make an application fail, with few gossip rounds and few restarts.
+"""Ties the parts of the ``keys`` strategy together, and offers its work as tasks for scheduler.py to choose from.
 
-This module offers the steps of the example in __init__.py as tasks, and scheduler.py decides which one runs.
+See __init__.py for the terms and an example. The tasks move deviations between three places:
 
-tests/support/model_applications.py runs all this against model applications under a virtual clock.
+    Schedule  --- a test fails --->  OpenFailures  --- explain --->  a finding with its cause
+       ^                                  |
+       +--- a halving test clears them ---+
+
+A deviation that passes a test stays in the schedule, and moves on to the stage with the next longer wait.
+
+tests/support/model_applications.py runs all of this against model applications, on a virtual clock.
 """
 
 from __future__ import annotations
@@ -11,6 +17,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
+from typing import NamedTuple
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.trial import Trial
@@ -21,234 +28,320 @@ from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
 from scapy_chitchat.fuzz.search.member_player import Player
 from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, QUICK_WAIT, TIMER_WAIT, Checks, Test
 from scapy_chitchat.fuzz.search.members import life_deviations
-from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of, fields_of
-from scapy_chitchat.fuzz.strategies.deviations import PLAIN, Deviation
+from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of
+from scapy_chitchat.fuzz.search.tester import Tester
+from scapy_chitchat.fuzz.strategies.deviations import PLAIN, UNLIKELY, Deviation
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.target import Target
 
 MAX_WITHOUT_RESTART = 200
-"""The most deviations for a node that the fuzzer cannot restart: it keeps all members."""
+"""The most deviations for a node that we can't restart. More would test it better, but it keeps every member."""
 
 RANDOM_DEVIATIONS = 500
-"""How many deviations with random values are added at a time."""
+"""How many random deviations to add when the planned ones run out. Too few would leave each test partly empty."""
 
 CHEAP_TEST_SECONDS = 0.5
-"""Seconds of a failed test, with the start, up to which a whole search costs less than one life of members."""
+"""If a failing test takes no longer than this, including the restart, then a whole bisection costs less than one test
+of a full life cycle, so we explain it at once. With a higher limit, explaining would delay finding."""
 
-HALVING_TESTS = 2
-"""The tests until half of a failure's fields are through: the halving, and then their own."""
+TESTS_PER_HALVING = 2
+"""For time estimates: clearing half of a failure's fields takes the halving test, and then their regular test."""
 
-PROOF_TESTS = 2
-"""The tests of an explanation besides its bisection and its long control."""
+TESTS_PER_PROOF = 2
+"""For time estimates: the tests that an explanation needs in addition to its bisection and its long control."""
 
 Task = Callable[[], None]
 """A piece of work. It may raise TimeUpError and NewKeysError."""
 
 
+class _PlannedTest(NamedTuple):
+    stage: Stage
+    test: Test
+
+
+class _Payoff(NamedTuple):
+    """How much a test helps with finding bugs. Higher is better, and the first attribute takes precedence."""
+
+    has_untested_key: bool
+    fields_per_second: float
+
+
 class KeySearch:
-    """Runs the tests of the strategy ``keys``, and adds what they find to ``findings``."""
+    """Runs the tests of the ``keys`` strategy, and adds what they find to ``findings``."""
 
     def __init__(
         self,
         target: Target,
         start: Callable[[], None],
         findings: Findings,
-        most: int | None,
+        max_deviations: int | None,
         *,
         is_patient: bool,
         captured: Sequence[bytes] = (),
     ) -> None:
-        """``start``: starts a fresh target. ``most``: the number of deviations. ``is_patient``: run slow tests, too.
+        """``start``: starts a fresh node. ``max_deviations``: None if the run is limited by time instead.
 
-        ``captured``: real messages, whose keys the members get in addition to the node's own.
+        ``is_patient``: whether to run the slowest tests too. ``captured``: real messages, whose keys the members get
+        in addition to the node's own.
         """
-        learner = KeyLearner(target, captured, self._take_keys)
-        self.player = Player(target, start, learner)
-        self.real = self.player.real
-        self.is_patient = is_patient
-        self._is_timed = most is None
-        wanted = {
-            Stage.JOINING: self.player.is_start_quick,  # the members fill the node, so that it needs a restart
-            Stage.QUICK: True,
-            Stage.TIMER: self._is_timed,
-            Stage.SLOW: is_patient,
-        }
-        stages = [stage for stage in Stage if wanted[stage]]
-        room = min(math.inf if most is None else most, math.inf if target.launcher.command else MAX_WITHOUT_RESTART)
-        self.schedule = Schedule(stages if target.launcher.command else stages[-1:], room)
         self._target = target
         self._findings = findings
+        self._is_timed = max_deviations is None
+        self.is_patient = is_patient
+
+        learner = KeyLearner(target, captured, self._schedule_new_keys)
+        self.real = learner.real
+        self.player = Player(target, start, learner)
+        self.schedule = self._make_schedule(max_deviations)
+        self._tester = Tester(target, self.player, findings)
+        self._culprit_search = CulpritSearch(target, self.player, self._tester, self.schedule, findings)
+        self._controls = self._culprit_search.controls
         self._failures = OpenFailures()
-        self._explained: set[KeyField] = set()
+        self._explained_fields: set[KeyField] = set()
         self._draw = Draw(findings.plan.seed, Context())
-        self._culprit_search = CulpritSearch(target, self.player, self.schedule, findings)
+
         self.schedule.add([PLAIN])
         learner.begin(is_start_quick=self.player.is_start_quick)
 
-    @property
-    def tested_keys(self) -> list[str]:
-        """The real keys of which the application had time to read a deviation."""
-        return list(dict.fromkeys(each.key for each in self._read if each.key))
+    def _make_schedule(self, max_deviations: int | None) -> Schedule:
+        stages = []
+        if self.player.is_start_quick:  # this stage fills the node with members, so it costs an extra restart
+            stages.append(Stage.JOINING)
+        stages.append(Stage.QUICK)
+        if self._is_timed:
+            stages.append(Stage.TIMER)
+        if self.is_patient:
+            stages.append(Stage.SLOW)
 
-    @property
-    def checks(self) -> Checks:
-        """What has counted as a failure."""
-        return self._culprit_search.checks
-
-    @property
-    def _read(self) -> list[Deviation]:
-        # if a failure has only one field left, the application has read that, though maybe not each part of it
-        failing = [Deviation(each.fields[0][0]) for each in self._failures.open if len(each.fields) == 1]
-        return [*self.player.tested, *self._culprit_search.culprits, *failing]
-
-    @property
-    def unvaried(self) -> list[str]:
-        """The real keys, and the parts of their values, of which it had time to read none."""
-        varied = {each.key + part for each in self._read for part in ("", each.part)}
-        return [each for each in self.real.seen_parts if each not in varied]
-
-    def _take_keys(self, deviations: list[Deviation], has_changed: bool) -> None:
-        """Plan the deviations from new keys. If the node has only now got them, repeat the earlier tests."""
+        limit = math.inf if max_deviations is None else max_deviations
         if self._target.launcher.command:
-            has_withdrawn = bool(deviations) and self._culprit_search.withdraw_plain_verdicts()
-            if has_changed or has_withdrawn:
+            return Schedule(stages, limit)
+        # A node that we can't restart keeps every member, so each deviation only gets its most thorough test.
+        return Schedule(stages[-1:], min(limit, MAX_WITHOUT_RESTART))
+
+    def _schedule_new_keys(self, deviations: list[Deviation], are_late: bool) -> None:
+        """Add the deviations for newly learned keys. If the node set them late, repeat the tests that missed them."""
+        if self._target.launcher.command:
+            has_withdrawn = False
+            if deviations:
+                has_withdrawn = self._controls.withdraw_verdicts()
+            if are_late or has_withdrawn:
                 self.schedule.repeat()
-        self.schedule.add([*deviations, *life_deviations(self._target.prober.context.receiver, self.real.values)])
+        node = self._target.prober.context.receiver
+        self.schedule.add([*deviations, *life_deviations(node, self.real.values)])
 
-    @property
-    def seconds_left(self) -> float:
-        """About how long the planned tests and the open searches would still take, if no further bug shows."""
-        player, seconds = self.player, 0.0
-        for stage in (Stage.QUICK, Stage.TIMER, Stage.SLOW):
-            tests = math.ceil(self.schedule.waiting_for(stage) / player.max_members)
-            seconds += tests * player.estimate_seconds(self._culprit_search.last_step or LifeStep.JOIN, _wait_of(stage))
-        for failure in self._failures.open:
-            control = player.estimate_seconds(failure.failed.test.last_step, waiting.SLOWEST)
-            seconds += control + (PROOF_TESTS + len(failure.suspects).bit_length()) * self._seconds_of(failure)
-        return seconds
-
-    # --- the tasks; None if there is none of a kind ---
+    # --- the tasks on offer; each method returns None if there is no such work ---
 
     def find_task(self) -> Task | None:
-        """Return the test that gets the most fields a second through their likeliest deviations, unread keys first."""
-        read = set(map(field_of, self.player.tested))
+        """Return the task that is most likely to uncover a new bug soon.
 
-        def worth(fields: Collection[KeyField], seconds: float) -> tuple[bool, float]:
-            return any(key and (key, field) not in read for key, field in fields), len(fields) / seconds
+        That is either a first test of likely deviations, or a halving test, which releases deviations that an open
+        failure is holding back. We pick the one that gets through the most fields per second.
+        """
+        planned = self._plan_test(include_deferred=False)
+        if planned and planned.stage is Stage.JOINING:
+            return partial(self._run_test, planned)  # it has no waits, so nothing is quicker
 
-        tasks: list[tuple[tuple[bool, float], Task]] = [
-            (worth(failure.fields, HALVING_TESTS * self._seconds_of(failure)), partial(self._halve, failure))
-            for failure in self._failures.open
-            if len(failure.fields) > 1
-        ]
-        if planned := self._next_test(goes_on=False):
-            stage, test = planned
-            new = set(fields_of(each for each in test.deviations if each.rank < 2)) - self._explained
-            if stage is Stage.JOINING:
-                return partial(self._run, stage, test)
-            if stage is Stage.QUICK and new:
-                # a test that finds something ends halfway, on average
-                seconds = max(self.player.estimate_seconds(test.last_step, test.wait), CHEAP_TEST_SECONDS) / 2
-                tasks.append((worth(new, seconds), partial(self._run, stage, test)))
-        return max(tasks, key=lambda each: each[0])[1] if tasks else None
+        payoffs: dict[Task, _Payoff] = {}
+        for failure in self._failures.open:
+            if len(failure.fields) > 1:
+                seconds = TESTS_PER_HALVING * self._seconds_per_test(failure)
+                payoffs[partial(self._halve, failure)] = self._payoff(failure.fields, seconds)
+
+        if planned and planned.stage is Stage.QUICK:
+            test = planned.test
+            likely_fields = {field_of(deviation) for deviation in test.deviations if deviation.rank < UNLIKELY}
+            new_fields = likely_fields - self._explained_fields
+            if new_fields:
+                full_seconds = max(self.player.estimate_seconds(test.last_step, test.wait), CHEAP_TEST_SECONDS)
+                # On average, a test that finds something ends halfway through.
+                payoffs[partial(self._run_test, planned)] = self._payoff(new_fields, full_seconds / 2)
+
+        if not payoffs:
+            return None
+        return max(payoffs, key=lambda task: payoffs[task])
+
+    def _payoff(self, fields: Collection[KeyField], seconds: float) -> _Payoff:
+        tested_fields = {field_of(deviation) for deviation in self.player.tested}
+        has_untested_key = any(field.key and field not in tested_fields for field in fields)
+        return _Payoff(has_untested_key, len(fields) / seconds)
 
     def confirm_task(self) -> Task | None:
-        """Return the first try of a finding on a fresh node, the quickest first."""
-        untried = [each for each in self._findings.progress.findings if each.deviations and not each.tries]
-        if not (untried and self._target.launcher.command):
+        """Return the quickest first replay of a finding. Findings that the user listed as known come last."""
+        if not self._target.launcher.command:
             return None
-        quickest = min(untried, key=lambda each: (each.known, Trial(self._target, each).seconds))
+        untried = [finding for finding in self._findings.progress.findings if finding.deviations and not finding.tries]
+        if not untried:
+            return None
+        quickest = min(untried, key=lambda finding: (finding.known, Trial(self._target, finding).seconds))
         return partial(self._findings.confirm, quickest)
 
-    def explain_task(self, longest: float = math.inf, *, only_new: bool = False) -> Task | None:
-        """Return the search for a cause whose tests take at most ``longest`` seconds, the quickest first.
+    def explain_task(self, max_test_seconds: float = math.inf, *, only_new: bool = False) -> Task | None:
+        """Return the quickest search for a cause, among those whose tests take at most ``max_test_seconds`` each.
 
-        Failures like one that has its cause come last; ``only_new`` leaves them out.
+        Failures that look like one whose cause we already know come last. ``only_new`` leaves them out.
         """
-        quick = [each for each in self._failures.open if self._seconds_of(each) <= longest]
-        new = [each for each in quick if not self._findings.in_group(each.failed.failure.group, with_cause=True)]
-        chosen = new if new or only_new else quick
-        return partial(self._explain, min(chosen, key=self._seconds_of)) if chosen else None
+        candidates = [failure for failure in self._failures.open if self._seconds_per_test(failure) <= max_test_seconds]
+        new_failures = [failure for failure in candidates if not self._has_cause(failure)]
+        if new_failures or only_new:
+            candidates = new_failures
+        if not candidates:
+            return None
+        return partial(self._explain, min(candidates, key=self._seconds_per_test))
 
     def continue_task(self, *, keep_going: bool) -> Task | None:
-        """Return any other planned test. ``goes_on``: also test what was put off, and random values."""
-        planned = self._next_test(goes_on=keep_going and self.is_patient)
+        """Return the next test in the schedule, whatever its stage.
+
+        With ``keep_going``, move on to deferred deviations when the schedule runs out, and then add random ones to it.
+        """
+        planned = self._plan_test(include_deferred=keep_going and self.is_patient)
         if planned is None and keep_going and self.real.values:
             self.schedule.add(self.real.drawn(self._draw) for _ in range(RANDOM_DEVIATIONS))
-            planned = self._next_test(goes_on=False)
-        return partial(self._run, *planned) if planned else None
+            planned = self._plan_test(include_deferred=False)
+        if planned is None:
+            return None
+        return partial(self._run_test, planned)
 
-    # --- their work ---
+    # --- planning a test ---
 
-    def _seconds_of(self, failure: OpenFailure) -> float:
-        test = failure.failed.test
-        return max(
-            0.01,
-            min(
-                self._target.starter.start_seconds + failure.failed.seconds,
-                self.player.estimate_seconds(test.last_step, test.wait),
-            ),
+    def _plan_test(self, *, include_deferred: bool) -> _PlannedTest | None:
+        """Return the next test in the schedule, leaving out the deviations that open failures are holding back."""
+        last_step = self._controls.last_safe_step
+        if last_step is None:
+            return None  # the node fails as soon as any member joins
+
+        held_fields = self._failures.held_fields()
+        chosen = self.schedule.next_test(
+            self.player.max_members,
+            lambda deviation: field_of(deviation) in held_fields,
+            include_deferred=include_deferred,
         )
+        if chosen is None:
+            return None
+
+        stage, deviations = chosen
+        if stage is Stage.JOINING:
+            last_step = LifeStep.JOIN
+        wait = self._first_wait if stage is Stage.QUICK else _wait_of(stage)
+        return _PlannedTest(stage, Test(deviations, last_step, wait, needs_fresh_node=stage is Stage.SLOW))
 
     @property
     def _first_wait(self) -> float:
-        """The wait of a deviation's first life: for a usual timer, until failures show a quicker application."""
-        if not (self._is_timed and self.real.values):
+        """The wait for a deviation's first full life cycle, which is the QUICK stage."""
+        if not self._is_timed or not self.real.values:
             return QUICK_WAIT
-        search = self._culprit_search
-        return max(QUICK_WAIT, search.usual_wait) if search.lags else _wait_of(Stage.TIMER)
+        if not self._tester.lags:
+            return _wait_of(Stage.TIMER)  # assume a timer until a failure shows that the application is quicker
+        return max(QUICK_WAIT, self._tester.usual_wait)
 
-    def _next_test(self, *, goes_on: bool) -> tuple[Stage, Test] | None:
-        held, last_step = self._failures.held_fields(), self._culprit_search.last_step
-        planned = self.schedule.next_test(
-            self.player.max_members, lambda each: field_of(each) in held, include_deferred=goes_on
-        )
-        if planned is None or last_step is None:
-            return None
-        stage, deviations = planned
-        last = LifeStep.JOIN if stage is Stage.JOINING else last_step
-        wait = self._first_wait if stage is Stage.QUICK else _wait_of(stage)
-        return stage, Test(deviations, last, wait, needs_fresh_node=stage is Stage.SLOW)
+    # --- doing the work ---
 
-    def _run(self, stage: Stage, test: Test) -> None:
+    def _run_test(self, planned: _PlannedTest) -> None:
+        stage, test = planned
         self.schedule.sent.update(dict.fromkeys(test.deviations))
-        if failed := self._culprit_search.play(test):
-            if self._target.launcher.command:
-                self._failures.add(failed)
-            else:
-                self.schedule.drop(test.deviations)
-                self._target.start()
-        elif stage is Stage.SLOW and not self._is_timed:
-            self.schedule.drop(self.schedule.sent)  # counted cases wait only once, with the likeliest deviations
-        else:
-            is_slower = stage is Stage.QUICK and test.wait >= _wait_of(Stage.TIMER)
-            self.schedule.advance(test.deviations, Stage.TIMER if is_slower else stage)
-
-    def _halve(self, failure: OpenFailure) -> None:
-        first, second = failure.halves()
-        test = failure.failed.test
-        wait = max(
-            self._first_wait if test.last_step > LifeStep.JOIN else 0.0, min(LAG_MARGIN * failure.failed.lag, test.wait)
-        )
-        if failed := self._culprit_search.play(Test(first.suspects, test.last_step, wait)):
-            self._failures.close(failure)  # if this is another failure, the first one will show again
+        failed = self._tester.run(test)
+        if failed is None:
+            self._record_pass(stage, test)
+        elif self._target.launcher.command:
             self._failures.add(failed)
         else:
-            failure.fields = second.fields
+            # We can't bisect without restarting the node. Skip these members, and wait for the node to come back.
+            self.schedule.drop(test.deviations)
+            self._target.start()
+
+    def _record_pass(self, stage: Stage, test: Test) -> None:
+        if stage is Stage.SLOW and not self._is_timed:
+            self.schedule.drop(self.schedule.sent)  # a run with a case limit only gets one slow test
+        elif stage is Stage.QUICK and test.wait >= _wait_of(Stage.TIMER):
+            self.schedule.advance(test.deviations, passed=Stage.TIMER)  # it waited long enough to count for both
+        else:
+            self.schedule.advance(test.deviations, passed=stage)
+
+    def _halve(self, failure: OpenFailure) -> None:
+        """Test half of the fields that a failure is holding back. Whatever the result, one half can be released."""
+        first_half, second_half = failure.halves()
+        original = failure.failed.test
+        wait = min(LAG_MARGIN * failure.failed.lag, original.wait)
+        if original.last_step > LifeStep.JOIN:
+            wait = max(self._first_wait, wait)
+
+        failed = self._tester.run(Test(first_half.suspects, original.last_step, wait))
+        if failed is None:
+            failure.fields = second_half.fields
+        else:
+            self._failures.close(failure)  # if the new failure is a different bug, the old one will turn up again
+            self._failures.add(failed)
 
     def _explain(self, failure: OpenFailure) -> None:
-        culprits_before = len(self._culprit_search.culprits)
+        culprit_count = len(self._tester.culprits)
         with self._findings.reducing():
             self._culprit_search.explain(failure.failed, failure.suspects)
-        is_explained = self._findings.in_group(failure.failed.failure.group, with_cause=True)
-        if not is_explained and len(self._culprit_search.culprits) > culprits_before:
-            return  # the search has met another bug, so this one stays open
+
+        has_new_culprit = len(self._tester.culprits) > culprit_count
+        if has_new_culprit and not self._has_cause(failure):
+            return  # the search ran into a different bug and explained that one, so this one stays open
         if len(failure.fields) == 1:
-            self._explained.update(failure.fields)
+            self._explained_fields.update(failure.fields)
         self._failures.close(failure)
+
+    def _has_cause(self, failure: OpenFailure) -> bool:
+        return self._findings.in_group(failure.group, with_cause=True) is not None
+
+    def _seconds_per_test(self, failure: OpenFailure) -> float:
+        """Estimate how long it takes to reproduce a failure once, including the restart."""
+        test = failure.failed.test
+        measured = self._target.starter.start_seconds + failure.failed.seconds
+        estimated = self.player.estimate_seconds(test.last_step, test.wait)
+        return max(0.01, min(measured, estimated))  # never zero, because _payoff divides by it
+
+    # --- for the campaign's summary ---
+
+    @property
+    def checks(self) -> Checks:
+        """The optional symptoms that have counted as failures."""
+        return self._tester.checks
+
+    @property
+    def tested_keys(self) -> list[str]:
+        """The real keys for which the application has had time to read at least one deviation."""
+        return list(dict.fromkeys(deviation.key for deviation in self._tested_deviations() if deviation.key))
+
+    @property
+    def unvaried(self) -> list[str]:
+        """The real keys, and the parts of their values, for which it hasn't had time to read any."""
+        varied = set()
+        for deviation in self._tested_deviations():
+            varied.add(deviation.key)
+            varied.add(deviation.key + deviation.part)
+        return [part for part in self.real.seen_parts if part not in varied]
+
+    def _tested_deviations(self) -> list[Deviation]:
+        # If a failure is down to one field, the application must have read that key, though maybe not all of its parts.
+        failing = [Deviation(failure.fields[0].key) for failure in self._failures.open if len(failure.fields) == 1]
+        return [*self.player.tested, *self._tester.culprits, *failing]
+
+    @property
+    def seconds_left(self) -> float:
+        """Roughly how long the planned tests and explanations would still take, if no further bug turns up."""
+        player = self.player
+        last_step = self._controls.last_safe_step or LifeStep.JOIN
+        seconds = 0.0
+        for stage in (Stage.QUICK, Stage.TIMER, Stage.SLOW):
+            test_count = math.ceil(self.schedule.waiting_for(stage) / player.max_members)
+            seconds += test_count * player.estimate_seconds(last_step, _wait_of(stage))
+        for failure in self._failures.open:
+            control_seconds = player.estimate_seconds(failure.failed.test.last_step, waiting.SLOWEST)
+            bisection_tests = len(failure.suspects).bit_length()
+            seconds += control_seconds + (TESTS_PER_PROOF + bisection_tests) * self._seconds_per_test(failure)
+        return seconds
 
 
 def _wait_of(stage: Stage) -> float:
-    waits = {Stage.JOINING: 0.0, Stage.QUICK: QUICK_WAIT, Stage.TIMER: min(TIMER_WAIT, waiting.SLOWEST)}
-    return waits.get(stage, waiting.SLOWEST)
+    waits = {
+        Stage.JOINING: 0.0,
+        Stage.QUICK: QUICK_WAIT,
+        Stage.TIMER: min(TIMER_WAIT, waiting.SLOWEST),
+        Stage.SLOW: waiting.SLOWEST,
+    }
+    return waits[stage]

@@ -1,83 +1,124 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keeps the failures that are not explained yet from hiding other bugs.
+"""Keeps failures that haven't been explained yet from hiding other bugs.
 
-The fields that were at work when a test failed are held back, so that the other tests get further. One test of half
-of them frees the other half, or its own. That is far cheaper than a cause, which culprits.py finds later.
+When a test fails, we *hold back* its suspects, so that the next tests can get further. We do that by *field*, which is
+a key, a field of a JSON value, or a kind of life. At first, many innocent fields are held too. A *halving* test tries
+half of them: if it passes, that half is released, and if it fails, the other half is.
+
+    held: role slots url zone    url and zone pass      held: role slots
+    held: role slots             slots fails            held: slots
+
+That takes far fewer tests than finding the exact culprit and proving it, which culprits.py does later.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from scapy_chitchat.fuzz.search.member_tests import FailedTest
 from scapy_chitchat.fuzz.strategies.deviations import PLAIN, SECOND_PLAIN, Deviation
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 
-KeyField = tuple[str, str]
-"""A key and the first part of its value, or an empty text and a kind of life."""
+
+class KeyField(NamedTuple):
+    """Something that an application probably handles in one place, so that its deviations tend to hit the same bug."""
+
+    key: str
+    """The key, or "" for a kind of life."""
+    name: str
+    """The top-level JSON field, or the kind of life. Empty for a value that isn't a JSON object."""
 
 
 def field_of(deviation: Deviation) -> KeyField:
-    """Return the field of a deviation. Only the fields of a JSON object are read apart from each other."""
+    """Return the field that a deviation affects."""
     if deviation.life:
-        return "", deviation.life
-    has_field = deviation.part.startswith("/") and (deviation.value or "").startswith("{")
-    return deviation.key, deviation.part.split("/")[1] if has_field else ""
+        return KeyField("", deviation.life)
+    is_json_object = (deviation.value or "").startswith("{")
+    if is_json_object and deviation.part.startswith("/"):
+        return KeyField(deviation.key, deviation.part.split("/")[1])
+    return KeyField(deviation.key, "")
 
 
-def fields_of(deviations: Iterable[Deviation]) -> list[KeyField]:
-    """Return the fields of some deviations, those of one key next to each other."""
-    return sorted(set(map(field_of, deviations)), reverse=True)
+def _sorted_fields(deviations: Iterable[Deviation]) -> list[KeyField]:
+    """Return the fields of some deviations. Those of one key are adjacent, so that halving keeps them together."""
+    return sorted({field_of(deviation) for deviation in deviations}, reverse=True)
 
 
 @dataclass(eq=False)
 class OpenFailure:
-    """A failed test, and the fields that are held back for it."""
+    """A failed test, and the fields that are held back because of it."""
 
     failed: FailedTest
     fields: list[KeyField]
 
     @property
+    def group(self) -> str:
+        """The group of the failure."""
+        return self.failed.failure.group
+
+    @property
     def suspects(self) -> list[Deviation]:
-        """The members of the test that have these fields."""
-        return [each for each in self.failed.test.deviations if field_of(each) in self.fields]
+        """The members of the test that deviate in one of the held fields."""
+        return [deviation for deviation in self.failed.test.deviations if field_of(deviation) in self.fields]
 
     def halves(self) -> tuple[OpenFailure, OpenFailure]:
-        """Return this failure twice, with half of the fields each."""
+        """Return two copies of this failure, with half of the fields each."""
         middle = len(self.fields) // 2
         return OpenFailure(self.failed, self.fields[:middle]), OpenFailure(self.failed, self.fields[middle:])
 
 
 class OpenFailures:
-    """The failures that have no cause yet."""
+    """The failures that don't have a cause yet."""
 
     def __init__(self) -> None:
         self.open: list[OpenFailure] = []
         self._repeats: dict[KeyField, str] = {}
-        """Further fields that are held, because they seem to repeat an open failure, with its group."""
+        """Extra fields that are held because they seem to trigger an open failure too, with that failure's group."""
 
     def held_fields(self) -> set[KeyField]:
-        """Return the fields that no other test should have."""
-        return {field for failure in self.open for field in failure.fields} | self._repeats.keys()
+        """Return the fields that other tests should leave alone."""
+        held = set(self._repeats)
+        for failure in self.open:
+            held.update(failure.fields)
+        return held
 
     def add(self, failed: FailedTest) -> None:
-        """Hold the fields that were at work in the step after which a test has failed."""
-        step, group = max(failed.test.last_step, LifeStep.LIVE), failed.failure.group
-        members = [each for each in failed.test.deviations if each not in (PLAIN, SECOND_PLAIN)]
-        acting = [each for each in members if each.first_step == step]
-        fields = fields_of(acting or [each for each in members if each.first_step <= step] or members or [PLAIN])
-        # a bug in parsing a key shows with each of its fields
-        at_step = (failure for failure in self.open if failure.failed.test.last_step == failed.test.last_step)
-        of_group = ({key for key, _ in failure.fields} for failure in at_step if failure.failed.failure.group == group)
-        keys = {key for some in of_group if len(some) == 1 for key in some if key}
-        if repeats := [field for field in fields if field[0] in keys]:
-            self._repeats.update(dict.fromkeys(repeats, group))
+        """Hold back the fields that could have caused a failure."""
+        fields = _sorted_fields(_likely_suspects(failed))
+
+        # A bug in parsing a key shows up for each of its fields. So if the same failure has already been narrowed down
+        # to one key, assume that this is a repeat, and hold more fields of that key instead of opening another failure.
+        blamed_keys = self._keys_behind(failed)
+        repeats = [field for field in fields if field.key in blamed_keys]
+        if repeats:
+            self._repeats.update(dict.fromkeys(repeats, failed.failure.group))
         else:
             self.open.append(OpenFailure(failed, fields))
 
+    def _keys_behind(self, failed: FailedTest) -> set[str]:
+        """Return the keys to which open failures in the same group, and at the same step, have been narrowed down."""
+        blamed_keys: set[str] = set()
+        for failure in self.open:
+            if failure.group != failed.failure.group or failure.failed.test.last_step != failed.test.last_step:
+                continue
+            keys = {field.key for field in failure.fields}
+            if len(keys) == 1:
+                blamed_keys.update(keys)
+        return blamed_keys - {""}  # kinds of life all have the empty key, but nothing else in common
+
     def close(self, failure: OpenFailure) -> None:
-        """Free the fields of a failure that is explained, and those that seemed to repeat it."""
+        """Release the fields of a failure, and those that seemed to repeat it."""
         self.open.remove(failure)
-        groups = {each.failed.failure.group for each in self.open}
-        self._repeats = {field: group for field, group in self._repeats.items() if group in groups}
+        open_groups = {other.group for other in self.open}
+        self._repeats = {field: group for field, group in self._repeats.items() if group in open_groups}
+
+
+def _likely_suspects(failed: FailedTest) -> list[Deviation]:
+    """Return the members that took effect at the failing step. If there are none, widen the circle until there are."""
+    step = max(failed.test.last_step, LifeStep.LIVE)  # first_step is never JOIN
+    members = [deviation for deviation in failed.test.deviations if deviation not in (PLAIN, SECOND_PLAIN)]
+    at_this_step = [member for member in members if member.first_step == step]
+    up_to_this_step = [member for member in members if member.first_step <= step]
+    return at_this_step or up_to_this_step or members or [PLAIN]

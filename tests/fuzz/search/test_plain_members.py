@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from scapy_chitchat import encode
-from scapy_chitchat.fuzz.search import culprits
+from scapy_chitchat.fuzz.search import controls
 from scapy_chitchat.fuzz.search.stored_cases import plain_members
 from scapy_chitchat.fuzz.strategies.deviations import Deviation
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
@@ -59,7 +59,7 @@ def test_a_run_that_stops_at_its_first_finding_waits_for_late_keys(clock):
 
 
 def test_a_key_that_arrives_after_the_verdict_withdraws_it(clock, monkeypatch):
-    monkeypatch.setattr(culprits, "LONGEST_START", 0.0)
+    monkeypatch.setattr(controls, "LONGEST_START", 0.0)
     application = replace(NEEDS_ROLE, late_keys={"role": 3})
     assert_all_explained(application, findings(application, clock, 200))
 

@@ -1,0 +1,262 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Runs the *control* for a failed test: the same test with only plain members, and at least as much time.
+
+If the control passes, the failure really depends on a deviation. If it fails too, no deviation is to blame, and we have
+a bigger problem: every test includes plain members, so this failure would end all later tests and hide every other bug.
+``handle_failure`` works out what is going on, and how to steer around it:
+
+    What we find                                      What we do
+    ------------------------------------------------  ---------------------------------------------------------
+    The node has since set keys that our members      They weren't plain after all. Treat each difference as a
+    didn't have.                                      deviation, and search for the culprit among those.
+    The node uses too much CPU or memory even         Withdraw the finding, and stop measuring.
+    without any members.
+    One real key is enough to make the node fail.     Report that key, and omit it from all later members.
+    Any plain member, or a pair, makes it fail.       Report that, and end later tests before the failing step.
+    The node fails even without members.              Leave the cause unknown, and end later tests early too.
+
+For example, if an application panics whenever a member dies, the control fails at the DEATH step. The finding's cause
+becomes "a member joins with the same keys as a real one, and dies", and later tests stop after the CHANGE step.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+
+import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
+from scapy_chitchat.fuzz.failures.failure import COST_KINDS
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.trial import Trial, failing_form
+from scapy_chitchat.fuzz.search.bisection import first_culprit
+from scapy_chitchat.fuzz.search.finding_store import Findings
+from scapy_chitchat.fuzz.search.key_schedule import Schedule
+from scapy_chitchat.fuzz.search.member_player import Player
+from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT, FailedTest, Test
+from scapy_chitchat.fuzz.search.tester import PLAIN_PAIR, Tester
+from scapy_chitchat.fuzz.strategies.deviations import KEYLESS, LATE, PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
+from scapy_chitchat.fuzz.targets.readiness import LONGEST_START
+from scapy_chitchat.fuzz.targets.target import Target
+
+CONTROL_LAG_FACTOR = 10
+"""A control waits this many times as long as the failure took to appear. That costs time, but a control that stops too
+early passes by mistake, and an innocent member gets the blame."""
+
+CONTROL_WAIT_UNIT = 0.8
+"""A control's wait is rounded up to a multiple of this many seconds. A larger unit makes each control slower, but lets
+it cover more of the later failures."""
+
+LATE_KEYS_FRACTION = 1 / 3
+"""The fraction of a short campaign that we may spend waiting for late keys before we blame plain members. Waiting less
+leaves more time for testing, but risks blaming members that were just missing a key."""
+
+
+class Controls:
+    """Runs controls, and deals with the ones that fail.
+
+    ``bisect`` is called with a failed test and its suspects, to search for the culprit among them.
+    """
+
+    def __init__(
+        self,
+        target: Target,
+        player: Player,
+        tester: Tester,
+        schedule: Schedule,
+        findings: Findings,
+        bisect: Callable[[FailedTest, Sequence[Deviation]], object],
+    ) -> None:
+        self._target = target
+        self._player = player
+        self._tester = tester
+        self._schedule = schedule
+        self._findings = findings
+        self._bisect = bisect
+
+        self.last_safe_step: LifeStep | None = LifeStep.CHECK
+        """The last step that plain members survive, and so the last one worth testing. None if even joining fails."""
+        self._limiting_groups: set[str] = set()
+        """The groups of the failures that have lowered ``last_safe_step``."""
+        self._passed_controls: list[Test] = []
+
+    # --- running a control ---
+
+    def run(self, failed: FailedTest) -> FailedTest | None:
+        """Run the control for a failed test. If it fails too, return that failure, which needs ``handle_failure``."""
+        control = self._control_for(failed)
+        control_failure = self._tester.run(control)
+        if control_failure is None:
+            self._passed_controls.append(control)
+        else:
+            self._passed_controls.clear()  # plain members can fail after all, so earlier passes are no longer evidence
+        return control_failure
+
+    def _control_for(self, failed: FailedTest) -> Test:
+        plain_test = failed.test._replace(deviations=[LATE])  # the Tester adds two more plain members
+
+        wait = _control_wait(failed)
+        last_step = failed.test.last_step
+        if wait <= CONTROL_WAIT_UNIT and self.last_safe_step is not None:
+            # Extra steps are cheap at this wait, and let the control cover later failures at those steps as well.
+            last_step = max(last_step, min(LifeStep.CHANGE, self.last_safe_step))
+        thorough_test = plain_test._replace(last_step=last_step, wait=wait, needs_fresh_node=True)
+
+        # There is no need to repeat a thorough control. We can't skip the control altogether, though: a real value,
+        # such as a lease, may have expired since then, and would now make plain members fail.
+        if any(passed.covers(thorough_test) for passed in self._passed_controls):
+            return plain_test
+        return thorough_test
+
+    # --- when a control fails ---
+
+    def handle_failure(self, failed: FailedTest) -> None:
+        """Work out why a control failed, and keep that from ending every later test. See the table above."""
+        finding = self._tester.make_finding(failed)
+
+        has_watched_idle_node = False
+        if not self.outdated_keys(failed):
+            self._findings.retract_causes(finding.group)  # they relied on plain members passing
+            has_watched_idle_node = self._await_late_keys()
+        if outdated := self.outdated_keys(failed):  # ask again, since the wait may have turned up new keys
+            self._search_outdated_keys(failed, outdated)
+            return
+
+        if self._try_without_members(finding, failed.seconds + 1, has_watched_idle_node=has_watched_idle_node):
+            if finding.kind in COST_KINDS:
+                self._stop_measuring_costs(finding)
+            else:
+                self._stop_before(failed)
+            return
+
+        explained = self._blame_plain_members(failed)
+        if explained is not None:
+            # If the failure needed a node with some uptime, let later nodes run that long before they are tested.
+            self._target.starter.startup.least_age = explained.startup.least_age
+            fatal_key = self._blame_single_key(failed, explained)
+            if fatal_key is not None:
+                self._omit_key(fatal_key)
+                return
+        self._stop_before(failed)
+
+    def withdraw_verdicts(self) -> bool:
+        """Forget what plain members seemed to cause, because the real keys have changed. Return True if there was any.
+
+        Tests then go through all steps again, and every failing check counts.
+        """
+        had_verdicts = bool(self._limiting_groups) or not self._tester.checks.while_live
+        for group in self._limiting_groups:
+            self._findings.retract_causes(group)
+        self._limiting_groups.clear()
+        self.last_safe_step = LifeStep.CHECK
+        self._tester.restore_check()
+        return had_verdicts
+
+    # --- were the members really plain? ---
+
+    def outdated_keys(self, failed: FailedTest) -> list[Deviation]:
+        """Return how the plain members of a failed test deviate from the real keys that we know now."""
+        return self._player.real.outdated_in(failed.test.keys or {})
+
+    def _await_late_keys(self) -> bool:
+        """Give the node time to set any remaining keys. Return True if that left an idle node running."""
+        campaign_seconds = self._findings.plan.seconds or math.inf
+        return self._player.await_late_keys(min(LONGEST_START, LATE_KEYS_FRACTION * campaign_seconds))
+
+    def _search_outdated_keys(self, failed: FailedTest, outdated: list[Deviation]) -> None:
+        """Give each outdated key its own member, whose other keys are up to date, and search those for the culprit."""
+        latest_keys = dict(self._player.real.values)
+        new_failure = self._tester.run(failed.test._replace(deviations=outdated, keys=latest_keys))
+        if new_failure is not None:
+            self._bisect(new_failure, outdated)
+
+    # --- what does it take to make the node fail? ---
+
+    def _try_without_members(self, finding: CampaignFinding, seconds: float, *, has_watched_idle_node: bool) -> bool:
+        """Leave a node alone for ``seconds`` after it has started. Return True if it fails like the finding."""
+        trial = Trial(self._target, finding)
+        # If the running node has never had members, the time that it has already survived counts. That doesn't work
+        # for CPU and memory use, which weren't being measured.
+        if has_watched_idle_node and finding.kind not in COST_KINDS:
+            starter = self._target.starter
+            survived = starter.age - max(starter.ready_age, finding.startup.least_age)
+            seconds = max(seconds - survived, QUICK_WAIT)
+            trial.is_started = True
+        return trial.fails_alone(seconds)
+
+    def _blame_plain_members(self, failed: FailedTest) -> CampaignFinding | None:
+        """Find the fewest plain members that reproduce the failure. Save and return that finding, if there is one."""
+        make_finding = self._tester.make_finding
+        # Start with the member that arrived at the failing step.
+        candidates = (LATE, PLAIN) if failed.test.last_step is LifeStep.CHANGE else (PLAIN, LATE)
+        for member in candidates:
+            if finding := self._save_if_reproducible(make_finding(failed, [member])):
+                return finding
+
+        # Before claiming that it takes two members, rule out that one is enough but needs more time.
+        if slower_finding := failing_form(self._target, make_finding(failed, [PLAIN])):
+            return self._save_if_reproducible(slower_finding)
+        return self._save_if_reproducible(make_finding(failed, PLAIN_PAIR))
+
+    def _blame_single_key(self, failed: FailedTest, explained: CampaignFinding) -> str | None:
+        """Try to narrow a plain member down to one of its keys. If that works, save the cause and return the key."""
+        if len(explained.deviations) != 1:
+            return None  # it takes two members
+        if len(self._player.real.values) <= 1:
+            return None  # there is nothing to narrow down
+
+        # These tests use run_exactly, because the plain members that ``run`` adds would fail every time.
+        failures = [failed]
+
+        def fails(deviations: list[Deviation]) -> bool:
+            outcome = self._tester.run_exactly(failed.test._replace(deviations=deviations))
+            if outcome is None or outcome.failure.group != failed.failure.group:
+                return False
+            failures.append(outcome)
+            return True
+
+        real_keys = failed.test.keys or {}
+        one_key_members = [KEYLESS._replace(key=key, value=value) for key, value in real_keys.items()]
+        if self._tester.run_exactly(failed.test._replace(deviations=[KEYLESS], wait=waiting.SLOWEST)):
+            return None  # any member will do, even one without keys
+        if not fails(one_key_members):
+            return None  # no key is enough on its own
+
+        culprit = first_culprit(one_key_members, fails, failed.seconds, self._target.starter.start_seconds)
+        if not self._save_if_reproducible(self._tester.make_finding(failures[-1], [culprit])):
+            return None
+        self._tester.culprits_by_group[failed.failure.group].append(culprit)
+        return culprit.key
+
+    def _save_if_reproducible(self, finding: CampaignFinding) -> CampaignFinding | None:
+        """Replay a finding on a fresh node. If that fails too, save the finding with its cause, and return it."""
+        if not finding.messages or not self._findings.replay(finding):
+            return None
+        self._findings.save(finding, is_better=True)
+        return finding
+
+    # --- steering around the failure ---
+
+    def _stop_measuring_costs(self, finding: CampaignFinding) -> None:
+        self._tester.checks = self._tester.checks._replace(costs=False)
+        self._findings.withdraw(self._findings.in_group(finding.group) or finding)
+
+    def _omit_key(self, key: str) -> None:
+        omitted_keys = self._player.real.leave_out(key)
+        scheduled = (*self._schedule.sent, *self._schedule.unfinished)
+        self._schedule.drop([deviation for deviation in scheduled if deviation.key in omitted_keys])
+        self._schedule.repeat()  # every result so far was obtained with that key present
+
+    def _stop_before(self, failed: FailedTest) -> None:
+        """End every later test before the step at which this one failed."""
+        self._limiting_groups.add(failed.failure.group)
+        self.last_safe_step = failed.test.last_step.previous
+
+
+def _control_wait(failed: FailedTest) -> float:
+    """Return a wait that is long enough for the control of a failed test to be convincing."""
+    if failed.test.last_step >= LifeStep.DEATH:
+        return waiting.SLOWEST  # the failure may be a late reaction to any earlier step, so its lag tells us little
+    needed = max(CONTROL_LAG_FACTOR * failed.lag, failed.test.wait)
+    units = max(1, math.ceil(needed / CONTROL_WAIT_UNIT))
+    return min(units * CONTROL_WAIT_UNIT, waiting.SLOWEST)
