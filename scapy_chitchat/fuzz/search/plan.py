@@ -70,18 +70,17 @@ class CampaignProgress:
     doing: str = ""
     started: float = field(default_factory=time.monotonic)
     narrowing: float = 0.0
-    """Seconds for reducing cases and starting targets, in which no cases ran."""
-
+    """Seconds in which no cases ran, because we were reducing a case or starting a node."""
     judging: float = 0.0
-    """Seconds for asking oracles, while cases ran."""
+    """Seconds spent consulting the oracles. They count as part of ``sending``."""
     reducing: float = 0.0
-    """The part of ``narrowing`` for reducing and confirming cases, with the starts that this takes."""
+    """The part of ``narrowing`` spent reducing and confirming cases, including the restarts that this needs."""
     preparing: float = 0.0
-    """Seconds for the first start of the target, which come before ``seconds``."""
+    """Seconds that the node took to start for the first time. They aren't included in ``seconds``."""
 
     @property
     def starting(self) -> float:
-        """Seconds for restarting the target between cases."""
+        """Seconds spent restarting the node between cases."""
         return max(self.narrowing - self.reducing, 0.0)
 
     @property
@@ -96,5 +95,5 @@ class CampaignProgress:
 
     @property
     def rate(self) -> float:
-        """Cases per second, without the time for reducing cases and starting targets."""
+        """Cases per second, not counting the time spent reducing cases and starting nodes."""
         return self.cases / max(self.sending, 0.001)
