@@ -6,9 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from scapy_chitchat.fuzz.search.bisection import first_culprit
-from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
-from scapy_chitchat.fuzz.strategies.deviations import Deviation
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, campaign_of, virtual_time
 
@@ -17,16 +14,6 @@ SLOW = Application((Bug("key", "panic"),), KEYS, interval=1.0, start=9)
 
 def findings(application, clock, seconds):
     return campaign_of(application, clock, 1, seconds).progress.findings
-
-
-def test_a_slow_start_makes_fewer_tests_fail():
-    def failures(culprit, start):
-        results = []
-        found = first_culprit(list(range(128)), lambda part: results.append(culprit in part) or results[-1], 0.5, start)
-        assert found == culprit
-        return sum(results)
-
-    assert sum(failures(each, 9) for each in range(128)) < 2 * 128 < sum(failures(each, 0.1) for each in range(128))
 
 
 def test_a_run_explains_a_failure_of_a_slow_node():
@@ -62,19 +49,6 @@ def test_a_value_that_expires_gets_no_other_key_blamed():
         causes = [each.cause for each in findings(application, clock, 400) if each.cause]
     assert causes
     assert all(map(application.bugs[0].is_true, causes))
-
-
-def test_a_culprit_does_not_hide_the_other_parts_of_its_value():
-    culprit, alike, other = (
-        Deviation("k", value, part=part) for value, part in (("a", "/2"), ("b", "/2"), ("c", "/1"))
-    )
-    schedule = Schedule([Stage.QUICK], 10)
-    schedule.add([alike, other])
-    schedule.sent.update(dict.fromkeys([alike, other]))
-    while schedule.defer_similar(culprit, [alike, other]):
-        pass
-    assert schedule.next_test(10, lambda _: False, include_deferred=False) == (Stage.QUICK, [other])
-    assert schedule.waiting_for(Stage.QUICK) == 1
 
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 10))])

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The fuzzer finds most bugs of an application in a minute, although each hides the others.
 
-``python -m tests.fuzz.search.test_first_minute FIRST LAST [SECONDS]`` judges any seeds.
+``python -m tests.fuzz.search.test_scheduler FIRST LAST [SECONDS]`` judges any seeds.
 """
 
 from __future__ import annotations
