@@ -42,5 +42,5 @@ A node has the keys slots=4 and zone=north, and divides by the slots of each liv
    before this step, ``fuzz minimize`` can do it later with stored_cases.py.
 7. key_schedule.py defers similar deviations, such as slots=-1. The others go on to tests with longer waits.
 
-Start reading at key_search.py, which offers these steps as tasks. scheduler.py decides which task runs next.
+Read key_search.py first, which offers these steps as tasks. scheduler.py decides which task runs next.
 """

@@ -209,10 +209,10 @@ class Controls:
         failures = [failed]
 
         def fails(deviations: list[Deviation]) -> bool:
-            outcome = self._tester.run_exactly(failed.test._replace(deviations=deviations))
-            if outcome is None or outcome.failure.group != failed.failure.group:
+            new_failure = self._tester.run_exactly(failed.test._replace(deviations=deviations))
+            if new_failure is None or new_failure.failure.group != failed.failure.group:
                 return False
-            failures.append(outcome)
+            failures.append(new_failure)
             return True
 
         real_keys = failed.test.keys or {}

@@ -49,7 +49,7 @@ from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.target import Target
 
 
-class Outcome(Enum):
+class SearchResult(Enum):
     """How an attempt to explain a failure ended."""
 
     UNSOLVED = auto()
@@ -96,16 +96,16 @@ class CulpritSearch:
 
         # Step 2. The suspects were chosen for the step that failed, so they don't apply if an earlier step is to blame.
         if earlier_failure := self._retry_without_deaths(failed):
-            outcome = self._bisect(earlier_failure, failed.test.deviations)
+            result = self._bisect(earlier_failure, failed.test.deviations)
         else:
-            outcome = self._bisect(failed, suspects)
+            result = self._bisect(failed, suspects)
 
         # Steps 3 and 4.
-        if outcome is Outcome.UNSOLVED:
-            outcome = self._search_with_longest_waits(failed)
+        if result is SearchResult.UNSOLVED:
+            result = self._search_with_longest_waits(failed)
 
         # Step 5. Left in the schedule, the suspects would trigger the same fruitless search again.
-        if outcome is Outcome.UNSOLVED:
+        if result is SearchResult.UNSOLVED:
             self._schedule.drop(suspects)
 
     def _is_obsolete(self, failed: FailedTest) -> bool:
@@ -129,7 +129,7 @@ class CulpritSearch:
         wait = min(LAG_MARGIN * failed.seconds, waiting.SLOWEST)
         return self._tester.run(failed.test._replace(last_step=LifeStep.CHANGE, wait=wait))
 
-    def _search_with_longest_waits(self, failed: FailedTest) -> Outcome:
+    def _search_with_longest_waits(self, failed: FailedTest) -> SearchResult:
         """Start over, without the assumptions that made the first bisection quick."""
         # Suspect everyone, including members that earlier tests left in the node: this may be a late reaction to them.
         suspects = [*self._sorted_suspects(failed, failed.test.deviations), *failed.earlier]
@@ -142,16 +142,16 @@ class CulpritSearch:
         )
         slow_failure = self._tester.run(slow_test)
         if slow_failure is None:
-            return Outcome.UNSOLVED
+            return SearchResult.UNSOLVED
 
-        outcome = self._bisect(slow_failure, suspects, is_retry=True)
-        if outcome is Outcome.UNSOLVED:
-            outcome = self._search_for_pair(slow_failure)
-        return outcome
+        result = self._bisect(slow_failure, suspects, is_retry=True)
+        if result is SearchResult.UNSOLVED:
+            result = self._search_for_pair(slow_failure)
+        return result
 
     # --- bisection ---
 
-    def _bisect(self, failed: FailedTest, members: Sequence[Deviation], *, is_retry: bool = False) -> Outcome:
+    def _bisect(self, failed: FailedTest, members: Sequence[Deviation], *, is_retry: bool = False) -> SearchResult:
         """Look for a single culprit among ``members``.
 
         Most bugs depend neither on a timer nor on how long the node has been up, and allowing for those is slow. So the
@@ -188,11 +188,11 @@ class CulpritSearch:
         latest = failures[-1]
         longest_lag = max(failure.lag for failure in failures)
         evidence = latest._replace(test=latest.test._replace(min_age=min_age), lag=longest_lag)
-        outcome = self._try_to_blame(evidence, [suspect])
-        if outcome is Outcome.UNSOLVED:
+        result = self._try_to_blame(evidence, [suspect])
+        if result is SearchResult.UNSOLVED:
             # The suspect doesn't fail on its own. Before trying harder, check that a deviation is needed at all.
-            outcome = self._run_control(failed)
-        return outcome
+            result = self._run_control(failed)
+        return result
 
     def _bisection_wait(self, failures: Sequence[FailedTest], allow_for_timer: bool) -> float:
         """Return a wait that is short, but probably long enough to reproduce the last of these failures."""
@@ -210,7 +210,7 @@ class CulpritSearch:
         wait = max(minimum, LAG_MARGIN * longest_lag)
         return min(wait, waiting.SLOWEST)
 
-    def _search_for_pair(self, failed: FailedTest) -> Outcome:
+    def _search_for_pair(self, failed: FailedTest) -> SearchResult:
         """Look for one or two culprits, reusing the failed test's timing as it is."""
         failures = [failed]
 
@@ -223,12 +223,12 @@ class CulpritSearch:
         candidates = [member for member in failed.test.deviations if member not in PLAIN_PAIR]
         culprits = joint_culprits(candidates, fails)
         if not culprits:
-            return Outcome.UNSOLVED
-        outcome = self._try_to_blame(failures[-1], culprits)
-        if outcome is Outcome.UNSOLVED and len(culprits) == 1:
+            return SearchResult.UNSOLVED
+        result = self._try_to_blame(failures[-1], culprits)
+        if result is SearchResult.UNSOLVED and len(culprits) == 1:
             # Every test included plain members, but the replay didn't. The bug may need a second member of any kind.
-            outcome = self._try_to_blame(failures[-1], [PLAIN, *culprits])
-        return outcome
+            result = self._try_to_blame(failures[-1], [PLAIN, *culprits])
+        return result
 
     def _sorted_suspects(self, failed: FailedTest, members: Sequence[Deviation]) -> list[Deviation]:
         """Return the members that are neither plain nor known culprits, with the likeliest cause of a failure first."""
@@ -256,7 +256,7 @@ class CulpritSearch:
 
     # --- the two proofs ---
 
-    def _try_to_blame(self, failed: FailedTest, culprits: Sequence[Deviation]) -> Outcome:
+    def _try_to_blame(self, failed: FailedTest, culprits: Sequence[Deviation]) -> SearchResult:
         """Try to prove that ``culprits`` cause the failure. If they do, save the cause and stop testing them."""
         finding = self._tester.make_finding(failed, culprits)
 
@@ -265,28 +265,28 @@ class CulpritSearch:
         existing = self._findings.same_as(finding)
         if existing is not None and existing.cause:
             self._retire(culprits, failed.failure.group)
-            return Outcome.CULPRIT_FOUND
+            return SearchResult.CULPRIT_FOUND
 
         if not finding.messages:
-            return Outcome.UNSOLVED  # the node failed before these members had sent anything
+            return SearchResult.UNSOLVED  # the node failed before these members had sent anything
         has_failed_again = self._findings.replay(finding)
         if not has_failed_again:
-            return Outcome.UNSOLVED
+            return SearchResult.UNSOLVED
         # The control goes second because it normally passes, which leaves a running node for the next test.
-        if self._run_control(failed) is Outcome.CONTROL_FAILED:
-            return Outcome.CONTROL_FAILED
+        if self._run_control(failed) is SearchResult.CONTROL_FAILED:
+            return SearchResult.CONTROL_FAILED
 
         self._findings.save(finding, is_better=True)
         self._retire(culprits, failed.failure.group)
-        return Outcome.CULPRIT_FOUND
+        return SearchResult.CULPRIT_FOUND
 
-    def _run_control(self, failed: FailedTest) -> Outcome:
+    def _run_control(self, failed: FailedTest) -> SearchResult:
         """Run the control for a failed test, and deal with its failure if it has one."""
         control_failure = self.controls.run(failed)
         if control_failure is None:
-            return Outcome.UNSOLVED
+            return SearchResult.UNSOLVED
         self.controls.handle_failure(control_failure)
-        return Outcome.CONTROL_FAILED
+        return SearchResult.CONTROL_FAILED
 
     def _retire(self, culprits: Sequence[Deviation], group: str) -> None:
         """Record the culprits of a failure, and keep them and their closest relatives out of the next tests."""
