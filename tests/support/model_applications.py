@@ -480,6 +480,6 @@ def outcome_of_reproduce(application, clock, seed, finding, has_bug=True):
         redirect_stderr(io.StringIO()),
     ):
         try:
-            return "fails" if reproduce._fails(target, finding, 1) else "passes"
+            return "fails" if reproduce._replay_and_report(target, finding, 1) else "passes"
         except TargetDownError:
             return "cannot tell"

@@ -92,10 +92,10 @@ class Scheduler:
         share = min(SHARE_AFTER_FAILURE, 1 - reserved_seconds / period_length)
         return max(DEFAULT_SHARE, share)  # a failure never reduces our share
 
-    def step(self, *, goes_on: bool) -> bool:
+    def step(self, *, keep_going: bool) -> bool:
         """Run the most urgent task. Return False, without running any, if we are out of time or out of work.
 
-        With ``goes_on``, the search moves on to deferred and random deviations when the planned ones run out.
+        With ``keep_going``, the search moves on to deferred and random deviations when the planned ones run out.
         """
         share_end = self._period_start + self.share * self._period_length
         is_out_of_time = self._findings.progress.seconds >= share_end
@@ -103,7 +103,7 @@ class Scheduler:
         if is_out_of_time and has_sent_a_test:  # however short the run, it should test something
             return False
 
-        task = self._next_task(keep_going=goes_on)
+        task = self._next_task(keep_going=keep_going)
         if task is None:
             return False
 

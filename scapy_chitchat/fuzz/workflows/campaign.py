@@ -228,7 +228,7 @@ class Campaign:
             self._show(KEYS)
             cases_before, messages_before = len(sent), search.player.messages
             try:
-                has_tested = self._scheduler.step(goes_on=use_whole_share)
+                has_tested = self._scheduler.step(keep_going=use_whole_share)
             finally:  # an interrupted step still counts in the report
                 new_cases = len(sent) - cases_before
                 progress.cases += new_cases

@@ -98,7 +98,7 @@ def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
 
 def test_a_count_sends_the_same_cases_however_fast_the_node_is(tmp_path, monkeypatch):
     def sent(quick):
-        monkeypatch.setattr(batch_sender, "QUICK", quick)
+        monkeypatch.setattr(batch_sender, "QUICK_BATCH_SECONDS", quick)
         messages = []
         with closing(QuietTarget(lambda batch: messages.extend(batch))) as target:
             Campaign(target, Plan(strategies=("order", "numbers", "lengths"), cases=90, rate=1e9), tmp_path).run()
