@@ -39,10 +39,10 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 __all__ = [
     "KEYLESS",
     "LATE",
-    "MAX_ALIKE",
-    "MAX_BYTES",
-    "MAX_KEYS",
-    "MAX_SHAPES",
+    "MOST_ALIKE",
+    "MOST_BYTES",
+    "MOST_KEYS",
+    "MOST_SHAPES",
     "PLAIN",
     "ROUND",
     "SECOND",
@@ -63,6 +63,8 @@ Life = str
 kind_of = key_pattern
 SECOND = SECOND_PLAIN
 """The released name of SECOND_PLAIN."""
+MOST_ALIKE, MOST_BYTES, MOST_KEYS, MOST_SHAPES = MAX_ALIKE, MAX_BYTES, MAX_KEYS, MAX_SHAPES
+"""The released names of the limits in real_keys.py."""
 
 ROUND = Pause(1100)
 """Long enough for a node with the usual gossip interval of one second to notice that a member is live."""

@@ -30,7 +30,7 @@ from scapy_chitchat.wire.protocol import MAX_U64
 Lie = tuple[list[Change], int, int]
 """The contents of a section about a node: changes, last_gc_version and from_version_excluded."""
 
-MAX_SUBJECTS = 3
+MOST_SUBJECTS = 3
 """The maximum number of nodes that one case lies about."""
 
 
@@ -95,7 +95,7 @@ LIES: tuple[tuple[int, Callable[[Draw, NodeDigest], Lie]], ...] = (
 @strategy(share=8, structured=True, learns=True)
 def liar(draw: Draw, case_number: int) -> CaseMessages:
     """Contradict what the node has said about its cluster, over several messages."""
-    entries = draw.some(draw.context.held, MAX_SUBJECTS) or [entry(node) for node in draw.identities(MAX_SUBJECTS)]
+    entries = draw.some(draw.context.held, MOST_SUBJECTS) or [entry(node) for node in draw.identities(MOST_SUBJECTS)]
     held = {id_of(known): known for known in entries}
     # nodes that the receiver does not know yet have to be introduced first
     messages: list[Message] = [] if draw.context.held else [syn_ack(held.values(), (), draw_version(draw))]
@@ -105,7 +105,7 @@ def liar(draw: Draw, case_number: int) -> CaseMessages:
             messages.append(syn(draw, [_misstate(draw, true_entry) for true_entry in held.values()], version))
             continue
         delta: list[DeltaItem] = []
-        for subject in draw.some(list(held), MAX_SUBJECTS) or list(held)[:1]:
+        for subject in draw.some(list(held), MOST_SUBJECTS) or list(held)[:1]:
             ops, collected, since = draw.weighted(LIES)(draw, held[subject])
             delta += section(subject, ops, collected, since)
             held[subject] = _apply(held[subject], ops, collected, since)

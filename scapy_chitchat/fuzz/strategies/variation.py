@@ -42,7 +42,7 @@ LONGEST = 24
 CAPTURED = 6
 """The maximum number of consecutive messages to take from a capture, which is two handshakes."""
 
-MAX_READ = 64 * 1024
+MOST_READ = 64 * 1024
 """By default, messages that decompress to more bytes than this are left unchanged."""
 
 NUMBERED: dict[type[Item], tuple[str, ...]] = {
@@ -90,7 +90,7 @@ def _insert_pause(draw: Draw, messages: list[bytes]) -> list[bytes]:
 
 
 def _change_records(
-    change: Callable[[Message], Message], messages: Sequence[bytes], first: int = 0, limit: int = MAX_READ
+    change: Callable[[Message], Message], messages: Sequence[bytes], first: int = 0, limit: int = MOST_READ
 ) -> list[bytes]:
     """Decode, change and re-encode each message from index ``first`` on, and return the whole list.
 
