@@ -37,12 +37,12 @@ computed("node_id", function(message, show)
 end, true)
 
 local function show_computed(message)
-  for _, each in ipairs(COMPUTED_FIELDS) do
-    if Cache.wanted(message, each.names) then
-      local mark = each.is_hidden and set_hidden or set_generated
-      each.compute(message, function(value)
+  for _, definition in ipairs(COMPUTED_FIELDS) do
+    if Cache.wanted(message, definition.names) then
+      local mark = definition.is_hidden and set_hidden or set_generated
+      definition.compute(message, function(value)
         if value then
-          mark(add(message.root, each.field, value), true)
+          mark(add(message.root, definition.field, value), true)
         end
       end)
     end

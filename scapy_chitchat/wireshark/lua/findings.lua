@@ -15,9 +15,9 @@ local MAX_REMARKS = 1000 -- of one message: each takes several items of the tree
 -- Adds the flag of a finding to Info, once. With a `node`, it reads "[Late response: node-0, 2.5 s]"; `more` is its last part.
 local function add_flag(message, flag, node, more)
   if node then
-    message.named = message.named or {}
-    local named = (message.named[flag] or 0) + 1 -- so many nodes have had this flag
-    message.named[flag] = named
+    message.flag_counts = message.flag_counts or {}
+    local named = (message.flag_counts[flag] or 0) + 1 -- so many nodes have had this flag
+    message.flag_counts[flag] = named
     local about = Values.printable(node) .. (more and ", " .. more or "")
     flag = named <= Constants.MAX_NAMED and format("%s: %s] ", sub(flag, 1, -3), about) or ""
   end
@@ -53,8 +53,8 @@ end
 -- What makes a node refuse the message. Only the first thing is reported: a node stops there.
 local function refuse(message, code, item, detail)
   message.refusals = message.refusals + 1
-  if not message.trouble then
-    message.trouble = code
+  if not message.error_code then
+    message.error_code = code
     report(message, { code = code, item = item, detail = detail })
   end
 end
@@ -117,7 +117,7 @@ local function check_text(reader, at, leaf, name, text)
 end
 
 -- "type is 9; expected one of 0 (Syn), 1 (SynAck)"
-local function not_among(reader, at, what, names)
+local function describe_unknown(reader, at, what, names)
   local known = {}
   for value, name in pairs(names) do
     known[#known + 1] = value .. " (" .. name .. ")"
@@ -127,11 +127,11 @@ local function not_among(reader, at, what, names)
 end
 
 local function unknown_value(reader, at, leaf, name, names, code)
-  refuse(reader.message, code, leaf, not_among(reader, at, name .. " is", names) .. where(reader, at))
+  refuse(reader.message, code, leaf, describe_unknown(reader, at, name .. " is", names) .. where(reader, at))
 end
 
 local function break_at_value(reader, at, tree, name, names, code)
-  return break_off(reader, at, tree, code, not_among(reader, at, name .. " is", names))
+  return break_off(reader, at, tree, code, describe_unknown(reader, at, name .. " is", names))
 end
 
 local function break_at_ip_version(reader, at, tree, name, code)
@@ -140,6 +140,6 @@ end
 
 return {
   report = report, refuse = refuse, remark = remark, report_remarks = report_remarks, where = where, break_off = break_off,
-  too_short = too_short, need_room = need_room, wrong_magic = wrong_magic, check_text = check_text, not_among = not_among,
+  too_short = too_short, need_room = need_room, wrong_magic = wrong_magic, check_text = check_text, describe_unknown = describe_unknown,
   unknown_value = unknown_value, break_at_value = break_at_value, break_at_ip_version = break_at_ip_version,
 }

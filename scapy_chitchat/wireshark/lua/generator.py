@@ -26,7 +26,7 @@ _CALLED = {
         "wrong_magic",
     ),
     "Lists": ("read_items",),
-    "Stream": ("read_blocks", "read_held"),
+    "Stream": ("read_blocks", "read_contents"),
     "Fields": ("F", "NAMES"),
     "string": ("byte", "format", "sub"),
     "TreeItem": ("add", "add_le", "set_generated", "set_hidden", "set_text"),

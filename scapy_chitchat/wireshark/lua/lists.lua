@@ -56,12 +56,12 @@ local function refuse_tag(reader, at, tree, list, why)
   for tag, kind in pairs(list.by_tag) do
     names[tag] = kind.name
   end
-  Findings.break_off(reader, at, tree, list.refused_as, why or Findings.not_among(reader, at, "tag", names))
+  Findings.break_off(reader, at, tree, list.refused_as, why or Findings.describe_unknown(reader, at, "tag", names))
   show_rest(reader, tree)
 end
 
 -- "10 nodes, 57 keys"
-local function count_words(list, counts, is_section)
+local function count_text(list, counts, is_section)
   local words = {}
   for _, kind in ipairs(list.counted) do
     words[#words + 1] = not (is_section and kind.opens) and Values.plural(counts[kind] or 0, kind.noun) or nil
@@ -75,7 +75,7 @@ local function close_section(reader, at, list, section)
     set_len(section.branch, at - section.start)
   end
   if reader.message.visible and #list.counted > 1 then
-    section.branch:append_text(", " .. count_words(list, section, true) .. (reader.flag or ""))
+    section.branch:append_text(", " .. count_text(list, section, true) .. (reader.flag or ""))
   end
   reader.flag, reader.section = nil, nil
 end
@@ -83,9 +83,9 @@ end
 -- A message may take PREFS.tree_items items of the tree. All count, shown or not, so that each pass has the same finding.
 -- A filter asks for few of them, and so may go further. Gives the new room, and whether nothing more is to be shown.
 local function run_out_of_room(message, branch)
-  local is_first = not message.is_crowded
+  local is_first = not message.is_over_limit
   if is_first then
-    message.is_crowded, message.remarks = true, message.remarks or {} -- with remarks, it is not remembered
+    message.is_over_limit, message.remarks = true, message.remarks or {} -- with remarks, it is not remembered
     Findings.report(message, { code = "tree-limit", item = branch, detail = format("more than %d items", PREFS.tree_items) })
   end
   if is_first and not message.visible then
@@ -110,14 +110,14 @@ local function read_each_item(reader, at, branch, list, count, show)
       at = refuse_tag(reader, at, tree, list)
     end
     if at then
-      read.total, read[kind], message.room = read.total + 1, (read[kind] or 0) + 1, message.room - kind.size
+      read.total, read[kind], message.items_left = read.total + 1, (read[kind] or 0) + 1, message.items_left - kind.size
       if tree and kind.opens then
         tree, section = item or tree, { branch = item, start = start }
       elseif section then
         section[kind] = (section[kind] or 0) + 1
       end
-      if message.room < 0 and not is_full then
-        message.room, is_full = run_out_of_room(message, branch)
+      if message.items_left < 0 and not is_full then
+        message.items_left, is_full = run_out_of_room(message, branch)
         if is_full then
           tree, show, section = nil, NOTHING, section and close_section(reader, at, list, section)
         end
@@ -137,7 +137,7 @@ local function read_list(reader, start, tree, list, count, show, read)
   local branch = show and open_branch(reader, start, tree, list.key, show)
   local at = not show and SHORTCUTS[list.name] and SHORTCUTS[list.name](reader, start, count)
   if at then
-    read[list.only], reader.message.room = read.total, reader.message.room - read.total * list.only.size
+    read[list.only], reader.message.items_left = read.total, reader.message.items_left - read.total * list.only.size
   else
     at = read_each_item(reader, start, show and (branch or tree), list, count, show or NOTHING)
   end
@@ -145,7 +145,7 @@ local function read_list(reader, start, tree, list, count, show, read)
   if branch then
     set_len(branch, (at or reader.stop) - start)
     if reader.message.visible and #list.counted > 0 then
-      branch:append_text(" (" .. (read.words and read:words() or count_words(list, read)) .. ")")
+      branch:append_text(" (" .. (read.describe and read:describe() or count_text(list, read)) .. ")")
     end
   end
   return at

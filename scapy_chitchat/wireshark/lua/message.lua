@@ -14,19 +14,19 @@ local MESSAGE = {} -- one table serves for all messages, so nothing may keep it:
 
 -- Removes each field that only some messages get.
 local function clear(message)
-  message.trouble, message.remarks, message.named = nil, nil, nil -- findings.lua
+  message.error_code, message.remarks, message.flag_counts = nil, nil, nil -- findings.lua
   message.source, message.destination = nil, nil -- conversation.lua
-  message.is_whole, message.is_crowded, message.exchange = nil, nil, nil
+  message.is_whole, message.is_over_limit, message.exchange = nil, nil, nil
 end
 
 local function read_layers(reader, tree)
   local message = reader.message
   local show = Cache.wanted(message, Constants.MESSAGE_FIELDS) or NOTHING
   local at = DISSECT_HEADER(reader, 0, tree, show)
-  if not at or message.trouble then
+  if not at or message.error_code then
     reader.at = at or reader.at
     return nil
-  elseif F.exchange and message.is_asked and not message.pinfo.in_error_pkt then -- filled in at the end
+  elseif F.exchange and message.wants_fields and not message.pinfo.in_error_pkt then -- filled in at the end
     message.exchange = set_generated(add(tree, F.exchange, range(reader.tvb, 0, 0)), true)
   end
   local body = BODIES[message.values[Constants.SELECTOR]]
@@ -48,28 +48,28 @@ end
 local function read_message(bytes, tvb, pinfo, tree)
   local size, visible = #bytes, tree.visible
   handle = handle or PROTOCOL.dissector
-  local message, is_asked = MESSAGE, visible or referenced(tree, handle) -- whether any field is going to be looked at
+  local message, wants_fields = MESSAGE, visible or referenced(tree, handle) -- whether any field is going to be looked at
   clear(message)
   message.bytes, message.pinfo, message.frame, message.visited = bytes, pinfo, pinfo.number, pinfo.visited
   -- in Wireshark 4.0, `-z io,phs` needs the protocol's item without asking for it. It needs no range, which is slow to make
-  message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or add(tree, PROTOCOL)
-  message.visible, message.is_asked, message.is_captured_short = visible, is_asked, reported_len(tvb) > size
-  message.room, message.refusals, message.flags = PREFS.tree_items, 0, ""
-  message.known = Cache.recall(bytes)
-  if message.known and not is_asked then
-    message.values, message.lists = message.known.values, message.known.lists
+  message.parent, message.root = tree, wants_fields and add(tree, PROTOCOL, range(tvb, 0, size)) or add(tree, PROTOCOL)
+  message.visible, message.wants_fields, message.is_captured_short = visible, wants_fields, reported_len(tvb) > size
+  message.items_left, message.refusals, message.flags = PREFS.tree_items, 0, ""
+  message.cached = Cache.recall(bytes)
+  if message.cached and not wants_fields then
+    message.values, message.lists = message.cached.values, message.cached.lists
   else
     message.values, message.lists = {}, {}
-    local reader, root = { message = message, bytes = bytes, tvb = tvb, stop = size }, message.is_asked and message.root
+    local reader, root = { message = message, bytes = bytes, tvb = tvb, stop = size }, message.wants_fields and message.root
     local at = read_layers(reader, root)
-    message.is_whole = at and not message.trouble
+    message.is_whole = at and not message.error_code
     if not at then
       Lists.show_rest(reader, root)
     elseif at < size then
       remark_on_trailing_bytes(message, tvb, at)
     end
   end
-  if message.is_captured_short and message.trouble ~= "cut" then
+  if message.is_captured_short and message.error_code ~= "cut" then
     Findings.report(message, { code = "cut", detail = format("%d bytes were captured", size) })
   end
   return message

@@ -17,8 +17,8 @@ local function is_older(tvb)
     return false
   end
   local name = sub(head, 6, 5 + size)
-  local without_run, with_run = byte(head, 6 + size), byte(head, 14 + size)
-  return not find(name, "%c") and not Values.utf8_error(name) and (ADDRESS_SIZES[without_run] or ADDRESS_SIZES[with_run]) ~= nil
+  local without_generation, with_generation = byte(head, 6 + size), byte(head, 14 + size)
+  return not find(name, "%c") and not Values.utf8_error(name) and (ADDRESS_SIZES[without_generation] or ADDRESS_SIZES[with_generation]) ~= nil
 end
 
 -- Names a datagram of older gossip. Gives whether it was one.

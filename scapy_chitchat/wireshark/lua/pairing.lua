@@ -435,7 +435,7 @@ local function note_message(message, from, to, time, heartbeat)
   Sightings.put(message.frame, sighting)
   first_sighting, last_sighting = first_sighting or sighting, sighting
 
-  local is_cut = message.trouble == "cut" -- so its bytes cannot be compared
+  local is_cut = message.error_code == "cut" -- so its bytes cannot be compared
   local original = not is_cut and find_original(sighting, message.bytes, digest and digest.entries)
   if original then
     sighting.original = original

@@ -38,7 +38,7 @@ end
 -- Keeps a digest that was read entry by entry, if its message has no findings.
 local function keep_digest(message, digest)
   local entries = digest.entries
-  if entries and not entries.version and not entries.has_more and not message.remarks then
+  if entries and not entries.version and not entries.has_extra_fields and not message.remarks then
     entries.version = message.values.version
     RECENT_DIGESTS[(digest.bytes == message.bytes and #entries or #digest.bytes) % MAX_DIGESTS] = entries
   end

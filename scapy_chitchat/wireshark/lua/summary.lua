@@ -22,7 +22,7 @@ local function look_alike(changes)
 end
 
 -- "leader=node-1, lease=9 of node-0, readiness=READY of node-2"
-local function changes_words(changes)
+local function changes_text(changes)
   local words = {}
   for index, change in ipairs(changes) do
     local value = #change.value > LONGEST_VALUE and "..." or Values.printable(change.value)
@@ -35,14 +35,14 @@ end
 
 -- The changes if they are few, else "readiness=READY of node-0, 4 more keys" or "57 keys of 10 nodes (leader, ...)".
 -- Deleted keys are only counted: the flag of Info names them.
-local function delta_words(delta)
+local function delta_text(delta)
   local sections, changes = delta.sections, delta.changes
   if not sections or delta.keys == 0 and not delta.is_complete then
     return delta.is_complete and ", no changes" or ""
   end
-  local shown = delta.keys <= MAX_CHANGES and changes or delta.telling
+  local shown = delta.keys <= MAX_CHANGES and changes or delta.priority_changes
   if delta.is_complete and shown[1] and not look_alike(shown) then
-    return ", " .. changes_words(shown) .. (delta.keys > #shown and ", " .. Values.plural(delta.keys - #shown, "more key") or "")
+    return ", " .. changes_text(shown) .. (delta.keys > #shown and ", " .. Values.plural(delta.keys - #shown, "more key") or "")
   end
   local whose = #sections == 1 and sections[1] ~= "" and Values.printable(sections[1]) or Values.plural(#sections, "node")
   local keys = changes[1] and " (" .. Values.short_key(changes[1].key) .. (delta.keys > 1 and ", ...)" or ")") or ""
@@ -57,9 +57,9 @@ local function summary(message)
     line = line .. ", cluster " .. Values.printable(values.cluster_id)
   end
   if digest and (digest.is_complete or (digest.total or 0) > 0) then
-    line = line .. (digest.is_complete and ", " or ", at least ") .. Checks.digest_words(digest)
+    line = line .. (digest.is_complete and ", " or ", at least ") .. Checks.digest_text(digest)
   end
-  return delta and line .. delta_words(delta) or line
+  return delta and line .. delta_text(delta) or line
 end
 
 return { summary = summary }

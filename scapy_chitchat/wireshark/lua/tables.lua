@@ -7,7 +7,7 @@ local byte, format, gsub, sub, concat = string.byte, string.format, string.gsub,
 local tables = {}
 
 local WIDTH = 79 -- columns of a terminal
-local CONTINUED = string.rep(" ", 9) -- before the rest of a label that is too long for one line
+local HANGING_INDENT = string.rep(" ", 9) -- before the rest of a label that is too long for one line
 
 -- The rows as a list, in the order of these columns; one with a minus has its largest first.
 function tables.sorted(rows, ...)
@@ -17,13 +17,13 @@ function tables.sorted(rows, ...)
   end
   for index, column in ipairs({ ... }) do
     local minus, name = string.match(column, "^(%-?)(.*)")
-    order[index] = { name = name, rises = minus == "" }
+    order[index] = { name = name, is_ascending = minus == "" }
   end
   table.sort(list, function(one, other)
     for _, column in ipairs(order) do
       local a, b = one[column.name], other[column.name]
       if a ~= b then
-        return (a < b) == column.rises
+        return (a < b) == column.is_ascending
       end
     end
     return false
@@ -75,7 +75,7 @@ local function add_wrapped(lines, line, room)
     local head = sub(line, 1, room)
     head = string.match(head, "^(" .. string.rep(".", 20) .. ".*[ :,/])") or head
     lines[#lines + 1] = gsub(head, " +$", "")
-    line = CONTINUED .. sub(line, #head + 1)
+    line = HANGING_INDENT .. sub(line, #head + 1)
   end
   lines[#lines + 1] = line
 end

@@ -411,7 +411,7 @@ local function read_huffman_table(bytes, first, last)
       lengths[symbol] = depth + 1 - weight
     end
   end
-  HUFFMAN.depth, HUFFMAN.pairs = depth, nil
+  HUFFMAN.depth, HUFFMAN.uses_pairs = depth, nil
   return HUFFMAN, next_byte
 end
 
@@ -491,7 +491,7 @@ local function look_up(stream, huffman, unread)
   local depth = huffman.depth
   local symbol = huffman.symbols[shift_right(code, window - depth)]
   local length = huffman.lengths[symbol]
-  if huffman.pairs then
+  if huffman.uses_pairs then
     local second = huffman.symbols[shift_right(code * POWER[length] % POWER[window], window - depth)]
     if length + huffman.lengths[second] <= window then
       return symbol, length, second, huffman.lengths[second]
@@ -518,7 +518,7 @@ end
 -- libzstd: the decoder by pairs consumes both symbols of its last lookup, though it only needs one of them, and takes
 -- the stream if that reaches its start. Every other stream has to end exactly.
 local function decode_stream_strictly(stream, huffman, literals)
-  if not huffman.pairs then
+  if not huffman.uses_pairs then
     refuse("Huffman stream does not end at its start")
   end
   decode_lookups(stream, huffman, literals, stream.to)
@@ -541,10 +541,10 @@ local function run_fast_loop(streams, huffman, literals)
   local lowest, fourth = streams[1], streams[4]
   while true do
     local rounds = (lowest.loaded - lowest.loaded % 7) / 7
-    for index = huffman.pairs and 1 or 4, 4 do
-      local stream, most = streams[index], huffman.pairs and 10 or 5
+    for index = huffman.uses_pairs and 1 or 4, 4 do
+      local stream, max_per_round = streams[index], huffman.uses_pairs and 10 or 5
       local room = stream.to + 1 - stream.at
-      rounds = min(rounds, (room - room % most) / most)
+      rounds = min(rounds, (room - room % max_per_round) / max_per_round)
     end
     if rounds == 0 then
       return
@@ -568,8 +568,8 @@ end
 
 -- Decodes again, like libzstd, streams of which one does not end at its start.
 local function decode_inexact_streams(streams, huffman, literals)
-  if huffman.pairs == nil then
-    huffman.pairs = decodes_pairs(huffman.regenerated_size, huffman.compressed_size)
+  if huffman.uses_pairs == nil then
+    huffman.uses_pairs = decodes_pairs(huffman.regenerated_size, huffman.compressed_size)
   end
   local fast = #streams == 4 and huffman.depth < 12 and streams[4].at <= streams[4].to
   for _, stream in ipairs(streams) do
@@ -647,7 +647,7 @@ local function decode_huffman_literals(frame, bytes, first, last, treeless, four
     frame.huffman, first = read_huffman_table(bytes, first, last)
     frame.huffman.regenerated_size, frame.huffman.compressed_size = count, compressed_size
     if not four_streams then
-      frame.huffman.pairs = false
+      frame.huffman.uses_pairs = false
     end
   end
   if first > last then
@@ -721,12 +721,12 @@ end
 -- Sequences section (section 3.1.1.3.2)
 ------------------------------------------------------------------------------------------------------------------------
 
--- Section 3.1.1.3.2.1.1: codes below `plain` mean their own number plus `least`, without extra bits; for each further
+-- Section 3.1.1.3.2.1.1: codes below `plain` mean their own number plus `minimum`, without extra bits; for each further
 -- code its extra bits are listed. Its baseline is where the values of the code before it end.
-local function length_codes(plain, least, listed)
-  local baselines, extras, baseline = {}, {}, plain + least
+local function length_codes(plain, minimum, listed)
+  local baselines, extras, baseline = {}, {}, plain + minimum
   for code = 0, plain - 1 do
-    baselines[code], extras[code] = code + least, 0
+    baselines[code], extras[code] = code + minimum, 0
   end
   for index, extra in ipairs(listed) do
     local code = plain + index - 1
@@ -860,7 +860,7 @@ local function execute_sequences(frame, literals, room, bytes, first, last, coun
   local ml_symbols, ml_numbers, ml_widths, ml_bases = ml.symbols, ml.numbers, ml.widths, ml.bases
   local ll_baselines, ll_extras = LITERAL_LENGTH_CODES.baselines, LITERAL_LENGTH_CODES.extras
   local ml_baselines, ml_extras = MATCH_LENGTH_CODES.baselines, MATCH_LENGTH_CODES.extras
-  local powers, cut = POWER, sub
+  local powers, substring = POWER, sub
   local settled, recent, used, literals_size = frame.settled, frame.recent, 0, #literals
   local settled_size = #settled
   local last_offset, second_offset, third_offset = frame.last, frame.second_last, frame.third_last
@@ -926,12 +926,12 @@ local function execute_sequences(frame, literals, room, bytes, first, last, coun
     if from < 0 then
       refuse("offset beyond the start of the frame")
     elseif from + match_length <= settled_size then
-      recent = recent .. cut(literals, used + 1, used_next) .. cut(settled, from + 1, from + match_length)
+      recent = recent .. substring(literals, used + 1, used_next) .. substring(settled, from + 1, from + match_length)
     elseif from >= settled_size and from + match_length <= produced then
       from = from - settled_size
-      recent = recent .. cut(literals, used + 1, used_next) .. cut(recent, from + 1, from + match_length)
+      recent = recent .. substring(literals, used + 1, used_next) .. substring(recent, from + 1, from + match_length)
     else
-      recent = recent .. cut(literals, used + 1, used_next)
+      recent = recent .. substring(literals, used + 1, used_next)
       recent = recent .. match(settled, recent, offset, match_length)
     end
     used = used_next
@@ -967,7 +967,7 @@ local function decompress_block(frame, bytes, first, last)
   end
   if at > last or byte(bytes, at) % 4 ~= 0 then
     refuse("sequences truncated, or reserved bits in their header")
-  elseif count * 3 > room then -- a match has three bytes at least
+  elseif count * 3 > room then -- a match has three bytes at minimum
     refuse("too much output")
   end
   local modes = byte(bytes, at)
@@ -1142,8 +1142,8 @@ local function read_frame_header(bytes, at)
   if size_flag == 0 and not single_segment then
     return nil, largest_block, has_checksum, at
   end
-  local size_size = POWER[size_flag]
-  local content_size = little_endian(bytes, at, min(size_size, 4)) + (size_flag == 1 and 256 or 0)
+  local field_size = POWER[size_flag]
+  local content_size = little_endian(bytes, at, min(field_size, 4)) + (size_flag == 1 and 256 or 0)
   if size_flag == 3 then
     content_size = content_size + little_endian(bytes, at + 4, 4) * 4294967296.0
     if sub(bytes, at, at + 7) == rep("\255", 8) then
@@ -1153,7 +1153,7 @@ local function read_frame_header(bytes, at)
   if single_segment then
     largest_block = min(largest_block, content_size or LARGEST_BLOCK)
   end
-  return content_size, largest_block, has_checksum, at + size_size
+  return content_size, largest_block, has_checksum, at + field_size
 end
 
 -- Section 3.1.1.2, blocks: appends one block to the frame's output; gives whether it is the last, and the index after
