@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The dissector in Lua: its generator, and the hand-written modules that it embeds.
+"""The Lua dissector: its hand-written modules, and the generator for the part that follows from the Scapy layers.
 
-Read dissector.lua first, and generator.py for the generated part.
+Start with dissector.lua, which traces one message through the modules. For the generated part, start with generator.py.
 """

@@ -8,7 +8,7 @@ local add, set_generated, set_hidden = TreeItem.add, TreeItem.set_generated, Tre
 
 local COMPUTED_FIELDS = {}
 
--- `compute(message, show)` calls show(value) for each value of the field.
+-- Defines a field. compute(message, show) must call show(value) for each of its values; nil and false are ignored.
 local function computed(name, compute, is_hidden)
   local key = name:gsub("%.", "_")
   COMPUTED_FIELDS[#COMPUTED_FIELDS + 1] = { names = { key }, field = F[key], compute = compute, is_hidden = is_hidden }

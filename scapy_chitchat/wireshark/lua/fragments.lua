@@ -1,10 +1,10 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- The first fragment of an answer can be a sign of it, also if the others never come. IP passes no such fragment on, so
--- only a postdissector sees it. That also tells pairing.lua when a frame ends.
+-- Spots the first IP fragment of an answer, which is evidence for pairing.lua even if the other fragments never arrive. IP
+-- doesn't pass such a fragment on to UDP, so it takes a postdissector to see it. This also tells pairing.lua when a frame ends.
 --
--- Wireshark adds the hidden item _ws.lua.fake to each frame for which it calls Lua. So the postdissector is registered only
--- with the first message, and captures of other protocols stay as they are.
+-- Wireshark adds a hidden _ws.lua.fake item to every frame for which it calls Lua. To leave captures of other protocols
+-- untouched, we only register the postdissector once we have seen a message.
 
 local Addresses, Constants, Layers = require("addresses"), require("constants"), require("layers")
 local Pairing, Values = require("pairing"), require("values")
@@ -12,30 +12,44 @@ local HEADER_SIZE, MAGIC = Constants.HEADER_SIZE, Layers.MAGIC
 local min, byte, find, sub = math.min, string.byte, string.find, string.sub
 
 local FRAGMENTS = Proto(Constants.FILTER .. "_fragments", Constants.FRAGMENTS_TITLE)
-local MAX_HEADERS = Constants.MAX_HEADERS -- bytes before a message, with those of a tunnel
+local MAX_HEADERS = Constants.MAX_HEADERS
+local UDP_HEADER_SIZE = 8 -- source port, destination port, length and checksum
 
 local is_registered = false
-local message_frame -- the number of the present frame, if it has a message and this is the first pass
+local message_frame -- in the first pass: the number of the current frame, if it has a message
+
+-- Nobody has parsed the UDP header of a fragment, so we search for our magic number and work backwards from there.
+local function look_for_fragment(tvb, pinfo)
+  local head = tvb:raw(0, min(tvb:len(), MAX_HEADERS))
+  local position = find(head, MAGIC, UDP_HEADER_SIZE + 1, true)
+  if not position or not Layers.looks_like_header(sub(head, position)) then
+    return
+  end
+  local message_at = position - 1
+  local udp_at = message_at - UDP_HEADER_SIZE
+  local udp_length = Values.big_endian(head, udp_at + 4, 2)
+  local extends_beyond_frame = udp_at + udp_length > tvb:reported_len()
+  if extends_beyond_frame then
+    local source_port = Values.big_endian(head, udp_at, 2)
+    local destination_port = Values.big_endian(head, udp_at + 2, 2)
+    local from, to = Addresses.speakers_of(pinfo, source_port, destination_port)
+    local kind = byte(head, message_at + HEADER_SIZE) -- the last byte of the header
+    Pairing.note_fragment(from, to, kind, pinfo.number)
+  end
+end
 
 function FRAGMENTS.dissector(tvb, pinfo)
   if message_frame then
     Pairing.end_frame(message_frame)
     message_frame = nil
-    return 0
-  elseif pinfo.visited then
-    return 0
-  end
-  Pairing.end_frame(pinfo.number)
-  local head = tvb:raw(0, min(tvb:len(), MAX_HEADERS))
-  local at = find(head, MAGIC, 9, true) -- behind the eight bytes of UDP: two ports, the length, a checksum
-  if at and Layers.looks_like_header(sub(head, at)) and at - 9 + Values.big_endian(head, at - 5, 2) > tvb:reported_len() then
-    local from, to = Addresses.speakers_of(pinfo, Values.big_endian(head, at - 9, 2), Values.big_endian(head, at - 7, 2))
-    Pairing.note_fragment(from, to, byte(head, at + HEADER_SIZE - 1), pinfo.number)
+  elseif not pinfo.visited then
+    Pairing.end_frame(pinfo.number)
+    look_for_fragment(tvb, pinfo)
   end
   return 0
 end
 
--- Notes in the first pass that the present frame has a message.
+-- Records, in the first pass, that the current frame has a message.
 local function note_message_in(frame)
   message_frame = frame
   if not is_registered then

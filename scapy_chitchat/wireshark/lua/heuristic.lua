@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- On any other port a message is known by its header, every value of which must be one that nodes know. The conversation
--- then stays with this dissector.
+-- Recognizes messages on other ports by their header, in which every field must have a known value. The rest of that UDP
+-- conversation then goes to this dissector too.
 
 local Dissector, Fields, Layers = require("dissector"), require("fields"), require("layers")
 local PROTOCOL = Fields.PROTOCOL

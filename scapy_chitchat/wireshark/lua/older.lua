@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Gossip before chitchat 0.8, which had no magic number and is not read here: it is named in one line, no more.
+-- Recognizes messages from before chitchat 0.8, which have no magic number. We label them, but don't decode them.
 
 local Fields, Values = require("fields"), require("values")
 local PROTOCOL, ADDRESS_SIZES = Fields.PROTOCOL, Values.ADDRESS_SIZES
@@ -8,20 +8,26 @@ local min, byte, find, sub = math.min, string.byte, string.find, string.sub
 
 local OLDER = "before 0.8, without a magic number: not read"
 
--- A message of nodes before 0.8 is its type, how many nodes it speaks of, and then the first of them: its name behind the
--- length of it, from 0.6 on which run it is, and its address. Others are at home on the same ports, so all of that must fit.
+-- An old message starts with its type (1 byte), a node count (2 bytes) and the first node: the length of its ID (2 bytes), the
+-- ID, a generation (8 bytes, since 0.6) and an IP version. Other protocols use the same ports, so all of this has to fit.
 local function is_older(tvb)
   local head = tvb:raw(0, min(tvb:len(), 300))
-  local kind, low, high, size = byte(head, 1, 4)
-  if not size or kind > 2 or low + high == 0 or size == 0 or byte(head, 5) ~= 0 then
+  local kind, count_low, count_high, id_length, id_length_high = byte(head, 1, 5)
+  if id_length_high ~= 0 or id_length == 0 then
+    return false
+  elseif kind > 2 or count_low + count_high == 0 then
     return false
   end
-  local name = sub(head, 6, 5 + size)
-  local without_generation, with_generation = byte(head, 6 + size), byte(head, 14 + size)
-  return not find(name, "%c") and not Values.utf8_error(name) and (ADDRESS_SIZES[without_generation] or ADDRESS_SIZES[with_generation]) ~= nil
+  local node_id = sub(head, 6, 5 + id_length)
+  if find(node_id, "%c") or Values.utf8_error(node_id) then
+    return false
+  end
+  local ip_version_before_0_6 = byte(head, 6 + id_length)
+  local ip_version_since_0_6 = byte(head, 14 + id_length)
+  return ADDRESS_SIZES[ip_version_before_0_6] ~= nil or ADDRESS_SIZES[ip_version_since_0_6] ~= nil
 end
 
--- Names a datagram of older gossip. Gives whether it was one.
+-- Labels a datagram if it is in the old format, and returns whether it was.
 local function show_older_release(tvb, pinfo, tree)
   if not is_older(tvb) then
     return false

@@ -1,277 +1,199 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Which message answers which. Gossip has no transaction number, so these rules decide:
+-- Works out which message answers which.
 --
--- 1. Candidates. A SynAck that repeats the heartbeat of waiting Syns is for these. Any other answer is for the requests of the
---    last TOGETHER seconds, and for older ones unless its sender has answered a later request: a node reads in order.
--- 2. Links. Requests are linked in their order with equally many answers. With fewer or more answers, all are in doubt. Each
---    answer too many is for an older request that rule 1 has passed over.
--- 3. Copies. The same bytes to the same destination within COPIED_WITHIN seconds are a copy, which needs no partner of its own.
---    A merged capture repeats messages up to MAX_SKEW seconds later, so a Syn that is no newer than an answered one is in doubt.
--- 4. Other addresses. A node may answer from another address. While that has no name, the receiver's last Syns are in doubt.
--- 5. Signs. An Ack without its SynAck, or the first fragment of an Ack, shows that the last requests were answered. The first
---    fragment of a SynAck does not: only an Ack shows that the other fragments have arrived.
--- 6. Silence. A node is silent once it has left SILENT_AFTER requests in a row unanswered, for longer than `late_after`.
--- 7. Gaps. An answer without its request proves a gap in the capture. That excuses missing answers within EXCUSES_LOSS seconds.
---    It excuses silence only within EXCUSES_SILENCE seconds, and only that of the node whose request is missing. A capture
---    without any answer has a gap wherever a heartbeat has counted more than a round.
+-- A handshake is a Syn, a SynAck and an Ack, so a SynAck is both an answer and a request. None of them has a transaction ID.
+-- Simply giving each answer to the oldest waiting request doesn't work: one lost packet would shift every later pair. Captures
+-- also drop and duplicate packets, and a node must not be blamed for that. So we only link messages when we're sure, and only
+-- warn when nothing suggests that the request was answered.
 --
--- A *sighting* is what is kept of a message. Other modules only read it, and only these fields:
+-- c/pairing.c implements the same rules and must be kept in step. tests/wireshark/test_pairing.py runs the same stories through
+-- both dissectors, and test_c_prints_the_same_as_lua (test_partial_captures.py) compares them on simulated clusters.
 --
---   frame, time, kind   `frame` identifies nothing: a frame that a read filter rejects leaves its number to the next
---   from, to            its speakers (names.lua)
---   request, response   the sightings that it is linked with
---   sign                the words for a sign of its answer
---   silent_since        the frame since which its destination was silent when it was sent
---   is_rejected         by a read filter
+-- Terms
 --
--- A *flow* has the messages of one kind from one speaker to another. A *peer* is what these rules know about a speaker.
+--   speaker    an IP address and port (names.lua)
+--   sighting   what we remember about one message (sightings.lua)
+--   flow       the messages of one type from one speaker to another, with a queue of waiting requests (flows.lua)
+--   in doubt   a request that may have been answered, although we can't say by which message. It gets no warning.
+--   gap        evidence that the capture is missing messages (gaps.lua)
+--
+-- Rules
+--
+-- 1. Candidates. A SynAck's digest echoes the initiator's heartbeat, so it answers the waiting Syns that have that heartbeat.
+--    Without such a match, the candidates are the requests from the last BURST_WINDOW seconds. Older requests count too,
+--    unless the node has already answered a later one, because a node reads its messages in order.
+-- 2. Links. If there are as many answers as candidates, they are linked in order. Otherwise all the candidates are in doubt.
+--    Each surplus answer also casts doubt on one of the older requests that rule 1 skipped.
+-- 3. Copies. The same bytes sent to the same destination within COPY_WINDOW seconds are a copy, which needs no answer of its
+--    own. A merged capture can repeat a message up to MAX_SKEW seconds later, so a Syn is also in doubt if its heartbeat is
+--    no higher than that of a Syn that was just answered.
+-- 4. Other addresses. A node may answer from a different address than the one it was asked at. Until we know which node uses
+--    that address, the answer casts doubt on its receiver's last round of Syns.
+-- 5. Signs. An Ack proves that there was a SynAck, and the first fragment of an Ack counts as an Ack. The first fragment of a
+--    SynAck is not enough, because only an Ack shows that the other fragments arrived.
+-- 6. Silence. A node is silent once it has left SILENT_AFTER requests in a row unanswered, for longer than the `late_after`
+--    preference.
+-- 7. Gaps. An answer without a request proves a gap. Answers that are missing within GAP_LOSS_WINDOW seconds of it are blamed
+--    on the capture. Silence needs stronger evidence: the gap must be within GAP_SILENCE_WINDOW seconds, and the missing
+--    request must be the silent node's own. A capture with no answers at all has a gap if a node's heartbeat increases by
+--    more than one between rounds, because that node must have read messages.
+--
+-- Example: b is paused for a while, and loses the first Syn.
+--
+--   frame  time   message                            what happens
+--   1      0.0 s  a → b  Syn, a's heartbeat is 1     The queue of Syns from a to b is [1].
+--   2      1.0 s  a → b  Syn, heartbeat 2            [1, 2]
+--   3      2.0 s  a → b  Syn, heartbeat 3            [1, 2, 3]
+--   4      2.5 s  b → a  SynAck, echoes heartbeat 2  Frame 2 is the only candidate. Frame 1 is skipped, which leaves [2, 3].
+--   5      2.5 s  a → b  Ack                         Linked with frame 4, the only SynAck that is waiting.
+--   6      2.5 s  b → a  SynAck, echoes heartbeat 3  Linked with frame 3.
+--
+-- verdicts.lua then reports frame 1 as unanswered, and the answer to frame 2 as late.
+--
+-- This file applies rules 1 to 5 during Wireshark's first pass; start reading at note_message(). Rule 6 is in silence.lua and
+-- rule 7 in gaps.lua. The trade-offs behind the limits are described at LIMITS in dissector.py.
 
-local Constants, Protocol, Sightings = require("constants"), require("protocol"), require("sightings")
+local Constants = require("constants")
+local Flows = require("flows")
+local Gaps = require("gaps")
+local Sightings = require("sightings")
+local Silence = require("silence")
+
 local abs, max, min = math.abs, math.max, math.min
+local ANSWERED_TYPE, IS_REQUEST = Flows.ANSWERED_TYPE, Flows.IS_REQUEST
+local flow_of, drop, drop_answered = Flows.flow_of, Flows.drop, Flows.drop_answered
+local may_be_answered = Sightings.may_be_answered
 
-local TOGETHER = Constants.TOGETHER -- seconds within which a near node answers
-local COPIED_WITHIN, MAX_BETWEEN = Constants.COPIED_WITHIN, Constants.MAX_BETWEEN -- seconds and messages until a copy
-local MAX_SKEW, SILENT_AFTER = Constants.MAX_SKEW, Constants.SILENT_AFTER
-local EXCUSES_LOSS, EXCUSES_SILENCE = Constants.EXCUSES_LOSS, Constants.EXCUSES_SILENCE
-local MAX_WAITING = Constants.MAX_WAITING -- requests of a flow
-local WARM_UP = Constants.WARM_UP -- seconds in which an answer may be for a request from before the capture
 local SYN, SYN_ACK = Constants.SYN, Constants.SYN_ACK
+local BURST_WINDOW = Constants.TOGETHER
+local COPY_WINDOW = Constants.COPIED_WITHIN
+local COPY_LOOKBACK = Constants.MAX_BETWEEN
+local MAX_SKEW = Constants.MAX_SKEW
+local MAX_WAITING = Constants.MAX_WAITING
+local WARM_UP = Constants.WARM_UP
 
-local ANSWERED_TYPE, IS_REQUEST = {}, {}
-for _, pair in ipairs(Constants.ANSWERS) do -- a type of message, and one that answers it
-  ANSWERED_TYPE[pair[2]], IS_REQUEST[pair[1]] = pair[1], true
-end
-
-local PREFS = Protocol.PREFS
-PREFS.late_after = Pref.uint("Late after (ms)", Constants.LATE_AFTER, Constants.LATE_AFTER_MEANING)
-
-local function late_after()
-  return PREFS.late_after / 1000
-end
-
--- State ------------------------------------------------------------------------------------------------------------------
-
-local peers -- by speaker
 local first_sighting, last_sighting
-local last_of_ended_frames
-local recent, recent_bytes, recent_count -- the last sightings and their bytes as a ring, and the number of all
-local gaps -- the sightings that prove one
-local has_answers
+local last_before_this_frame -- what last_sighting was when the previous frame ended
+local recent_sightings, recent_bytes -- two ring buffers with the last COPY_LOOKBACK messages
+local recent_count -- how many messages have been put into them so far
 
-local function forget_sightings()
+local function forget()
   Sightings.forget()
-  peers, gaps = {}, {}
-  first_sighting, last_sighting, last_of_ended_frames = nil, nil, nil
-  recent, recent_bytes, recent_count = {}, {}, 0
-  has_answers = false
+  Flows.forget()
+  Gaps.forget()
+  first_sighting, last_sighting, last_before_this_frame = nil, nil, nil
+  recent_sightings, recent_bytes = {}, {}
+  recent_count = 0
 end
 
-local function peer_of(speaker)
-  peers[speaker] = peers[speaker] or {
-    flows = {}, -- from it, by destination and kind
-    round = {}, -- the last Syns that it has sent together
-    has_read = 0, -- the frame of the latest request that it has answered
-    silence = { count = 0 },
-    gaps = {}, -- the answers to it whose requests are missing
-  }
-  return peers[speaker]
-end
-
-local function new_flow(from, to, kind)
-  local flow = {
-    sender = peer_of(from), receiver = peer_of(to),
-    waiting = {}, -- requests, the oldest first
-    answers = {}, -- for the first of these
-    silence = { count = 0 },
-  }
-  -- its sightings inherit these fields
-  flow.inherited = { __index = { flow = flow, from = from, to = to, kind = kind } }
-  local flows = flow.sender.flows
-  flows[to] = flows[to] or {}
-  flows[to][kind] = flow
-  return flow
-end
-
-local function flow_of(from, to, kind)
-  local by_kind = peers[from] and peers[from].flows[to]
-  return by_kind and by_kind[kind] or new_flow(from, to, kind)
-end
-
-local function remove_first(list, count)
-  for index = 1, #list do
-    list[index] = list[index + count]
-  end
-end
-
--- The links of a request can change only while it waits.
-local function has_left(request)
-  local oldest = request.flow.waiting[1]
-  return not oldest or oldest.frame > request.frame
-end
-
-local function drop(flow, requests)
-  for index = 1, min(requests, #flow.waiting) do
-    local each = flow.waiting[index]
-    if each.request and each.response and has_left(each.request) then
-      Sightings.pack(each.request, each, each.response)
-    end
-  end
-  remove_first(flow.waiting, requests)
-  remove_first(flow.answers, #flow.answers)
-  flow.passed_over = nil
-end
-
--- Answers that come together end with a pause. Each has then used up one request.
-local function drop_answered(flow, time)
-  local answers = flow.answers
-  if answers[1] and time - answers[#answers].time > TOGETHER then
-    drop(flow, #answers)
-  end
-end
-
--- Rule 6: silence ---------------------------------------------------------------------------------------------------------
-
-local function end_silence(flow)
-  flow.silence.count, flow.receiver.silence.count = 0, 0
-end
-
--- Counts a request. Gives the frame since which its destination is silent, or nil. A new generation starts from zero.
--- `silence` lists the first MAX_WAITING requests that it counts.
-local function count_unanswered(silence, request, generation)
-  local count = silence.generation == generation and min(silence.count + 1, MAX_WAITING) or 1
-  silence.generation, silence.count, silence[count] = generation, count, request
-  if count < SILENT_AFTER or request.time - silence[1].time <= late_after() then
-    return nil
-  end
-  for index = 1, count do
-    silence[index].meets_silence = true
-  end
-  return silence[1].frame
-end
-
--- The destination may be silent to everybody, or only to this sender.
-local function note_silence(request, flow)
-  local original, since = request.original, nil
-  if original then
-    since = original.flow == flow and original.silent_since
-  elseif not request.is_in_doubt then
-    local generation = request.to.generation
-    local to_everybody = count_unanswered(flow.receiver.silence, request, generation)
-    local to_sender = count_unanswered(flow.silence, request, generation)
-    since = to_everybody or to_sender
-  end
-  if since then
-    request.silent_since = since
-  end
-end
-
--- Rule 7: gaps ------------------------------------------------------------------------------------------------------------
-
-local function note_gap(answer)
-  if not answer.original then
-    table.insert(gaps, answer)
-    table.insert(answer.flow.receiver.gaps, answer)
-  end
-end
-
--- The gap just before or after a sighting, if that is within so many seconds.
-local function gap_near(list, sighting, seconds)
-  local before, after = 0, #list + 1
-  while after - before > 1 do
-    local middle = math.floor((before + after) / 2)
-    if list[middle].frame <= sighting.frame then
-      before = middle
-    else
-      after = middle
-    end
-  end
-  for index = before, after do
-    if list[index] and abs(list[index].time - sighting.time) <= seconds then
-      return list[index]
-    end
-  end
-end
-
--- The sighting which shows that the capture may lack the answer to a request, or nil. The Syns with which a silence begins
--- belong to it. A SynAck there may just lack its Ack, of which there is never a sign.
-local function excuse_for(request)
-  local receiver = request.flow.receiver
-  if not has_answers then
-    return receiver.after_reading
-  elseif request.silent_since or request.kind == SYN and (request.original or request).meets_silence then
-    return gap_near(receiver.gaps, request, EXCUSES_SILENCE)
-  end
-  return gap_near(gaps, request, EXCUSES_LOSS)
-end
-
--- Rules 1 and 2: candidates and links --------------------------------------------------------------------------------------
-
-local function may_be_answered(request)
-  return request.response ~= nil or request.is_in_doubt
-end
-
--- Notes that a request may have been answered. That also holds for its original.
-local function doubt(request)
+-- Records that a request may have been answered. If it is a copy, the same goes for its original.
+local function mark_in_doubt(request)
   request.is_in_doubt = true
-  end_silence(request.flow)
+  Silence.reset(request.flow)
   if request.original then
-    doubt(request.original)
+    mark_in_doubt(request.original)
   end
 end
 
--- The places of the first and the last request that an answer may be for. `last` is 0 if there is none.
-local function candidates(waiting, answer, repeated)
+-- Rule 1: candidates ------------------------------------------------------------------------------------------------------
+
+-- Returns the range first..last of the waiting Syns whose heartbeat is `echoed`. If there are none, the range is empty and
+-- `last` is the newest Syn with a lower heartbeat, or 0.
+local function syns_with_heartbeat(waiting, echoed)
   local last = #waiting
-  while repeated and last > 0 and (waiting[last].heartbeat or 0) > repeated do
+  while last > 0 and (waiting[last].heartbeat or 0) > echoed do
     last = last - 1
   end
   local first = last + 1
-  while repeated and first > 1 and waiting[first - 1].heartbeat == repeated do
-    first = first - 1
-  end
-  if first <= last or last == 0 then
-    return first, last
-  end
-  -- an older Syn may have gone to the address before a node was there
-  local only_recent = waiting[last].kind == SYN and (repeated or answer.time - waiting[last].time <= TOGETHER)
-  while first > 1 do
-    local request = waiting[first - 1]
-    if answer.time - request.time > TOGETHER and (only_recent or request.frame < answer.flow.sender.has_read) then
-      break
-    end
+  while first > 1 and waiting[first - 1].heartbeat == echoed do
     first = first - 1
   end
   return first, last
 end
 
-local function pass_over(flow, requests)
-  local passed_over = { (table.unpack or unpack)(flow.waiting, 1, requests) }
-  drop(flow, requests)
-  flow.passed_over = passed_over
+-- Returns the index of the oldest candidate among waiting[1..last], going by time and order alone. Returns last + 1 if even
+-- the newest of them is ruled out.
+local function oldest_candidate(waiting, last, answer, echoed)
+  local newest = waiting[last]
+  local newest_is_recent = answer.time - newest.time <= BURST_WINDOW
+  -- An old Syn may have been sent before any node ran at that address, so it only counts if there is nothing else to go on.
+  local only_recent = newest.kind == SYN and (echoed or newest_is_recent)
+  local last_answered_frame = answer.flow.sender.last_answered_frame
+
+  for index = last, 1, -1 do
+    local request = waiting[index]
+    local is_old = answer.time - request.time > BURST_WINDOW
+    local was_overtaken = request.frame < last_answered_frame
+    if is_old and (only_recent or was_overtaken) then
+      return index + 1
+    end
+  end
+  return 1
 end
 
--- Adds an answer for the first `count` waiting requests of a flow.
-local function link(flow, count, answer, is_certain)
+-- Returns the range first..last of the waiting requests that an answer may belong to. The range may be empty. `last` is 0 if
+-- no waiting request can have come before the answer.
+local function find_candidates(waiting, answer, echoed)
+  local last = #waiting
+  if echoed then
+    local first
+    first, last = syns_with_heartbeat(waiting, echoed)
+    if first <= last then
+      return first, last
+    end
+  end
+  if last == 0 then
+    return 1, 0
+  end
+  return oldest_candidate(waiting, last, answer, echoed), last
+end
+
+-- Rule 2: links -----------------------------------------------------------------------------------------------------------
+
+-- Takes the oldest `count` requests out of the queue, but remembers them in case surplus answers follow.
+local function skip_requests(flow, count)
+  local skipped = { (table.unpack or unpack)(flow.waiting, 1, count) }
+  drop(flow, count)
+  flow.skipped = skipped
+end
+
+-- Whether the flow has one answer for each of its first `count` requests. Copies at the end don't need one.
+local function answers_add_up(flow, count)
+  if #flow.answers > count then
+    return false
+  end
+  for index = #flow.answers + 1, count do
+    if not flow.waiting[index].original then
+      return false
+    end
+  end
+  return true
+end
+
+-- Adds an answer for the first `count` waiting requests, and links the whole burst again. A second answer can complete the
+-- links that the first left open, and a surplus answer can undo them.
+local function link(flow, count, answer, may_link)
   local waiting, answers = flow.waiting, flow.answers
   answers[#answers + 1] = answer
-  is_certain = is_certain and #answers <= count
-  for index = #answers + 1, count do
-    is_certain = is_certain and waiting[index].original ~= nil
-  end
+  local is_certain = may_link and answers_add_up(flow, count)
+
   for index = 1, count do
     local request = waiting[index]
     request.response = is_certain and answers[index] or nil
     if not request.response or request.original then
-      doubt(request)
+      mark_in_doubt(request)
     end
   end
   for index = 1, #answers do
     answers[index].request = is_certain and waiting[index] or nil
   end
-  if #answers > count and flow.passed_over then
-    doubt(table.remove(flow.passed_over))
-    flow.passed_over = flow.passed_over[1] and flow.passed_over
+
+  if #answers > count and flow.skipped then
+    mark_in_doubt(table.remove(flow.skipped))
+    if #flow.skipped == 0 then
+      flow.skipped = nil
+    end
   end
   if #answers > MAX_WAITING then
     drop(flow, count)
@@ -280,163 +202,257 @@ end
 
 -- Rule 3: copies ----------------------------------------------------------------------------------------------------------
 
--- Only a digest makes bytes unique. Without one, a copy must have the same source, and no request may wait.
+-- Whether the sender of a message owes its receiver an answer of this type.
+local function is_expected_answer(sighting)
+  local request_type = ANSWERED_TYPE[sighting.kind]
+  if not request_type then
+    return false
+  end
+  local flow = flow_of(sighting.to, sighting.from, request_type)
+  return #flow.waiting > #flow.answers
+end
+
+-- Returns the earlier sighting that this one is a copy of, or nil.
+--
+-- The heartbeats in a digest make a message unique, so we recognize its copy even if NAT has changed the source. Messages
+-- without a digest, such as empty Acks, all look alike. They only count as copies if they have the same source, and no request
+-- is waiting for them.
 local function find_original(sighting, bytes, has_digest)
-  for back = 0, min(recent_count, MAX_BETWEEN) - 1 do
-    local place = (recent_count - back) % MAX_BETWEEN
-    local other = recent[place]
-    if sighting.time - other.time > COPIED_WITHIN then
+  for age = 0, min(recent_count, COPY_LOOKBACK) - 1 do
+    local slot = (recent_count - age) % COPY_LOOKBACK
+    local earlier = recent_sightings[slot]
+    if sighting.time - earlier.time > COPY_WINDOW then
       return nil
-    elseif recent_bytes[place] == bytes and other.to == sighting.to and (has_digest or other.from == sighting.from) then
-      local asked = not has_digest and ANSWERED_TYPE[sighting.kind]
-      local flow = asked and flow_of(sighting.to, sighting.from, asked)
-      if flow and #flow.waiting > #flow.answers then
+    end
+    local is_identical = recent_bytes[slot] == bytes and earlier.to == sighting.to
+    if is_identical and (has_digest or earlier.from == sighting.from) then
+      if not has_digest and is_expected_answer(sighting) then
         return nil
       end
-      return other.original or other
+      return earlier.original or earlier
     end
   end
+  return nil
 end
 
--- The request of a copied answer may be a copy that was not recognized.
+-- If an answer was captured twice, its request may have been too, without us recognizing the copy.
 local function note_copied_answer(answer)
-  answer.is_in_doubt = IS_REQUEST[answer.kind]
-  for _, request in ipairs(flow_of(answer.to, answer.from, ANSWERED_TYPE[answer.kind]).waiting) do
-    if answer.time - request.time <= TOGETHER and not request.response then
-      doubt(request)
+  if IS_REQUEST[answer.kind] then
+    answer.is_in_doubt = true
+  end
+  local flow = flow_of(answer.to, answer.from, ANSWERED_TYPE[answer.kind])
+  for _, request in ipairs(flow.waiting) do
+    if answer.time - request.time <= BURST_WINDOW and not request.response then
+      mark_in_doubt(request)
     end
   end
 end
 
--- A new generation counts its heartbeats from the start.
+-- Whether a Syn looks like a merged capture's repeat of one that has already been answered.
 local function is_outdated(syn, flow)
-  local newest = flow.answered_generation == syn.from.generation and flow.newest_answered
-  return newest and syn.heartbeat <= newest.heartbeat and abs(syn.time - newest.time) <= MAX_SKEW
+  local answered = flow.newest_answered
+  if not answered or flow.answered_generation ~= syn.from.generation then
+    return false -- a restarted node counts its heartbeats from the beginning
+  end
+  return syn.heartbeat <= answered.heartbeat and abs(syn.time - answered.time) <= MAX_SKEW
 end
 
 -- Rule 4: other addresses -------------------------------------------------------------------------------------------------
 
--- The flow of the requests for an answer: to its source address, or else to the one that its sender advertises.
-local function asking_flow(answer)
-  local from, to, kind = answer.from, answer.to, ANSWERED_TYPE[answer.kind]
-  local flow = flow_of(to, from, kind)
+-- Returns the flow in which to look for an answer's request, with earlier bursts cleared out. That is the flow to the answer's
+-- source address or, if nothing is waiting there, to the address that its sender advertises.
+local function open_request_flow(answer)
+  local responder, requester = answer.from, answer.to
+  local request_type = ANSWERED_TYPE[answer.kind]
+  local flow = flow_of(requester, responder, request_type)
   drop_answered(flow, answer.time)
-  if not flow.waiting[1] and from.generation and not answer.original then
-    flow = flow_of(to, from.generation.speaker or from, kind)
-    drop_answered(flow, answer.time)
+  if flow.waiting[1] or not responder.generation or answer.original then
+    return flow
   end
+
+  local advertised = responder.generation.speaker or responder
+  flow = flow_of(requester, advertised, request_type)
+  drop_answered(flow, answer.time)
   return flow
 end
 
+-- An answer that matches no request may belong to any Syn in its receiver's last round, unless we know the nodes at both
+-- addresses.
 local function doubt_last_round(answer)
   for _, syn in ipairs(answer.flow.receiver.round) do
-    if not (answer.from.generation and syn.to.generation) then
-      doubt(syn)
+    local both_are_known = answer.from.generation and syn.to.generation
+    if not both_are_known then
+      mark_in_doubt(syn)
     end
   end
 end
 
+-- Adds a Syn to its sender's current gossip round, or starts a new round with it.
 local function add_to_round(sender, syn)
-  local first = sender.round[1]
-  if first and syn.time - first.time <= TOGETHER and #sender.round < MAX_WAITING then
-    sender.round[#sender.round + 1] = syn
+  local round = sender.round
+  local first = round[1]
+  if first and syn.time - first.time <= BURST_WINDOW and #round < MAX_WAITING then
+    round[#round + 1] = syn
     return
   end
   sender.round = { syn }
-  if not sender.after_reading and first and first.heartbeat and (syn.heartbeat or 0) > first.heartbeat + 1 then
-    sender.after_reading = syn -- for rule 7
+  if first then
+    Gaps.note_next_round(sender, first, syn)
   end
 end
 
 -- Rule 5: signs -----------------------------------------------------------------------------------------------------------
 
--- Notes the Ack in `frame` as a sign for the last requests of a flow. Gives whether it is the only trace of their answer.
-local function note_sign(flow, frame)
-  local last = flow.waiting[#flow.waiting]
-  if not last or may_be_answered(last) then
-    return false
+-- Returns the newest request of a flow if nothing suggests that it was answered, and otherwise nil.
+local function newest_if_unanswered(flow)
+  local newest = flow.waiting[#flow.waiting]
+  if newest and not may_be_answered(newest) then
+    return newest
   end
-  for _, request in ipairs(flow.waiting) do
-    if last.time - request.time <= TOGETHER and not may_be_answered(request) then
-      request.sign = last.fragment_in and "its first fragment is in frame " .. last.fragment_in
-        or "the Ack for it is in frame " .. frame
-      doubt(request)
-    end
-  end
-  return not last.fragment_in
+  return nil
 end
 
--- The first pass ----------------------------------------------------------------------------------------------------------
+-- Records that the last burst of requests in a flow was answered, as the Ack in `ack_frame` shows. Returns true if there was
+-- such a burst and the capture doesn't even have a fragment of its answer.
+local function note_sign(flow, ack_frame)
+  local newest = newest_if_unanswered(flow)
+  if not newest then
+    return false
+  end
+  local sign = "the Ack for it is in frame " .. ack_frame
+  if newest.fragment_in then
+    sign = "its first fragment is in frame " .. newest.fragment_in
+  end
+  for _, request in ipairs(flow.waiting) do
+    if newest.time - request.time <= BURST_WINDOW and not may_be_answered(request) then
+      request.sign = sign
+      mark_in_doubt(request)
+    end
+  end
+  return not newest.fragment_in
+end
 
-local function note_answer(answer, repeated)
-  local flow, sender = asking_flow(answer), answer.flow.sender
-  local waiting, is_ack = flow.waiting, ANSWERED_TYPE[answer.kind] == SYN_ACK
-  has_answers = true
-  end_silence(flow)
+-- Records the first IP fragment of a message of type `kind`.
+local function note_fragment(from, to, kind, frame)
+  local request_type = ANSWERED_TYPE[kind]
+  if not request_type then
+    return
+  end
+  Gaps.note_answer_seen()
+  local flow = flow_of(to, from, request_type)
+  local request = newest_if_unanswered(flow)
+  if request and not request.fragment_in then
+    request.fragment_in = frame
+  end
 
-  local first, last = candidates(waiting, answer, repeated)
-  local is_prompt = last > 0 and answer.time - waiting[last].time <= TOGETHER
-  local lacks_syn_ack = is_ack and not is_prompt and note_sign(flow_of(answer.from, answer.to, SYN), answer.frame)
-  local lacks_request = last == 0 or first == 1 and last <= #flow.answers and not flow.passed_over
-  if lacks_syn_ack or lacks_request and answer.time - first_sighting.time > WARM_UP then
-    note_gap(answer)
+  local is_ack = request_type == SYN_ACK
+  if is_ack and request then
+    note_sign(flow, frame)
+  elseif is_ack then -- the SynAck is missing as well, so this vouches for the Syn
+    note_sign(flow_of(from, to, SYN), frame)
+  end
+end
+
+-- Applying the rules to each message --------------------------------------------------------------------------------------
+
+-- Gives an answer to its candidates, flow.waiting[first..last].
+local function accept_answer(flow, first, last, answer, echoed, may_link)
+  local request = flow.waiting[first]
+  if first > 1 then
+    skip_requests(flow, first - 1)
+  end
+
+  local heartbeat_matches = echoed and request.heartbeat == echoed
+  if answer.time - request.time > BURST_WINDOW and not heartbeat_matches then
+    answer.is_guessed = true
+  end
+  if request.heartbeat and not is_outdated(request, flow) then
+    flow.newest_answered = request
+    flow.answered_generation = request.from.generation
+  end
+  local responder = answer.flow.sender
+  responder.last_answered_frame = max(responder.last_answered_frame, request.frame)
+
+  link(flow, last - first + 1, answer, may_link)
+end
+
+local function note_answer(answer, echoed)
+  local flow = open_request_flow(answer)
+  local waiting = flow.waiting
+  Gaps.note_answer_seen()
+  Silence.reset(flow)
+  local first, last = find_candidates(waiting, answer, echoed)
+
+  -- Unless an Ack closely follows a SynAck, it may be the answer to a SynAck that the capture missed.
+  local is_ack = ANSWERED_TYPE[answer.kind] == SYN_ACK
+  local is_prompt = last > 0 and answer.time - waiting[last].time <= BURST_WINDOW
+  local syn_ack_is_missing = false
+  if is_ack and not is_prompt then
+    syn_ack_is_missing = note_sign(flow_of(answer.from, answer.to, SYN), answer.frame)
+  end
+
+  local is_surplus = first == 1 and last <= #flow.answers and not flow.skipped
+  local request_is_missing = last == 0 or is_surplus
+  local is_warmed_up = answer.time - first_sighting.time > WARM_UP -- or else the request may predate the capture
+  if syn_ack_is_missing or (request_is_missing and is_warmed_up) then
+    Gaps.note_gap(answer)
   end
 
   if first <= last then
-    local request = waiting[first]
-    if first > 1 then
-      pass_over(flow, first - 1)
-    end
-    if answer.time - request.time > TOGETHER and not (repeated and request.heartbeat == repeated) then
-      answer.is_guessed = true
-    end
-    if request.heartbeat and not is_outdated(request, flow) then
-      flow.newest_answered, flow.answered_generation = request, request.from.generation
-    end
-    sender.has_read = max(sender.has_read, request.frame)
-    link(flow, last - first + 1, answer, not lacks_syn_ack)
-  elseif last > 0 then
-    doubt(waiting[last])
+    accept_answer(flow, first, last, answer, echoed, not syn_ack_is_missing)
+  elseif last > 0 then -- only requests that rule 1 has ruled out are waiting
+    mark_in_doubt(waiting[last])
   elseif not is_ack and not answer.original then
     doubt_last_round(answer)
   end
 end
 
 local function note_request(request, flow)
-  local waiting, from, to = flow.waiting, request.from, request.to
+  local waiting = flow.waiting
   drop_answered(flow, request.time)
-  if waiting[1] and #flow.answers >= #waiting or #waiting == MAX_WAITING then
+  local all_are_answered = #waiting > 0 and #flow.answers >= #waiting
+  if all_are_answered or #waiting == MAX_WAITING then
     drop(flow, max(#flow.answers, 1))
   end
+
   if request.heartbeat and is_outdated(request, flow) then
     request.is_in_doubt = true
-    if waiting[1] and request.heartbeat < (waiting[#waiting].heartbeat or 0) then
-      return -- rule 1 needs the Syns in their order
+    local newest = waiting[#waiting]
+    if newest and request.heartbeat < (newest.heartbeat or 0) then
+      return -- rule 1 needs the queue to be sorted by heartbeat
     end
   end
+
   waiting[#waiting + 1] = request
   if request.kind == SYN then
     add_to_round(flow.sender, request)
   end
-  if from.generation and from.generation == to.generation then
-    doubt(request) -- the answer of a node to itself need not pass the place of the capture
+  local sender = request.from.generation
+  if sender and sender == request.to.generation then
+    mark_in_doubt(request) -- a node's answer to itself may never pass the point of capture
   end
-  note_silence(request, flow)
+  Silence.note_request(request, flow)
 end
 
--- Notes a message, and gives its sighting. `heartbeat`: that of the exchange's initiator, if the message's digest shows it.
+-- Records a message during the first pass, and returns its sighting. `heartbeat` is the heartbeat of the node that started
+-- the handshake, if the message's digest has it.
 local function note_message(message, from, to, time, heartbeat)
-  local kind, digest = message.values.type, message.lists.digest
+  local kind = message.values.type
   local flow = flow_of(from, to, kind)
-  local sighting = setmetatable({ frame = message.frame, time = time, response = nil }, flow.inherited)
+  -- `response = nil` reserves a slot, so that the table doesn't have to grow later.
+  local sighting = setmetatable({ frame = message.frame, time = time, response = nil }, flow.sighting_metatable)
   if kind == SYN then
     sighting.heartbeat = heartbeat
   end
   Sightings.put(message.frame, sighting)
-  first_sighting, last_sighting = first_sighting or sighting, sighting
+  first_sighting = first_sighting or sighting
+  last_sighting = sighting
 
-  local is_cut = message.error_code == "cut" -- so its bytes cannot be compared
-  local original = not is_cut and find_original(sighting, message.bytes, digest and digest.entries)
+  local original
+  if message.error_code ~= "cut" then -- truncated messages can differ in the part that we don't have
+    local digest = message.lists.digest
+    original = find_original(sighting, message.bytes, digest and digest.entries)
+  end
   if original then
     sighting.original = original
     if ANSWERED_TYPE[kind] and original.flow == flow then
@@ -444,8 +460,11 @@ local function note_message(message, from, to, time, heartbeat)
       return sighting
     end
   end
+
   recent_count = recent_count + 1
-  recent[recent_count % MAX_BETWEEN], recent_bytes[recent_count % MAX_BETWEEN] = sighting, message.bytes
+  local slot = recent_count % COPY_LOOKBACK
+  recent_sightings[slot] = sighting
+  recent_bytes[slot] = message.bytes
 
   if ANSWERED_TYPE[kind] then
     note_answer(sighting, heartbeat)
@@ -456,80 +475,27 @@ local function note_message(message, from, to, time, heartbeat)
   return sighting
 end
 
-local function note_fragment(from, to, kind, frame)
-  if not ANSWERED_TYPE[kind] then
-    return
-  end
-  has_answers = true
-  local flow = flow_of(to, from, ANSWERED_TYPE[kind])
-  local last = flow.waiting[#flow.waiting]
-  local is_awaited = last and not may_be_answered(last)
-  if is_awaited then
-    last.fragment_in = last.fragment_in or frame
-  end
-  if ANSWERED_TYPE[kind] == SYN_ACK then
-    note_sign(is_awaited and flow or flow_of(from, to, SYN), frame)
-  end
-end
-
--- Ends a frame. If a message before it had its number, a read filter has rejected that one.
+-- Called at the end of each frame in the first pass. When a read filter (tshark -R) rejects a frame, Wireshark reuses its
+-- number for the next one. So if an earlier message had this frame's number, that message was filtered out.
 local function end_frame(frame)
-  local earlier = last_of_ended_frames
+  local earlier = last_before_this_frame
   if earlier and earlier.frame == frame then
-    earlier.is_rejected = true
-    Sightings.put(frame, last_sighting ~= earlier and last_sighting or nil)
+    earlier.is_filtered_out = true
+    local frame_has_message = last_sighting ~= earlier
+    Sightings.put(frame, frame_has_message and last_sighting or nil)
   end
-  last_of_ended_frames = last_sighting
+  last_before_this_frame = last_sighting
 end
 
--- Results. `is_visited`: the first pass is over -----------------------------------------------------------------------------
-
--- The sighting that this one is a copy of, or nil. A node may also send one Syn twice: then both get an answer, or none.
-local function original_of(sighting, is_visited)
-  local original = sighting.original
-  if not original or original.is_rejected then
-    return nil
-  end
-  local may_be_sent_twice = sighting.kind == SYN and original.flow == sighting.flow
-  if may_be_sent_twice and (not is_visited or sighting.response or not sighting.is_in_doubt) then
-    return nil
-  end
-  return original
-end
-
--- The seconds between a request and its response; nil without one of them. Near a gap, only heartbeats can prove a late pair.
-local function response_time(request, response)
-  local seconds = request and response and response.time - request.time
-  if seconds and response.is_guessed and seconds > late_after() and gap_near(gaps, response, EXCUSES_LOSS) then
-    return nil
-  end
-  return seconds
-end
-
--- What has become of a request: "in time" or "late", with the seconds; "not captured"; "unanswered"; or "unknown". In the first
--- pass, an answer may still come. There, a request to a silent node is "silent".
-local function outcome(request, is_visited)
-  local seconds, original = response_time(request, request.response), request.original
-  if seconds then
-    return seconds > late_after() and "late" or "in time", seconds
-  elseif request.sign and not (request.response or original and original.response) then
-    return "not captured"
-  elseif may_be_answered(request) or original and original.flow ~= request.flow then
-    return "unknown"
-  elseif abs(last_sighting.time - request.time) > late_after() or is_visited and request.silent_since then
-    return excuse_for(request) and "not captured" or "unanswered"
-  end
-  return request.silent_since and not excuse_for(request) and "silent" or "unknown"
-end
-
--- The words that explain the outcome "not captured".
-local function why_not_captured(request)
-  return request.sign or (has_answers and Constants.LACKS_REQUEST or Constants.LACKS_ANSWERS) .. excuse_for(request).frame
+-- Returns the time of the last message that the first pass has seen so far.
+local function last_message_time()
+  return last_sighting.time
 end
 
 return {
-  forget_sightings = forget_sightings, note_message = note_message, note_fragment = note_fragment, end_frame = end_frame,
-  sighting_in = Sightings.get, original_of = original_of, response_time = response_time, may_be_answered = may_be_answered,
-  outcome = outcome, why_not_captured = why_not_captured, late_after = late_after,
-  ANSWERED_TYPE = ANSWERED_TYPE, IS_REQUEST = IS_REQUEST,
+  end_frame = end_frame,
+  forget = forget,
+  last_message_time = last_message_time,
+  note_fragment = note_fragment,
+  note_message = note_message,
 }

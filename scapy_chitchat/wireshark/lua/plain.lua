@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- The end of a message's dissection, for a protocol whose messages tell nothing about each other.
+-- Takes the place of conversation.lua for protocols other than chitchat, where each message stands on its own.
 
 local Constants, Findings = require("constants"), require("findings")
 

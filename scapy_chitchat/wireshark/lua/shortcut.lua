@@ -1,28 +1,37 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Most digests name the same nodes as a recent one, and differ only in the numbers behind each node. Such a digest is
--- not read: it shares `entries` (checks.lua) with the recent one, and skips the checks. So SHORTCUTS.digest must return nil
--- for numbers that a check reports.
+-- A fast path for digests. Most of them list the same nodes as a recent digest, and only the numbers at the end of each entry
+-- differ. We don't read such a digest: it shares `entries` with the recent one, and skips checks.lua. So if you add a check on
+-- those numbers, SHORTCUTS.digest must return nil whenever that check would report something.
 
 local Checks, Lists = require("checks"), require("lists")
 local NUMBERS_SIZE, SHORTCUTS = Checks.NUMBERS_SIZE, Lists.SHORTCUTS
 local sub = string.sub
 
-local MAX_DIGESTS = 64
-local RECENT_DIGESTS = {}
+-- A digest's slot is its number of entries modulo SLOTS. A digest in a stream has no count, so we use the stream's length.
+local SLOTS = 64
+local recent_entries = {}
 
 local function forget_digests()
-  RECENT_DIGESTS = {}
+  recent_entries = {}
 end
 
 function SHORTCUTS.digest(reader, start, count)
   local bytes, digest = reader.bytes, reader.list
-  local entries = RECENT_DIGESTS[(count or #bytes) % MAX_DIGESTS]
-  if not entries or entries.version ~= reader.message.values.version or entries.stop > #bytes then
-    return nil
-  elseif count and count ~= #entries or not count and entries.stop < #bytes then
+  local entries = recent_entries[(count or #bytes) % SLOTS]
+  if not entries or entries.version ~= reader.message.values.version then
     return nil
   end
+  local has_same_length
+  if count then
+    has_same_length = count == #entries and entries.stop <= #bytes
+  else
+    has_same_length = entries.stop == #bytes
+  end
+  if not has_same_length then
+    return nil
+  end
+
   local at = start
   for index = 1, #entries do
     local heartbeat_at = entries.heartbeats_at[index]
@@ -35,12 +44,18 @@ function SHORTCUTS.digest(reader, start, count)
   return at
 end
 
--- Keeps a digest that was read entry by entry, if its message has no findings.
+-- Remembers a digest that was read entry by entry, unless its message has findings.
 local function keep_digest(message, digest)
   local entries = digest.entries
-  if entries and not entries.version and not entries.has_extra_fields and not message.remarks then
+  if not entries or entries.has_extra_fields or message.remarks then
+    return
+  end
+  local is_already_kept = entries.version ~= nil
+  if not is_already_kept then
     entries.version = message.values.version
-    RECENT_DIGESTS[(digest.bytes == message.bytes and #entries or #digest.bytes) % MAX_DIGESTS] = entries
+    local is_in_stream = digest.bytes ~= message.bytes
+    local length = is_in_stream and #digest.bytes or #entries
+    recent_entries[length % SLOTS] = entries
   end
 end
 

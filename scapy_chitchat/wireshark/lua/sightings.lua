@@ -1,10 +1,26 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Where pairing.lua keeps its sightings, by frame. Nearly all of them are part of an uneventful exchange of a Syn, a SynAck and
--- an Ack. Such an exchange is packed into one list, which takes a third of the memory.
+-- Stores the sightings by frame number. A *sighting* is what the first pass remembers about one message:
+--
+--   frame, time          its frame number, and the seconds since the start of the capture
+--   kind                 its message type
+--   from, to, flow       its two speakers (names.lua) and its flow (flows.lua)
+--   request, response    the sightings that it is linked with
+--   original             the sighting that it is a copy of
+--   heartbeat            for a Syn: its sender's own heartbeat
+--   is_in_doubt          it may have been answered, even if it has no `response`
+--   is_guessed           it is a slow answer, and no heartbeat confirms its `request`
+--   fragment_in          the frame with the first fragment of its answer
+--   sign                 if there is only indirect evidence of its answer: a description of that evidence
+--   silent_since         if its destination was already silent: the frame in which the silence began
+--   is_part_of_silence   it is in a run of unanswered requests that amounted to silence
+--   is_filtered_out      a read filter rejected its frame, so its frame number now belongs to another
+--
+-- Nearly all sightings are part of an uneventful handshake. Once their links are final, the three are packed into one flat
+-- list, which takes a third of the memory.
 
-local VALUES = 3 -- of each sighting in that list: its metatable, its frame and its time
-local by_frame
+local SLOTS_PER_SIGHTING = 3 -- in a packed handshake: metatable, frame and time
+local by_frame -- each value is a sighting or a packed handshake
 
 local function forget()
   by_frame = {}
@@ -14,11 +30,16 @@ local function put(frame, sighting)
   by_frame[frame] = sighting
 end
 
-local function can_be_packed(sighting)
-  return by_frame[sighting.frame] == sighting and not (sighting.original or sighting.silent_since or sighting.is_guessed)
+local function may_be_answered(request)
+  return request.response ~= nil or request.is_in_doubt
 end
 
--- Packs three sightings whose links will not change any more, unless there is more to show of them.
+local function can_be_packed(sighting)
+  local has_more_to_show = sighting.original or sighting.silent_since or sighting.is_guessed
+  return by_frame[sighting.frame] == sighting and not has_more_to_show
+end
+
+-- Packs a handshake whose links are final, unless that would lose something that we have to show.
 local function pack(syn, syn_ack, ack)
   if can_be_packed(syn) and can_be_packed(syn_ack) and can_be_packed(ack) then
     local packed = {
@@ -30,23 +51,30 @@ local function pack(syn, syn_ack, ack)
   end
 end
 
-local function get(frame)
-  local kept = by_frame[frame]
-  if not kept or kept.frame then
-    return kept
-  end
-  local wanted, request
-  for at = 1, #kept, VALUES do
-    local sighting = setmetatable({ frame = kept[at + 1], time = kept[at + 2], request = request }, kept[at])
-    if request then
-      request.response = sighting
+-- Rebuilds the three linked sightings of a packed handshake, and returns the one for `frame`.
+local function unpack_sighting(packed, frame)
+  local wanted, previous
+  for slot = 1, #packed, SLOTS_PER_SIGHTING do
+    local sighting = setmetatable({ frame = packed[slot + 1], time = packed[slot + 2], request = previous }, packed[slot])
+    if previous then
+      previous.response = sighting
     end
     if sighting.frame == frame then
       wanted = sighting
     end
-    request = sighting
+    previous = sighting
   end
   return wanted
 end
 
-return { forget = forget, put = put, pack = pack, get = get }
+-- Returns the sighting in a frame, or nil.
+local function get(frame)
+  local stored = by_frame[frame]
+  local is_packed = stored and not stored.frame
+  if is_packed then
+    return unpack_sighting(stored, frame)
+  end
+  return stored
+end
+
+return { forget = forget, get = get, may_be_answered = may_be_answered, pack = pack, put = put }

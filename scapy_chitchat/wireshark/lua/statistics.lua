@@ -1,598 +1,514 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Statistics over the messages of a capture: `tshark -q -z chitchat,members` prints them, Wireshark shows them in a window
--- (Tools, Chitchat). It is the same tap, which is only there from when somebody asks.
+-- Defines the statistics, such as `tshark -q -z chitchat,members`. tap.lua runs them. The "prefixes" statistic is the simplest
+-- one to copy from. Each has:
 --
--- A tap sees the fields that its filter names, because the dissector then shows these. An extractor (Field.new) would have
--- to be there before the first packet, and be looked for in each, whether or not anybody wants statistics.
-
-local Addresses, Constants, Conversation = require("addresses"), require("constants"), require("conversation")
-local Fields, Names, Pairing, Protocol = require("fields"), require("names"), require("pairing"), require("protocol")
-local Tables, Values, Verdicts = require("tables"), require("values"), require("verdicts")
-local BAD_CLUSTER, IS_REQUEST, NAMES = Constants.BAD_CLUSTER, Pairing.IS_REQUEST, Fields.NAMES
-local EXPERTS = Protocol.EXPERTS
-local format, gsub, sub, concat = string.format, string.gsub, string.sub, table.concat
-
--- Of each statistic: name, title, fields (all that it reads, by filter names without "chitchat."), start. Some have `show`,
--- the name of a filter for the messages concerned, or `by_node`: they can be had of one node.
+--   name, title   for the -z option, and for the menu
+--   fields        the fields that it reads, as filter names without "chitchat."
+--   by_node       true if it can be limited to one node, as in `-z chitchat,keys=alice`
+--   button        optional: the label of a display filter (Constants.FILTERS) that its window has a button for
+--   start(node)   returns a fresh *collector*
 --
--- start(node) gives functions: `on`, by name of a field, called when it comes; `finish`, called behind each packet; and `text`,
--- which gets a writer of tables.lua. The first two get the packet: frame, time (seconds in the capture), size, the speakers
--- `from` and `to`, node (the one that is asked for, if any), and `last`, the fields that came so far by name.
--- Fields come in the order of the tree: an item is complete with its last one, and what a Node operation says holds for the
--- operations up to the next.
-local STATISTICS = {}
+-- A collector has up to three members:
+--
+--   on_field        functions by field name, each called with the packet whenever that field occurs
+--   on_packet       called with the packet after its last field
+--   render(write)   returns the text; `write` formats one table (tables.lua)
+--
+-- A packet has its `frame`, `time`, `size` (in on_packet only), the speakers `from` and `to`, the `node` that was asked for,
+-- and the `latest` occurrence of each field so far. Fields arrive in tree order. So to handle a whole item, such as a digest
+-- entry, wait for its last field and read the others from `latest`.
+--
+-- In a row, capitalized keys such as `Count` or `["Last Beat"]` are the columns that get printed.
 
-local function new_statistic(name, title, fields)
-  local new = { name = name, title = title, fields = fields }
-  STATISTICS[#STATISTICS + 1] = new
-  return new
+local Constants = require("constants")
+local Fields = require("fields")
+local Flows = require("flows")
+local Grouping = require("grouping")
+local Protocol = require("protocol")
+local Sightings = require("sightings")
+local Silence = require("silence")
+local Tables = require("tables")
+local Values = require("values")
+local Verdicts = require("verdicts")
+
+local format, gsub, sub, insert = string.format, string.gsub, string.sub, table.insert
+local key_of, row_of, rows_by_node = Grouping.key_of, Grouping.row_of, Grouping.rows_by_node
+local BAD_CLUSTER, IS_REQUEST = Constants.BAD_CLUSTER, Flows.IS_REQUEST
+local EXPERTS, NAMES = Protocol.EXPERTS, Fields.NAMES
+
+local MAX_NAME_LENGTH = 200 -- bytes shown of a node ID, cluster ID or key
+local MAX_VALUE_LENGTH = 80 -- bytes shown of a value
+local YEAR_2100 = 4102444800
+local UNUSUAL_CHARACTER = "[^ -~][\128-\191]?[\128-\191]?[\128-\191]?" -- anything but printable ASCII, with its UTF-8 tail
+
+local function field_value(packet, name)
+  local field_info = packet.latest[name]
+  return field_info and field_info.value
 end
 
-local function value(packet, name)
-  local info = packet.last[name]
-  return info and info.value
+-- Returns a string field, escaped but at its full length, since keys may only differ at the end. Values.printable() would
+-- shorten it, so we call that on one character at a time.
+local function field_text(packet, name)
+  return (gsub(field_value(packet, name) or "", UNUSUAL_CHARACTER, Values.printable))
 end
 
--- The whole text of a field. `printable` gets single characters, because it shortens, and keys may differ only at their end.
-local function words(packet, name)
-  return (gsub(value(packet, name) or "", "[^ -~][\128-\191]?[\128-\191]?[\128-\191]?", Values.printable))
+local function is_selected(packet, node)
+  return not packet.node or node == packet.node
 end
 
-local function key_of(...)
-  return concat({ ... }, "\0")
+local function shortened(text, max_length)
+  max_length = max_length or MAX_NAME_LENGTH
+  if #text <= max_length then
+    return text
+  end
+  local head = gsub(sub(text, 1, max_length), "[\192-\255][\128-\191]*$", "") -- don't end in the middle of a character
+  return head .. "..."
 end
 
--- A generation_id, as a date where it counts seconds since 1970, or thousandths and so on.
+-- Formats a generation ID as a date if it looks like a Unix time in seconds, milliseconds, microseconds or nanoseconds.
 local function generation_text(generation_id)
   local digits = tostring(generation_id)
-  local seconds = #digits >= 10 and (#digits - 10) % 3 == 0 and tonumber(sub(digits, 1, 10))
-  if not seconds or seconds < Constants.EARLIEST_TIME or seconds >= 4102444800 then -- from 2015 to 2099
+  local fraction_digits = #digits - 10
+  if fraction_digits < 0 or fraction_digits % 3 ~= 0 then
+    return digits
+  end
+  local seconds = tonumber(sub(digits, 1, 10))
+  if seconds < Constants.EARLIEST_TIME or seconds >= YEAR_2100 then
     return digits
   end
   return os.date("!%Y-%m-%d %H:%M:%SZ", seconds)
 end
 
--- The row of this key, made of `new` where there is none.
-local function row_of(rows, key, new)
-  rows[key] = rows[key] or new
-  return rows[key]
-end
+-- Messages ----------------------------------------------------------------------------------------------------------------
 
-local ENDS = { "from", "to" }
+local messages = { name = "messages", title = "Messages and bytes", fields = { "type", "version" } }
 
--- Groups entries into rows. An entry has a `frame`, perhaps a `kind`, and any of the speakers `from` and `to`. A row has the
--- `entries` with the same `kind` and the same `ends`: the addresses, and the names of their owners at those frames. Later frames
--- can reveal a name, so this is done only when the table is written.
-local function grouped(entries)
-  local rows = {}
-  for _, entry in ipairs(entries) do
-    local key, ends = tostring(entry.kind), {}
-    for _, column in ipairs(ENDS) do
-      local speaker = entry[column]
-      if speaker then
-        ends[column] = { address = speaker.address, name = Names.name_at(speaker, entry.frame) or speaker.address }
-        key = key_of(key, speaker.address, ends[column].name)
-      end
-    end
-    table.insert(row_of(rows, key, { kind = entry.kind, ends = ends, entries = {} }).entries, entry)
-  end
-  return rows
-end
-
--- The grouped entries, with the labels `from` and `to`. A name that was at several addresses gets the address too. With `node`,
--- gives only the rows from or to that node.
-local function rows_by_node(entries, node)
-  local rows, chosen, first_at, has_moved = grouped(entries), {}, {}, {}
-  for _, row in pairs(rows) do
-    for _, owner in pairs(row.ends) do
-      first_at[owner.name] = first_at[owner.name] or owner.address
-      has_moved[owner.name] = has_moved[owner.name] or first_at[owner.name] ~= owner.address
-    end
-  end
-  for key, row in pairs(rows) do
-    for column, owner in pairs(row.ends) do
-      row[column] = has_moved[owner.name] and format("%s (%s)", owner.name, owner.address) or owner.name
-      if node == owner.name then
-        chosen[key] = row
-      end
-    end
-  end
-  return node and chosen or rows
-end
-
-local LONGEST_NAME, LONGEST_VALUE = 200, 80 -- bytes that are shown of a name or key, and of a value
-
-local function shortened(text, longest)
-  longest = longest or LONGEST_NAME
-  if #text <= longest then
-    return text
-  end
-  return gsub(sub(text, 1, longest), "[\192-\255][\128-\191]*$", "") .. "..."
-end
-
----------------------------------------------------------------------------------------------------------------------------
-
-local messages = new_statistic("messages", "Messages and bytes", { "type", "version" })
+local MESSAGE_COLUMNS = { "Count", "Bytes", "Average", "Max" }
 
 local function count_message(row, size)
-  row.Count, row.Bytes = (row.Count or 0) + 1, (row.Bytes or 0) + size
+  row.Count = (row.Count or 0) + 1
+  row.Bytes = (row.Bytes or 0) + size
   row.Max = math.max(row.Max or 0, size)
   row.Average = math.floor(row.Bytes / row.Count + 0.5)
 end
 
-function messages.start()
-  local by_type, entries = {}, {}
-  return {
-    finish = function(packet)
-      local kind = NAMES.type[value(packet, "type")] or "unknown"
-      local version = NAMES.version[value(packet, "version")] or "unknown"
-      count_message(row_of(by_type, kind .. version, { type = kind, version = version }), packet.size)
-      entries[#entries + 1] = { frame = packet.frame, from = packet.from, to = packet.to, size = packet.size }
-    end,
-    text = function(write)
-      local by_pair = rows_by_node(entries)
-      for _, row in pairs(by_pair) do
-        for _, entry in ipairs(row.entries) do
-          count_message(row, entry.size)
-        end
-      end
-      local columns = { "Count", "Bytes", "Average", "Max" }
-      local types = Tables.sorted(by_type, "-Count", "type", "version")
-      local pairs = Tables.sorted(by_pair, "from", "-Count", "to")
-      return write("Messages by type", "Type", columns, types, function(row)
-        return format("%s (%s)", row.type, row.version)
-      end) .. write("Messages by node", "Source / Destination", columns, pairs, function(row)
-        return row.from, row.to
-      end)
-    end,
-  }
+local function render_messages_by_type(write, rows)
+  local sorted = Tables.sorted(rows, "-Count", "type", "version")
+  return write("Messages by type", "Type", MESSAGE_COLUMNS, sorted, function(row)
+    return format("%s (%s)", row.type, row.version)
+  end)
 end
 
----------------------------------------------------------------------------------------------------------------------------
-
-local answers = new_statistic("answers", "Answers and response times", { "type" })
-answers.by_node, answers.show = true, "Unanswered"
-
--- The times that half, 90 % and 99 % of the answers took at most, and the longest, in milliseconds.
-local function add_times(row)
-  table.sort(row.times)
-  for name, share in pairs({ Median = 0.5, ["90%"] = 0.9, ["99%"] = 0.99, Max = 1 }) do
-    row[name] = row.times[math.ceil(#row.times * share)]
-  end
-end
-
-local COLUMN_OF = { ["in time"] = "Answered", late = "Late", unanswered = "Unanswered" }
-
--- Counts what has become of a row's requests by now.
-local function count_outcomes(row)
-  row.times, row.Sent, row.Answered, row.Late, row.Refused, row.Unanswered, row.Unknown = {}, 0, 0, 0, 0, 0, 0
-  for _, request in ipairs(row.entries) do
-    if not Pairing.original_of(request, true) then
-      local result, seconds = Pairing.outcome(request, true)
-      local column = seconds and request.response.kind == BAD_CLUSTER and "Refused" or COLUMN_OF[result] or "Unknown"
-      row.Sent, row[column] = row.Sent + 1, row[column] + 1
-      row.times[#row.times + 1] = seconds and math.floor(seconds * 1e9 + 0.5) / 1e6
+local function render_messages_by_node(write, entries)
+  local rows = rows_by_node(entries)
+  for _, row in pairs(rows) do
+    for _, entry in ipairs(row.entries) do
+      count_message(row, entry.size)
     end
   end
+  local sorted = Tables.sorted(rows, "from", "-Count", "to")
+  return write("Messages by node", "Source / Destination", MESSAGE_COLUMNS, sorted, function(row)
+    return row.from, row.to
+  end)
+end
+
+function messages.start()
+  local rows_by_type, entries = {}, {}
+  local function on_packet(packet)
+    local kind = NAMES.type[field_value(packet, "type")] or "unknown"
+    local version = NAMES.version[field_value(packet, "version")] or "unknown"
+    local row = row_of(rows_by_type, kind .. version, { type = kind, version = version })
+    count_message(row, packet.size)
+    insert(entries, { frame = packet.frame, from = packet.from, to = packet.to, size = packet.size })
+  end
+  local function render(write)
+    return render_messages_by_type(write, rows_by_type) .. render_messages_by_node(write, entries)
+  end
+  return { on_packet = on_packet, render = render }
+end
+
+-- Answers -----------------------------------------------------------------------------------------------------------------
+
+local answers = {
+  name = "answers", title = "Answers and response times", fields = { "type" }, by_node = true, button = "Unanswered",
+}
+
+local OUTCOME_COLUMNS = { "Sent", "Answered", "Late", "Refused", "Unanswered", "Unknown" }
+local COLUMN_BY_OUTCOME = { ["in time"] = "Answered", late = "Late", unanswered = "Unanswered" }
+local TIME_COLUMNS = { "Median", "90%", "99%", "Max" }
+local QUANTILES = { Median = 0.5, ["90%"] = 0.9, ["99%"] = 0.99, Max = 1 }
+
+-- Fills in a row's outcome columns and, if any of its requests were answered, its time columns.
+local function tally_requests(row)
+  for _, column in ipairs(OUTCOME_COLUMNS) do
+    row[column] = 0
+  end
+  local milliseconds = {}
+  for _, request in ipairs(row.entries) do
+    local is_copy = Verdicts.original_of(request, true)
+    if not is_copy then
+      local outcome, seconds = Verdicts.outcome(request, true)
+      local column = COLUMN_BY_OUTCOME[outcome] or "Unknown"
+      if seconds then
+        insert(milliseconds, math.floor(seconds * 1e9 + 0.5) / 1e6)
+        if request.response.kind == BAD_CLUSTER then
+          column = "Refused"
+        end
+      end
+      row.Sent = row.Sent + 1
+      row[column] = row[column] + 1
+    end
+  end
+
+  table.sort(milliseconds)
+  for column, quantile in pairs(QUANTILES) do
+    row[column] = milliseconds[math.ceil(#milliseconds * quantile)]
+  end
+end
+
+local function request_labels(row)
+  return format("%s to %s", row.type, row.to), row.from
+end
+
+local function render_answers(write, requests, node)
+  local rows, timed_rows = {}, {}
+  local problems_by_destination = {} -- so that the least responsive node comes first
+  for key, row in pairs(rows_by_node(requests, node)) do
+    row.type = NAMES.type[row.kind]
+    tally_requests(row)
+    problems_by_destination[row.to] = (problems_by_destination[row.to] or 0) + row.Unanswered + row.Late
+    if row.Sent > 0 then
+      rows[key] = row
+    end
+    if row.Max then
+      timed_rows[key] = row
+    end
+  end
+  for _, row in pairs(rows) do
+    row.problems = problems_by_destination[row.to]
+  end
+
+  local limit = Values.duration_text(Silence.late_after())
+  local title = format("Requests (Late: over %s; Refused: BadCluster; Unknown: can't tell)", limit)
+  local worst_first = Tables.sorted(rows, "-problems", "to", "type", "-Unanswered", "from")
+  local by_name = Tables.sorted(timed_rows, "to", "type", "from")
+  return write(title, "Request / Source", OUTCOME_COLUMNS, worst_first, request_labels)
+    .. write("Response times (ms)", "Request / Source", TIME_COLUMNS, by_name, request_labels)
 end
 
 function answers.start(node)
-  local requests = {}
-  return {
-    finish = function(packet)
-      local sighting = Pairing.sighting_in(packet.frame)
-      if sighting and IS_REQUEST[sighting.kind] then
-        requests[#requests + 1] = sighting
-      end
-    end,
-    text = function(write)
-      local chosen, timed, missed = rows_by_node(requests, node), {}, {} -- missed: late and unanswered requests by destination
-      for _, row in pairs(chosen) do
-        row.type = NAMES.type[row.kind]
-        count_outcomes(row)
-        missed[row.to] = (missed[row.to] or 0) + row.Unanswered + row.Late
-      end
-      for key, row in pairs(chosen) do
-        add_times(row)
-        row.missed, timed[key], chosen[key] = missed[row.to], row.Max and row, row.Sent > 0 and row or nil
-      end
-      local function text(title, columns, sorted)
-        return write(title, "Request / Source", columns, sorted, function(row)
-          return format("%s to %s", row.type, row.to), row.from
-        end)
-      end
-      local late = Conversation.duration(Pairing.late_after())
-      return text(
-        format("Requests (Late: over %s; Refused: BadCluster; Unknown: can't tell)", late),
-        { "Sent", "Answered", "Late", "Refused", "Unanswered", "Unknown" },
-        Tables.sorted(chosen, "-missed", "to", "type", "-Unanswered", "from")
-      ) .. text("Response times (ms)", { "Median", "90%", "99%", "Max" }, Tables.sorted(timed, "to", "type", "from"))
-    end,
-  }
-end
-
----------------------------------------------------------------------------------------------------------------------------
-
-local members = new_statistic("members", "Cluster members", {
-  "cluster_id", "node_digest.node_id", "node_digest.generation_id", "node_digest.ip_version", "node_digest.ip",
-  "node_digest.ipv6", "node_digest.port", "node_digest.heartbeat", "node_digest.last_gc_version", "node_digest.max_version",
-})
-members.by_node = true
-
-local function take_entry(runs, packet)
-  local function told(name)
-    return value(packet, "node_digest." .. name)
-  end
-  local node, run, heartbeat = words(packet, "node_digest.node_id"), told("generation_id"), told("heartbeat")
-  if packet.node and node ~= packet.node then
-    return
-  end
-  local is_v4 = told("ip_version") == 4
-  local address = format(is_v4 and "%s:%s" or "[%s]:%s", tostring(told(is_v4 and "ip" or "ipv6")), told("port"))
-  local row = row_of(runs, key_of(node, tostring(run), address), {
-    node = node, run = run, address = address, cluster = "", Frame = packet.frame, Heartbeat = heartbeat,
-    ["Last Beat"] = packet.time,
-  })
-  packet.entries = packet.entries or {}
-  table.insert(packet.entries, row)
-  if row.Heartbeat < heartbeat then
-    row.Heartbeat, row["Last Beat"] = heartbeat, packet.time
-  end
-  for column, name in pairs({ ["Max Version"] = "max_version", ["GC Version"] = "last_gc_version" }) do
-    if not row[column] or row[column] < told(name) then
-      row[column] = told(name)
+  local requests = {} -- sightings, which already have the fields that grouping.lua needs
+  local function on_packet(packet)
+    local sighting = Sightings.get(packet.frame)
+    if sighting and IS_REQUEST[sighting.kind] then
+      insert(requests, sighting)
     end
   end
+  local function render(write)
+    return render_answers(write, requests, node)
+  end
+  return { on_packet = on_packet, render = render }
+end
+
+-- Members -----------------------------------------------------------------------------------------------------------------
+
+local members = {
+  name = "members", title = "Cluster members", by_node = true,
+  fields = {
+    "cluster_id", "node_digest.node_id", "node_digest.generation_id", "node_digest.ip_version", "node_digest.ip",
+    "node_digest.ipv6", "node_digest.port", "node_digest.heartbeat", "node_digest.last_gc_version", "node_digest.max_version",
+  },
+}
+
+local function advertised_address(packet)
+  local port = field_value(packet, "node_digest.port")
+  if field_value(packet, "node_digest.ip_version") == 4 then
+    return format("%s:%s", tostring(field_value(packet, "node_digest.ip")), port)
+  end
+  return format("[%s]:%s", tostring(field_value(packet, "node_digest.ipv6")), port)
+end
+
+-- Versions are UInt64 objects, which math.max() doesn't accept.
+local function keep_highest(row, column, version)
+  if not row[column] or row[column] < version then
+    row[column] = version
+  end
+end
+
+-- Adds the current digest entry to its generation's row, and returns that row.
+local function update_member(rows, packet, node)
+  local generation_id = field_value(packet, "node_digest.generation_id")
+  local heartbeat = field_value(packet, "node_digest.heartbeat")
+  local address = advertised_address(packet)
+  local row = row_of(rows, key_of(node, tostring(generation_id), address), {
+    node = node, generation_id = generation_id, address = address, cluster = "",
+    Frame = packet.frame, Heartbeat = heartbeat, ["Last Beat"] = packet.time,
+  })
+  if row.Heartbeat < heartbeat then
+    row.Heartbeat = heartbeat
+    row["Last Beat"] = packet.time
+  end
+  keep_highest(row, "Max Version", field_value(packet, "node_digest.max_version"))
+  keep_highest(row, "GC Version", field_value(packet, "node_digest.last_gc_version"))
+  return row
+end
+
+local function member_labels(row)
+  local cluster = row.cluster == "" and "(cluster unknown)" or shortened(row.cluster)
+  return cluster, format("%s (%s)", shortened(row.node), row.address), generation_text(row.generation_id)
 end
 
 function members.start()
-  local runs = {}
-  return {
-    on = {
-      ["node_digest.max_version"] = function(packet)
-        take_entry(runs, packet)
-      end,
-      cluster_id = function(packet) -- stands behind the digest
-        for _, row in ipairs(packet.entries or {}) do
-          row.cluster = words(packet, "cluster_id")
-        end
-      end,
-    },
-    text = function(write)
-      local title = "Nodes in digests (Frame: first seen; Last Beat: last heartbeat increase, in s)"
-      local columns = { "Frame", "Heartbeat", "Last Beat", "Max Version", "GC Version" }
-      local sorted = Tables.sorted(runs, "cluster", "node", "run", "address")
-      return write(title, "Cluster / Node / Generation", columns, sorted, function(row)
-        local cluster = row.cluster == "" and "(cluster unknown)" or shortened(row.cluster)
-        return cluster, format("%s (%s)", shortened(row.node), row.address), generation_text(row.run)
-      end)
-    end,
-  }
+  local rows = {}
+  local function on_digest_entry(packet)
+    local node = field_text(packet, "node_digest.node_id")
+    if is_selected(packet, node) then
+      packet.member_rows = packet.member_rows or {}
+      insert(packet.member_rows, update_member(rows, packet, node))
+    end
+  end
+  local function on_cluster_id(packet) -- in a Syn, this comes after the digest
+    for _, row in ipairs(packet.member_rows or {}) do
+      row.cluster = field_text(packet, "cluster_id")
+    end
+  end
+  local function render(write)
+    local title = "Nodes in digests (Frame: first seen; Last Beat: last heartbeat increase, in s)"
+    local columns = { "Frame", "Heartbeat", "Last Beat", "Max Version", "GC Version" }
+    local sorted = Tables.sorted(rows, "cluster", "node", "generation_id", "address")
+    return write(title, "Cluster / Node / Generation", columns, sorted, member_labels)
+  end
+  return { on_field = { ["node_digest.max_version"] = on_digest_entry, cluster_id = on_cluster_id }, render = render }
 end
 
----------------------------------------------------------------------------------------------------------------------------
+-- Keys --------------------------------------------------------------------------------------------------------------------
 
-local KEY_VALUE = {
+local KEY_VALUE_FIELDS = {
   "node_op.node_id", "node_op.generation_id", "key_value_op", "key_value_op.key", "key_value_op.value",
   "key_value_op.version", "key_value_op.status",
 }
-local keys = new_statistic("keys", "Keys by node", KEY_VALUE)
-keys.by_node = true
 
--- Statistics over key-values: `take` is called with each, and the node and run that it is of.
-local function on_key_value(take)
-  return {
-    ["key_value_op.status"] = function(packet)
-      local node = words(packet, "node_op.node_id")
-      if not packet.node or node == packet.node then
-        take(packet, node, value(packet, "node_op.generation_id"))
-      end
-    end,
-  }
+-- Returns an `on_field` table that calls handle(packet, node) for each key-value. It belongs to the latest Node operation.
+local function for_each_key_value(handle)
+  local function on_last_field(packet)
+    local node = field_text(packet, "node_op.node_id")
+    if is_selected(packet, node) then
+      handle(packet, node)
+    end
+  end
+  return { ["key_value_op.status"] = on_last_field }
 end
 
-local function key_text(row)
+local keys = { name = "keys", title = "Keys by node", fields = KEY_VALUE_FIELDS, by_node = true }
+
+local function key_labels(row)
+  local owner = format("%s (%s)", shortened(row.node), generation_text(row.generation_id))
   if row.status == "Delete" then
-    return shortened(row.key) .. " [deleted]"
+    return owner, shortened(row.key) .. " [deleted]"
   end
-  local mark = row.status == "DeleteAfterTtl" and " [TTL]" or ""
-  return format("%s = %s%s", shortened(row.key), shortened(row.value, LONGEST_VALUE), mark)
+  local tag = row.status == "DeleteAfterTtl" and " [TTL]" or ""
+  return owner, format("%s = %s%s", shortened(row.key), shortened(row.value, MAX_VALUE_LENGTH), tag)
 end
 
 function keys.start()
   local rows = {}
-  local function take(packet, node, run)
-    local key, version = words(packet, "key_value_op.key"), value(packet, "key_value_op.version")
-    local row = row_of(rows, key_of(node, tostring(run), key), { node = node, run = run, key = key, Changes = 0, Sent = 0 })
+  local function on_key_value(packet, node)
+    local generation_id = field_value(packet, "node_op.generation_id")
+    local key = field_text(packet, "key_value_op.key")
+    local version = field_value(packet, "key_value_op.version")
+    local row = row_of(rows, key_of(node, tostring(generation_id), key), {
+      node = node, generation_id = generation_id, key = key, Changes = 0, Sent = 0,
+    })
     row.Sent = row.Sent + 1
     if not row.Version or row.Version < version then
-      row.Frame, row.Version, row.Changes = packet.frame, version, row.Changes + 1
-      row.value = words(packet, "key_value_op.value")
-      row.status = NAMES.key_value_op_status[value(packet, "key_value_op.status")]
+      row.Frame = packet.frame
+      row.Version = version
+      row.Changes = row.Changes + 1
+      row.value = field_text(packet, "key_value_op.value")
+      row.status = NAMES.key_value_op_status[field_value(packet, "key_value_op.status")]
     end
   end
-  return {
-    on = on_key_value(take),
-    text = function(write)
-      local columns, sorted = { "Frame", "Version", "Changes", "Sent" }, Tables.sorted(rows, "node", "run", "key")
-      local title = "Last value of each key (Frame: where this value first appeared)"
-      return write(title, "Node (Generation) / Key", columns, sorted, function(row)
-        return format("%s (%s)", shortened(row.node), generation_text(row.run)), key_text(row)
-      end)
-    end,
-  }
+  local function render(write)
+    local title = "Last value of each key (Frame: where this value first appeared)"
+    local sorted = Tables.sorted(rows, "node", "generation_id", "key")
+    return write(title, "Node (Generation) / Key", { "Frame", "Version", "Changes", "Sent" }, sorted, key_labels)
+  end
+  return { on_field = for_each_key_value(on_key_value), render = render }
 end
 
----------------------------------------------------------------------------------------------------------------------------
+-- Prefixes ----------------------------------------------------------------------------------------------------------------
 
-local prefixes = new_statistic("prefixes", "Bytes by key prefix", KEY_VALUE)
-prefixes.by_node = true
+local prefixes = { name = "prefixes", title = "Bytes by key prefix", fields = KEY_VALUE_FIELDS, by_node = true }
+
+-- Measures the current key-value from its start to the end of its last field, because Wireshark 4.0 doesn't update the length
+-- of a subtree that isn't visible.
+local function key_value_size(packet)
+  local last_field = packet.latest["key_value_op.status"]
+  return last_field.offset + last_field.len - packet.latest.key_value_op.offset
+end
 
 function prefixes.start()
   local rows = {}
-  local function take(packet, node)
-    local key = words(packet, "key_value_op.key")
+  local function on_key_value(packet, node)
+    local key = field_text(packet, "key_value_op.key")
     local prefix = string.match(key, "^[^:/]*[:/]") or key
-    local row = row_of(rows, prefix, { prefix = prefix, Keys = 0, Sent = 0, Bytes = 0, known = {} })
-    local last = packet.last["key_value_op.status"]
-    row.Sent, row.Bytes = row.Sent + 1, row.Bytes + last.offset + last.len - packet.last.key_value_op.offset
-    if not row.known[key_of(node, key)] then
-      row.known[key_of(node, key)] = true
+    local row = row_of(rows, prefix, { prefix = prefix, Keys = 0, Sent = 0, Bytes = 0, seen = {} })
+    row.Sent = row.Sent + 1
+    row.Bytes = row.Bytes + key_value_size(packet)
+    if not row.seen[key_of(node, key)] then
+      row.seen[key_of(node, key)] = true
       row.Keys = row.Keys + 1
     end
   end
-  return {
-    on = on_key_value(take),
-    text = function(write)
-      local title = "Key-values by prefix (up to the first : or /), in bytes before compression"
-      return write(title, "Prefix", { "Keys", "Sent", "Bytes" }, Tables.sorted(rows, "-Bytes", "prefix"), function(row)
-        return shortened(row.prefix)
-      end)
-    end,
-  }
+  local function render(write)
+    local title = "Key-values by prefix (up to the first : or /), in bytes before compression"
+    return write(title, "Prefix", { "Keys", "Sent", "Bytes" }, Tables.sorted(rows, "-Bytes", "prefix"), function(row)
+      return shortened(row.prefix)
+    end)
+  end
+  return { on_field = for_each_key_value(on_key_value), render = render }
 end
 
----------------------------------------------------------------------------------------------------------------------------
+-- Resets ------------------------------------------------------------------------------------------------------------------
 
-local resets = new_statistic("resets", "Resets", { "finding", "finding.node" })
-resets.by_node, resets.show = true, "Resets"
+local resets = { name = "resets", title = "Resets", fields = { "finding", "finding.node" }, by_node = true, button = "Resets" }
+
+local function render_resets(write, entries)
+  local rows = rows_by_node(entries)
+  for _, row in pairs(rows) do
+    row.node = row.kind
+    row.Count = #row.entries
+    row["First (s)"] = row.entries[1].time
+    row["Last (s)"] = row.entries[row.Count].time
+  end
+  local title = "Resets (the destination discards its copy of the node)"
+  local sorted = Tables.sorted(rows, "node", "to", "from")
+  return write(title, "Node / Destination / Source", { "Count", "First (s)", "Last (s)" }, sorted, function(row)
+    return shortened(row.node), "to " .. row.to, "from " .. row.from
+  end)
+end
 
 function resets.start()
   local entries = {}
-  return {
-    on = {
-      ["finding.node"] = function(packet)
-        local node = value(packet, "finding.node")
-        if value(packet, "finding") == "reset" and (not packet.node or node == packet.node) then
-          table.insert(entries, { kind = node, frame = packet.frame, time = packet.time, from = packet.from, to = packet.to })
-        end
-      end,
-    },
-    text = function(write)
-      local rows = rows_by_node(entries)
-      for _, row in pairs(rows) do
-        row.node, row.Count = row.kind, #row.entries
-        row["First (s)"], row["Last (s)"] = row.entries[1].time, row.entries[row.Count].time
-      end
-      local title = "Resets (the destination discards its copy of the node)"
-      local columns, sorted = { "Count", "First (s)", "Last (s)" }, Tables.sorted(rows, "node", "to", "from")
-      return write(title, "Node / Destination / Source", columns, sorted, function(row)
-        return shortened(row.node), "to " .. row.to, "from " .. row.from
-      end)
-    end,
-  }
+  local function on_finding_node(packet)
+    local node = field_value(packet, "finding.node")
+    if field_value(packet, "finding") == "reset" and is_selected(packet, node) then
+      insert(entries, { kind = node, frame = packet.frame, time = packet.time, from = packet.from, to = packet.to })
+    end
+  end
+  local function render(write)
+    return render_resets(write, entries)
+  end
+  return { on_field = { ["finding.node"] = on_finding_node }, render = render }
 end
 
----------------------------------------------------------------------------------------------------------------------------
+-- Findings ----------------------------------------------------------------------------------------------------------------
 
-local findings = new_statistic("findings", "Findings by node", { "type", "finding", "finding.node" })
-findings.show = "Findings"
+local findings = {
+  name = "findings", title = "Findings by node", fields = { "type", "finding", "finding.node" }, button = "Findings",
+}
 
-local RANKS = { Error = 1, Warning = 2, Note = 3 }
-local VERDICTS = { -- later frames change them, and the names of their nodes
+local SEVERITY_ORDER = { Error = 1, Warning = 2, Note = 3 }
+
+-- Later frames can change these findings or the names of their nodes. So we ignore them as they go by, and work them out from
+-- the sightings at the end.
+local IS_VERDICT = {
   ["no-response"] = true, ["destination-silent"] = true, ["late-response"] = true, ["not-yet-seen"] = true,
   ["response-not-captured"] = true, ["bad-cluster"] = true,
 }
 
--- The entry for a finding about a `node`, or about the speaker `to`, or about a packet between `from` and `to`.
-local function finding_entry(code, frame, about)
-  return { kind = key_of(code, about.node), code = code, frame = frame, node = about.node, from = about.from, to = about.to }
+-- `subject` is { node = a name }, { to = a speaker }, or { from = a speaker, to = a speaker } for the message itself.
+local function finding_entry(code, frame, subject)
+  local kind = key_of(code, subject.node)
+  return { kind = kind, code = code, frame = frame, node = subject.node, from = subject.from, to = subject.to }
 end
 
 local function verdict_entries(sightings)
   local entries = {}
   for _, sighting in ipairs(sightings) do
-    local code = sighting.kind == BAD_CLUSTER and "bad-cluster"
-      or IS_REQUEST[sighting.kind] and Verdicts.verdict(sighting, true)
+    local code
+    if sighting.kind == BAD_CLUSTER then
+      code = "bad-cluster"
+    elseif IS_REQUEST[sighting.kind] then
+      code = Verdicts.verdict(sighting, true)
+    end
     if code then
-      entries[#entries + 1] = finding_entry(code, sighting.frame, { to = sighting.to })
+      insert(entries, finding_entry(code, sighting.frame, { to = sighting.to }))
     end
     if Verdicts.lateness(sighting) then
-      entries[#entries + 1] = finding_entry("late-response", sighting.frame, { to = sighting.from })
+      insert(entries, finding_entry("late-response", sighting.frame, { to = sighting.from }))
     end
   end
   return entries
 end
 
-local function count_frames(entries)
-  local count, last = 0, nil
+local function count_distinct_frames(entries)
+  local count = 0
+  local previous_frame
   for _, entry in ipairs(entries) do
-    count, last = count + (entry.frame == last and 0 or 1), entry.frame
+    if entry.frame ~= previous_frame then
+      count = count + 1
+    end
+    previous_frame = entry.frame
   end
   return count
 end
 
+local function subject_text(row)
+  local node = row.entries[1].node
+  if node then
+    return node
+  elseif row.from then
+    return format("from %s to %s", row.from, row.to)
+  end
+  return row.to
+end
+
+local function render_findings(write, sightings, other_entries)
+  local entries = verdict_entries(sightings)
+  for _, entry in ipairs(other_entries) do
+    insert(entries, entry)
+  end
+  local rows = rows_by_node(entries)
+  for _, row in pairs(rows) do
+    row.code = row.entries[1].code
+    row.severity = SEVERITY_ORDER[EXPERTS[row.code].severity]
+    row.subject = subject_text(row)
+    row.Count = count_distinct_frames(row.entries)
+  end
+  local sorted = Tables.sorted(rows, "severity", "code", "-Count", "subject")
+  return write("Messages with findings", "Finding / Node", { "Count" }, sorted, function(row)
+    local expert = EXPERTS[row.code]
+    return format("%s (%s): %s", expert.severity, row.code, expert.meaning), row.subject
+  end)
+end
+
 function findings.start()
-  local found, sightings = {}, {}
-  return {
-    on = {
-      finding = function(packet)
-        packet[#packet + 1] = { code = value(packet, "finding") }
-      end,
-      ["finding.node"] = function(packet)
-        packet[#packet].node = value(packet, "finding.node")
-      end,
-    },
-    finish = function(packet)
-      for _, each in ipairs(packet) do
-        if not VERDICTS[each.code] then
-          local about = each.node and { node = each.node } or { from = packet.from, to = packet.to }
-          found[#found + 1] = finding_entry(each.code, packet.frame, about)
-        end
-      end
-      sightings[#sightings + 1] = Pairing.sighting_in(packet.frame)
-    end,
-    text = function(write)
-      local entries = verdict_entries(sightings)
-      for _, entry in ipairs(found) do
-        entries[#entries + 1] = entry
-      end
-      local rows = rows_by_node(entries)
-      for _, row in pairs(rows) do
-        local first = row.entries[1]
-        row.code, row.rank, row.Count = first.code, RANKS[EXPERTS[first.code].severity], count_frames(row.entries)
-        row.node = first.node or row.from and format("from %s to %s", row.from, row.to) or row.to
-      end
-      local sorted = Tables.sorted(rows, "rank", "code", "-Count", "node")
-      return write("Messages with findings", "Finding / Node", { "Count" }, sorted, function(row)
-        local expert = EXPERTS[row.code]
-        return format("%s (%s): %s", expert.severity, row.code, expert.meaning), row.node
-      end)
-    end,
-  }
-end
-
----------------------------------------------------------------------------------------------------------------------------
--- The tap
----------------------------------------------------------------------------------------------------------------------------
-
--- What a packet must be, and which fields the dissector is to show.
-local function filter_of(statistic, more)
-  local named = { "chitchat" }
-  for _, name in ipairs(statistic.fields) do
-    named[#named + 1] = "chitchat." .. name
+  local entries, sightings = {}, {}
+  local function on_finding(packet)
+    packet.findings = packet.findings or {}
+    insert(packet.findings, { code = field_value(packet, "finding") })
   end
-  local filter = format("chitchat && !icmp && !icmpv6 && (%s)", concat(named, " || "))
-  return more and format("%s && (%s)", filter, more) or filter
-end
-
-local SHORT = { chitchat = "" } -- by filter name: what the tables call the field
-for _, each in ipairs(STATISTICS) do
-  for _, name in ipairs(each.fields) do
-    SHORT["chitchat." .. name] = name
+  local function on_finding_node(packet)
+    packet.findings[#packet.findings].node = field_value(packet, "finding.node")
   end
-end
-
-local function walk(packet, on)
-  for _, info in ipairs({ all_field_infos() }) do
-    local name = SHORT[info.name]
-    if name then
-      packet.last[name] = info
-      if on[name] then
-        on[name](packet)
+  local function on_packet(packet)
+    for _, finding in ipairs(packet.findings or {}) do
+      if not IS_VERDICT[finding.code] then
+        local subject = finding.node and { node = finding.node } or { from = packet.from, to = packet.to }
+        insert(entries, finding_entry(finding.code, packet.frame, subject))
       end
     end
-  end
-end
-
--- Gathers from now on; `show` gets the text. Raises an error for a filter that is none.
-local function gather(statistic, node, filter, write, show)
-  if filter then
-    Listener.new("frame", filter):remove() -- the error shall speak of this one, not of the whole
-  end
-  local tap = Listener.new("frame", filter_of(statistic, filter))
-  local gathered = statistic.start(node)
-  local changed = true
-  function tap.packet(pinfo)
-    local from, to = Addresses.speakers_of(pinfo)
-    local packet = { frame = pinfo.number, time = pinfo.rel_ts, node = node, last = {}, from = from, to = to }
-    walk(packet, gathered.on or {})
-    packet.size = packet.last[""].len
-    if gathered.finish then
-      gathered.finish(packet)
-    end
-    changed = true
-  end
-  function tap.reset()
-    gathered, changed = statistic.start(node), true
-  end
-  function tap.draw()
-    if changed then
-      changed = false
-      show(gathered.text(write))
+    local sighting = Sightings.get(packet.frame)
+    if sighting then
+      insert(sightings, sighting)
     end
   end
-  return tap
+  local function render(write)
+    return render_findings(write, sightings, entries)
+  end
+  return { on_field = { finding = on_finding, ["finding.node"] = on_finding_node }, on_packet = on_packet, render = render }
 end
 
--- tshark -z chitchat,NAME[=NODE][,FILTER]
-local function gather_for_tshark(statistic, argument)
-  local node, filter = string.match(argument, "^chitchat,%a+=([^,]*),?(.*)$")
-  filter = filter or string.match(argument, "^chitchat,%a+,?(.*)$")
-  local worked, trouble = false, "this table cannot be filtered by node"
-  if not node or statistic.by_node then
-    worked, trouble = pcall(gather, statistic, node, filter ~= "" and filter or nil, Tables.for_terminal, io.write)
-  end
-  if not worked then
-    report_failure(format("-z %s: %s", argument, string.match(trouble, "Filter.*") or trouble))
-  end
-end
-
-local FILTERS = Constants.FILTERS -- by the label of their buttons
-
--- Lets Wireshark go through its packets again; gives whether it did. It does not while it reads a capture.
-local function read_again()
-  local reads = false
-  local tap = Listener.new("frame")
-  function tap.packet()
-    reads = true
-  end
-  retap_packets()
-  tap:remove()
-  return reads
-end
-
--- A window counts the packets that match the display filter at the time when it is opened.
-local function open_window(statistic)
-  local window = TextWindow.new("Chitchat: " .. statistic.title)
-  local filter = string.match(get_filter() or "", "%S.*")
-  local heading = filter and format("Display filter: %s\n\n", filter) or ""
-  local is_valid, tap = pcall(gather, statistic, nil, filter, Tables.for_window, function(text)
-    window:set(heading .. text)
-  end)
-  if not is_valid then
-    tap = nil
-    window:set(heading .. "This filter is invalid. Correct or clear it, and open this window again.")
-  end
-  local function stop()
-    if tap then
-      tap:remove()
-      tap = nil
-    end
-  end
-  window:set_atclose(function()
-    stop()
-    window = nil -- up to here it was held: Wireshark closes a window that Lua forgets
-  end)
-  if statistic.show then
-    window:add_button("Show only: " .. statistic.show, function()
-      set_filter(FILTERS[statistic.show])
-      apply_filter()
-    end)
-  end
-  if tap and not read_again() and window then
-    -- a tap with a filter must not meet the pass that goes on: that has no trees, and Wireshark would end itself
-    stop()
-    window:set("No capture is open, or Wireshark is still reading it. Reopen this window once the capture has loaded.")
-  end
-end
-
-for _, each in ipairs(STATISTICS) do
-  register_stat_cmd_arg("chitchat," .. each.name, function(argument)
-    gather_for_tshark(each, argument)
-  end)
-  register_menu("Chitchat/" .. each.title, function()
-    open_window(each)
-  end, MENU_TOOLS_UNSORTED)
-end
+return { messages, answers, members, keys, prefixes, resets, findings }

@@ -1,19 +1,24 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- The text of the Info column, without the flags before it and the two ends of the message behind it.
+-- Writes the main part of the Info column, such as "SynAck V1, 5 nodes, readiness=READY of node-0". conversation.lua puts the
+-- flags in front of it and the sender and receiver after it.
 
-local Checks, Constants, Fields, Values = require("checks"), require("constants"), require("fields"), require("values")
-local MAX_CHANGES, NAMES = Checks.MAX_CHANGES, Fields.NAMES
+local Checks = require("checks")
+local Constants = require("constants")
+local Fields = require("fields")
+local Values = require("values")
+
 local concat = table.concat
+local plural, printable, short_key = Values.plural, Values.printable, Values.short_key
+local MAX_CHANGES, LONGEST_VALUE = Constants.MAX_CHANGES, Constants.LONGEST_VALUE
+local NAMES = Fields.NAMES
 
-local LONGEST_VALUE = Constants.LONGEST_VALUE
-
--- Whether two different keys read the same when they are shortened.
-local function look_alike(changes)
+-- Whether two different keys would look the same once they are shortened.
+local function has_confusable_keys(changes)
   for one = 1, #changes do
     for other = one + 1, #changes do
       local key, other_key = changes[one].key, changes[other].key
-      if key ~= other_key and Values.short_key(key) == Values.short_key(other_key) then
+      if key ~= other_key and short_key(key) == short_key(other_key) then
         return true
       end
     end
@@ -21,45 +26,67 @@ local function look_alike(changes)
   return false
 end
 
--- "leader=node-1, lease=9 of node-0, readiness=READY of node-2"
-local function changes_text(changes)
-  local words = {}
+-- Returns "leader=node-1, lease=9 of node-0", or "readiness=READY of node-2, 4 more keys".
+local function changes_text(changes, key_count)
+  local parts = {}
   for index, change in ipairs(changes) do
-    local value = #change.value > LONGEST_VALUE and "..." or Values.printable(change.value)
-    local is_last = not changes[index + 1] or changes[index + 1].section ~= change.section
-    local owner = is_last and " of " .. Values.printable(change.section) or ""
-    words[index] = Values.short_key(change.key) .. "=" .. value .. owner
+    local value = #change.value > LONGEST_VALUE and "..." or printable(change.value)
+    parts[index] = short_key(change.key) .. "=" .. value
+    local following = changes[index + 1]
+    if not following or following.section ~= change.section then
+      parts[index] = parts[index] .. " of " .. printable(change.section)
+    end
   end
-  return concat(words, ", ")
+  if key_count > #changes then
+    parts[#parts + 1] = plural(key_count - #changes, "more key")
+  end
+  return concat(parts, ", ")
 end
 
--- The changes if they are few, else "readiness=READY of node-0, 4 more keys" or "57 keys of 10 nodes (leader, ...)".
--- Deleted keys are only counted: the flag of Info names them.
+-- Returns "57 keys of 10 nodes (leader, ...)".
+local function key_count_text(delta)
+  local sections = delta.sections
+  local has_one_named_node = #sections == 1 and sections[1] ~= ""
+  local owners = has_one_named_node and printable(sections[1]) or plural(#sections, "node")
+  local text = plural(delta.keys, "key") .. " of " .. owners
+  local example = delta.changes[1]
+  if not example then
+    return text
+  end
+  local ellipsis = delta.keys > 1 and ", ..." or ""
+  return text .. " (" .. short_key(example.key) .. ellipsis .. ")"
+end
+
+-- Describes a delta, starting with a comma. Deleted keys are only counted, because a flag already names them.
 local function delta_text(delta)
-  local sections, changes = delta.sections, delta.changes
-  if not sections or delta.keys == 0 and not delta.is_complete then
-    return delta.is_complete and ", no changes" or ""
+  if not delta.is_complete then
+    local has_keys = delta.sections and delta.keys > 0
+    return has_keys and ", at least " .. key_count_text(delta) or ""
+  elseif not delta.sections then
+    return ", no changes"
   end
-  local shown = delta.keys <= MAX_CHANGES and changes or delta.priority_changes
-  if delta.is_complete and shown[1] and not look_alike(shown) then
-    return ", " .. changes_text(shown) .. (delta.keys > #shown and ", " .. Values.plural(delta.keys - #shown, "more key") or "")
+  local changes = delta.keys <= MAX_CHANGES and delta.changes or delta.priority_changes
+  if #changes > 0 and not has_confusable_keys(changes) then
+    return ", " .. changes_text(changes, delta.keys)
   end
-  local whose = #sections == 1 and sections[1] ~= "" and Values.printable(sections[1]) or Values.plural(#sections, "node")
-  local keys = changes[1] and " (" .. Values.short_key(changes[1].key) .. (delta.keys > 1 and ", ...)" or ")") or ""
-  return (delta.is_complete and ", " or ", at least ") .. Values.plural(delta.keys, "key") .. " of " .. whose .. keys
+  return ", " .. key_count_text(delta)
 end
 
--- "SynAck V1, 5 nodes, readiness=READY of node-0"
 local function summary(message)
   local values, digest, delta = message.values, message.lists.digest, message.lists.delta
-  local line = NAMES.type[values.type] .. " " .. NAMES.version[values.version]
+  local text = NAMES.type[values.type] .. " " .. NAMES.version[values.version]
   if values.cluster_id then
-    line = line .. ", cluster " .. Values.printable(values.cluster_id)
+    text = text .. ", cluster " .. printable(values.cluster_id)
   end
-  if digest and (digest.is_complete or (digest.total or 0) > 0) then
-    line = line .. (digest.is_complete and ", " or ", at least ") .. Checks.digest_text(digest)
+  if digest and digest.is_complete then
+    text = text .. ", " .. Checks.digest_text(digest)
+  elseif digest and (digest.total or 0) > 0 then
+    text = text .. ", at least " .. Checks.digest_text(digest)
   end
-  return delta and line .. delta_text(delta) or line
+  if delta then
+    text = text .. delta_text(delta)
+  end
+  return text
 end
 
 return { summary = summary }

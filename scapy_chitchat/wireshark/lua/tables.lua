@@ -1,6 +1,12 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Tables as text: a tree of names, with numbers beside its leaves. A row has its values by the names of the columns.
+-- Formats the statistics as text. The labels form a tree, and each leaf is a row with its numbers:
+--
+--    Source / Destination   Count  Bytes
+--    --------------------   -----  -----
+--    alice
+--      bob                     12   1480
+--      carol                    9   1110
 
 local byte, format, gsub, sub, concat = string.byte, string.format, string.gsub, string.sub, table.concat
 
@@ -9,7 +15,7 @@ local tables = {}
 local WIDTH = 79 -- columns of a terminal
 local HANGING_INDENT = string.rep(" ", 9) -- before the rest of a label that is too long for one line
 
--- The rows as a list, in the order of these columns; one with a minus has its largest first.
+-- Returns the rows as a list, sorted by the given keys. A leading minus, as in "-Count", sorts in descending order.
 function tables.sorted(rows, ...)
   local list, order = {}, {}
   for _, row in pairs(rows) do
@@ -31,7 +37,7 @@ function tables.sorted(rows, ...)
   return list
 end
 
--- How the numbers of a column are written: all with three decimals where one has any.
+-- Returns the format for a column: three decimals if any of its numbers has a fraction, and otherwise none.
 local function number_format(name, rows)
   for _, row in ipairs(rows) do
     if type(row[name]) == "number" and row[name] ~= math.floor(row[name]) then
@@ -41,24 +47,35 @@ local function number_format(name, rows)
   return "%.0f"
 end
 
--- The lines with the numbers: the heading, a rule, and one for each row.
+local function cell_text(value, numbers)
+  if type(value) == "number" then
+    return format(numbers, value)
+  end
+  return tostring(value or "") -- a UInt64, or an empty cell
+end
+
+-- Returns the numeric part of each line, right-aligned: first the headings, then a rule, and then one line per row.
 local function number_lines(columns, rows)
   local lines = {}
   for _, name in ipairs(columns) do
-    local texts, widest, numbers = { name, "" }, #name, number_format(name, rows)
-    for index, row in ipairs(rows) do
-      texts[index + 2] = type(row[name]) == "number" and format(numbers, row[name]) or tostring(row[name] or "")
-      widest = math.max(widest, #texts[index + 2])
+    local numbers = number_format(name, rows)
+    local cells = { name, "" }
+    local width = #name
+    for _, row in ipairs(rows) do
+      local cell = cell_text(row[name], numbers)
+      table.insert(cells, cell)
+      width = math.max(width, #cell)
     end
-    texts[2] = string.rep("-", widest)
-    for line, text in ipairs(texts) do
-      lines[line] = (lines[line] and lines[line] .. "  " or " ") .. string.rep(" ", widest - #text) .. text
+    cells[2] = string.rep("-", width)
+    for index, cell in ipairs(cells) do
+      local left = lines[index] and lines[index] .. "  " or " "
+      lines[index] = left .. string.rep(" ", width - #cell) .. cell
     end
   end
   return lines
 end
 
--- Writes other characters as \u{e9}: their width depends on the font, and would shift the columns.
+-- Escapes non-ASCII characters, as in \u{e9}. Their width depends on the font, so they would shift the columns.
 local function ascii(text)
   return (gsub(text, "[\192-\255][\128-\191]*", function(character)
     local code = byte(character) % 2 ^ (7 - #character)
@@ -69,11 +86,13 @@ local function ascii(text)
   end))
 end
 
--- Adds a label to the lines. One that is too long is broken behind a space or punctuation, if there is any.
+local UP_TO_LAST_BREAK = "^(" .. string.rep(".", 20) .. ".*[ :,/])" -- but at least 20 characters
+
+-- Appends a label, wrapped to `room` characters. Lines break after a space or punctuation if possible.
 local function add_wrapped(lines, line, room)
   while #line > room do
     local head = sub(line, 1, room)
-    head = string.match(head, "^(" .. string.rep(".", 20) .. ".*[ :,/])") or head
+    head = string.match(head, UP_TO_LAST_BREAK) or head
     lines[#lines + 1] = gsub(head, " +$", "")
     line = HANGING_INDENT .. sub(line, #head + 1)
   end
@@ -94,25 +113,35 @@ local function add_for_terminal(lines, label, cells)
   lines[#lines] = lines[#lines] .. string.rep(" ", room + 1 - #lines[#lines]) .. cells
 end
 
--- For a window, whose width Lua can neither read nor set: the numbers come first, so they are aligned at any width.
+-- Lua can't read or set the width of a window, so there the numbers come first, which keeps them aligned at any width.
 local function add_for_window(lines, label, cells)
-  lines[#lines + 1] = (cells or "") .. (cells and label and gsub(label, "^ *", "  ") or label or "")
+  if cells and label then
+    label = gsub(label, "^ *", "  ")
+  end
+  lines[#lines + 1] = (cells or "") .. (label or "")
 end
 
--- Gives a function that writes sorted rows as a tree below a title. Its `path` gives the labels of a row, one for each level,
--- and `heading` names the levels. `add_line` gets no cells for a branch of the tree, and no label for the rule.
+-- Returns a function write(title, heading, columns, rows, labels_of) that formats sorted rows as a table. labels_of(row) returns
+-- one label per level of the tree, and `heading` names those levels.
+--
+-- add_line(lines, label, cells) does the layout. `cells` is nil for an inner node of the tree, and `label` is nil for the rule.
 local function writer(add_line)
-  return function(title, heading, columns, rows, path)
+  return function(title, heading, columns, rows, labels_of)
     if #rows == 0 then
       return title .. ": none\n\n"
     end
-    local numbers, lines, above = number_lines(columns, rows), { title }, {}
+    local numbers = number_lines(columns, rows)
+    local lines = { title }
     add_line(lines, " " .. heading, numbers[1])
     add_line(lines, nil, numbers[2])
+
+    local above = {} -- the labels of the previous row, which aren't repeated
     for index, row in ipairs(rows) do
-      local labels, differs = { path(row) }, false
+      local labels = { labels_of(row) }
+      local differs = false
       for level, label in ipairs(labels) do
-        local indented = string.rep(" ", 2 * level - 1) .. (label == "" and '""' or ascii(label))
+        local text = label == "" and '""' or ascii(label)
+        local indented = string.rep(" ", 2 * level - 1) .. text
         differs = differs or label ~= above[level]
         if level == #labels then
           add_line(lines, indented, numbers[index + 2])

@@ -1,13 +1,13 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Numbers, texts, addresses and dates out of bytes.
+-- Helpers for reading numbers, strings and addresses, and for formatting them.
 
 local Constants = require("constants")
 local byte, find, format, gsub, sub, add = string.byte, string.find, string.format, string.gsub, string.sub, TreeItem.add
 local add_packet_field, set_generated = TreeItem.add_packet_field, TreeItem.set_generated
 
 local ADDRESS_SIZES = { [4] = 4, [6] = 16 } -- by IP version
-local LONGEST_LABEL = 80 -- bytes of a text in a label
+local LONGEST_LABEL = 80 -- bytes of a string that are shown in a label
 
 -- The little-endian number in `size` bytes, at most four, from offset `at`.
 local function little_endian(bytes, at, size)
@@ -24,13 +24,13 @@ local function big_endian(bytes, at, size)
   return number
 end
 
--- The upper and the lower half of the eight bytes from offset `at`, little-endian: together too large for a Lua 5.2 number.
+-- Returns the high and low 32 bits of the little-endian 64-bit number at offset `at`. Lua 5.2 can't hold it in one number.
 local function halves(bytes, at)
   local a, b, c, d, e, f, g, h = byte(bytes, at + 1, at + 8)
   return e + f * 256 + g * 65536 + h * 16777216, a + b * 256 + c * 65536 + d * 16777216
 end
 
--- Eight little-endian bytes as a text of decimal digits.
+-- Formats the little-endian 64-bit number at offset `at` in decimal.
 local function decimal(bytes, at)
   local high, low = halves(bytes, at)
   if high == 0 and low < 2147483648 then
@@ -41,7 +41,7 @@ local function decimal(bytes, at)
   return tostring(UInt64.new(low, high))
 end
 
--- The forms of a character outside ASCII that Rust takes as UTF-8: no surrogates, nothing overlong.
+-- The multi-byte sequences that Rust accepts as UTF-8, which excludes surrogates and overlong forms.
 local SEQUENCES = {
   "^[\194-\223][\128-\191]",
   "^\224[\160-\191][\128-\191]", "^[\225-\236\238\239][\128-\191][\128-\191]", "^\237[\128-\159][\128-\191]",
@@ -51,7 +51,8 @@ local SEQUENCES = {
 
 local MAX_MEMOIZED = 10000
 
--- A table that has compute(text) for each text. It keeps the results for short ones: the same names come in every message.
+-- Returns a table in which looking up a string gives compute(string). Results for short strings are cached, because the same
+-- names appear in every message.
 local function memo(compute)
   local count = 0
   return setmetatable({}, {
@@ -69,7 +70,7 @@ local IS_PLAIN = memo(function(text)
   return find(text, "^[ -~]*$") ~= nil
 end)
 
--- The place of the first byte, counted from 0, that makes a text no UTF-8; nil for valid text.
+-- Returns the offset of the first byte that isn't valid UTF-8, or nil if the whole string is valid.
 local function utf8_error(text)
   local at = not IS_PLAIN[text] and find(text, "[\128-\255]")
   while at do
@@ -91,13 +92,14 @@ local function escaped(text)
   end))
 end
 
--- Text off the wire made fit for one line on a screen: control characters and what turns the reading direction escaped,
--- bytes that are no UTF-8 as well, and not too long.
+-- Makes a string from the wire safe to show on one line. It is shortened to `longest` bytes, and control characters,
+-- text-direction marks and invalid UTF-8 are escaped.
 local function printable(text, longest)
-  local shortened = #text > (longest or LONGEST_LABEL)
+  longest = longest or LONGEST_LABEL
+  local shortened = #text > longest
   if shortened then
-    local last = longest or LONGEST_LABEL
-    while last > 0 and byte(text, last + 1) >= 128 and byte(text, last + 1) < 192 do
+    local last = longest
+    while last > 0 and byte(text, last + 1) >= 128 and byte(text, last + 1) < 192 do -- don't split a character
       last = last - 1
     end
     text = sub(text, 1, last)
@@ -114,7 +116,7 @@ local function printable(text, longest)
   return shortened and text .. "..." or text
 end
 
--- The same for a key. A long one loses its middle, because keys mostly have a common prefix and end with an ID.
+-- Like printable(), but shortens a key in the middle, because keys tend to share a prefix and end with an ID.
 local function short_key(key)
   if #key <= Constants.KEY_HEAD + #"..." + Constants.KEY_TAIL then
     return printable(key)
@@ -128,11 +130,20 @@ local function plural(count, noun)
   return format(count == 1 and "%d %s" or "%d %ss", count, noun)
 end
 
--- An IP address of 4 or 16 bytes as it is written before a port: 10.0.0.1 or [::1].
+-- "250 ms", "2.5 s"
+local function duration_text(seconds)
+  if seconds < 1 then
+    return format("%.0f ms", seconds * 1000)
+  end
+  return format("%.1f s", seconds)
+end
+
+-- Formats an IP address of 4 or 16 bytes so that a port can follow it: 10.0.0.1 or [::1].
 local function address_text(raw)
   if #raw == 4 then
     return format("%d.%d.%d.%d", byte(raw, 1, 4))
   end
+  -- With a colon at each end, as in ":0:0:0:0:0:0:0:1:", every group looks the same.
   local text = ":" .. gsub(raw, "..", function(group)
     return format("%x:", big_endian(group, 0, 2))
   end)
@@ -143,11 +154,13 @@ local function address_text(raw)
       break
     end
   end
-  return "[" .. gsub(gsub(text, "^:(%x)", "%1"), "(%x):$", "%1") .. "]"
+  text = gsub(text, "^:(%x)", "%1")
+  text = gsub(text, "(%x):$", "%1")
+  return "[" .. text .. "]"
 end
 
--- Shows a text. Without a value Wireshark takes the bytes for ASCII; a value ends at its first NUL; and only its own
--- decoder makes something of invalid UTF-8.
+-- Adds a string field. If we don't pass a value, Wireshark assumes ASCII. But a value that we pass ends at its first NUL, and
+-- invalid UTF-8 in it isn't replaced, so those strings go through Wireshark's own UTF-8 decoder.
 local function add_text(tree, field, span, text)
   if not IS_PLAIN[text] and find(text, "[%z\128-\255]") then
     local leaf = add_packet_field(tree, field, span, ENC_UTF_8)
@@ -156,13 +169,14 @@ local function add_text(tree, field, span, text)
   return add(tree, field, span, text)
 end
 
+-- Adds a field that isn't on the wire, unless its value is nil or false.
 local function add_generated(tree, field, value)
   if value then
     set_generated(add(tree, field, value), true)
   end
 end
 
--- Shows a number of eight bytes as a date, if it has as many digits as seconds or nanoseconds since 1970 have now.
+-- Shows a 64-bit number as a date, if it has as many digits as a current Unix time in seconds or nanoseconds.
 local function add_time(tree, field, bytes, at)
   local digits = decimal(bytes, at)
   if #digits == 10 or #digits == 19 then
@@ -173,5 +187,5 @@ end
 return {
   little_endian = little_endian, big_endian = big_endian, halves = halves, decimal = decimal, utf8_error = utf8_error,
   printable = printable, plural = plural, address_text = address_text, add_text = add_text, add_generated = add_generated,
-  add_time = add_time, memo = memo, short_key = short_key, ADDRESS_SIZES = ADDRESS_SIZES,
+  add_time = add_time, memo = memo, short_key = short_key, duration_text = duration_text, ADDRESS_SIZES = ADDRESS_SIZES,
 }

@@ -967,7 +967,7 @@ local function decompress_block(frame, bytes, first, last)
   end
   if at > last or byte(bytes, at) % 4 ~= 0 then
     refuse("sequences truncated, or reserved bits in their header")
-  elseif count * 3 > room then -- a match has three bytes at minimum
+  elseif count * 3 > room then -- a match has at least three bytes
     refuse("too much output")
   end
   local modes = byte(bytes, at)

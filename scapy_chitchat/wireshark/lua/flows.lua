@@ -1,0 +1,109 @@
+-- SPDX-License-Identifier: GPL-2.0-or-later
+--
+-- The state that the rules in pairing.lua work on. A *flow* is the messages of one type from one speaker to another, and a
+-- *peer* is what those rules know about one speaker.
+
+local Constants = require("constants")
+local Sightings = require("sightings")
+
+local min = math.min
+local BURST_WINDOW = Constants.TOGETHER
+
+local ANSWERED_TYPE = {} -- maps the type of an answer to the type of its request, such as SynAck to Syn
+local IS_REQUEST = {} -- the message types that expect an answer
+for _, pair in ipairs(Constants.ANSWERS) do
+  local request_type, answer_type = pair[1], pair[2]
+  ANSWERED_TYPE[answer_type] = request_type
+  IS_REQUEST[request_type] = true
+end
+
+local peers -- by speaker
+
+local function forget()
+  peers = {}
+end
+
+local function peer_of(speaker)
+  if not peers[speaker] then
+    peers[speaker] = {
+      flows = {}, -- its outgoing flows, by destination and then by message type
+      round = {}, -- the Syns of its latest gossip round
+      last_answered_frame = 0, -- the latest request that it has answered
+      silence = { count = 0 }, -- its run of unanswered requests from anyone (silence.lua)
+      gaps = {}, -- the answers it received to requests that the capture missed (gaps.lua)
+    }
+  end
+  return peers[speaker]
+end
+
+-- pairing.lua adds these fields to a flow when it needs them:
+--
+--   skipped               the requests that the current burst of answers has skipped
+--   newest_answered       the newest Syn that was answered
+--   answered_generation   the generation that sent that Syn
+local function new_flow(from, to, kind)
+  local flow = {
+    sender = peer_of(from),
+    receiver = peer_of(to),
+    waiting = {}, -- the requests whose links may still change, oldest first
+    answers = {}, -- the current burst of answers, which belong to the first requests in `waiting`
+    silence = { count = 0 }, -- the run of unanswered requests in this flow alone
+  }
+  -- These fields are the same for every sighting in the flow, so they are only stored once.
+  flow.sighting_metatable = { __index = { flow = flow, from = from, to = to, kind = kind } }
+
+  local flows = flow.sender.flows
+  flows[to] = flows[to] or {}
+  flows[to][kind] = flow
+  return flow
+end
+
+-- Returns a flow, and creates it if necessary.
+local function flow_of(from, to, kind)
+  local by_kind = peers[from] and peers[from].flows[to]
+  local flow = by_kind and by_kind[kind]
+  return flow or new_flow(from, to, kind)
+end
+
+local function remove_first(list, count)
+  for index = 1, #list do
+    list[index] = list[index + count]
+  end
+end
+
+-- Whether a request has left its queue, after which its links can't change.
+local function is_settled(request)
+  local oldest = request.flow.waiting[1]
+  return not oldest or oldest.frame > request.frame
+end
+
+-- Removes the oldest `count` requests from the queue, and ends the current burst of answers.
+local function drop(flow, count)
+  for index = 1, min(count, #flow.waiting) do
+    local sighting = flow.waiting[index]
+    local is_middle_of_handshake = sighting.request and sighting.response
+    if is_middle_of_handshake and is_settled(sighting.request) then
+      Sightings.pack(sighting.request, sighting, sighting.response)
+    end
+  end
+  remove_first(flow.waiting, count)
+  remove_first(flow.answers, #flow.answers)
+  flow.skipped = nil
+end
+
+-- Ends the current burst of answers if it was over by `time`. Each of its answers uses up one request.
+local function drop_answered(flow, time)
+  local answers = flow.answers
+  if answers[1] and time - answers[#answers].time > BURST_WINDOW then
+    drop(flow, #answers)
+  end
+end
+
+return {
+  ANSWERED_TYPE = ANSWERED_TYPE,
+  IS_REQUEST = IS_REQUEST,
+  drop = drop,
+  drop_answered = drop_answered,
+  flow_of = flow_of,
+  forget = forget,
+}

@@ -1,0 +1,147 @@
+-- SPDX-License-Identifier: GPL-2.0-or-later
+--
+-- Compares generations, and detects restarts and nodes that share a name.
+--
+-- A *generation* is one run of a node, as a digest entry identifies it: by node ID, generation ID and address. names.lua creates
+-- one table per generation, so they can be compared with ==. It has these fields:
+--
+--   identity        the entry's bytes, from the node ID to the port
+--   name            the node ID
+--   high, low       the two halves of the generation ID
+--   speaker         the address that it advertises; nil if we have run out of room
+--   own_heartbeat   its highest heartbeat in the digests that came from that address
+--   cluster, node   its cluster, and the record that it shares with the other generations of its node
+--   last_sent       the last frame that it sent
+--   succeeded_in    the first frame that lists a newer generation of its node at another address
+
+local Constants = require("constants")
+local Values = require("values")
+
+local MAX_RECORDS = 100000 -- generations plus nodes; hostile digests could otherwise use up all memory
+local MAX_RESTARTS = Constants.MAX_NAMED -- per message
+
+local record_count
+local nodes_by_cluster -- by cluster ID and then node ID: { newest = a generation, frame = where it appeared, last_sender }
+
+local function forget()
+  record_count = 0
+  nodes_by_cluster = {}
+end
+
+-- Counts one more generation or node against MAX_RECORDS. Returns false if there is no room for it.
+local function reserve_record()
+  if record_count >= MAX_RECORDS then
+    return false
+  end
+  record_count = record_count + 1
+  return true
+end
+
+local function is_newer(generation, other)
+  if generation.high ~= other.high then
+    return generation.high > other.high
+  end
+  return generation.low > other.low
+end
+
+local function id_is_timestamp(generation)
+  return generation.high > 0 or generation.low >= Constants.EARLIEST_TIME
+end
+
+-- Whether is_newer() is meaningful. The generation IDs of different nodes can only be compared if both are timestamps.
+local function are_comparable(generation, other)
+  return generation.name == other.name or (id_is_timestamp(generation) and id_is_timestamp(other))
+end
+
+-- Returns the heartbeat in a digest's entry number `index`. It is exact up to 2^53, which no honest node reaches.
+local function heartbeat_at(digest, index)
+  local high, low = Values.halves(digest.bytes, digest.entries.heartbeats_at[index])
+  return high * 4294967296.0 + low -- a float, because Lua 5.3's integers would turn negative at 2^63
+end
+
+-- Returns a generation's heartbeat in a digest, or nil if the digest doesn't list it.
+local function heartbeat_of(digest, generation)
+  local entries = digest.entries
+  for index = 1, #entries do
+    if entries[index] == generation then
+      return heartbeat_at(digest, index)
+    end
+  end
+  return nil
+end
+
+-- Whether a generation replaces the one that we have for its node. A lower generation ID is usually just an old run that others
+-- still remember. But if that generation is itself the sender, its clock was set back.
+local function replaces_newest(generation, node, sender)
+  if is_newer(generation, node.newest) then
+    return true
+  end
+  return generation == sender and is_newer(node.newest, generation)
+end
+
+-- Files a generation under its node in `nodes`. Returns true if this reveals a restart.
+local function add_to_node(nodes, generation, frame, sender)
+  local node = nodes[generation.name]
+  local has_restarted = false
+  if not node then
+    if reserve_record() then
+      node = { newest = generation, frame = frame }
+      nodes[generation.name] = node
+    end
+  elseif replaces_newest(generation, node, sender) then
+    has_restarted = node.frame < frame -- if both first appear in the same digest, we didn't see it happen
+    node.newest = generation
+    node.frame = frame
+  end
+  generation.node = node
+  return has_restarted
+end
+
+-- Records that a digest's entries belong to a cluster. Returns the generations that turn out to be restarts, or nil.
+local function note_members(entries, cluster, frame, sender)
+  local nodes = nodes_by_cluster[cluster] or {}
+  nodes_by_cluster[cluster] = nodes
+  local restarts
+  for _, generation in ipairs(entries) do
+    if generation.cluster ~= cluster and generation.speaker then
+      generation.cluster = cluster
+      local has_restarted = add_to_node(nodes, generation, frame, sender)
+      if has_restarted then
+        restarts = restarts or {}
+        if #restarts < MAX_RESTARTS then
+          restarts[#restarts + 1] = generation
+        end
+      end
+    end
+  end
+  entries.cluster = cluster
+  return restarts
+end
+
+-- Records that a generation has sent a message. Returns its namesake, or nil: a generation with the same node ID at another
+-- address that has sent something since this one last did, which means that both are running.
+local function note_sender(generation, frame)
+  local has_sent_before = generation.last_sent ~= nil
+  generation.last_sent = frame
+  local node = generation.node
+  if not node then
+    return nil
+  end
+  local previous = node.last_sender
+  node.last_sender = generation
+  if has_sent_before and previous and previous.speaker ~= generation.speaker then
+    return previous
+  end
+  return nil
+end
+
+return {
+  are_comparable = are_comparable,
+  forget = forget,
+  heartbeat_at = heartbeat_at,
+  heartbeat_of = heartbeat_of,
+  is_newer = is_newer,
+  note_members = note_members,
+  note_sender = note_sender,
+  reserve_record = reserve_record,
+}

@@ -1,0 +1,76 @@
+-- SPDX-License-Identifier: GPL-2.0-or-later
+--
+-- Groups the entries of a statistic by the nodes that they concern. Later frames can reveal who was at an address, so the
+-- statistics collect one entry per event, and only group them when the table is written.
+--
+-- An *entry* has a `frame`, an optional `kind`, and one or both of the speakers `from` and `to`. A *row* has the `entries` with
+-- the same kind, the same addresses, and the same owners of those addresses.
+
+local Names = require("names")
+
+local format, concat = string.format, table.concat
+
+local SIDES = { "from", "to" }
+
+-- Joins strings into one table key.
+local function key_of(...)
+  return concat({ ... }, "\0")
+end
+
+-- Returns rows[key], after setting it to `default` if it's missing.
+local function row_of(rows, key, default)
+  rows[key] = rows[key] or default
+  return rows[key]
+end
+
+local function group(entries)
+  local rows = {}
+  for _, entry in ipairs(entries) do
+    local key = tostring(entry.kind)
+    local owners = {}
+    for _, side in ipairs(SIDES) do
+      local speaker = entry[side]
+      if speaker then
+        local name = Names.name_at(speaker, entry.frame) or speaker.address
+        owners[side] = { address = speaker.address, name = name }
+        key = key_of(key, speaker.address, name)
+      end
+    end
+    local row = row_of(rows, key, { kind = entry.kind, owners = owners, entries = {} })
+    table.insert(row.entries, entry)
+  end
+  return rows
+end
+
+-- Returns the set of names that appear at more than one address.
+local function ambiguous_names(rows)
+  local first_address, is_ambiguous = {}, {}
+  for _, row in pairs(rows) do
+    for _, owner in pairs(row.owners) do
+      first_address[owner.name] = first_address[owner.name] or owner.address
+      if first_address[owner.name] ~= owner.address then
+        is_ambiguous[owner.name] = true
+      end
+    end
+  end
+  return is_ambiguous
+end
+
+-- Groups entries into rows, and labels each row's `from` and `to`: "alice", or "alice (10.0.0.1:7280)" if alice had several
+-- addresses. If `node` is given, only returns the rows from or to that node.
+local function rows_by_node(entries, node)
+  local rows = group(entries)
+  local is_ambiguous = ambiguous_names(rows)
+  local selected = {}
+  for key, row in pairs(rows) do
+    for side, owner in pairs(row.owners) do
+      row[side] = is_ambiguous[owner.name] and format("%s (%s)", owner.name, owner.address) or owner.name
+      if owner.name == node then
+        selected[key] = row
+      end
+    end
+  end
+  return node and selected or rows
+end
+
+return { key_of = key_of, row_of = row_of, rows_by_node = rows_by_node }
