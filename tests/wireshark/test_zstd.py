@@ -343,5 +343,6 @@ def test_mutated_frames_get_the_verdict_and_bytes_of_libzstd(
 
 def test_the_source_parses_on_every_lua_version() -> None:
     """One of them may be installed alone: nothing in the source belongs to some versions only."""
-    code = re.sub(r'--[^\n]*|"(\\.|[^"\\])*"', "", ZSTD_LUA.read_text(encoding="utf-8"))
+    source = "".join(path.read_text(encoding="utf-8") for path in ZSTD_LUA.parent.glob("zstd*.lua"))
+    code = re.sub(r'--[^\n]*|"(\\.|[^"\\])*"', "", source)
     assert not re.search(r"//|&|\||~(?!=)|<<|>>|\bgoto\b|\bbit32\b|<const>|<close>", code)

@@ -5,6 +5,7 @@
 -- and in the same form the content or the reason.
 
 local path, limit = arg[1], tonumber(arg[2])
+package.path = path:gsub("zstd%.lua$", "?.lua") -- its modules are in the same folder
 local zstd = dofile(path)
 
 local function length_field(length)
