@@ -47,10 +47,10 @@ function PROTOCOL.dissector(tvb, pinfo, tree)
   return read
 end
 """
-"""Put behind the dissector: it tells on standard error of each message that is slower than all before it."""
+"""Appended to the dissector. It reports each new slowest message on standard error."""
 
-TROUBLE = {False: ("_ws.lua.error", "Error"), True: ("_ws.malformed", "Malformed Packet|Dissector bug")}
-"""Which packets tell of a mistake of the dissector's, in Lua or in C, and in which lines."""
+BUG_SIGNS = {False: ("_ws.lua.error", "Error"), True: ("_ws.malformed", "Malformed Packet|Dissector bug")}
+"""For Lua (False) and C (True): the filter for packets that reveal a dissector bug, and a pattern for its lines."""
 
 SLOW = 1.0
 BIG = 1024 * 1024
@@ -91,7 +91,7 @@ def bombs() -> list[bytes]:
 
 @dataclass
 class Outcome:
-    """What became of one batch."""
+    """The result of running one batch through tshark."""
 
     complaints: list[str]
     slowest: float
@@ -100,9 +100,9 @@ class Outcome:
 
 
 def run_batch(tshark: Tshark, script: Path, capture: Path) -> Outcome:
-    """One tshark; a Lua error, or an exception that was raised in C, would be printed as a packet."""
+    """Run tshark on one batch. It only prints the packets that caused a Lua error, or an exception in C."""
     command = [*tshark.command(), *tshark.dissector(script), "-n", "-r", tshark.path_of(capture)]
-    packets, lines = TROUBLE[tshark.in_c]
+    packets, lines = BUG_SIGNS[tshark.in_c]
     with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
         process = subprocess.Popen([*command, "-V", "-Y", packets], stdout=out, stderr=err)
         _, status, usage = os.wait4(process.pid, 0)
@@ -149,7 +149,7 @@ def main() -> None:
 
 @dataclass
 class Subject:
-    """A tshark, and what came of all its batches."""
+    """One tshark under test, and its totals over all batches."""
 
     tshark: Tshark
     done: int = 0
@@ -165,11 +165,11 @@ class Subject:
         )
 
     def take(self, script: Path, capture: Path, size: int) -> list[str]:
-        """Run one batch; gives what was wrong with it."""
+        """Run one batch, and return its problems."""
         start = time.monotonic()
         outcome = run_batch(self.tshark, script, capture)
-        if outcome.slowest > SLOW:  # on a busy machine everything is slow at times: a slow message is so twice
-            outcome = min(outcome, run_batch(self.tshark, script, capture), key=lambda each: each.slowest)
+        if outcome.slowest > SLOW:  # the machine may just have been busy, so try again
+            outcome = min(outcome, run_batch(self.tshark, script, capture), key=lambda attempt: attempt.slowest)
         self.seconds += time.monotonic() - start
         self.done += size
         self.slowest = max(self.slowest, outcome.slowest)
@@ -184,7 +184,7 @@ class Subject:
 
 
 def run(subjects: Sequence[Subject], count: int, seed: int, size: int, folder: Path) -> None:
-    """Every batch through every tshark."""
+    """Run every batch through every tshark, and keep the batches that cause problems."""
     script, capture = folder / "timed.lua", folder / "batch.pcap"
     script.write_text(DISSECTOR.read_text("utf-8") + TIMER)
     for number, batch in enumerate(itertools.islice(batches(seed, size), -(-count // size))):

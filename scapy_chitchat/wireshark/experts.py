@@ -18,7 +18,7 @@ class Expert(NamedTuple):
     summary: str
     meaning: str
     flag: str
-    """What stands at the start of the Info column, with its brackets and a space."""
+    """The tag at the start of the Info column, including its brackets and a trailing space."""
 
     @property
     def level(self) -> str:

@@ -32,7 +32,7 @@ class Written:
     text: str
     ports: Ports
     not_expressed: list[str]
-    """What it does not show as Scapy does, one line each."""
+    """One line for each thing that the dissector shows differently from Scapy."""
     name: str = ""
     """The first word of every filter."""
     title: str = ""
@@ -78,7 +78,7 @@ def dissector_of(layer: type[Packet], name: str = "", ports: Ports | None = None
 
 
 def try_in_tshark(dissector: Written) -> str:
-    """Load a dissector in tshark, and return a line that says what came of it. Raises NoDissectorError if it fails."""
+    """Load a dissector in tshark, and return a line that describes the result. Raises NoDissectorError if it fails."""
     tshark = find_program("tshark")
     if tshark is None:
         return "not tested: tshark is not installed"

@@ -46,7 +46,7 @@ class WiresharkFolders:
     configuration: Path
     """The user's settings."""
     asked: bool
-    """Whether tshark named them; else they are the defaults of the platform."""
+    """True if tshark reported these folders, and False if they are the platform's defaults."""
     data: Path | None = None
     """The files that come with Wireshark, such as its colouring rules; None if they were not found."""
 
@@ -58,19 +58,24 @@ class WiresharkFolders:
 
 def folders() -> WiresharkFolders:
     """Return the folders that Wireshark uses for this user: as tshark names them, or else the platform's defaults."""
-    pairs = (line.partition(":") for line in (_run_tshark("-G", "folders") or "").splitlines() if ":" in line)
-    named = {name.strip(): value.strip() for name, _, value in pairs}
+    reported = {}
+    for line in (_run_tshark("-G", "folders") or "").splitlines():
+        name, colon, value = line.partition(":")
+        if colon:
+            reported[name.strip()] = value.strip()
     default = _platform_folders()
-    if not named:
+    if not reported:
         return default
-    personal = named.get("Personal Lua Plugins") or named.get("Personal Plugins")
-    everyone = named.get("Global Lua Plugins") or named.get("Global Plugins")
+
+    personal = reported.get("Personal Lua Plugins") or reported.get("Personal Plugins")
+    everyone = reported.get("Global Lua Plugins") or reported.get("Global Plugins")
+    data = reported.get("Global configuration")
     return WiresharkFolders(
-        Path(personal) if personal else default.personal,
-        Path(everyone) if everyone else None,
-        Path(named.get("Personal configuration", default.configuration)),
-        True,
-        Path(named["Global configuration"]) if "Global configuration" in named else default.data,
+        personal=Path(personal) if personal else default.personal,
+        everyone=Path(everyone) if everyone else None,
+        configuration=Path(reported.get("Personal configuration", default.configuration)),
+        asked=True,
+        data=default.data if data is None else Path(data),
     )
 
 
@@ -93,7 +98,8 @@ def _platform_folders() -> WiresharkFolders:
         return WiresharkFolders(settings / "plugins", None, settings, False, program)
     usual = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "wireshark"
     older = Path.home() / ".wireshark"  # Wireshark reads it only as long as the usual folder does not exist
-    settings = Path(os.environ.get("WIRESHARK_CONFIG_DIR", older if older.is_dir() and not usual.is_dir() else usual))
+    uses_older = older.is_dir() and not usual.is_dir()
+    settings = Path(os.environ.get("WIRESHARK_CONFIG_DIR", older if uses_older else usual))
     prefixes = ("/usr", "/usr/local", "/opt/homebrew", "/Applications/Wireshark.app/Contents/Resources")
     data = next(filter(Path.is_dir, (Path(prefix, "share/wireshark") for prefix in prefixes)), None)
     return WiresharkFolders(Path.home() / ".local/lib/wireshark/plugins", None, settings, False, data)
@@ -110,7 +116,10 @@ def is_ours(path: Path) -> bool:
     """Return whether this project wrote the file. That includes dissectors for other protocols."""
     with path.open("rb") as file:
         start = file.read(1024)
-        return bool(_WRITTEN_BY.search(start)) or (b"\0" in start and f"`{MARK}`".encode() in start + file.read())
+        if _WRITTEN_BY.search(start):
+            return True
+        is_binary = b"\0" in start  # the compiled plugin, which can have the mark anywhere
+        return is_binary and f"`{MARK}`".encode() in start + file.read()
 
 
 def is_dissector(path: Path) -> bool:
@@ -150,7 +159,26 @@ def dissectors(folder: Path) -> list[Path]:
 def rivals(found: WiresharkFolders, folder: Path) -> list[Path]:
     """Return the paths of chitchat's dissectors in Wireshark's plugin folders ``found``, except in ``folder``."""
     others = [other for other in (*found.personal_folders, found.everyone) if other and other != folder]
-    return [each for other in others for each in dissectors(other)]
+    return [path for other in others for path in dissectors(other)]
+
+
+def _lists_as_loaded(plugin_list: str, plugin: Path) -> bool:
+    """Return whether the output of ``tshark -G plugins`` shows that a plugin is in use."""
+    for line in plugin_list.splitlines():
+        columns = [column.strip() for column in line.split("\t")]  # name, version, type, path
+        # A Lua file that gives way to another copy is listed too, but it returns before it sets its version.
+        if Path(columns[-1]) == plugin and columns[1][:1].isdigit():
+            return True
+    return False
+
+
+def _probe_capture() -> bytes:
+    """Return a pcap file with a single Syn, whose cluster ID is "probe"."""
+    headers = IP(src="192.0.2.1", dst="192.0.2.2") / UDP(sport=7280, dport=7280)
+    frame = bytes(headers / Chitchat() / ChitchatSyn(cluster_id="probe"))
+    file_header = struct.pack("<IHH4I", 0xA1B2C3D4, 2, 4, 0, 0, 65535, 101)  # link type 101 is raw IP
+    record_header = struct.pack("<4I", 0, 0, len(frame), len(frame))
+    return file_header + record_header + frame
 
 
 def is_loaded(plugin: Path | None = None) -> bool | None:
@@ -161,26 +189,11 @@ def is_loaded(plugin: Path | None = None) -> bool | None:
     listed = _run_tshark("-G", "plugins")
     if listed is None:
         return None
-    # Name, version, type, path. A Lua file that yields to another copy is listed too, but ends before it has a version.
-    rows = [[column.strip() for column in line.split("\t")] for line in listed.splitlines()]
-    if plugin and not any(Path(row[-1]) == plugin and row[1][:1].isdigit() for row in rows):
+    if plugin and not _lists_as_loaded(listed, plugin):
         return False
-    frame = bytes(
-        IP(src="192.0.2.1", dst="192.0.2.2")
-        / UDP(sport=7280, dport=7280)
-        / Chitchat()
-        / ChitchatSyn(cluster_id="probe")
-    )
-    capture = struct.pack("<IHH8I", 0xA1B2C3D4, 2, 4, 0, 0, 65535, 101, 0, 0, len(frame), len(frame)) + frame  # raw IP
-    fields = (
-        "-T",
-        "fields",
-        "-e",
-        "chitchat.cluster_id",
-        "-e",
-        "_ws.expert.message",
-    )  # an error in Lua is an expert item
-    decoded = _run_tshark("-n", "-r", "-", "-o", "chitchat.skip_bytes:0", *fields, stdin=capture)
+    # A Lua error would show up as an expert item, so the second column has to be empty.
+    fields = ("-T", "fields", "-e", "chitchat.cluster_id", "-e", "_ws.expert.message")
+    decoded = _run_tshark("-n", "-r", "-", "-o", "chitchat.skip_bytes:0", *fields, stdin=_probe_capture())
     return "probe\t" in (decoded or "").splitlines()
 
 

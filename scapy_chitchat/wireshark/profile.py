@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The profile *chitchat* of Wireshark: columns, colours, a button for each filter, VXLAN on the ports of others.
+"""Wireshark's *chitchat* profile: columns, colours, filter buttons, and VXLAN on its non-standard ports.
 
-A profile is a folder beside the user's own settings, which stay as they are. While it is in use, Wireshark saves what
-the user changes there. So the first line of each file has a checksum: changed files are not replaced or removed without
-``--force``.
+A profile has its own folder, so the user's other settings aren't touched. While it is active, Wireshark saves the
+user's changes into it. The first line of each file therefore has a checksum, so that we don't replace or remove a
+changed file without ``--force``.
 """
 
 from __future__ import annotations
@@ -40,12 +40,12 @@ VXLAN_PORTS = {8472: "(none)", 6784: "BFD"}
 """UDP ports of VXLAN besides its own (Linux and Flannel; Weave), and what Wireshark takes their packets for."""
 
 RECENT = "recent"
-"""The file of how the window was last, which Wireshark writes into each profile that was on."""
+"""The file in which Wireshark saves the window layout. It appears in every profile that has been used."""
 
 
 def colour_rules() -> str:
     """Return the colouring rules in the format of Wireshark's file ``colorfilters``."""
-    return "".join(  # an ICMP error quotes a message, but is none
+    return "".join(  # don't colour an ICMP error that merely quotes a message
         f"@chitchat: {name}@({condition}) && !icmp && !icmpv6@[{','.join(map(str, background))}][0,0,0]\n"
         for name, condition, background in COLOURS
     )
@@ -78,9 +78,10 @@ def files(data: Path | None = None) -> dict[str, str]:
     """Return the text of each file of the profile, by its name. ``data``: Wireshark's folder with its own colours."""
     columns = ",\n".join(f'\t"{title}", "{format}"' for title, format, _ in COLUMNS)
     buttons = []
-    for each in FILTERS:
-        condition, tooltip = each.button.replace('"', "\\x22"), each.tooltip or each.shows.replace("`", "")
-        buttons.append(f'"TRUE","{each.label}","{condition}","{tooltip}"\n')
+    for entry in FILTERS:
+        condition = entry.button.replace('"', "\\x22")
+        tooltip = entry.tooltip or entry.shows.replace("`", "")
+        buttons.append(f'"TRUE","{entry.label}","{condition}","{tooltip}"\n')
     decodings = [f"decode_as_entry: udp.port,{port},{usual},VXLAN\n" for port, usual in VXLAN_PORTS.items()]
     texts = {
         "preferences": f"gui.column.format:\n{columns}\n",
@@ -98,9 +99,11 @@ def folder(configuration: Path) -> Path:
 
 def changed(configuration: Path) -> list[str]:
     """Return which files of the profile in Wireshark's folder ``configuration`` the user changed or added."""
-    present = {each.name: each for each in folder(configuration).glob("*")}
-    written = {name for name in files() if name in present and present[name].is_file() and is_as_written(present[name])}
-    return sorted(present.keys() - written - ({RECENT} if written else set()))  # without any, the profile is the user's
+    present = {path.name: path for path in folder(configuration).glob("*")}
+    ours = {name for name in files() if name in present and present[name].is_file() and is_as_written(present[name])}
+    if ours:  # otherwise the whole profile is the user's own, including this file
+        ours.add(RECENT)
+    return sorted(present.keys() - ours)
 
 
 def install(configuration: Path, data: Path | None = None) -> str:

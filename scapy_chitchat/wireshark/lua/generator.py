@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Write the generated modules of a dissector in Lua: constants, fields, and the functions of the layers."""
+"""Generate three modules of a Lua dissector: ``constants``, ``fields`` and ``layers``."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ FORMS = {
     "relative_time": "", "response": "base.NONE, frametype.RESPONSE, nil",
     "request": "base.NONE, frametype.REQUEST, nil", "framenum": "base.NONE, frametype.NONE, nil",
 }  # fmt: skip
-"""By the type of a field that is no number: the arguments of its function between label and meaning."""
+"""For each non-numeric field type, the ``ProtoField`` arguments that go between the label and the description."""
 _BYTES = 'base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil'
 
 
@@ -32,27 +32,31 @@ _CALLED = {
     "TreeItem": ("add", "add_le", "set_generated", "set_hidden", "set_text"),
     "Tvb": ("range",),
 }  # fmt: skip
-"""What the functions of the layers may use: of other modules, of Lua and of Wireshark."""
+"""The names that the generated functions may use, by the module, Lua library or Wireshark class that has them."""
+_GLOBALS = ("string", "TreeItem", "Tvb")
 
 _LAYERS = """\
--- Each Scapy layer is one function dissect_…(reader, at, tree, show), which reads the layer from the offset `at`.
---   * `reader` has the `message`, and the `bytes` that are read: a Lua string, because that is five times as fast to
---     read as their `tvb`. They end at `stop`.
---   * `show` has true for each field, by its name in F, that is to be added to `tree`.
---   * The function returns the offset behind the layer, or nil where the rest cannot be read.
+-- Each Scapy layer has one function, dissect_…(reader, at, tree, show), which reads that layer from the offset `at`.
+--   * `reader` has the `message`, the `bytes` to read, their `tvb`, and the offset `stop` where they end. We read from
+--     `bytes`, because a Lua string is five times faster than a Tvb.
+--   * `show` is the set of fields to add to `tree`, by their keys in F.
+--   * The function returns the offset after the layer, or nil if the rest can't be read.
 --
--- Bounds are checked before a range is made: an exception of Wireshark's that passes through Lua leaks call depth, and
--- after a hundred of them Lua refuses to work.
+-- Always check bounds before creating a range. Each Wireshark exception that passes through Lua leaks one level of call
+-- depth, and after a hundred of them Lua stops working.
 """
 
 
 def constants_module(tables: Tables, values: Mapping[str, LuaValue]) -> str:
-    """Return the module with the one table of all values that the hand-written modules get from Python."""
-    shown = dict.fromkeys(key for layer in tables.messages for key in _leaves(tables, layer))
+    """Return the module with all the values that the hand-written modules get from Python."""
+    message_fields: list[str] = []
+    for layer in tables.messages:
+        message_fields += _leaves(tables, layer)
+    derived = {"MESSAGE_FIELDS": list(dict.fromkeys(message_fields)), "SELECTOR": tables.selector()}
     lines = ["return {"]
-    for name, value in {**values, "MESSAGE_FIELDS": list(shown), "SELECTOR": tables.selector()}.items():
-        if isinstance(value, list) and isinstance(value[0], Mapping):
-            lines += [f"  {name} = {{", *(f"    {literal(each)}," for each in value), "  },"]
+    for name, value in {**values, **derived}.items():
+        if isinstance(value, list) and isinstance(value[0], Mapping):  # too long for one line
+            lines += [f"  {name} = {{", *(f"    {literal(entry)}," for entry in value), "  },"]
         else:
             lines.append(f"  {name} = {literal(value)},")
     return "\n".join([*lines, "}"])
@@ -75,43 +79,58 @@ def fields_module(tables: Tables, name: str, title: str) -> str:
 def layers_module(tables: Tables, checks: Checks) -> str:
     """Return the module with a function for each layer."""
     lines = (
-        "local KINDS, LISTS = {}, {} -- of items, as lists.lua describes them\n",
+        "local KINDS, LISTS = {}, {} -- described in lists.lua\n",
         functions(tables, checks),
-        "\n-- Whether nodes know every value in the header that these bytes begin with.",
+        "\n-- Whether these bytes start with a header in which every field has a known value.",
         f"local function looks_like_header(bytes)\n  return {_header_is_known(tables)}\nend\n",
-        "-- By the value of the header's field that selects them.\nlocal BODIES = {",
+        "-- The function for each body, by the value of the header field that selects it.\nlocal BODIES = {",
         *(f"  [{value}] = {function_name(body)}," for value, body in tables.bodies.items()),
         f"}}\n\nlocal MAGIC, DISSECT_HEADER = {quoted_bytes(tables.magic())}, {function_name(tables.root)}\n",
         "return { MAGIC = MAGIC, DISSECT_HEADER = DISSECT_HEADER, BODIES = BODIES,",
         "  looks_like_header = looks_like_header }",
     )
     body = "\n".join(lines)
-    uses = []
-    for owner, names in {**_CALLED, "Checks": [f"check_{tables.key(layer)}" for layer in checks]}.items():
-        source = owner if owner in ("string", "TreeItem", "Tvb") else f'require("{owner.lower()}")'
-        uses += [f"local {name} = {source}.{name}" for name in names if re.search(rf"\b{name}\b", body)]
-    return "\n".join([_LAYERS, *uses, "", body])
+    check_functions = [f"check_{tables.key(layer)}" for layer in checks]
+    imports = []
+    for owner, names in {**_CALLED, "Checks": check_functions}.items():
+        source = owner if owner in _GLOBALS else f'require("{owner.lower()}")'
+        imports += [f"local {name} = {source}.{name}" for name in names if re.search(rf"\b{name}\b", body)]
+    return "\n".join([_LAYERS, *imports, "", body])
 
 
 def _proto_field(shown: ShownField) -> str:
-    """Return the Lua expression that declares the field ``shown`` in Wireshark."""
+    """Return the Lua expression that declares a field to Wireshark."""
     function = "framenum" if shown.form in ("response", "request") else shown.form
+    arguments = [quoted(shown.name), quoted(shown.label)]
+    display = _display_arguments(shown)
+    if display:
+        arguments.append(display)
+    if shown.meaning:
+        arguments.append(quoted(shown.meaning))
+    return f"ProtoField.{function}({', '.join(arguments)})"
+
+
+def _display_arguments(shown: ShownField) -> str:
+    """Return the ``ProtoField`` arguments that say how a field's value is displayed."""
+    if shown.form in FORMS:
+        return FORMS[shown.form]
+    if shown.counts_bytes:
+        return _BYTES
+    base = "base.HEX" if shown.is_hexadecimal else "base.DEC"
     names = f"NAMES.{shown.names}" if shown.names else "nil"
-    number = f"base.{'HEX' if shown.is_hexadecimal else 'DEC'}, {names}, nil"
-    between = FORMS.get(shown.form, _BYTES if shown.counts_bytes else number)
-    arguments = [quoted(shown.name), quoted(shown.label), between, quoted(shown.meaning) if shown.meaning else ""]
-    return f"ProtoField.{function}({', '.join(filter(None, arguments))})"
+    return f"{base}, {names}, nil"
 
 
 def _leaves(tables: Tables, layer: Layer) -> list[str]:
-    """Return the keys of the fields that the function of a message's layer shows itself."""
+    """Return the keys of a message layer's own fields, without its lists."""
     lists = {row["key"] for row in tables.rows(layer) if row["kind"] in ("blocks", "items")}
     return [key for key in tables.keys(layer) if key and key not in lists]
 
 
 def _header_is_known(tables: Tables) -> str:
-    """Return the Lua condition that ``bytes`` begin with a whole header, and that nodes know every value in it."""
-    at, conditions = 0, []
+    """Return a Lua condition: ``bytes`` starts with a complete header, in which every field has a known value."""
+    at = 0
+    conditions = []
     for row in tables.rows(tables.root):
         if "expected" in row:
             conditions.append(f"little_endian(bytes, {at}, {row['size']}) == 0x{row['expected']:X}")

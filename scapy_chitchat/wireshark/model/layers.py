@@ -1,8 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Describe Scapy layers in tables, for the dissectors in Lua and in C.
+"""Describe the Scapy layers as plain data, from which the Lua and C dissectors are generated.
 
-``lua/functions.py`` writes a Lua function for each layer from these tables, and ``c/layers.c`` goes through them. So a
-field, an operation of a delta or a message type that is added to the layers needs no change of the dissectors.
+``lua/functions.py`` turns these tables into one Lua function per layer, and ``c/layers.c`` interprets them. That's why
+you can add a field, a delta operation or a message type to the layers without touching either dissector.
+
+A layer is either a *message* layer (the header or a body) or an *item* in a list, such as NodeDigest. Some items open a
+*section*: the KeyValueOps after a NodeOp belong to it, and Wireshark repeats its node ID in each of them. Every field
+has a *key*, such as ``node_digest_port``, and a *row* that says how to read it::
+
+    {"name": "port", "kind": "number", "key": "node_digest_port", "size": 2}
 """
 
 from __future__ import annotations
@@ -23,18 +29,18 @@ from scapy_chitchat.wireshark.model.names import label, snake_case, title
 
 Layer: TypeAlias = type[Packet]
 Row: TypeAlias = dict[str, Any]
-"""What a reader has to know of a field: name, kind, and more by kind (see ``Tables.row``)."""
+"""What a dissector needs to know to read a field. ``Tables.row`` lists the keys."""
 
 FORMS = {
     "text": "string", "packed": "bytes", "address": "ipv4", "blocks": "none", "items": "none",
 }  # fmt: skip
-"""The type of a field in Wireshark by its kind; all others are unsigned numbers."""
+"""The Wireshark type for each kind of field. The other kinds are unsigned numbers."""
 
 KINDS = {
     "room": "magic", "holds": "blocks", "layers": "items", "packings": "packed", "version_of": "ip_version",
     "version_from": "address", "refused_as": "known", "length_from": "text",
 }  # fmt: skip
-"""The kind of a field by a parameter that fields of this kind alone have; the first that is found counts."""
+"""Maps an attribute to the kind of field that has it. Some fields have several, so the first match wins."""
 
 NUMBERS = ("number", "known", "magic", "ip_version")
 """Kinds of fields whose value is a number."""
@@ -44,7 +50,7 @@ TIMES = {"generation_id": "generation_time"}
 
 
 class CannotDescribeError(TypeError):
-    """No dissector can be generated, because of one field; the message names the field."""
+    """A field prevents a dissector from being generated. The error message says which one."""
 
 
 class ShownField(NamedTuple):
@@ -76,13 +82,20 @@ ALWAYS = {
 
 
 def kind_of(field: Any) -> str:
-    """Return the kind of a field: the dissectors read each kind in another way."""
-    kind = next((kind for parameter, kind in KINDS.items() if hasattr(field, parameter)), "number")
-    is_number = type(field).getfield is Field.getfield and (field.sz == 1 or field.fmt in ("<H", "<I", "<Q"))
-    if callable(getattr(field, "length_from", None)) or (kind == "number" and not is_number):
-        owner = next((f"{layer.__name__}." for layer in field.owners), "")
+    """Return a field's kind, which decides how the dissectors read it."""
+    kind = next((kind for attribute, kind in KINDS.items() if hasattr(field, attribute)), "number")
+    has_computed_length = callable(getattr(field, "length_from", None))
+    if has_computed_length or (kind == "number" and not _is_plain_number(field)):
+        owner = f"{field.owners[0].__name__}." if field.owners else ""
         raise CannotDescribeError(f"{owner}{field.name}: cannot generate a dissector for a {type(field).__name__}")
     return kind
+
+
+def _is_plain_number(field: Any) -> bool:
+    """Return whether a field is one byte or a little-endian unsigned number, with no parsing code of its own."""
+    if type(field).getfield is not Field.getfield:
+        return False
+    return bool(field.sz == 1 or field.fmt in ("<H", "<I", "<Q"))
 
 
 def payloads(layer: Layer) -> dict[int, Layer]:
@@ -91,10 +104,10 @@ def payloads(layer: Layer) -> dict[int, Layer]:
 
 
 class Tables:
-    """The tables that describe the layers of a protocol to the dissectors. ``root``: the first layer of each message.
+    """The description of a protocol whose messages start with the layer ``root``.
 
-    ``prefix``: the first word of every filter. ``extra``: type, label and meaning of fields that no layer has. Raises
-    CannotDescribeError for a field that the dissectors cannot read.
+    ``prefix`` is the first word of every filter name. ``extra`` has the type, label and meaning of the fields that
+    aren't in any layer. Raises CannotDescribeError if the dissectors can't read one of the fields.
     """
 
     def __init__(self, root: Layer, prefix: str, extra: Mapping[str, tuple[str, str, str]] | None = None) -> None:
@@ -106,10 +119,14 @@ class Tables:
         for layer in (*self.messages, *self.items):
             if not getattr(layer, "is_described", False):
                 raise CannotDescribeError(f"{layer.__name__}: is not a WirePacket")
-        fields = [field for layer in (*self.messages, *self.items) for field in self.fields(layer)]
-        self.lists = [field for field in fields if kind_of(field) == "items"]
+        self.lists: list[Any] = []
+        """All the fields that are lists of items."""
+        for layer in (*self.messages, *self.items):
+            self.lists += [field for field in self.fields(layer) if kind_of(field) == "items"]
         self.names: dict[str, dict[int, str]] = {}
+        """The value names of enumerated fields, under the key of the first field that uses them."""
         self.shown: dict[str, ShownField] = {}
+        """Every field that Wireshark knows, by its key."""
         for key, shown in self._all_shown({**ALWAYS, **(extra or {})}):
             if self.shown.setdefault(key, shown) != shown:
                 raise CannotDescribeError(f"{key}: two different fields have this name")
@@ -128,30 +145,38 @@ class Tables:
         return [inner(field) for field in layer.fields_desc]
 
     def section(self, layer: Layer) -> Layer | None:
-        """Return the layer of a section's first item, given the ``layer`` of another item: NodeOp for KeyValueOp.
-
-        None: items of ``layer`` are in no section.
-        """
-        sections = (field.section for field in self.lists if layer in field.layers)
-        return next((section for section in sections if section not in (None, layer)), None)
+        """Return the layer that opens the section an item belongs to, such as NodeOp for KeyValueOp, or None."""
+        for items in self.lists:
+            if layer in items.layers and items.section not in (None, layer):
+                opener: Layer = items.section
+                return opener
+        return None
 
     def carried(self, section: Layer | None) -> list[Any]:
-        """Return the fields of ``section``, a section's first item, that Wireshark also shows in the other items."""
-        names = {name for field in self.lists if field.section is section for name in field.carried}
-        return [field for field in self.fields(section) if field.name in names] if section else []
+        """Return the fields of a section's opening item that Wireshark repeats in its other items."""
+        if section is None:
+            return []
+        names: set[str] = set()
+        for items in self.lists:
+            if items.section is section:
+                names.update(items.carried)
+        return [field for field in self.fields(section) if field.name in names]
 
     # --- what Wireshark shows ---
 
     def key(self, layer: Layer, name: str = "") -> str:
         """Return the key of a layer or of its field ``name`` in the tables, such as ``node_digest_port``."""
-        return "_".join(filter(None, ("" if layer in self.messages else snake_case(layer.__name__), name)))
+        if layer in self.messages:
+            return name
+        layer_key = snake_case(layer.__name__)
+        return f"{layer_key}_{name}" if name else layer_key
 
     def keys(self, layer: Layer) -> list[str]:
         """Return the keys of the item ``layer`` and of all fields that Wireshark shows in it."""
         return [self.key(layer), *(key for key, _ in self._shown_in(layer))]
 
     def _all_shown(self, extra: Mapping[str, tuple[str, str, str]]) -> Iterator[tuple[str, ShownField]]:
-        """Yield the key and the description of all that Wireshark shows. ``extra``: the fields that no layer has."""
+        """Yield the key and description of every field, including the ``extra`` ones that aren't in any layer."""
         for layer in (*self.messages, *self.items):
             if layer in self.items:
                 first_line = (layer.__doc__ or "").strip().split("\n")[0]
@@ -160,7 +185,7 @@ class Tables:
             yield from self._shown_in(layer)
         on_wire = {field.name for layer in self.messages for field in self.fields(layer)}
         for name, (form, text, meaning) in extra.items():
-            if name in on_wire:  # a new type of message may have a node_id: the computed values then join it
+            if name in on_wire:  # if a new message type has a node_id, say, the computed values share that field
                 continue
             yield name.replace(".", "_"), ShownField(form, f"{self.prefix}.{name}", text, meaning)
 
@@ -174,28 +199,34 @@ class Tables:
         fields += [(layer, field) for field in self.fields(layer)]
         prefix = ".".join(filter(None, (self.prefix, self.key(layer))))
         for owner, field in fields:
-            key, kind, name = self.key(layer, field.name), kind_of(field), f"{prefix}.{field.name}"
-            form, text = FORMS.get(kind, f"uint{field.sz * 8}"), getattr(owner, "field_labels", {}).get(field.name)
-            text, meaning = text or label(field.name), self._meaning(owner, field)
-            counts_bytes = bool(getattr(field, "length_of", None))
-            yield key, ShownField(form, name, text, meaning, self._names(key, field), kind == "magic", counts_bytes)
+            key = self.key(layer, field.name)
+            kind = kind_of(field)
+            shown = ShownField(
+                form=FORMS.get(kind, f"uint{field.sz * 8}"),
+                name=f"{prefix}.{field.name}",
+                label=getattr(owner, "field_labels", {}).get(field.name) or label(field.name),
+                meaning=self._meaning(owner, field),
+                names=self._register_names(key, field),
+                is_hexadecimal=kind == "magic",
+                counts_bytes=bool(getattr(field, "length_of", None)),
+            )
+            yield key, shown
             if kind == "address":
-                yield f"{key}v6", ShownField("ipv6", f"{name}v6", f"{text}v6", meaning)
+                yield f"{key}v6", ShownField("ipv6", f"{shown.name}v6", f"{shown.label}v6", shown.meaning)
             if field.name in TIMES and layer in self.items and owner is layer:
                 time, number = TIMES[field.name], title(field.name, inside=True)
                 meaning = f"The {number} as a date, if it looks like a Unix time in seconds or nanoseconds."
                 yield self.key(layer, time), ShownField("absolute_time", f"{prefix}.{time}", label(time), meaning)
 
-    def _names(self, key: str, field: Any) -> str:
-        """Return the key under which ``self.names`` has the names of a field's values; "" if the values have none.
-
-        If no other field has the same names, they are added under ``key``.
-        """
-        names = {int(value): str(name) for value, name in (getattr(field, "i2s", None) or {}).items()}
-        known = next((known for known, others in self.names.items() if others == names), key)
-        if names:
-            self.names[known] = names
-        return known if names else ""
+    def _register_names(self, key: str, field: Any) -> str:
+        """Make sure that ``self.names`` has a field's value names, and return their key, or "" if it has none."""
+        enumeration = getattr(field, "i2s", None)
+        if not enumeration:
+            return ""
+        names = {int(value): str(name) for value, name in enumeration.items()}
+        shared_key = next((other_key for other_key, other in self.names.items() if other == names), key)
+        self.names[shared_key] = names
+        return shared_key
 
     @staticmethod
     def item_label(layer: Layer) -> str:
@@ -203,26 +234,38 @@ class Tables:
         return getattr(layer, "item_label", "") or label(snake_case(layer.__name__))
 
     def summaries(self, layer: Layer) -> list[Row]:
-        """Return the forms of an item's line: ``texts`` around the values of ``fields``, and perhaps a condition.
+        """Return the alternative forms of an item's label.
 
-        The condition ``when`` is the name of a field and its value. The last form has none.
+        The template ``"Key: {key}"`` becomes ``{"texts": ["Key: ", ""], "fields": ["key"]}``. Every form but the last
+        also has a condition, ``when``, which is a field name and the value that it must have.
         """
-        fields = {field.name: kind_of(field) for field in self.fields(layer)}
-        texts = ", ".join(f"{{{name}}}" for name, kind in fields.items() if kind == "text")
+        kinds = {field.name: kind_of(field) for field in self.fields(layer)}
+        strings = ", ".join(f"{{{name}}}" for name, kind in kinds.items() if kind == "text")
+        fallback = ": ".join(filter(None, (self.item_label(layer), strings)))
         templates = dict(getattr(layer, "item_summaries", {}))
-        templates[None] = templates.pop(None, ": ".join(filter(None, (self.item_label(layer), texts))))
+        templates[None] = templates.pop(None, fallback)  # moves the unconditional form to the end
+
         forms = []
         for when, template in templates.items():
-            form: Row = {"texts": [""], "fields": []}
-            for text, name, _, _ in Formatter().parse(template):
-                form["texts"][-1] += text
-                if name is not None:
-                    if fields.get(name) not in (*NUMBERS, "text", "address"):
-                        raise CannotDescribeError(f"{layer.__name__}.{name}: is not a field that a summary can show")
-                    form["fields"].append(name)
-                    form["texts"].append("")
-            forms.append({**form, "when": (when.field, int(when.equals))} if when else form)
+            form = self._parse_summary(layer, template, kinds)
+            if when:
+                form["when"] = (when.field, int(when.equals))
+            forms.append(form)
         return forms
+
+    @staticmethod
+    def _parse_summary(layer: Layer, template: str, kinds: Mapping[str, str]) -> Row:
+        texts = [""]
+        fields = []
+        for text, name, _, _ in Formatter().parse(template):
+            texts[-1] += text
+            if name is None:
+                continue
+            if kinds.get(name) not in (*NUMBERS, "text", "address"):
+                raise CannotDescribeError(f"{layer.__name__}.{name}: is not a field that a summary can show")
+            fields.append(name)
+            texts.append("")
+        return {"texts": texts, "fields": fields}
 
     def _meaning(self, layer: Layer, field: Any) -> str:
         """Return the sentence that explains a field to users of Wireshark."""
@@ -239,12 +282,15 @@ class Tables:
             "blocks": f"The blocks of the compressed stream that holds the {getattr(field, 'holds', '')}.",
         }.get(kind_of(field), "")
 
-    # --- what the readers know ---
+    # --- how to read the layers ---
 
     def codes(self) -> list[str]:
         """Return the codes of all findings about fields of the protocol, such as ``bad-tag``."""
-        rows = [row for layer in (*self.messages, *self.items) for row in self.rows(layer)]
-        return list(dict.fromkeys(row[name] for row in rows for name in ("refused_as", "short_as") if name in row))
+        codes: list[str] = []
+        for layer in (*self.messages, *self.items):
+            for row in self.rows(layer):
+                codes += [row[name] for name in ("refused_as", "short_as") if name in row]
+        return list(dict.fromkeys(codes))
 
     def selector(self) -> str | None:
         """Return the name of the header's field that selects the layer of the body; None if there is no body."""
@@ -258,29 +304,39 @@ class Tables:
     def magic(self) -> bytes:
         """Return the bytes that every message starts with; empty if the protocol has no magic number."""
         first = next(iter(self.fields(self.root)), None)
-        return struct.pack(first.fmt, first.default) if first and kind_of(first) == "magic" else b""
+        if first and kind_of(first) == "magic":
+            return struct.pack(first.fmt, first.default)
+        return b""
 
     def facts(self, layer: Layer) -> Row:
-        """Return a dict that describes the list items of class ``layer``: ``key``, ``name``, and the keys of fields.
+        """Describe a kind of list item.
 
-        ``shows``: the item and all fields shown in it. Some are copied from the first item of the section: a KeyValueOp
-        also shows the node_id of its NodeOp. ``section_fields``: the copied fields in items of ``layer``. ``opens``,
-        only if ``layer`` is that of a first item: the fields in other items that are copied from it.
+        - ``name``: its class name.
+        - ``key``, ``summaries``, ``since``: the results of the methods with those names.
+        - ``noun``: the word for counting such items, or "" if they aren't counted.
+        - ``shows``: the keys of the item and of all the fields shown in it.
+        - ``section_fields``: the keys of the fields that it repeats from its section's opening item.
+        - ``opens``: only for an opening item, the keys of the fields that other items repeat from it.
         """
-        told = {each: [self.key(each, field.name) for field in self.carried(self.section(each))] for each in self.items}
-        opens = [key for each in self.items if self.section(each) is layer for key in told[each]]
         facts: Row = {
             "key": self.key(layer),
             "name": layer.__name__,
             "shows": self.keys(layer),
-            "section_fields": told[layer],
-        }
-        facts |= {
+            "section_fields": self._repeated_keys(layer),
             "summaries": self.summaries(layer),
             "noun": getattr(layer, "counted_as", ""),
             "since": self.since(layer),
         }
-        return {**facts, "opens": opens} if opens else facts
+        repeated_elsewhere: list[str] = []
+        for item in self.items:
+            if self.section(item) is layer:
+                repeated_elsewhere += self._repeated_keys(item)
+        if repeated_elsewhere:
+            facts["opens"] = repeated_elsewhere
+        return facts
+
+    def _repeated_keys(self, item: Layer) -> list[str]:
+        return [self.key(item, field.name) for field in self.carried(self.section(item))]
 
     def since(self, layer: Layer) -> int:
         """Return the first protocol version that has the message or item ``layer``."""
@@ -291,46 +347,69 @@ class Tables:
         return [self.row(layer, field) for field in layer.fields_desc]
 
     def row(self, layer: Layer, conditional: Any) -> Row:
-        """Return a dict that describes a field, which may be inside a ConditionalField, to the dissectors.
+        """Describe a field, which may be wrapped in a ConditionalField.
 
-        It always has ``name``, ``kind`` and ``key``. Other keys depend on the field: a number has its ``size``, and a
-        text has ``size_from``, the name of the field with its length.
+        Every row has a ``name``, a ``kind`` and a ``key``. The other entries are left out unless they apply:
+
+        - ``size``, or ``size_from``: its size, or the field that has its length, item count or IP version.
+        - ``refused_as``, ``short_as``: the finding codes for an invalid value, and for a message that ends inside it.
+        - ``only_if``, ``unless``: the condition under which it is present, as a field name and a value.
+        - ``expected``, ``room``: a magic number's value, and how many bytes a node requires before it checks that.
+        - ``names``, ``breaks``, ``is_tag``: for an enumeration, the key of its value names, whether an unknown value
+          makes the rest unreadable, and whether it is the tag that identifies an item.
+        - ``only``, ``by_tag``: the key of a list's only kind of item, or the keys of its kinds by their tags.
+        - ``blocks``, ``holds``: the field with the stream that a list is in, and the reverse.
+        - ``time``: the key of the field that shows this one as a date.
+        - ``repeated``: its position, counting from 1, among the fields that the rest of the section repeats.
         """
         field: Any = inner(conditional)
-        kind = kind_of(field)
-        row: Row = {"name": field.name, "kind": kind, "key": self.key(layer, field.name)}
-        if kind in NUMBERS:
-            row["size"] = field.sz
-        if kind == "magic":
-            row |= {"expected": field.default, "room": field.room}
-        if kind == "known":
-            row["names"] = self._names(self.key(layer, field.name), field)
-            row["breaks"] = field.breaks
-            row["is_tag"] = any(layer in items.layers and items.refused_as for items in self.lists) and (
-                field is self.fields(layer)[0]
-            )
-        if kind in ("text", "packed"):
-            row["size_from"] = field.length_from
-        if kind == "address":
-            row["size_from"] = field.version_from
-        if kind == "blocks":
-            row |= {"only": self.key(field.block), "holds": field.holds, **self._block(field)}
-        if kind == "items":
-            row |= {"size_from": field.count_from, "blocks": field.blocks_from or None}
-            if field.refused_as:
-                row["by_tag"] = {int(self.fields(item)[0].default): self.key(item) for item in field.layers}
-            else:
-                row["only"] = self.key(field.layers[0])
-        if kind in ("known", "magic", "ip_version", "items"):
-            row["refused_as"] = field.refused_as or None
-            row["short_as"] = getattr(field, "short_as", None)
+        row: Row = {"name": field.name, "kind": kind_of(field), "key": self.key(layer, field.name)}
+        row |= self._entries_for_kind(layer, field)
         if layer in self.items:
-            row["time"] = self.key(layer, TIMES[field.name]) if field.name in TIMES else None
-            repeated = [each.name for each in self.carried(layer)]
-            row["repeated"] = repeated.index(field.name) + 1 if field.name in repeated else None
+            if field.name in TIMES:
+                row["time"] = self.key(layer, TIMES[field.name])
+            repeated = [carried.name for carried in self.carried(layer)]
+            if field.name in repeated:
+                row["repeated"] = repeated.index(field.name) + 1
         if conditional is not field:
             row |= self._condition(layer, conditional)
         return {name: value for name, value in row.items() if value is not None and value is not False}
+
+    def _entries_for_kind(self, layer: Layer, field: Any) -> Row:
+        """Return the entries of a field's row that depend on its kind."""
+        kind = kind_of(field)
+        row: Row = {}
+        if kind in NUMBERS:
+            row["size"] = field.sz
+
+        if kind == "magic":
+            row |= {"expected": field.default, "room": field.room}
+        elif kind == "known":
+            row["names"] = self._register_names(self.key(layer, field.name), field)
+            row["breaks"] = field.breaks
+            row["is_tag"] = self._is_tag(layer, field)
+        elif kind in ("text", "packed"):
+            row["size_from"] = field.length_from
+        elif kind == "address":
+            row["size_from"] = field.version_from
+        elif kind == "blocks":
+            row |= {"only": self.key(field.block), "holds": field.holds, **self._block(field)}
+        elif kind == "items":
+            row |= {"size_from": field.count_from, "blocks": field.blocks_from or None}
+            if field.refused_as:  # only a list with tags has anything to refuse
+                row["by_tag"] = {int(self.fields(item)[0].default): self.key(item) for item in field.layers}
+            else:
+                row["only"] = self.key(field.layers[0])
+
+        if kind in ("known", "magic", "ip_version", "items"):
+            row["refused_as"] = field.refused_as or None
+            row["short_as"] = getattr(field, "short_as", None)
+        return row
+
+    def _is_tag(self, layer: Layer, field: Any) -> bool:
+        """Return whether a field is the first one of an item in a list with tags."""
+        is_tagged_item = any(layer in items.layers and items.refused_as for items in self.lists)
+        return is_tagged_item and field is self.fields(layer)[0]
 
     def _condition(self, layer: Layer, conditional: Any) -> Row:
         """Return the condition of a field: ``only_if`` or ``unless``, with the name and value of another field."""
@@ -339,11 +418,12 @@ class Tables:
             raise CannotDescribeError(f"{place}: its condition must be an OnlyIf or an Unless")
         if layer in self.items and when.field not in ("version", *(field.name for field in self.fields(layer))):
             raise CannotDescribeError(f"{place}: a condition in an item must test the version or a field of that item")
-        return {"only_if" if when.holds(when.equals) else "unless": (when.field, int(when.equals))}
+        entry = "only_if" if when.holds(when.equals) else "unless"
+        return {entry: (when.field, int(when.equals))}
 
     def _block(self, field: Any) -> Row:
         """Return a row's entries for blocks: the names of their fields, and the types ``compressed`` and ``last``."""
-        packed = next(each for each in self.fields(field.block) if kind_of(each) == "packed")
+        packed = next(member for member in self.fields(field.block) if kind_of(member) == "packed")
         types = {unpack: int(value) for value, unpack in packed.packings.items() if unpack is not as_is}
         compressed = types.pop(decompress_block, None)
         if types or field.last.field != packed.packed_as:
