@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """However a cluster is captured, each name is true or absent, and each warning is true. A dead node gets a warning.
 
-``python -m tests.wireshark.test_parts FIRST LAST`` judges any other simulated stories.
+``python -m tests.wireshark.test_partial_captures FIRST LAST`` judges any other simulated stories.
 """
 
 from __future__ import annotations
