@@ -25,9 +25,9 @@
 --    unless the node has already answered a later one, because a node reads its messages in order.
 -- 2. Links. If there are as many answers as candidates, they are linked in order. Otherwise all the candidates are in doubt.
 --    Each surplus answer also casts doubt on one of the older requests that rule 1 skipped.
--- 3. Copies. The same bytes sent to the same destination within COPY_WINDOW seconds are a copy, which needs no answer of its
---    own. A merged capture can repeat a message up to MAX_SKEW seconds later, so a Syn is also in doubt if its heartbeat is
---    no higher than that of a Syn that was just answered.
+-- 3. Copies. The same bytes sent to the same destination at most COPIED_WITHIN seconds later are a copy, which needs no answer
+--    of its own. A merged capture can repeat a message up to MAX_SKEW seconds later, so a Syn is also in doubt if its heartbeat
+--    is no higher than that of a Syn that was just answered.
 -- 4. Other addresses. A node may answer from a different address than the one it was asked at. Until we know which node uses
 --    that address, the answer casts doubt on its receiver's last round of Syns.
 -- 5. Signs. An Ack proves that there was a SynAck, and the first fragment of an Ack counts as an Ack. The first fragment of a
@@ -67,7 +67,7 @@ local may_be_answered = Sightings.may_be_answered
 
 local SYN, SYN_ACK = Constants.SYN, Constants.SYN_ACK
 local BURST_WINDOW = Constants.TOGETHER
-local COPY_WINDOW = Constants.COPIED_WITHIN
+local COPIED_WITHIN = Constants.COPIED_WITHIN
 local COPY_LOOKBACK = Constants.MAX_BETWEEN
 local MAX_SKEW = Constants.MAX_SKEW
 local MAX_WAITING = Constants.MAX_WAITING
@@ -221,7 +221,7 @@ local function find_original(sighting, bytes, has_digest)
   for age = 0, min(recent_count, COPY_LOOKBACK) - 1 do
     local slot = (recent_count - age) % COPY_LOOKBACK
     local earlier = recent_sightings[slot]
-    if sighting.time - earlier.time > COPY_WINDOW then
+    if sighting.time - earlier.time > COPIED_WITHIN then
       return nil
     end
     local is_identical = recent_bytes[slot] == bytes and earlier.to == sighting.to
