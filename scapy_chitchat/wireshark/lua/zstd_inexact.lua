@@ -167,7 +167,8 @@ local function decode_inexact_streams(streams, huffman, literals)
       refuse("bitstream without an end mark")
     end
     stream.first = fast and lowest_byte or stream.own_first
-    stream.unread = (stream.last - stream.first) * 8 + (final == 0 and 8 or highest_bit(final))
+    local bits_in_final_byte = final == 0 and 8 or highest_bit(final) -- the fast loop tolerates a missing end mark
+    stream.unread = (stream.last - stream.first) * 8 + bits_in_final_byte
     stream.loaded = stream.last - 7 - stream.first
   end
   if not fast then
