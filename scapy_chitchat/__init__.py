@@ -61,6 +61,7 @@ if TYPE_CHECKING:
 
 __version__ = "0.4.0"
 
+# The module that defines each public name. ``__getattr__`` imports it when the name is first used.
 _HOMES = {
     "capture": ("CaptureError", "read_messages"),
     "cluster": ("Cluster",),
@@ -92,7 +93,7 @@ _HOMES = {
     "wire.layers": ("Block", "Chitchat", "NodeDigest", *LAYER_NAMES),
 }
 _WITH_SCAPY = ("wire.", "integration.", "node.answering_machine")
-"""The homes that need Scapy. Loading it takes longer than reading most captures."""
+"""The modules that need Scapy. We avoid importing it for the others, as that takes longer than reading most captures."""
 
 __all__ = [
     "ABSENT",
@@ -149,7 +150,7 @@ def __dir__() -> list[str]:
     return sorted({*globals(), *__all__})
 
 
-if not TYPE_CHECKING:  # a type checker would accept every name
+if not TYPE_CHECKING:  # if a type checker saw __getattr__, it would accept any name
 
     def __getattr__(name: str) -> object:
         for home, names in _HOMES.items():

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Python names of earlier versions that still work. Each use gives a DeprecationWarning that names the successor.
+"""Python names from earlier versions that still work. Using one emits a DeprecationWarning that names its successor.
 
-A class that had such names inherits them from a class of this module.
-Every package may import this module, so it imports from them only for type annotations.
+Deprecated attributes live in base classes here, to keep them out of the classes that inherit them. Any package may
+import this module, so it only imports from them for type annotations.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 
 
 def warn(name: str, successor: str) -> None:
-    """Give a DeprecationWarning: ``name`` is deprecated, and ``successor`` is to be used instead.
+    """Warn that ``name`` is deprecated in favour of ``successor``.
 
-    Call this directly from what is deprecated: the warning then names the line of the user's code.
+    Call this directly from the deprecated function, so that the warning points at the user's code.
     """
     warnings.warn(f"{name} is deprecated: use {successor}", DeprecationWarning, stacklevel=3)
 
@@ -42,7 +42,7 @@ class MemberIdentity:
 class AnswerUntold:
     """The base class that gives ``Answer``, the result of a probe, the deprecated attribute ``untold``."""
 
-    members: Any  # those of the class that inherits this
+    members: Any  # provided by the subclass
 
     @property
     def untold(self) -> tuple[str, ...]:
@@ -54,7 +54,7 @@ class AnswerUntold:
 class ProblemsInFigures:
     """The base class that gives ``Diagnosis`` the deprecated method ``problems_in``."""
 
-    problems: Any  # that of the class that inherits this
+    problems: Any  # provided by the subclass
 
     def problems_in(self, figures: object, coverage: object, now: int) -> list[Problem]:
         """Return the same as ``problems(now)``. Deprecated: ``figures`` and ``coverage`` are ignored."""
@@ -94,7 +94,7 @@ class StrategyDifferent:
 
 
 def with_different(function: Callable[..., Any]) -> Any:
-    """Return ``function``, which then also takes its argument ``single_cases`` by the deprecated name ``different``."""
+    """Wrap ``function`` so that it also accepts ``single_cases`` under its deprecated name, ``different``."""
 
     @functools.wraps(function)
     def call(*arguments: Any, different: int | None = None, **named: Any) -> Any:
@@ -112,9 +112,9 @@ def with_different(function: Callable[..., Any]) -> Any:
 
 
 def with_plain_values(layer: type, writer: Callable[..., bytes]) -> Callable[..., bytes]:
-    """Return the method ``pack`` of an item's layer. It calls ``writer``, which takes an item and its values by name.
+    """Return the ``pack`` method for an item's layer, given a ``writer`` that takes an item and keyword values.
 
-    It also takes the deprecated form: only the values, in the order of the fields.
+    The method also accepts the deprecated form, which has no item and passes the values in field order.
     """
 
     @functools.wraps(writer)
@@ -164,5 +164,5 @@ class ViewRuns:
 
 
 def untold(members: Iterable[Any]) -> tuple[str, ...]:
-    """Return the node_ids of the ``members`` whose keys the probed node did not tell."""
+    """Return the node IDs of the ``members`` that have keys, none of which the probed node sent."""
     return tuple(member.node_id for member in members if member.max_version and not member.told_up_to)

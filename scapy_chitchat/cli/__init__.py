@@ -9,7 +9,8 @@ Read commands/follow.py first, as a short example. Each folder imports only from
     options/    the options that several commands share
 
 ``main`` calls application.py, which lets typer_app.py turn the commands' declarations (declarations.py) into a parser.
-common.py has the exit codes, the errors and the console.
+common.py has the exit codes, the errors and the console. Many imports are inside functions, so that ``--version``, help
+and shell completion don't have to wait for Scapy, Rich or an optional package to load.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ def main() -> None:
         from scapy_chitchat.cli.application import run
 
         code = run(sys.argv[1:])
-        gc.freeze()  # otherwise Python looks for cycles among all objects once more before it ends
+        gc.freeze()  # saves the time of a full garbage collection at exit
         sys.stdout.flush()
         sys.exit(code)
     except common.CommandFailed as failure:
@@ -78,7 +79,7 @@ def main() -> None:
         _exit_after_failure(failure.code)
     except OSError as error:
         name = error.filename
-        if not name and error.errno in (ENOSPC, EDQUOT, EFBIG):  # errors about other files have a name
+        if not name and error.errno in (ENOSPC, EDQUOT, EFBIG):  # for any other file, the error has a name
             name = "standard output"
             discard(sys.stdout.fileno())
         cause = error.strerror or str(error) or type(error).__name__

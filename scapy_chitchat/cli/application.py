@@ -13,11 +13,11 @@ from scapy_chitchat.cli.typer_app import application
 from scapy_chitchat.util.text import printable
 
 _COLLECT_AFTER = 50_000
-"""How many new objects Python waits for before it looks for garbage again. With its own 700, the cluster engine, which
-keeps most of its objects, spends a tenth of its time on that."""
+"""How many objects are allocated between garbage collections. With Python's default of 700, the cluster engine spends a
+tenth of its time collecting, although it keeps most of its objects."""
 
 COMPLETED = ("COMP_WORDS", "_TYPER_COMPLETE_ARGS")
-"""The environment variables with the command line that a shell wants completed: of bash, and of other shells."""
+"""The environment variables in which bash and other shells pass the command line that they want completed."""
 
 
 def run(arguments: list[str]) -> int:
@@ -28,7 +28,7 @@ def run(arguments: list[str]) -> int:
     try:
         return application(words)(arguments, prog_name=PROGRAM, standalone_mode=False) or 0
     except SystemExit as ended:
-        if isinstance(ended.__context__, BrokenPipeError):  # typer would not say which file has lost its reader
+        if isinstance(ended.__context__, BrokenPipeError):  # typer would exit without saying which pipe broke
             raise ended.__context__ from None
         raise
     except Exception as error:

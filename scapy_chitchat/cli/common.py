@@ -30,13 +30,13 @@ INTERRUPTED = 130
 """The exit code after Ctrl-C, as in a shell: 128 plus the number of SIGINT."""
 
 MOST = 10**9
-"""The largest number of seconds, messages or tries that an option takes."""
+"""The upper limit for options that take a number of seconds, messages or attempts."""
 
 
 class CommandFailed(Exception):
-    """The command cannot do its work. The text is one line that says what to do."""
+    """The command can't do its job. The message should be one line that tells the user what to do."""
 
-    code = BAD_INPUT  # of the program
+    code = BAD_INPUT  # the exit code
 
 
 class NoTarget(CommandFailed):
@@ -46,7 +46,7 @@ class NoTarget(CommandFailed):
 
 
 class WrongUsage(Exception):
-    """Options or arguments are wrong. The text is one line that says what is right."""
+    """An option or argument is invalid. The message should be one line that says what is expected."""
 
 
 def exit_code(*, interrupted: bool, failed: bool) -> int:
@@ -57,7 +57,10 @@ def exit_code(*, interrupted: bool, failed: bool) -> int:
 
 
 def want_extra(feature: str, extra: str, *modules: str) -> None:
-    """Raise CommandFailed if ``feature``, such as "an export", lacks the ``modules`` that the ``extra`` installs."""
+    """Raise CommandFailed unless the ``modules`` from a pip ``extra`` are installed.
+
+    ``feature`` says what needs them, such as "an export".
+    """
     if missing := [module for module in modules if find_spec(module) is None]:
         raise CommandFailed(
             f"{feature} needs {' and '.join(missing)}, from the '{extra}' extra: "
@@ -82,7 +85,7 @@ def complain(text: str) -> None:
 
 
 def prepare_streams() -> None:
-    """Let printing fail neither for a standard stream that is closed, now or later, nor for a character."""
+    """Make sure that printing never fails because a standard stream is closed, or can't encode a character."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
             setattr(sys, name, open(os.devnull, mode, errors="backslashreplace"))  # noqa: SIM115
@@ -92,13 +95,14 @@ def prepare_streams() -> None:
 
 
 _replaced: dict[int, TextIO] = {}
-"""The original stream of each descriptor. If it were collected as garbage, it could close the descriptor."""
+"""Keeps the original streams alive, because garbage-collecting one could close its file descriptor."""
 
 
 def _prepare_output(name: str) -> None:
-    """Let "stdout" or "stderr" discard what nobody reads. On Windows, let it write UTF-8 and LF if it is redirected.
+    """Replace ``sys.stdout`` or ``sys.stderr`` with a stream that discards its output once nobody reads it.
 
-    It has a buffer even with PYTHONUNBUFFERED. Without one, Python raises no error if a full disk takes only a part.
+    The new stream is buffered even with PYTHONUNBUFFERED, because Python otherwise ignores a partial write to a full
+    disk. On Windows, redirected output is written as UTF-8 with LF line endings.
     """
     stream = getattr(sys, name)
     stream.reconfigure(errors="backslashreplace")
@@ -110,24 +114,24 @@ def _prepare_output(name: str) -> None:
     encoding = "utf-8" if is_windows and "PYTHONIOENCODING" not in os.environ else stream.encoding
     by_line = name == "stderr" or stream.isatty()
     setattr(sys, name, io.TextIOWrapper(file, encoding, stream.errors, "\n", line_buffering=by_line))
-    if stream is getattr(sys, f"__{name}__"):  # Textual writes there
+    if stream is getattr(sys, f"__{name}__"):  # Textual writes to the original stream, such as sys.__stderr__
         setattr(sys, f"__{name}__", getattr(sys, name))
 
 
 def hush_scapy() -> None:
     """Silence Scapy's warnings, such as those about missing routes."""
-    import logging  # --version does not wait for it
+    import logging  # imported here to keep --version fast
 
     logging.getLogger("scapy").setLevel(logging.CRITICAL)
 
 
 def is_coloured(stream: TextIO) -> bool:
-    """Return True if output to ``stream`` has colours: it is a terminal that has them, and ``NO_COLOR`` is not set."""
+    """Return True if ``stream`` is a terminal that supports colours, and ``NO_COLOR`` is not set."""
     return stream.isatty() and not os.environ.get("NO_COLOR") and can_move_cursor()
 
 
 def can_move_cursor() -> bool:
-    """Return True if the terminal can move its cursor, according to the variable ``TERM``."""
+    """Return True if the terminal can move its cursor, according to the ``TERM`` variable."""
     return os.environ.get("TERM") not in ("dumb", "unknown")
 
 
@@ -157,8 +161,8 @@ PROGRESS_FROM = 8 * 1024 * 1024
 def progress_bar(title: str, total: int, *, silent: bool) -> Iterator[Callable[[int], None]]:
     """Show a progress bar while a large input of ``total`` bytes is read.
 
-    Yield a function to call with the number of bytes read so far. ``silent``: the command prints nothing while it
-    reads. If it does print, and to the terminal, there is no progress bar.
+    Yield a function to call with the number of bytes read so far. Set ``silent`` if the command prints nothing while it
+    reads. Otherwise, the bar is only shown if standard output is redirected, so that the two don't get mixed up.
     """
     has_terminal = sys.stderr.isatty() and can_move_cursor()
     if total < PROGRESS_FROM or not has_terminal or (sys.stdout.isatty() and not silent):
@@ -187,7 +191,7 @@ class StatusLine:
         """Show the current text, unless the last update was less than EVERY_SECONDS ago."""
         if self._shown and time.monotonic() >= self._next:
             self._next = time.monotonic() + self.EVERY_SECONDS
-            # without line wrap, so that the next update replaces all of a text that is wider than the terminal
+            # Clear the line, and turn off wrapping while we print, or the next update would only erase the last row.
             print(f"\r\x1b[K\x1b[?7l{self._text()}\x1b[?7h", end="", file=sys.stderr, flush=True)
 
     def clear(self) -> None:

@@ -1,9 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Classes that declare a command: its function, its options in groups, and its help with examples.
+"""The classes that declare a command: its function, its options and its help. typer_app.py turns them into a parser.
 
-If a parameter of a command's function has a dataclass as its type, it is a *group* of options: each field of the
-dataclass, declared with ``Annotated``, is an option of the command, and the function gets the whole object. Commands
-share options by sharing such a class. The help shows a group under the heading that the class has as ``PANEL``.
+A command is a function whose parameters are annotated with an ``Option`` or an ``Argument``. A parameter whose type is
+a dataclass stands for a whole *group* of options, one per field, so commands can share options by sharing a class::
+
+    @dataclass(frozen=True)
+    class Times:
+        PANEL: ClassVar[str] = "Output"  # the heading for these options in the help
+        utc: Annotated[bool, Option("--utc", "Print times as dates in UTC.")] = False
+
+    def show(files: Annotated[list[str], Argument("FILE", "Capture files.")], times: Times) -> int: ...
+
+``parameters_of(show)`` flattens this to the parameters ``files`` and ``utc``. Once ``--utc a.pcap`` has been parsed,
+``arguments_of`` does the reverse, and returns ``{"files": ["a.pcap"], "times": Times(utc=True)}``.
 """
 
 from __future__ import annotations
@@ -25,23 +34,23 @@ class Option:
     """An option of a command: ``Option("-c, --count N", "Stop after N messages.", min=0)``."""
 
     usage: str
-    """Its names, and the word that stands for its value in the help; a flag has no such word."""
+    """The option's names, followed by a placeholder for its value unless it's a flag."""
     help: str = ""
     _: KW_ONLY
     panel: str | None = None
-    """The heading above the option in the help, if it is not that of its group."""
+    """The heading to list the option under in the help, if it differs from its group's."""
     min: float | None = None
     max: float | None = None
     parser: Callable[[str], Any] | None = None
-    """Converts the word on the command line. May raise ValueError or WrongUsage. By default, the type does."""
+    """Converts the user's string, and may raise ValueError or WrongUsage. The default is the option's type."""
     callback: Callable[[Any], Any] | None = None
-    """Checks the value, and returns it as the command gets it. May raise ValueError or WrongUsage."""
+    """Validates the converted value, and returns what the command should receive. May raise ValueError or WrongUsage."""
     autocompletion: Callable[[], list[str]] | None = None
     show_default: bool = True
     former: str = ""
     """An earlier name of the option. It still works, but help and completion do not show it."""
     role: Role | None = None
-    """What the command does with the file or folder that the option names. Every such option must say it."""
+    """What the command does with this path. Every path option needs one, so that no output overwrites an input."""
 
     @property
     def names(self) -> list[str]:
@@ -50,7 +59,7 @@ class Option:
 
     @property
     def metavar(self) -> str | None:
-        """Return the word that stands for the value in the help, such as "N"; None for a flag."""
+        """Return the placeholder for the value in the help, such as "N", or None for a flag."""
         last = self.usage.split()[-1]
         return None if last.startswith("-") else last
 
@@ -78,7 +87,7 @@ class Option:
 
 
 def is_repeatable(kind: Any) -> bool:
-    """Return True if an option of this type collects its values. Of any other option, the last value wins."""
+    """Return True if an option of this type collects its values when repeated. Otherwise, the last one wins."""
     return get_origin(kind) in (list, Sequence)
 
 
@@ -101,24 +110,24 @@ class Command:
     more: str = ""
     """The paragraphs of the help after its first sentence."""
     bare: bool = False
-    """True if the command works without arguments. The others then print their help."""
+    """True if the command can run without arguments. Otherwise, running it that way prints its help."""
 
 
 @dataclass(frozen=True)
 class Group:
-    """A command with commands of its own, such as ``fuzz``. The package of each group defines one as ``GROUP``."""
+    """A command that has subcommands, such as ``fuzz``. Its package defines one of these as ``GROUP``."""
 
     commands: Mapping[str, str]
-    """The names of the commands, each also a module of the package, with the first sentence of its help."""
+    """Maps each subcommand, which is a module in the package, to the first sentence of its help."""
     examples: tuple[str, ...]
 
 
 @dataclass(frozen=True, eq=False)
 class Parameter:
-    """An option or argument of a command, and the parameter of the command's function that gets its value."""
+    """One option or argument of a command, and where its value goes when the command's function is called."""
 
     group: str
-    """The parameter of the function whose group has this option; empty if the option is a parameter itself."""
+    """The function parameter that receives this option's dataclass, or "" if the option is passed directly."""
     name: str
     kind: Any
     """The type of its value."""
@@ -129,10 +138,7 @@ class Parameter:
 
 
 def parameters_of(run: Callable[..., int | None]) -> tuple[dict[str, type], list[Parameter]]:
-    """Return the groups of options that a command's function takes, and a list of all its options and arguments.
-
-    The groups are dataclasses, by the name of the function's parameter. The list includes the options in the groups.
-    """
+    """Return a command's option groups, keyed by parameter name, and a flat list of all its options and arguments."""
     hints = get_type_hints(run, include_extras=True)
     groups: dict[str, type] = {}
     parameters: list[Parameter] = []
@@ -148,10 +154,9 @@ def parameters_of(run: Callable[..., int | None]) -> tuple[dict[str, type], list
 
 
 def arguments_of(groups: dict[str, type], values: dict[Parameter, Any]) -> dict[str, Any]:
-    """Return the arguments for a command's function, by the names of its parameters.
+    """Turn parsed ``values`` into keyword arguments for a command's function, with one dataclass per group.
 
-    ``values``: the value of each option or argument. ``groups``: the first result of ``parameters_of``. The function
-    gets one object for each group, with the values of the group's options. Raises an error for a wrong output file.
+    ``groups`` comes from ``parameters_of``. This also checks the output files, as described in ``_check_files``.
     """
     arguments = {parameter.name: value for parameter, value in values.items() if not parameter.group}
     for name, group in groups.items():
@@ -165,9 +170,9 @@ _COMPRESSED = (".gz", ".gzip", ".tgz", ".zst", ".zstd", ".xz", ".lzma", ".lz4", 
 
 
 def _check_files(values: dict[Parameter, Any]) -> None:
-    """Raise WrongUsage or CommandFailed if an output among the ``values`` cannot be written, or would do damage.
+    """Raise WrongUsage or CommandFailed if an output file can't be written, or if writing it would do damage.
 
-    Print a note if the name of a capture to write promises a compression.
+    Also warn if the name of a ``-w`` file suggests that it will be compressed.
     """
     from scapy_chitchat.capture.files.overwrite_check import NamedFile, OutputError, OutputIsArgument, check_outputs
 

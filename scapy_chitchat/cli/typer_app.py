@@ -1,5 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The commands as an application of typer, which parses command lines, prints help and completes words in a shell."""
+"""Turns our command declarations into a typer application, which parses arguments, prints help and does completion.
+
+Typer finds a command's options by inspecting its function, and expects one parameter per option. Our commands take
+dataclasses of options instead (see declarations.py), so ``flattened`` wraps each one in a function with a generated
+signature. In effect, typer sees ``follow(key, files, options: FollowOptions)`` as::
+
+    command(*, key, files, ports, dedup, ..., last, json)
+
+The wrapper puts the values back into the dataclasses, and calls the real function.
+"""
 
 from __future__ import annotations
 
@@ -42,10 +51,10 @@ class _Unpadded:
 
 
 class _PlainTypes:
-    """A base class for commands of typer. It keeps the types of flags and arguments out of the help."""
+    """A mixin for typer's command classes that tidies up their help."""
 
     def get_params(self, ctx: Any) -> list[Any]:
-        """Return the options and arguments of the command. The help then shows no types of flags and arguments."""
+        """Return the command's parameters, changed so that the help shows no types for flags and arguments."""
         parameters = super().get_params(ctx)  # type: ignore[misc]
         for parameter in parameters:
             if getattr(parameter, "is_flag", False):
@@ -65,17 +74,21 @@ class _SingleCommand(_PlainTypes, TyperCommand):
 
 
 class CommandGroup(_PlainTypes, TyperGroup):
-    """A typer command with commands of its own, such as ``fuzz``."""
+    """A typer command that has subcommands, such as ``fuzz``."""
 
 
 class _Program(CommandGroup):
     def list_commands(self, ctx: Any) -> list[str]:
-        """Return the commands in the order of SECTIONS. Typer would put those with commands of their own last."""
+        """Return the commands in the order of SECTIONS. Typer would list those with subcommands last."""
         return list(COMMANDS)
 
 
 def application(words: Collection[str] | None = None) -> typer.Typer:
-    """Return the typer application. It imports only commands that are in the command line ``words``, or all if None."""
+    """Return the typer application.
+
+    To start quickly, it only imports the commands whose names appear in ``words``, the words of the command line. Pass
+    None to import them all.
+    """
     app = typer.Typer(
         cls=_Program,
         help="Decode, capture, replay and fuzz chitchat, Quickwit's gossip protocol, and diagnose cluster problems.",
@@ -106,9 +119,10 @@ def _add_commands(
     words: Collection[str] | None,
     heading: str | None = None,
 ) -> None:
-    """Add the ``commands`` of ``package`` to ``app``, below ``heading``. Import only those in ``words``; None: all."""
+    """Add the ``commands`` from ``package`` to ``app``, under ``heading``. See ``application`` for ``words``."""
     for name, first in commands.items():
         if words is not None and name not in words:
+            # This command won't be run, so a placeholder is enough to list it in the help.
             app.command(name, cls=_SingleCommand, help=first, rich_help_panel=heading)(lambda: None)
             continue
         module = import_module(f"{package}.{name.replace('-', '_')}")
@@ -166,7 +180,7 @@ def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
 
 
 def _former(parameter: Parameter) -> Parameter | None:
-    """Return a copy of an option that has its former name, or None if it has no such name."""
+    """Return a copy of an option under its former name, or None if it has never been renamed."""
     declared = parameter.declared
     if not isinstance(declared, Option) or not declared.former:
         return None

@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``scapy-chitchat diagnose``: print the problems of the clusters in captures, or on an interface."""
+"""``scapy-chitchat diagnose``: print the problems of the clusters in capture files or in live traffic.
+
+The analysis itself is done by ``Part`` (analysis/verdict.py), which diagnoses the selected period of a capture. Here,
+``_read_files`` or ``_read_live`` feeds it, ``_show`` prints the problems, and ``_finish`` reports anything that went
+wrong while reading and picks the exit code.
+"""
 
 from __future__ import annotations
 
@@ -35,14 +40,15 @@ from scapy_chitchat.util.reader_watch import watching_reader
 
 _FOUND_PROBLEMS = 3  # an exit code
 _MAX_LINES = 20
+"""The line budget for the whole text output, including standard error, so that it fits on one screen."""
 _MAX_REMARKS = 5
-"""The most lines about what the captures lack, and the most about what was corrected."""
+"""The limit for lines about gaps in the capture, and separately for remarks, so that they leave room for problems."""
 _INTERRUPTED = "interrupted: the result only covers what was read so far"
 
 
 @dataclass(frozen=True)
 class ForAMinute(LiveOptions):
-    """The options for a capture on an interface, which ends by itself."""
+    """The live capture options, with a default time limit, because the result is only printed at the end."""
 
     PANEL: ClassVar[str] = "Capture"
     seconds: Seconds = 60
@@ -78,16 +84,16 @@ def diagnose(
 
 
 class _ReadOutcome(NamedTuple):
-    """What the files or the live capture have shown, and how the reading ended."""
+    """What was found in the files or the live capture, and how reading ended."""
 
     part: Part
     problems: list[Problem]
     counters: Counters
     remarks: list[str]
-    """Lines for standard error: what a live capture has lost, and what was corrected."""
+    """Lines for standard error about packets that a live capture lost, and about corrections to the input."""
     failed: bool
     interrupted: bool = False
-    """True if Ctrl-C has left files unread. For a live capture, it is a normal end."""
+    """True if Ctrl-C left files unread. It's never set for a live capture, where Ctrl-C is a normal way to stop."""
     ended_at: int = 0
     """When a live capture ended, in nanoseconds since 1970."""
 
@@ -122,15 +128,15 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
             poll=probe.poll if probe else None,
         )
         with ExitStack() as stack:
-            if not live.seconds:
-                stack.enter_context(on_closed_output(source.stop))  # the reader of -w - may leave
+            if not live.seconds:  # with no time limit, stop when nobody reads our output any more
+                stack.enter_context(on_closed_output(source.stop))  # as with "-w - | head"
                 stack.enter_context(watching_reader(source.stop))
             part.read()
         ended_at = time.time_ns()
     if source.is_interrupted:
         complain(_INTERRUPTED)
     problems = part.problems()
-    if not saved:  # the usual advice needs a capture to read
+    if not saved:  # the commands that problems usually suggest need a capture file
         command = _watch_command(live, options, probing)
         problems = [msgspec.structs.replace(each, next=command) for each in problems]
     lacks_answer = probe is not None and not probe.has_answer and part.reader.messages > 0
@@ -140,7 +146,7 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
 
 
 def _saved_files(live: LiveOptions) -> list[str]:
-    """Return the arguments with which another command reads what ``-w`` has saved; none if it cannot."""
+    """Return the file arguments that would read back what ``-w`` saved, or [] if there is no such file."""
     if not live.write or is_stream(live.write):
         return []
     return [f"{escape(live.write)}*" if live.file_size else live.write]
@@ -186,7 +192,7 @@ def _show(verdict: PartVerdict, outcome: _ReadOutcome, options: DiagnoseOptions)
 
 
 def _finish(verdict: PartVerdict, outcome: _ReadOutcome) -> int:
-    """Print what could not be read. Return the exit code: 3 if there are problems or warnings."""
+    """Report anything that couldn't be read or judged, and return the exit code."""
     reader = outcome.part.reader
     code = exit_code(interrupted=outcome.interrupted, failed=outcome.failed)
     if code == 0 and not reader.messages:

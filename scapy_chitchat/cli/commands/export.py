@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 WORKERS_FROM = 4 * 1024 * 1024
-"""The smallest size of the captures, in bytes, for which workers save more time than their start takes."""
+"""For captures smaller than this many bytes, starting worker processes takes longer than they save."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -107,7 +107,7 @@ def export(files: Files, options: ExportOptions) -> int:
 
 
 def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Callable[[], None]) -> int:
-    """Export to a local folder, without Dask. ``on_deleting``: is called before earlier tables are deleted."""
+    """Export to a local folder, without Dask. Call ``on_deleting`` before deleting an earlier export's tables."""
     source = FileInput(files, options)
     os.makedirs(options.output, exist_ok=True)
     if not options.force and os.listdir(options.output):
@@ -119,8 +119,8 @@ def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Call
         exporter = _exporter(writer, source.captures.files, options, opened)
 
         def take(message: CapturedMessage) -> None:
-            if not exporter.messages:
-                clear(options.output, on_deleting)  # not earlier: without a message, the tables in the folder stay
+            if not exporter.messages:  # wait for a message, so that an empty capture doesn't wipe the old tables
+                clear(options.output, on_deleting)
             exporter.take(message)
 
         with source.until_ctrl_c():
@@ -149,7 +149,7 @@ def _exporter(writer: Writer, files: Sequence[str], options: ExportOptions, exit
     jobs = options.jobs
     if not jobs:
         is_small = all(map(os.path.isfile, files)) and sum(map(os.path.getsize, files)) < WORKERS_FROM
-        jobs = 1 if is_small else min(2, cores())  # the rows of messages take about as long as the events
+        jobs = 1 if is_small else min(2, cores())  # message rows and events each take about half the time
     if jobs == 1 or set(tables) == {"events"}:
         return TableExporter(writer, tables, Cluster(options.settings()), files)
     target = ExportTarget(options.output, options.file_format, options.stream_bytes, tuple(files))

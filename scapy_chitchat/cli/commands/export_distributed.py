@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``export`` in steps that can be continued: by the workers of a Dask cluster, or by this process to a URL."""
+"""The resumable form of ``export``, which runs on a Dask cluster, or in this process when writing to a URL."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ OPENED_AT_ONCE = 16
 
 
 def export_in_steps(files: Sequence[str], options: ExportOptions, on_deleting: Callable[[], None]) -> int:
-    """Read the files and write the tables, on the Dask cluster of ``--scheduler`` if any. Return the exit code.
+    """Run the export, on the ``--scheduler`` cluster if there is one, and return the exit code.
 
-    ``on_deleting``: is called before earlier tables are deleted.
+    ``on_deleting`` is called before an earlier export's tables are deleted.
     """
     want_extra("--scheduler" if options.scheduler else "an export to a URL", "distributed", "distributed", "fsspec")
     captures = FileInput(files, options).captures
@@ -104,7 +104,7 @@ def _run(work: Work, options: ExportOptions, on_deleting: Callable[[], None]) ->
             if options.scheduler
             else nullcontext((InlineExecutor(), lambda: 1))
         )
-        with workers as (executor, room):  # first, so that nothing is deleted if the scheduler cannot be reached
+        with workers as (executor, room):  # connect first, so that nothing is deleted if that fails
             plan = ExportPlan(work, anew=options.force, on_deleting=on_deleting)
             earlier = f"{shown}: this export was started by an earlier version of scapy-chitchat"
             if plan.is_started_over:

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``scapy-chitchat follow``: show how the versions of a key spread through the cluster."""
+"""``scapy-chitchat follow``: show how the versions of a key spread through the cluster.
+
+The cluster engine records a ``Step`` for each version, with one *rung* per observer that says when the version reached
+that node, or why it didn't. Each rung is printed as a row, with a bar whose length shows the delay.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import literal, matches, printable
 
 _SHORTEST_BAR, _LONGEST_BAR = 4, 40
-_BESIDE_NAME = 16  # the delay, and the blanks in a row
+_BESIDE_NAME = 16  # the width of the delay column, plus the spaces between columns
 
 Key = Annotated[str, Argument("KEY", "The key to follow; * and ? are wildcards.")]
 
@@ -116,14 +120,14 @@ def print_step(step: Step, clock: Clock) -> bool:
 
 
 def _observer_names(step: Step) -> list[str]:
-    """Return the node_id of each observer in ``step``, with its generation if several generations have this node_id."""
+    """Return each observer's node ID, adding its generation where the ID alone would be ambiguous."""
     observers = [rung.observer for rung in step.rungs]
     counts = Counter(generation.node_id for generation in (step.subject, *observers))
     return [_full_name(each) if counts[each.node_id] > 1 else printable(each.node_id) for each in observers]
 
 
 def _brief_observer_names(step: Step) -> list[str]:
-    """Return the node_id of each observer in ``step``, with a remark if the node has a later generation."""
+    """Return each observer's node ID, marked as earlier if that node has since restarted."""
     observers = [rung.observer for rung in step.rungs]
     latest = dict(sorted((each.node_id, each.generation_id) for each in (step.subject, *observers)))
     names = []

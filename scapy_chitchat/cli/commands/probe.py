@@ -28,10 +28,10 @@ from scapy_chitchat.util.text import harmless_json, matches, printable
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
 MAX_CHARACTERS = 200
-"""The length at which keys and values in tables are cut."""
+"""Keys and values longer than this are truncated in tables."""
 
 MAX_NAMES = 5
-"""The members that a line on standard error names."""
+"""How many members an error message lists by name."""
 
 
 PROTOCOLS = ["auto", *(str(version.value) for version in ProtocolVersion)]
@@ -49,7 +49,7 @@ def check_protocol(value: str) -> str:
 
 @dataclass(frozen=True)
 class Asking:
-    """The options that say how to ask a node."""
+    """The options that control how the node is queried."""
 
     cluster: Annotated[str, CLUSTER_ID]
     protocol: Annotated[
@@ -78,7 +78,7 @@ class Asking:
 
     @property
     def version(self) -> int | None:
-        """Return the version of the protocol in which the node is asked; None to try all."""
+        """Return the protocol version to use, or None to try them all."""
         return None if self.protocol == "auto" else int(self.protocol)
 
 
@@ -98,10 +98,7 @@ def probe(
         ),
     ] = 200,
 ) -> int:
-    """Ask the node at ``target`` about its cluster, and print the members and keys that match ``node`` and ``key``.
-
-    ``limit``: print at most this many rows per table; 0 for all. Return the exit code.
-    """
+    """Ask the node at ``target`` about its cluster, print the matching members and keys, and return the exit code."""
     try:
         answer = ask(
             target,
@@ -129,7 +126,7 @@ def probe(
 
 
 def _with_key(members: Sequence[ToldMember], pattern: Sequence[str]) -> list[ToldMember]:
-    """Return the cluster members with keys that match ``pattern``, each with only these keys."""
+    """Return the members that have keys matching ``pattern``, with their other keys removed."""
     found = []
     for member in members:
         key_values = [key_value for key_value in member.keys if matches(pattern, key_value.key)]
@@ -245,7 +242,8 @@ def _print_omitted(write: Callable[[str], None], number: int, noun: str) -> None
 
 
 def _report_missing(answer: Answer, incomplete: Sequence[ToldMember]) -> int:
-    """Print what the node did not send, and return the exit code. ``incomplete`` are the members that lack keys."""
+    """Report what the node didn't send, and return the exit code. ``incomplete`` lists the members with missing keys.
+    """
     stuck = [member for member in incomplete if member.stuck]
     unsent = [member for member in incomplete if not member.stuck]
     if stuck:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """``scapy-chitchat read``: print the messages in capture files.
 
-The functions import what they need, so that help and completion of this command do not wait for Scapy.
+The functions import what they need, so that help and shell completion don't have to wait for Scapy.
 """
 
 from __future__ import annotations
@@ -79,7 +79,8 @@ def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRa
                     writer.frame(frame)
             if number == options.count:
                 break
-        if writer and output.totals.messages:  # an earlier selection must not pass for this one, which may be empty
+        if writer and output.totals.messages:
+            # Write the file even if nothing matched, or an older file could be mistaken for this result.
             writer.begin()
             writer.flush()
             sys.stdout.flush()

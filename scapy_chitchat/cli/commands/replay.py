@@ -180,7 +180,7 @@ class RewritingOptions:
     ] = False
 
     def rewriting(self, target: Address | None) -> Rewriting:
-        """Return the object that changes messages before they are sent. ``target``: the node's address, if any."""
+        """Return the rules for rewriting messages. ``target`` is the node's address, if we are sending to one."""
         try:
             rewriting = Rewriting(
                 cluster_id=self.cluster_id,
@@ -254,7 +254,7 @@ def replay(
     def output_closed() -> None:
         if writes_to_standard_output:
             sys.exit(BAD_INPUT if sources.failed else 0)
-        if not (timing.loop or timing.seconds):  # it would never end
+        if not (timing.loop or timing.seconds):  # nothing else would stop this replay
             raise KeyboardInterrupt
 
     with on_closed_output(output_closed):
@@ -276,11 +276,14 @@ def replay(
 
 
 def _play(run: Replay, timing: TimingOptions, *, waits: bool) -> bool:
-    """Send the messages, with a status line. Return False after Ctrl-C. ``waits``: pauses take real time."""
+    """Send the messages while showing a status line. Return False if interrupted by Ctrl-C.
+
+    ``waits`` says whether pauses take real time, in which case the user is told about long ones.
+    """
     started = time.perf_counter()
     status = StatusLine(lambda: _progress(run.messages.tally, time.perf_counter() - started))
     run.messages.captures.show_progress = lambda _: status.update()
-    gc.freeze()  # a collection that checks the objects of all modules would take longer than many a gap
+    gc.freeze()  # a full garbage collection would take longer than many of the gaps between messages
     try:
         with _stopping_if_endless(run.messages.captures, timing):
             run.play(timing.seconds or inf, status.update, _report_pause if waits else lambda _: None)

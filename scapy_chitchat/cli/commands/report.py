@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.report.page import ClusterSection
 
 MAX_FOLLOWED = 500
-"""The number of the latest versions whose propagation the page shows."""
+"""The page shows how this many of the most recent key versions spread."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,7 +75,7 @@ def _without_folders(paths: Sequence[str]) -> list[str]:
 
 
 def _sections(reader: EngineReader, collector: Collector, options: ReportOptions) -> list[ClusterSection]:
-    """Return a section for each cluster, with the engine's present state and without a verdict yet."""
+    """Return one section per cluster, with the engine's current state. ``_page`` adds the verdicts later."""
     # imported here, because its packages are optional
     from scapy_chitchat.report.page import ClusterSection
 

@@ -76,7 +76,7 @@ def sniff(
             for number, _ in enumerate(shown, start=1):
                 if number == count:
                     break
-        except CaptureError as error:  # of --unwrap
+        except CaptureError as error:  # raised if the --unwrap function fails
             source.reading_failed(error)
         sys.stdout.flush()
     if has_lost_reader:

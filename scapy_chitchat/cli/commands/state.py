@@ -1,5 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``scapy-chitchat state``: print the clusters in captures as tables, at the end or at a time."""
+"""``scapy-chitchat state``: print tables of the clusters in captures, as they were at the end or at a given time.
+
+The cluster engine provides a ``ClusterState`` for each cluster. Its ``nodes`` are the members, with one entry per
+*generation* (a node starts a new one each time it restarts). Its ``observers`` are the nodes whose view of the cluster
+we can reconstruct, and an observer's ``replicas`` are its own, possibly outdated, copies of the members.
+
+``narrowed`` applies the filter options to a state, and ``StateTables`` prints the result. The tables need the
+unfiltered state too, because a cell such as "considered alive by" counts observers that the filters may have removed.
+"""
 
 from __future__ import annotations
 
@@ -106,10 +114,9 @@ def _print_clusters(
     capture: str,
     options: StateOptions,
 ) -> None:
-    """Print the tables of at most 20 clusters, and the worst problem of each. Prefer clusters with problems.
+    """Print the worst problem and the tables for each cluster. If there are too many, prefer those with problems.
 
-    ``states``: a pair for each cluster, its state after the filters and its whole state. ``capture``: the arguments of
-    the ``diagnose`` command that the output advises to run, such as ``--port 7281 a.pcap``.
+    ``capture`` holds the arguments for the suggested ``diagnose`` command, such as ``--port 7281 a.pcap``.
     """
     _, first_cluster = states[0]
     problems = diagnosis.problems(first_cluster.time)
@@ -139,11 +146,11 @@ def _why_nothing(options: StateOptions) -> str:
     return f"no match for {', '.join(given)}" if given else "no nodes were found in these messages"
 
 
-# --- the part of a state that the options ask for ---
+# --- filtering ---
 
 
 def narrowed(state: ClusterState, options: StateOptions) -> ClusterState | None:
-    """Return a state with only the nodes, keys and observers that the options ask for; None if there are none."""
+    """Return a copy of ``state`` with only the selected nodes, keys and observers, or None if nothing matches."""
     nodes = _selected(state.nodes, options)
     asked = [observer for observer in state.observers if matches(options.observer or "*", observer.node_id)]
     has_filter = options.node or options.key or options.observer
@@ -164,7 +171,8 @@ _Generation = TypeVar("_Generation", NodeState, ReplicaState)
 
 
 def _selected(generations: list[_Generation], options: StateOptions) -> list[_Generation]:
-    """Return the generations that match ``--node`` and have keys that match ``--key``, each with only these keys."""
+    """Return the generations that match ``--node``. With ``--key``, keep only matching keys, and require at least one.
+    """
     generations = [generation for generation in generations if matches(options.node or "*", generation.node_id)]
     if not options.key:
         return generations
@@ -179,16 +187,17 @@ def _selected(generations: list[_Generation], options: StateOptions) -> list[_Ge
 
 
 def _mark_earlier(row: Row) -> Row:
-    """Return the name of the node in a row, with the remark of its generation if that is an earlier one."""
+    """Move the "(earlier)" mark to the node's name, for when the generation column is hidden."""
     node = row["node"]
     if row["generation"].endswith(EARLIER):
         node += EARLIER
     return {"node": node}
 
 
+# The columns that a narrow terminal may hide, the most important first.
 _FIT = Fit(("versions behind", "phi", "address", "keys", "max version", "heartbeats behind"))
 _WIDE_FIT = Fit(
-    # first the columns that only --wide has, or that say more with it
+    # The columns that --wide adds or expands come first, because the user asked for them.
     (
         "considered dead by",
         "digests",
@@ -221,7 +230,7 @@ class StateTables:
         self.time = clock.text(part.time)
 
     def print_cluster(self) -> None:
-        """Print the tables of the cluster that the options ask for, then how reliable they are."""
+        """Print the tables that the options ask for, followed by notes on how reliable they are."""
         options = self.options
         has_keys = bool(options.keys or options.key)
         if options.differences:
@@ -284,7 +293,7 @@ class StateTables:
         }
 
     def _print_replicas_of(self, observer: ObserverState, title: str) -> None:
-        """Print what one node, the observer, knows of the others: a row for each of its replicas."""
+        """Print one observer's view of the cluster, with one row per replica."""
         words, numbers = ["node", "verdict"], ["phi", "heartbeats behind", "max version", "versions behind", "keys"]
         if self.options.wide:
             words = ["node", "generation", "address", "verdict", "digests"]

@@ -48,14 +48,14 @@ KINDS: tuple[str, ...] = get_args(Kind)
 """The values of --kind."""
 
 FOLDED = ("changed", "bad-cluster")
-"""The kinds of events of which similar ones are counted after the first few, unless --all is given."""
+"""The event kinds whose repeats are hidden after the first few, unless --all is given."""
 
 SHOWN = 3
-"""The number of similar events that are printed before the others are counted."""
+"""How many similar events are printed before the rest are hidden."""
 
 
 def _check_kinds(values: list[str] | None) -> list[str]:
-    """Return the kinds of events that ``--kind`` names. Raises ValueError for others, such as those of problems."""
+    """Validate ``--kind``. If the user gave a problem kind instead of an event kind, point them to ``diagnose``."""
     try:
         return check_names("kind", KINDS)(values)
     except ValueError:
@@ -140,7 +140,7 @@ def _is_selected(event: Event, options: TimelineOptions) -> bool:
 
 
 class _EventPrinter:
-    """Prints each event as a JSON object on one line. Its subclasses have the other formats."""
+    """Prints each event as a line of JSON. Subclasses implement the other formats."""
 
     def show(self, event: Event) -> None:
         """Print an event, or keep it until ``finish``."""
@@ -161,6 +161,7 @@ class _CountPrinter(_EventPrinter):
         self.counts[event.event, printable(event.node_id) if event.node_id is not None else "-"] += 1
 
     def finish(self) -> None:
+        # These tuples sort by kind, in the order of KINDS, and then by descending count.
         rows = [(KINDS.index(kind), -count, node) for (kind, node), count in self.counts.items()]
         if rows:
             cells = [[KINDS[kind], node, f"{-count:,}"] for kind, count, node in sorted(rows)]
@@ -168,21 +169,22 @@ class _CountPrinter(_EventPrinter):
 
 
 class _LinePrinter(_EventPrinter):
-    """Prints one line for each event, but fewer lines for similar events.
+    """Prints one line per event, but collapses repetitive ones in two ways.
 
-    Messages that a node did not read share a line if they were noticed together. Of other similar events, only the
-    first three and the last are printed, with the number of events left out.
+    Consecutive "not-read" events that were noticed at the same moment share a line. For the kinds in COLLAPSED_KINDS,
+    ``Log`` groups similar events. We print the first few of a group right away, and its last one once the group has
+    ended, with the number of events hidden in between.
     """
 
     def __init__(self, options: TimelineOptions, reader: EngineReader) -> None:
         self.options, self.reader = options, reader
         self.log = Log()
         self.hidden: dict[int, tuple[Entry, Event]] = {}
-        """The entries of the log with events that were not printed, each with its last event, the oldest first."""
+        """The groups with unprinted events, and the last event of each. The least recently updated comes first."""
         self.clusters: set[str | None] = set()
         self.out, self.width = console(), terminal_width()
         self.unread: list[Event] = []
-        """The events of kind "not-read" that follow from the same message."""
+        """The "not-read" events that are waiting to be printed on one line."""
 
     def show(self, event: Event) -> None:
         if self.unread and not (event.event == "not-read" and _source(event) == _source(self.unread[0])):
@@ -201,7 +203,7 @@ class _LinePrinter(_EventPrinter):
         self._print_hidden(inf)
 
     def _print_hidden(self, now: float) -> None:
-        """Print the last event of each group of similar ones that ended before ``now``, and how many were left out."""
+        """Print the last event of each group that ended before ``now``, with the number of events hidden."""
         while self.hidden:
             number, (entry, last) = next(iter(self.hidden.items()))
             if now - last.time <= MERGED_WITHIN[last.event]:
@@ -231,7 +233,7 @@ class _LinePrinter(_EventPrinter):
 
 
 def _source(event: Event) -> tuple[object, ...]:
-    """Return a key that is equal for events that follow from the same message and are about the same generation."""
+    """Return a key that is the same for events that the same message revealed about the same generation."""
     return event.frame, event.time, event.cluster_id, event.node_id, event.generation_id
 
 

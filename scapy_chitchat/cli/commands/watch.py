@@ -58,7 +58,7 @@ def watch(
     said: deque[str] = deque(maxlen=_LINES_KEPT)
 
     def say(line: str) -> None:
-        if not line.startswith("so far"):  # the view has the current losses anyway
+        if not line.startswith("so far"):  # the screen already shows the losses so far
             said.append(line)
 
     def last_said() -> str:
@@ -75,7 +75,7 @@ def watch(
             captures = WatchedFiles(sources, options.reading_settings)
             watcher = Watcher(captures, settings_of(options), speed=options.speed)
         app = WatchApp(watcher, options.zone, source.title if source else ", ".join(files), live=not files)
-        set_deadline()  # if its writer has died, Textual waits for it for ever
+        set_deadline()  # so that a signal still ends us if Textual's writer thread has died and it waits forever
         with on_ctrl_c(app.interrupt), _ending_with_terminal():
             app.run()
         watcher.stop()
@@ -93,7 +93,7 @@ def _has_terminal() -> bool:
 
 @contextmanager
 def _ending_with_terminal() -> Iterator[None]:
-    """Act as on Ctrl-C if the terminal closes during the ``with`` block. Not every program gets SIGHUP then."""
+    """Simulate Ctrl-C if the terminal closes during the ``with`` block. We can't rely on getting a SIGHUP."""
     ended = threading.Event()
 
     def check() -> None:
@@ -110,7 +110,7 @@ def _ending_with_terminal() -> Iterator[None]:
 
 
 def _moved_input() -> str:
-    """Return a path for the capture on standard input, and connect standard input to the keyboard instead."""
+    """Move the piped capture off standard input, which Textual needs for the keyboard, and return its new path."""
     if sys.stdin.isatty():
         raise WrongUsage("standard input is a terminal: specify a file, or pipe a capture into watch")
     if sys.platform == "win32":

@@ -45,7 +45,7 @@ class Times:
 
 @dataclass(frozen=True)
 class DetectorOptions:
-    """The options for settings of the nodes that no message contains, such as those of the failure detector."""
+    """The options for node settings that never appear in messages, such as the failure detector's."""
 
     PANEL: ClassVar[str] = "Node settings"
     interval: Annotated[
@@ -93,10 +93,10 @@ class DetectorOptions:
     ] = ""
 
     def settings(self, follow: tuple[str, Patterns] | None = None, follow_limit: int = 0) -> Settings:
-        """Return the settings of the cluster engine.
+        """Return the cluster engine's settings. Options that weren't given become None, so the engine estimates them.
 
-        The engine can record how new versions of keys spread. ``follow`` selects the keys: it has a pattern for the key
-        and one for the node_id of its owner. ``follow_limit``: how many of the latest versions are kept.
+        To record how key versions spread, pass ``follow``: a pattern for the key, and one for its owner's node ID.
+        ``follow_limit`` is how many of the most recent versions to keep.
         """
         return Settings(
             interval=self.interval or None,

@@ -40,7 +40,7 @@ def columns(names: str) -> tuple[str, ...]:
 
 
 def _in_place_of_filter(name: str, known: dict[str, set[str]]) -> str:
-    """Return the field for a filter name such as ``chitchat.key_value_op.key``; empty if there is none."""
+    """Return our name for a Wireshark field such as ``chitchat.key_value_op.key``, or "" if there is none."""
     item, _, value = name.removeprefix("chitchat.").rpartition(".")
     if not item:
         return value if value in known else ""

@@ -25,17 +25,17 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 _HABITS = "As in tcpdump"
 _WHOLE_PACKET = 65535
 _MAX_FILES = 500
-"""Files that the user may not write stay open, and a process often may open no more than 1,024."""
+"""The limit for -W. Files that only root may write are kept open, and a process can often have only 1,024 open."""
 _EXPRESSION = re.compile(
     r"[(! ]*(udp|tcp|icmp6?|ip6?|ether|vlan|port(range)?|host|net|src|dst|not|less|greater|len|inbound|outbound)"
     r"([ (\[]|$)"
 )
-"""The beginning of a filter expression of tcpdump."""
+"""Matches the start of a tcpdump filter expression."""
 _ONLY_PORTS = re.compile(r"(udp (and )?)?port \d+( or (udp )?(port )?\d+)*|udp and \(port \d+( or (port )?\d+)*\)")
 
 
 def _instead_of_filter(expression: str, interfaces: Sequence[str], reads_pipe: str) -> str:
-    """Return the advice for a filter expression: the options that select the same, or else a pipe from tcpdump."""
+    """Tell the user what to do instead of passing a tcpdump filter: use equivalent options, or pipe from tcpdump."""
     if expression == "udp":
         return "use --any-port instead of this filter expression"
     if _ONLY_PORTS.fullmatch(expression):
@@ -45,7 +45,7 @@ def _instead_of_filter(expression: str, interfaces: Sequence[str], reads_pipe: s
     if "port" in expression:
         lacking += " (--any-port captures all ports and, unlike a port filter, keeps IP fragments)"
     interface, quoted = shell.quote(interfaces[0] if len(interfaces) == 1 else "any"), shell.quote(expression)
-    if sys.platform == "win32":  # which has no tcpdump, and whose PowerShell damages binary data in pipes
+    if sys.platform == "win32":  # Windows has no tcpdump, and PowerShell corrupts binary data in pipes
         chosen = interface if len(interfaces) == 1 else "INTERFACE"
         return f"{lacking}; capture with: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
     return f"{lacking}; use tcpdump: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat {reads_pipe} -"
@@ -143,9 +143,11 @@ class LiveOptions:
         return self.list_interfaces
 
     def check_arguments(self, words: Sequence[str], *, takes_files: bool, reads_pipe: str = "read") -> None:
-        """Raise WrongUsage unless there are either interfaces or, if the command ``takes_files``, files: ``words``.
+        """Check the positional arguments, ``words``, against ``-i``. Raises WrongUsage.
 
-        ``reads_pipe``: the command that is advised after tcpdump, if the words are a filter that no option replaces.
+        A command that ``takes_files`` needs either files or interfaces, and any other needs interfaces. People often
+        pass a tcpdump filter out of habit. If no option can replace it, we suggest piping tcpdump into the
+        ``reads_pipe`` command.
         """
         text = " ".join(words)
         if (self.interface or not takes_files) and _EXPRESSION.match(text):
@@ -162,9 +164,9 @@ class LiveOptions:
             raise WrongUsage("-w saves a live capture, so it needs -i and cannot be used with files")
 
     def open(self, reading: ReadingOptions, say: Callable[[str], None] = complain) -> LiveSource:
-        """Begin to capture on the ports of ``reading``, and drop privileges. ``say``: gets lines for the user."""
+        """Start capturing on the ports in ``reading``, and drop privileges. ``say`` is called with status messages."""
         ports = reading.ports
-        _ = reading.unwrapper  # an error in the user's module must show before the file of -w is replaced
+        _ = reading.unwrapper  # import the user's module now, so that it can't fail after the -w file is replaced
         if self.any_port and ports:
             raise WrongUsage("choose one of --port and --any-port")
         settings = LiveSettings(

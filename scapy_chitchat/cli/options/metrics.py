@@ -55,7 +55,7 @@ class Metrics:
             raise WrongUsage("--per-node needs --metrics")
 
     def exporter(self, counters: Counters, poll: Poll | None = None) -> MetricsExporter:
-        """Open the server's socket at the address of ``--metrics``. ``counters`` has the frames read and lost."""
+        """Open the server's socket at the ``--metrics`` address. ``counters`` counts the frames read and lost."""
         want_extra("--metrics", "metrics", "prometheus_client")
         from scapy_chitchat.metrics.exporter import MetricsExporter
         from scapy_chitchat.metrics.server import Server

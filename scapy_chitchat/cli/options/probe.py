@@ -32,19 +32,19 @@ class ProbeOptions:
     allow_remote: AllowRemote = False
 
     def check(self, *, is_possible: bool, needs: str) -> None:
-        """Raise WrongUsage if a probe is wanted but not possible. ``needs``: the option that makes it possible."""
+        """Raise WrongUsage if ``--probe`` was given but isn't possible without the option that ``needs`` names."""
         if self.allow_remote and not self.probe:
             raise WrongUsage("--allow-remote needs --probe")
         if self.probe and not is_possible:
             raise WrongUsage(f"--probe needs {needs}")
 
     def start(self, say: Callable[[str], None], *, is_possible: bool = True, needs: str = "") -> StartProbe | None:
-        """Return the probe, if one is wanted. Raises WrongUsage as ``check`` does, and if the node is not allowed."""
+        """Return the probe, or None without ``--probe``. Raises WrongUsage if the probe isn't possible or allowed."""
         self.check(is_possible=is_possible, needs=needs)
         if not self.probe:
             return None
         try:
-            with suppress(NoSuchHostError):  # a Service has no address while no pod is ready: the capture must go on
+            with suppress(NoSuchHostError):  # a Kubernetes Service has no address until a pod is ready
                 addresses_of(self.probe, UDP_PORTS[0], allow_remote=self.allow_remote)
         except TargetError as error:
             raise WrongUsage(str(error)) from None

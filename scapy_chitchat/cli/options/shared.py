@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The options that several commands have, as types, and as dataclasses for groups of options.
+"""The options that several commands share: single options as annotated types, and groups of them as dataclasses.
 
-A command about clusters uses ``Subjects`` and ``FileOptions``. A command that prints messages uses ``MessageOptions``,
-which has their options, too.
+Commands that analyze clusters combine ``Subjects`` and ``FileOptions``. Commands that print messages use
+``MessageOptions``. declarations.py explains how these become a command line.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ _TYPES = [kind.name for kind in MessageType]
 _STATUSES = [status.name for status in DeletionStatus]
 
 
-# --- checks of values ---
+# --- validating values ---
 
 
 def check_names(noun: str, names: Iterable[str]) -> Callable[[list[str] | None], list[str]]:
-    """Return a callback for an option that takes one of ``names``, or several with commas between them.
+    """Return a callback for an option that takes a comma-separated list of ``names``, ignoring case.
 
-    Upper and lower case are the same. ``noun``: the word for a name in the error about an unknown one, such as "type".
+    ``noun`` is what the error message calls an unknown name, such as "type".
     """
     known = {name.lower(): name for name in names}
 
@@ -61,7 +61,7 @@ def moment_of(value: str) -> Moment | None:
 
 
 def check_moment(value: str) -> str:
-    """Return the value of an option such as ``--since`` unchanged. Raises ValueError if it is no time."""
+    """Return the value of an option such as ``--since`` unchanged. Raises ValueError if it isn't a valid time."""
     moment_of(value)
     return value
 
@@ -88,7 +88,7 @@ def check_function(value: str) -> str:
 
 
 def check_fields(value: str) -> str:
-    """Return the value of ``--fields`` without blanks. Raises ValueError for an unknown field."""
+    """Return the value of ``--fields`` without spaces. Raises ValueError for an unknown field."""
     if not value:
         return value
     from scapy_chitchat.cli.options.fields import columns
@@ -97,7 +97,7 @@ def check_fields(value: str) -> str:
 
 
 def check_output(path: str) -> str:
-    """Return ``path``, a capture to write. Raises ValueError if it is the terminal, or also gets standard error."""
+    """Return the ``-w`` path unchanged. Raises ValueError if it's the terminal, or if standard error goes there too."""
     if sys.stdout.isatty() and is_standard_output(path):
         raise ValueError(
             "standard output is a terminal: redirect it to a file, or pipe it to a program that reads captures"
@@ -108,7 +108,7 @@ def check_output(path: str) -> str:
 
 
 def saves_file(path: str) -> bool:
-    """Return True if ``-w`` has a ``path`` that is not standard output. Call it before the capture is opened."""
+    """Return True if ``-w`` was given a ``path`` other than standard output. Call this before opening the capture."""
     return bool(path) and not is_standard_output(path)
 
 
@@ -123,9 +123,9 @@ def check_cluster_id(value: str | None) -> str | None:
 
 
 def target_address(target: str, allow_remote: bool) -> Address:
-    """Return the socket address of ``target``, the node that ``--to`` names. Of several addresses, prefer IPv4.
+    """Resolve the ``--to`` node to a socket address, preferring IPv4.
 
-    ``allow_remote``: accept other machines, too. Otherwise their addresses raise WrongUsage.
+    Raises WrongUsage if it's on another machine, unless ``allow_remote`` is set.
     """
     from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 
@@ -158,20 +158,20 @@ CLUSTER_ID = Option(
     "The cluster ID to put in the messages. It must match the node's.",
     callback=check_cluster_id,
 )
-"""Declares ``--cluster-id`` of the commands that send. Some require a value, others have None as the default."""
+"""The ``--cluster-id`` option for commands that send messages. Each command decides whether it's required."""
 SINCE = Option(
     "--since TIME",
     "Start at this time: +12.5 or +10m (after the first message), -10m (before now), 15:04:00 (UTC), a date "
     "(local time unless it has a time zone), or seconds since 1970. You can add Z or UTC after a time.",
     callback=check_moment,
 )
-"""Declares ``--since``, which has a former name in ``timeline``."""
+"""The ``--since`` option. It's a constant so that ``timeline`` can add the option's former name."""
 UNTIL = Option("--until TIME", "Stop at this time, in any format that --since accepts.", callback=check_moment)
-"""Declares ``--until``, likewise."""
+"""The ``--until`` option, which also has a former name in ``timeline``."""
 
 
 def filter_option(usage: str, sentence: str, *, wildcards: bool = True) -> Option:
-    """Return a filter whose values add up if it is repeated. An empty value, as of an unset variable, is no value."""
+    """Return a repeatable filter option. It ignores empty values, such as those from unset shell variables."""
     rest = " Accepts * and ? as wildcards." if wildcards else ""
     help = f"{sentence}.{rest} Can be repeated."
     return Option(usage, help, callback=lambda values: [*filter(None, values)], panel=FILTERS, show_default=False)
@@ -248,7 +248,7 @@ class ReadingOptions:
 
     @property
     def unwrapper(self) -> Unwrap | None:
-        """Return the function of ``--unwrap`` that takes the message out of a datagram; None without this option."""
+        """Return the ``--unwrap`` function, which extracts the message from a datagram, or None if there is none."""
         if not self.unwrap:
             return None
         if self.skip_bytes:
@@ -258,7 +258,7 @@ class ReadingOptions:
         return Unwrapper(self.unwrap)
 
     def reading_settings(self) -> ReadingSettings:
-        """Return these options as the library takes them."""
+        """Convert these options to the library's settings."""
         from scapy_chitchat.capture.settings import ReadingSettings
 
         return ReadingSettings(self.ports, self.dedup, self.unwrapper, self.skip_bytes, self.stream_bytes)
@@ -385,7 +385,8 @@ class MessageOptions(ReadingOptions, MessageSubjects, PrintingOptions):
     """The options of every command that prints messages."""
 
     def criteria(self) -> Criteria:
-        """Return the filters among these options as the library takes them. ``sniff`` has none for the time."""
+        """Convert the filter options to the library's criteria. ``sniff`` has no time filters, so those may be missing.
+        """
         from scapy_chitchat.analysis.message_filters import Criteria
 
         names = [each.name for each in fields(Criteria) if hasattr(self, each.name)]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``--unwrap MODULE:FUNCTION``: call a function of the user that takes the message out of a datagram."""
+"""``--unwrap MODULE:FUNCTION``: call the user's own function to extract the message from each datagram."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from scapy_chitchat.cli.common import CommandFailed
 
 
 class UnwrapFailed(CommandFailed, CaptureError):
-    """The function of ``--unwrap`` cannot be imported, raised an error, or returned a wrong type."""
+    """The ``--unwrap`` function couldn't be imported, raised an exception, or returned the wrong type."""
 
 
 class Unwrapper:
@@ -23,7 +23,7 @@ class Unwrapper:
         self._name = name
         module, _, function = name.partition(":")
         if os.getcwd() not in sys.path:
-            sys.path.append(os.getcwd())  # last: no file in the folder takes the place of a library
+            sys.path.append(os.getcwd())  # at the end, so that a local file can't shadow a library
         try:
             self._function = getattr(import_module(module), function)
         except ImportError as error:
@@ -48,7 +48,7 @@ class Unwrapper:
         raise self._failure(f"the function returned {type(message).__name__}; it must return bytes or None")
 
     def __reduce__(self) -> tuple[type[Unwrapper], tuple[str]]:
-        return Unwrapper, (self._name,)
+        return Unwrapper, (self._name,)  # a worker process imports the function for itself
 
     def __repr__(self) -> str:
         return f"Unwrapper({self._name!r})"

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Printers of messages: as lines, with all fields, as JSON, or as columns."""
+"""The output formats for messages: one line each (optionally with details below), JSON, or columns.
+
+``printer_for`` picks the format. A printer runs once per message, so the common paths cache what they can.
+"""
 
 from __future__ import annotations
 
@@ -36,17 +39,17 @@ _SEVERITY_COLOURS = {"error": "red", "warning": "yellow", "note": None}  # None:
 _COLOUR_CODES = {"red": 31, "green": 32, "yellow": 33, "blue": 34, "magenta": 35, "cyan": 36}
 
 _COLUMNS_FOR = {"date": 130, "version": 130, "size": 110, "frame": 100, "digest": 100}
-"""The parts that a message's line lacks in a narrow terminal, and the columns that the line needs with each of them.
+"""The optional parts of a message's line, and how wide the terminal must be for each one to be shown.
 
-The choice depends on the terminal alone, so that all lines have the same columns.
+What is hidden depends only on the terminal, never on the message, so that all the lines stay aligned.
 """
 
 
 class Printer:
-    """The base class of the printers of messages. It prints nothing; each subclass has a format."""
+    """The base class for the output formats. It prints nothing, which suits commands that only count messages."""
 
     hidden: Sequence[str] = ()
-    """The parts of a message that are left out because the terminal is narrow."""
+    """The parts of each line that are left out because the terminal is too narrow."""
 
     def show(self, captured: CapturedMessage) -> None:
         """Print a message in the format of the subclass."""
@@ -73,10 +76,11 @@ class JsonPrinter(Printer):
 
 
 class ColumnPrinter(Printer):
-    """Prints the fields of ``--fields``, separated by tabs: a row for each message.
+    """Prints the fields selected by ``--fields`` in tab-separated columns.
 
-    If a field is in a list, such as delta.key, the row has the values of all entries, with commas between them. With
-    ``--rows``, each entry of the list has a row of its own instead, unless it has none of the fields.
+    By default there is one row per message, and a field of a list, such as delta.key, shows the values of all its
+    entries, separated by commas. With ``--rows``, there is one row per list entry instead. Either way, entries that
+    have none of the selected fields are skipped.
     """
 
     def __init__(self, options: MessageOptions) -> None:
@@ -127,7 +131,7 @@ def _cell(value: object) -> str:
 
 
 def _quoted(cell: str) -> str:
-    """Put a value in quotes if it contains a comma or a quote, as in CSV."""
+    """Quote a value as CSV would, if it contains a comma or a quote."""
     if "," not in cell and '"' not in cell:
         return cell
     doubled = cell.replace('"', '""')
@@ -135,10 +139,10 @@ def _quoted(cell: str) -> str:
 
 
 class LinePrinter(Printer):
-    """Prints each message as a line, and details below that line if options such as ``-v`` ask for them."""
+    """Prints each message on one line, followed by any details that options such as ``-v`` ask for."""
 
     def __init__(self, options: MessageOptions, *, may_hide: bool = False) -> None:
-        """Prepare the printer. ``may_hide``: leave out parts in a narrow terminal; the caller reports ``hidden``."""
+        """With ``may_hide``, drop parts of the line in a narrow terminal. The caller must then report ``hidden``."""
         self.options = options
         self._criteria = options.criteria()
         self._selects_key_values = self._criteria.selects_key_values
@@ -146,7 +150,7 @@ class LinePrinter(Printer):
         self.width = terminal_width()
         if self.width and may_hide:
             self.hidden = [part for part, needed in _COLUMNS_FOR.items() if self.width < needed]
-        self._write = sys.stdout.write  # a third of what print costs
+        self._write = sys.stdout.write  # three times as fast as print
         self._known: dict[tuple[bytes, int], str] = {}
         """The texts of the latest datagrams by their bytes and the number of missing ones: half of them come again."""
         if options.verbose:
@@ -177,7 +181,7 @@ class LinePrinter(Printer):
         print(wrapped(f"        {text}", self.width, 10))
 
     def _show_tree(self, captured: CapturedMessage) -> None:
-        """Print all fields of a message, unless it has too many items: to print 250,000 takes many seconds."""
+        """Print all the fields of a message, unless it has too many items: 250,000 would take many seconds."""
         from scapy_chitchat.wire.layers import Chitchat
 
         values = captured.values()
@@ -205,7 +209,7 @@ class LinePrinter(Printer):
         return f"{frame}{when}  {_ends(source, source_port, destination, destination_port)}  {text}"
 
     def _describe(self, captured: CapturedMessage) -> str:
-        """Return type, version, size and contents of a message, and codes for what is wrong in it: ``[bad-utf8]``."""
+        """Return a message's type, version, size and contents, followed by finding codes such as ``[bad-utf8]``."""
         message = captured.message
         values = structs.asdict(message) if message else captured.values()
         kind, version = values.get("type", "?"), values.get("version")
@@ -227,7 +231,7 @@ class LinePrinter(Printer):
 
 
 def _key_value_line(entry: JsonObject) -> str:
-    """Return node, key, value, version and status of a key-value, as far as the message has them."""
+    """Format a key-value's node, key, value, version and status, leaving out any that the message doesn't have."""
     node = f"{printable(entry['node_id'])}  " if entry.get("node_id") is not None else ""
     value = f' = "{printable(entry["value"])}"' if "value" in entry else ""
     version = f"  version {entry['version']}" if "version" in entry else ""
@@ -251,7 +255,7 @@ def _iso(captured: CapturedMessage) -> str:
 
 @lru_cache(maxsize=16)
 def _iso_second(seconds: str) -> str | None:
-    """Convert seconds since the epoch to a date and time in UTC. Return None if Python has no date for them."""
+    """Convert seconds since 1970 to a UTC date and time. Return None if they are out of ``datetime``'s range."""
     try:
         return f"{datetime.fromtimestamp(int(seconds), timezone.utc):%Y-%m-%dT%H:%M:%S}"
     except (OverflowError, ValueError, OSError):

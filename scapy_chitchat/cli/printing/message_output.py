@@ -24,17 +24,17 @@ from scapy_chitchat.cli.printing.terminal_width import PIPE
 
 @dataclass
 class OutputTotals:
-    """The counts of an output. A worker process returns them, and the main process adds them to its own."""
+    """The counts kept by an ``Output``. Worker processes return theirs for the main process to add up."""
 
     unmatched: Met
     summary: Summary | None
     messages: int = 0
     refused: int = 0
-    """Counted for ``--stats`` only."""
+    """The number of invalid messages. They are only counted for ``--stats``."""
 
 
 class Output:
-    """Prints messages one by one, and in the end the tables about them."""
+    """Prints messages one by one, and then the tables about them."""
 
     def __init__(self, options: MessageOptions, *, quiet: bool = False) -> None:
         """Choose the format of the output. ``quiet``: print messages only if an option such as --json asks for them."""
@@ -56,7 +56,7 @@ class Output:
         has_filters, show = bool(selection.filters), self._printer.show
         for captured in messages:
             totals.messages += 1
-            if stats:  # to know this, the message must be decoded
+            if stats:  # checking for an error forces the message to be decoded
                 totals.refused += captured.error is not None
             if on_message is not None:
                 on_message(captured)
@@ -70,7 +70,7 @@ class Output:
             yield captured.datagram.frames
 
     def add(self, totals: OutputTotals) -> None:
-        """Add the counts of another process, which has read later messages."""
+        """Add the counts from a worker process, which must have read later messages than these."""
         self.totals.messages += totals.messages
         self.totals.refused += totals.refused
         self.unmatched.join(totals.unmatched)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The hint of ``read`` and ``sniff`` if no message passes the filters: which node ids, keys and clusters there are.
+"""The hint that ``read`` and ``sniff`` print if no message passes the filters.
 
-They are collected until the first message passes, and only a few of each kind.
+It lists a few of the node IDs, keys or clusters that were seen instead. Collecting stops as soon as a message passes.
 """
 
 from __future__ import annotations
@@ -20,22 +20,22 @@ from scapy_chitchat.util.text import printable
 if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage
 
-_MAX_NAMES = 8  # of each kind
+_MAX_NAMES = 8  # listed per filter
 _LONGEST_NAME = 60
 
 
 @dataclass
 class Met:
-    """Facts about the messages that did not pass the filters, such as their node_ids, keys and times."""
+    """The node IDs, keys, times and so on that occurred in messages rejected by the filters."""
 
     passed: bool = False
     """True once a message has passed, so that no hint is needed."""
     values: dict[str, list[Any]] = field(default_factory=dict)
-    """By the noun of each filter: at most one more value than the hint lists; of times, the first and the last."""
+    """The values seen, keyed by the filter's noun. For the time filter, these are just the earliest and the latest."""
 
 
 class Unmatched:
-    """Collects facts about messages that do not pass the filters. If none passes, a hint says what there is instead."""
+    """Collects values from the messages that the filters reject, to suggest what the user could have asked for."""
 
     def __init__(self, options: MessageOptions) -> None:
         self._options = options
@@ -44,7 +44,7 @@ class Unmatched:
         self.met = Met()
 
     def add(self, captured: CapturedMessage) -> None:
-        """Collect the node_ids, keys, time and the like of a message that did not pass."""
+        """Collect values from a message that the filters rejected."""
         if not self.met.passed:
             for each in self._filters:
                 self._add(each, each.values(self._criteria, captured))
@@ -68,7 +68,8 @@ class Unmatched:
     def line(self, messages: int) -> str | None:
         """Return the hint, such as ``0 of 12 messages match --node a: the node ids seen are b, c``.
 
-        ``messages``: how many were read. Return None if there were none, if one has passed, or if there are no filters.
+        ``messages`` is the number of messages read. Return None if there were none, if any passed, or if there are no
+        filters.
         """
         if self.met.passed or not messages or not self._filters:
             return None

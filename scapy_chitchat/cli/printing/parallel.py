@@ -1,9 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """``read --jobs``: worker processes decode and filter the messages, and the main process prints them in order.
 
-A worker treats a batch of datagrams as a single process treats all of them, and returns the text to print. With
-``--from`` and ``--to``, earlier messages decide about later ones: a worker first learns from its batch, and then waits
-for what was learned from all earlier batches.
+The main process reads the captures and splits the datagrams into batches. A worker runs each batch through the same
+``Output`` that a single process would use, with standard output redirected to a buffer, and returns the text.
+
+Some filters depend on earlier messages, so they can't be applied to a batch in isolation:
+
+- For ``--cluster``, the main process works out each message's cluster as it reads, and sends that with the batch.
+- ``--from indexer-0`` needs that node's address, which is *learned* from digests. So a batch takes two requests. The
+  worker first learns from its own batch, in parallel with the others. The results are then passed down a chain of
+  futures, so that batch 3 starts filtering with everything that was learned from batches 1 and 2.
 """
 
 from __future__ import annotations
@@ -25,34 +31,34 @@ from scapy_chitchat.cli.printing.message_output import Output, OutputTotals
 from scapy_chitchat.util.workers import Worker, Workers
 
 MAX_BYTES = 1 << 18
-"""The largest size of a batch: work for some hundredths of a second."""
+"""A batch is closed once it exceeds this size, which is a few hundredths of a second of work."""
 
 DATAGRAM_BYTES = 64
-"""What each datagram adds to the size of its batch besides its data, because even the smallest one takes some time."""
+"""Added to each datagram's size when filling a batch, because even an empty datagram takes time to process."""
 
 PIECE = 4096
-"""The bytes that are written to standard output at once."""
+"""The most that is written to standard output at once, unless a single line is longer."""
 
 
 class DatagramBatch(NamedTuple):
-    """Successive datagrams for one worker process, with their frames and cluster_ids, and errors in the captures."""
+    """Consecutive datagrams for a worker to process."""
 
     datagrams: list[Datagram]
     frames: list[tuple[Frame, ...]]
-    """The frames of each datagram, only for ``-w``."""
+    """With ``-w``, the frames of each datagram. They stay in the main process, which writes the file."""
     errors: list[str]
-    """Lines to print after the last message."""
+    """Errors from reading the captures, to be printed after the batch's last message."""
     clusters: list[str | None]
-    """The cluster_id of each datagram, only for ``--cluster``."""
+    """With ``--cluster``, the cluster ID of each datagram."""
 
 
 class BatchOutput(NamedTuple):
-    """The result of a worker process for a batch: the text to print, and the counts."""
+    """What a worker returns for a batch."""
 
     text: bytes
     totals: OutputTotals
     passed: list[int]
-    """The positions of the messages that passed the filters, only for ``-w``."""
+    """With ``-w``, the positions in the batch of the messages that passed the filters."""
 
 
 def show_with_workers(
@@ -74,7 +80,8 @@ def show_with_workers(
                     complain(unsaid.pop(0))
                 if options.write:
                     yield from (batch.frames[position] for position in result.passed)
-    finally:  # reading is ahead of printing, and its errors count for the exit code even after an early end
+    finally:
+        # Reading runs ahead of printing. If we stop early, its errors still affect the exit code, so report them.
         for error in unsaid:
             complain(error)
 
@@ -91,9 +98,9 @@ def _pieces(text: bytes) -> Iterator[memoryview]:
 def _tasks(
     sources: CaptureSet, output: Output, options: ReadOptions, period: TimeRange, errors: list[str]
 ) -> Iterator[Callable[[Worker], tuple[DatagramBatch, BatchOutput]]]:
-    """Yield a function for each batch. Called with a worker process, it returns the batch and the text to print.
+    """Yield one task per batch. Given a worker, a task returns its batch together with the worker's output.
 
-    ``errors``: a list to which the errors in the files are added as soon as they are met.
+    Errors in the captures are appended to ``errors`` as soon as they are found.
     """
     learns = Selection(options.criteria()).learns
     learned: Future[Learned] = Future()
@@ -115,17 +122,16 @@ def _show(batch: DatagramBatch, period: TimeRange, worker: Worker) -> tuple[Data
 def _learn_and_show(
     batch: DatagramBatch, period: TimeRange, before: Future[Learned], after: Future[Learned], worker: Worker
 ) -> tuple[DatagramBatch, BatchOutput]:
-    """Let a worker process learn the addresses of nodes from a batch, and then return the text to print for it.
+    """Have a worker learn node addresses from a batch, and then filter and format it.
 
-    ``before``: a future with the addresses from all earlier batches. ``after``: the future that this function sets for
-    the next batch, with the addresses from this batch added.
+    ``before`` provides the addresses from all earlier batches. We add this batch's, and pass them on through ``after``.
     """
     try:
         from_batch: Learned = worker.ask("learn", bundled(batch.datagrams))
         learned = before.result()
         after.set_result(learned.with_more(from_batch))
     except BaseException as error:
-        after.set_exception(error)
+        after.set_exception(error)  # otherwise the next batch would wait forever
         raise
     return batch, worker.ask("show", period, learned, batch.clusters)
 
@@ -136,7 +142,7 @@ def _batches(sources: CaptureSet, output: Output, options: ReadOptions, errors: 
     batch = DatagramBatch([], [], [], [])
 
     def report(error: str) -> None:
-        batch.errors.append(error)  # to the batch that is open then
+        batch.errors.append(error)  # ``batch`` is whichever one is being filled when the error occurs
         errors.append(error)
 
     frames = sources.frames(report=report)
@@ -179,16 +185,16 @@ class BatchPrinter:
     def show(
         self, period: TimeRange, learned: Learned, clusters: list[str | None], bundle: bytes | None = None
     ) -> BatchOutput:
-        """Return the text to print for the messages that pass the filters, and the counts.
+        """Filter and format a batch.
 
-        ``learned``: facts from earlier batches. ``clusters``: the cluster_id of each message; empty without
-        ``--cluster``. ``bundle``: the datagrams; None after ``learn``, which has kept the messages.
+        ``learned`` comes from the earlier batches, and ``clusters`` is ``DatagramBatch.clusters``. ``bundle`` holds the
+        datagrams, or is None if ``learn`` has already received them.
         """
         cluster_ids = iter(clusters)
         cluster_of = (lambda _: next(cluster_ids)) if self._options.cluster else None
         selection = Selection(self._options.criteria(), learned, cluster_of, period)
         output = Output(self._options)
-        # an iterator, so that the memory of each message is free for the next one
+        # A new bundle is decoded lazily, so that each message can be freed before the next one is created.
         messages = iter(self._messages) if bundle is None else self._captured(bundle)
         passed = []
         for _ in output.show(messages, selection):
@@ -205,7 +211,7 @@ class BatchPrinter:
 
 
 class _OutputBuffer(io.TextIOWrapper):
-    """A buffer in place of standard output. It has the same encoding, and colours if standard output is a terminal."""
+    """A worker's replacement for standard output. It mimics the real one, to get the same encoding and colours."""
 
     def __init__(self, text: io.BytesIO, stdout: TextIO) -> None:
         super().__init__(text, encoding=stdout.encoding, errors=stdout.errors, newline="\n")

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 PROBLEM_STYLES = {"problem": "bold red", "warning": "bold yellow", "note": "bold"}
-"""The colour of each severity. Sentences have none: yellow on white is hard to read."""
+"""The style of each severity label. The text after it isn't coloured, because yellow on white is hard to read."""
 
 _INDENT = len("problem  ")
 
@@ -34,7 +34,7 @@ class StyledLine(NamedTuple):
     text: str
     style: str = ""
     coloured: int | None = None
-    """The number of characters that have the colour; None for all."""
+    """How many characters to colour, or None for the whole line."""
 
     def print(self, out: Console) -> None:
         """Print the line on a Rich console."""
@@ -46,15 +46,15 @@ class StyledLine(NamedTuple):
 
 
 def capture_words(files: Sequence[str], options: FileOptions) -> str:
-    """Return the part of a command line that says which captures to read, and how: ``--port 7281 a.pcap``."""
+    """Return the arguments that make another command read the same captures, such as ``--port 7281 a.pcap``."""
     words = words_of(options, [field.name for field in fields(FileOptions)])
     return shell.join([*words, *("FILE" if file == "-" else file for file in files)])
 
 
 def print_worst(lacking: str, problems: Sequence[Problem], capture: str) -> None:
-    """Print what the capture lacks, then the worst problem that still lasts, and how many others there are.
+    """Print what is missing from the capture, then the worst ongoing problem and how many others there are.
 
-    ``capture``: the arguments of the ``diagnose`` command that the output advises to run: ``--port 7281 a.pcap``.
+    ``capture`` holds the arguments for the suggested ``diagnose`` command, such as ``--port 7281 a.pcap``.
     """
     if lacking:
         StyledLine(wrapped(lacking, terminal_width(), 0)).print(console())
@@ -69,10 +69,10 @@ def print_worst(lacking: str, problems: Sequence[Problem], capture: str) -> None
 def problem_lines(
     problems: Sequence[Problem], clock: Clock, width: int, most: int, *, wraps: bool
 ) -> Iterator[StyledLine]:
-    """Yield the problems in at most ``most`` lines. If some have no room, the last line says how many.
+    """Yield at most ``max_lines`` lines about the problems. If some don't fit, the last line counts them.
 
-    Text is wrapped at ``width``, but the command below each problem is always one line. ``wraps``: the output is a
-    terminal, which breaks long lines, so a long command counts as several.
+    Text is wrapped at ``width``, but the command under each problem is kept on one line. Set ``wraps`` if the output is
+    a terminal, where a long command still takes up more than one line.
     """
     several = len({problem.cluster_id for problem in problems}) > 1
     left = most

@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 
 MAX_ROWS = 20
-"""The rows in a table of clusters, pairs or receivers, before one that sums up the rest."""
+"""How many clusters, pairs or receivers are listed. One more row sums up the rest."""
 
 _SIZES_FIT = Fit(optional=("bytes", "in frame", "largest", "mean"))
 
 
 class _Sizes:
-    """The sizes of some messages: their number, their bytes altogether, and the bytes and frame of the largest."""
+    """Size statistics for a group of messages. ``frame`` is the frame number of the largest one."""
 
     TITLES = ("messages", "bytes", "mean", "largest", "in frame")
 
@@ -53,7 +53,7 @@ class Summary:
         self.clusters: Counter[str] = Counter()
         self.codes: Counter[str] = Counter()
         self.findings: Counter[tuple[str, ...]] = Counter()
-        """The number of messages with an error, warning or note, by its code, the sender and the receiver."""
+        """The number of messages with a finding, keyed by (finding code, sender, receiver)."""
 
     def add(self, captured: CapturedMessage) -> None:
         """Count a message."""
@@ -69,7 +69,7 @@ class Summary:
             self.findings[code, captured.source, captured.destination] += 1
 
     def join(self, later: Summary) -> None:
-        """Add the counts of the summary of later messages."""
+        """Add the counts from another summary, which covers later messages."""
         for own, others in ((self.types, later.types), (self.pairs, later.pairs)):
             for name, sizes in others.items():
                 own.setdefault(name, _Sizes()).add(sizes.total, sizes.frame, sizes.count, sizes.largest)
@@ -108,9 +108,9 @@ class Summary:
 
 
 def _rows(counts: Sequence[tuple[tuple[str, ...], int]], plural: str) -> list[list[str]]:
-    """Return a row for each of the first MAX_ROWS entries of ``counts``, and one that sums up the others.
+    """Return a row for each of the first MAX_ROWS entries of ``counts``, and one that sums up the rest.
 
-    ``counts``: for each row, its texts and its number. ``plural``: the noun for the last row, as in "30 more pairs".
+    Each entry holds a row's text cells and its count. ``plural`` is the noun for the last row, as in "30 more pairs".
     """
     rows = [[*names, f"{count:,}"] for names, count in counts[:MAX_ROWS]]
     if rest := counts[MAX_ROWS:]:
@@ -123,9 +123,9 @@ def _rows(counts: Sequence[tuple[tuple[str, ...], int]], plural: str) -> list[li
 def print_stats(
     counters: Counters, messages: int, refused: int, seconds: float, *, stderr: bool, dropped: int | None
 ) -> None:
-    """Print the table of ``--stats``. ``messages``: how many were read. ``refused``: how many a node would refuse.
+    """Print the ``--stats`` table for ``messages`` read in ``seconds``, of which ``refused`` were invalid.
 
-    ``seconds``: how long the reading took. ``dropped``: how many frames the kernel dropped, or None for files.
+    ``dropped`` is the number of frames that the kernel dropped, or None when reading files.
     """
     rows = [
         ["messages", f"{messages:,}"],

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def _status_in_value(row: Row) -> Row:
-    """Return the value of a key with its status before it, unless that is the usual one."""
+    """Put a key's status in front of its value, unless it's the usual "Set"."""
     return {} if row["status"] == "Set" else {"value": f"({row['status']}) {row['value']}"}
 
 
@@ -25,24 +25,23 @@ KEYS_FIT = Fit(
     cut_middle=("key",),
     if_hidden={"status": _status_in_value},
 )
-"""What a table of keys and values gives up in a narrow terminal."""
+"""How a table of keys and values shrinks in a narrow terminal."""
 
 
 WIDEST = 1000
-"""The longest line of a table that does not go to a terminal."""
+"""The maximum width of a table that is written to a file or a pipe."""
 
 SHORTEST_NAME = 12
-"""The length below which names are not shortened to keep the lines of a table within WIDEST."""
+"""Names are never shortened below this length, even if the table is then wider than WIDEST."""
 
 
 def print_table(
     out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]], fit: Fit = Fit()
 ) -> None:
-    """Print a table. ``words``: the titles of the columns with text. ``numbers``: those of the columns with numbers.
+    """Print a table. ``words`` are the titles of the text columns, and ``numbers`` those of the numeric ones.
 
-    ``fit``: what the table gives up in a narrow terminal. If lines in a file or a pipe would be longer than WIDEST, the
-    first column shows all texts of a row, one below the other. Columns with text that are empty in all rows are left
-    out.
+    Empty text columns are left out, except for the first. In a narrow terminal, the table shrinks as ``fit`` allows. In
+    a file or a pipe, a table wider than WIDEST has each row's text cells stacked in the first column.
     """
     used = [column for column in range(len(words)) if not column or any(row[column] for row in rows)]
     rows = [[*(row[column] for column in used), *row[len(words) :]] for row in rows]
@@ -62,10 +61,7 @@ def print_table(
 def print_lines(
     out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]], fit: Fit = Fit()
 ) -> None:
-    """Print a table with one line for each row. The arguments are those of ``print_table``.
-
-    If lines in a file or a pipe would be longer than WIDEST, names in the first column are shortened.
-    """
+    """Print a table like ``print_table``, but shorten the names in the first column instead of stacking cells."""
     numbers = _in_lines(numbers)
     shown = table(title, words, numbers, rows)
     if _missing_width(shown, out):
@@ -77,14 +73,14 @@ def print_lines(
 
 
 def _in_lines(titles: list[str]) -> list[str]:
-    """Break the titles of columns with numbers into short lines, because these columns are narrow."""
+    """Break the titles of numeric columns into short lines, because those columns are narrow."""
     return [title.replace("_version", "_\nversion").replace(" ", "\n") for title in titles]
 
 
 def _missing_width(shown: Table, out: Console) -> int:
-    """Return how many characters the table ``shown`` is too wide for a file or a pipe; 0 if ``out`` is a terminal.
+    """Widen a file's or pipe's console to fit the table, up to WIDEST, and return by how much it still overflows.
 
-    First raise the width of ``out`` so that the table fits, but at most to WIDEST.
+    For a terminal, return 0 and leave the fitting to ``print_fitted``.
     """
     if out.file.isatty():
         return 0
@@ -95,10 +91,9 @@ def _missing_width(shown: Table, out: Console) -> int:
 
 
 def table(title: str, words: Sequence[str], numbers: Sequence[str], rows: list[list[str]], pad: int = 1) -> Table:
-    """Return a table for Rich, with ``pad`` blanks at both sides of each column.
+    """Return a Rich table with ``pad`` spaces on each side of every column.
 
-    ``words``: the titles of the columns with text. ``numbers``: those of the columns with numbers. ``rows``: the cells,
-    first those with text.
+    ``words`` are the titles of the text columns, and ``numbers`` those of the numeric columns, which follow them.
     """
     from rich import box
     from rich.table import Table

@@ -1,5 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Fits tables and lines into the width of a terminal. Output to a file or a pipe is never changed."""
+"""Fits tables and lines to the width of a terminal. Output to a file or a pipe is never changed.
+
+Rich fits a table by folding its cells, which splits node IDs over several lines. We keep each row on one line instead,
+and let the table say, with a ``Fit``, which columns may be hidden and which may be truncated. If the remaining columns
+are still too wide, the leftmost ones become *group headings*, each printed once above its rows::
+
+    node       key        value  version          node
+    indexer-0  readiness  READY        7    ->      key        value
+    indexer-0  zone       north        2          indexer-0
+                                                    readiness  READY
+                                                    zone       north
+
+Here ``version`` was optional. A line below the table says what was left out, and how to see it.
+"""
 
 from __future__ import annotations
 
@@ -17,42 +30,44 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 Row: TypeAlias = dict[str, str]
-"""The cells of a row, by the titles of their columns."""
+"""The cells of a row, keyed by column title."""
 
 SHORTEST_TEXT = 16
-"""The width below which a column of long texts is not cut."""
+"""A column is never truncated below this width."""
 
 AMPLE_TEXT = 40
-"""The width below which a column of long texts is cut only if no optional column is left to hide."""
+"""An optional column is only shown if that leaves this much room for each column that can be truncated."""
 
 PAGER = "| more" if sys.platform == "win32" else "| less -S"
-"""The end of a command line that shows the output in its full width."""
+"""What the user can append to a command to see its output at full width."""
 
 PIPE = "| more" if sys.platform == "win32" else "| cat"
-"""The same for the output of a command that Ctrl-C ends, which a pager would hold back."""
+"""The alternative to PAGER for commands that run until Ctrl-C, whose output a pager would hold back."""
 
 _COLOUR = re.compile(r"\x1b\[\d+m")
 
 
 @dataclass(frozen=True)
 class Fit:
-    """What a table gives up in a narrow terminal. Columns that are not named here are always shown whole."""
+    """How a table may shrink in a narrow terminal. Columns that aren't listed here are always shown in full."""
 
     optional: Sequence[str] = ()
     """The titles of the columns that may be hidden, the most important first."""
     cut_end: Sequence[str] = ()
-    """The titles of the columns whose texts may lose their end."""
+    """The titles of the columns whose cells may be truncated at the end."""
     cut_middle: Sequence[str] = ()
-    """The titles of the columns whose texts may lose their middle, because they often differ only at the end."""
+    """The titles of the columns whose cells are truncated in the middle, because they often differ only at the end."""
     if_hidden: Mapping[str, Callable[[Row], Row]] = field(default_factory=dict)
-    """For optional columns without which a row could mislead, a function that returns cells that say it instead."""
+    """Maps an optional column to a function that takes a row and returns the cells to replace if the column is hidden.
+
+    Use this where hiding a column would mislead. Without its status, for example, a deleted key would look set.
+    """
 
 
 def print_fitted(out: Console, table: Table, fit: Fit = Fit()) -> None:
-    """Print a table. In a terminal that is too narrow for it, each row keeps one line and gives up what ``fit`` allows.
+    """Print a table. If the terminal is too narrow for it, shrink it as far as ``fit`` allows.
 
-    If that is not enough, the first columns become a heading above their rows. A name is never cut: the terminal wraps
-    a line that is still too long.
+    Names are never truncated, so a line may still be too long. The terminal then wraps it.
     """
     if out.file.isatty() and full_width(table, out) > out.width:
         _NarrowTable(out, table, fit).print()
@@ -61,7 +76,7 @@ def print_fitted(out: Console, table: Table, fit: Fit = Fit()) -> None:
 
 
 def full_width(table: Table, out: Console) -> int:
-    """Return the width that a table needs on ``out`` to have one line for each row."""
+    """Return the width that a table needs on ``out`` for every row to fit on one line."""
     return table.__rich_measure__(out, out.options.update(max_width=sys.maxsize)).maximum
 
 
@@ -151,7 +166,7 @@ class _NarrowTable:
 
 
 def _columns(text: str) -> int:
-    """Return the columns that a text takes in a terminal. Many Asian characters take two."""
+    """Return how many terminal cells ``text`` takes up. Many Asian characters take two."""
     if text.isascii():
         return len(text)
     from rich.cells import cell_len
@@ -160,7 +175,7 @@ def _columns(text: str) -> int:
 
 
 def cut(text: str, width: int, *, keep_end: bool = False) -> str:
-    """Return a text that fits ``width`` columns. "…" replaces its end, or with ``keep_end`` its middle."""
+    """Truncate ``text`` to ``width``, replacing its end with "…", or its middle if ``keep_end`` is set."""
     if _columns(text) <= width:
         return text
     from rich.cells import set_cell_size
@@ -171,7 +186,7 @@ def cut(text: str, width: int, *, keep_end: bool = False) -> str:
 
 
 def terminal_width() -> int:
-    """Return the columns of the terminal that standard output goes to; 0 for a file or a pipe."""
+    """Return the width of the terminal, or 0 if standard output is a file or a pipe."""
     return console().width if sys.stdout.isatty() else 0
 
 

@@ -13,7 +13,7 @@ from scapy_chitchat.cli.common import CommandFailed, complain, counted, progress
 
 
 def _complain_in_order(text: str) -> None:
-    sys.stdout.flush()  # has the messages from before the error
+    sys.stdout.flush()  # so that the error appears after the messages that preceded it
     complain(text)
 
 
@@ -23,7 +23,7 @@ class Sources(CaptureSet):
     def __init__(
         self, files: Sequence[str], counters: Counters | None = None, *, as_given: bool, silent: bool = True
     ) -> None:
-        """Raise CommandFailed if no capture can be opened. ``silent``: the command prints nothing while it reads."""
+        """Raise CommandFailed if no capture can be opened. See ``progress_bar`` for ``silent``."""
         self.silent = silent
         try:
             super().__init__(files, counters, as_given=as_given, report=_complain_in_order)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The messages that a command about clusters reads, and the lines and the exit code with which it ends."""
+"""The input for commands that analyze capture files, and their closing messages and exit code."""
 
 from __future__ import annotations
 
@@ -26,15 +26,15 @@ _MAX_NAMES = 20
 
 
 class FileInput(MessageSource):
-    """The messages in the files that a command line names, with a progress bar.
+    """The messages in the files on the command line, read with a progress bar.
 
-    Ctrl-C raises KeyboardInterrupt only between two messages, so that the engine can still be used.
+    Ctrl-C is deferred until the current message has been processed, so that the engine is left in a usable state.
     """
 
     captures: Sources
 
     def __init__(self, files: Sequence[str], options: FileOptions, *, silent: bool = True) -> None:
-        """Find the captures that ``files`` name. ``silent``: show a progress bar, because nothing else is printed."""
+        """Find the captures that ``files`` refer to. See ``progress_bar`` for ``silent``."""
         super().__init__(Sources(files, as_given=options.as_given, silent=silent), options.reading_settings())
         self._ctrl_c = DeferredCtrlC()
         self.interrupted = False
@@ -58,7 +58,7 @@ class FileInput(MessageSource):
         try:
             with stopping_live_pipes(self.captures):
                 yield
-            self.interrupted = self._ctrl_c.was_pressed  # during the last message that was needed
+            self.interrupted = self._ctrl_c.was_pressed  # it may have been pressed during the very last message
         except KeyboardInterrupt:
             self.interrupted = True
             if notice:
@@ -66,11 +66,11 @@ class FileInput(MessageSource):
 
 
 def finish(source: FileInput, reader: EngineReader, message: str = "", node_ids: Sequence[str] = ()) -> int:
-    """Print what could not be read or was corrected. Return the exit code.
+    """Report anything that couldn't be read or had to be corrected, and return the exit code.
 
-    ``message``: what to print if the command found nothing to show, such as "no event"; otherwise empty. If there is a
-    more general reason, such as captures without messages, that is printed instead.
-    ``node_ids``: the nodes that the user asked for, perhaps with wildcards.
+    If the command found nothing to show, pass a ``message`` such as "no events match the filters". A more basic reason,
+    such as an empty capture, is printed instead if there is one. ``node_ids`` are the node patterns that the user asked
+    for, so that we can point out those that don't match any node.
     """
     code = source.exit_code()
     if code == 0 and not reader.messages:
@@ -90,7 +90,7 @@ def explain_no_messages(reader: EngineReader) -> None:
 
 
 def _unknown_nodes(reader: EngineReader, asked: Sequence[str]) -> str:
-    """Return the end of a line that says which of the ``asked`` nodes do not exist, and which do; or nothing."""
+    """Return a clause that lists the ``asked`` nodes that don't exist and the nodes that do, or "" if all exist."""
     if not asked:
         return ""
     known = sorted({node.node_id for state in reader.states(()) for node in state.nodes})

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The messages of a live capture for an analysis, and the lines with which a live command ends."""
+"""The input for commands that analyze live traffic, and their closing messages."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _Result = TypeVar("_Result")
 
 
 class LiveInput(MessageSource):
-    """The messages of a live capture, which has no files. Ctrl-C ends them without an exception."""
+    """The messages from a live capture. Ctrl-C simply ends the stream, without raising an exception."""
 
     def __init__(self, live: LiveSource, reading: ReadingSettings) -> None:
         super().__init__(CaptureSet([]), reading)
@@ -31,7 +31,7 @@ class LiveInput(MessageSource):
 
 
 def closing_lines(source: LiveSource) -> list[str]:
-    """Return why a live capture has failed, what it has lost, and a hint if it looked for tunnels in vain."""
+    """Return lines about why a live capture failed, what it lost, and whether ``--tunnels`` found nothing."""
     lines = [*filter(None, [source.failure]), *source.losses()]
     if source.settings.tunnels and not source.counters.tunnels:
         lines.append(

@@ -21,10 +21,7 @@ def build(
     ] = None,
     force: Force = False,
 ) -> None:
-    """Compile the dissector in C for the installed Wireshark, and write the plugin to ``output``.
-
-    ``source``: also write the C source to this file. ``force``: replace files that scapy-chitchat did not write.
-    """
+    """Compile the C dissector for the installed Wireshark, and write the plugin to ``output``."""
     remarks = remarks_beside(output, source)
     if source:
         print(f"{source} {write_ours(source, dissector.c(), force)}", file=remarks)

@@ -48,9 +48,9 @@ class PluginFolder:
         return found.everyone
 
     def dissectors(self, found: WiresharkFolders, force: bool) -> list[Path]:
-        """Return the paths of chitchat's dissectors in the selected folder, or by default in all personal folders.
+        """Return the chitchat dissectors in the selected folder, or by default in all the personal plugin folders.
 
-        Raises CommandFailed if another file has the dissector's name, unless ``force``.
+        Unless ``force`` is set, raises CommandFailed if someone else's file has the dissector's name.
         """
         folders = [self.path(found)] if self.folder or self.everyone else found.personal_folders
         paths = [path for folder in folders for path in dissectors(folder)]
@@ -60,7 +60,7 @@ class PluginFolder:
 
 
 def built_plugin() -> tuple[str, bytes]:
-    """Compile the dissector in C. Return the version of Wireshark that it is for, and the bytes of the plugin."""
+    """Compile the C dissector. Return the Wireshark version that it was built for, and the plugin's bytes."""
     with tempfile.TemporaryDirectory() as folder:
         source, plugin = Path(folder, "chitchat.c"), Path(folder, PLUGIN_NAME)
         source.write_text(dissector.c(), encoding="utf-8")
@@ -83,7 +83,7 @@ def one_line_errors(path: Path) -> Iterator[None]:
 
 
 def write_ours(path: Path, content: str | bytes, force: bool) -> str:
-    """Write a file. Return "written", "replaced" or "is up to date". ``force``: replace even another program's file."""
+    """Write a file, and return "written", "replaced" or "is up to date". ``force`` replaces other people's files."""
     with one_line_errors(path):
         return write(path, content, force=force)
 
@@ -95,7 +95,7 @@ def remove(path: Path) -> None:
 
 
 def remarks_beside(*outputs: Path | None) -> TextIO:
-    """Return where a command prints its lines: on standard error if one of its ``outputs`` is standard output."""
+    """Return the stream for status messages: standard output, unless one of the ``outputs`` is already going there."""
     return sys.stderr if any(path and is_same(path, sys.stdout) for path in outputs) else sys.stdout
 
 

@@ -18,7 +18,7 @@ from scapy_chitchat.wireshark.translator.dissector import Ports
 
 @dataclass(frozen=True)
 class LayerOptions:
-    """The options for a dissector of another protocol than chitchat."""
+    """The options for generating a dissector for a protocol other than chitchat."""
 
     PANEL: ClassVar[str] = "Other protocols"
     layer: Annotated[
@@ -54,7 +54,7 @@ def generate(
     ] = "-",
     force: Force = False,
 ) -> None:
-    """Write the dissector as a Lua file ``output``. ``force``: replace a file that scapy-chitchat did not write."""
+    """Write a Lua dissector to ``output``. With ``force``, replace a file that scapy-chitchat didn't write."""
     dissector = Written(lua(), Ports(), [])
     if options.layer:
         try:
@@ -76,7 +76,7 @@ def generate(
 
 
 def _limits(dissector: Written) -> list[str]:
-    """Return lines that say which ports a dissector uses, and which parts of the Scapy layer it lacks."""
+    """Return lines that list the dissector's ports, and the parts of the Scapy layer that couldn't be translated."""
     named = (("UDP", dissector.ports.udp), ("TCP", dissector.ports.tcp))
     claimed = [f"{name} {', '.join(map(str, ports))}" for name, ports in named if ports]
     unbound = "not registered on any port: specify one with --port, or use Decode As"

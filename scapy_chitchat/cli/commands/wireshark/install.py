@@ -41,11 +41,7 @@ def install(
         bool, Option("--compiled", "Use the C dissector, which is much faster but has no statistics.")
     ] = False,
 ) -> None:
-    """Install the dissector in Lua for Wireshark and tshark, in the folder that ``place`` selects.
-
-    ``profile``, ``colors``, ``compiled``: also write a profile, colouring rules, or the faster dissector in C.
-    ``filters``: also print useful display filters. ``force``: replace files that scapy-chitchat did not write.
-    """
+    """Install the Lua dissector, and whatever else the options ask for, in the folder that ``place`` selects."""
     found = setup.folders()
     folder = place.path(found)
     script = folder / setup.FILE_NAME
@@ -105,9 +101,9 @@ def _install_profile(found: setup.WiresharkFolders, force: bool) -> None:
 
 
 def _how_to_check(installed: Path, *, custom: bool) -> list[str]:
-    """Return lines that say whether tshark loads the dissector ``installed``, and what the user should do next.
+    """Return lines that say whether tshark loads the ``installed`` dissector, and what the user should do next.
 
-    ``custom``: the folder was named with ``--folder``.
+    ``custom`` means that ``--folder`` was used.
     """
     in_c = installed.name == setup.PLUGIN_NAME
     restart = "Restart Wireshark." if in_c else "If Wireshark is running, choose Analyze > Reload Lua Plugins."

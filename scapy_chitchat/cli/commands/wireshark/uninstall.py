@@ -12,7 +12,7 @@ from scapy_chitchat.wireshark import profile as profiles
 
 
 def uninstall(place: PluginFolder, force: Force = False) -> None:
-    """Remove the dissector in ``place``, the profile and colouring rules. ``force``: even if others changed them."""
+    """Remove the dissector, the profile and the colouring rules. With ``force``, remove even modified files."""
     found = setup.folders()
     folder = place.path(found)
     files, rules = place.dissectors(found, force), found.configuration / setup.COLOURS_NAME
@@ -28,9 +28,9 @@ def uninstall(place: PluginFolder, force: Force = False) -> None:
 
 
 def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[str]]:
-    """Remove the profile from Wireshark's folder ``configuration``, unless the user has changed the profile.
+    """Remove the profile from Wireshark's ``configuration`` folder, unless the user has changed it.
 
-    Return the paths that were removed, and lines that say why something stays.
+    Return the paths that were removed, and lines that explain why anything was kept.
     """
     target, changed = profiles.folder(configuration), profiles.changed(configuration)
     if changed and not force:
