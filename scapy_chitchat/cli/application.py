@@ -12,19 +12,19 @@ from scapy_chitchat.cli.common import WRONG_USAGE, complain, hush_scapy
 from scapy_chitchat.cli.typer_app import application
 from scapy_chitchat.util.text import printable
 
-_COLLECT_AFTER = 50_000
+_GC_THRESHOLD = 50_000
 """How many objects are allocated between garbage collections. With Python's default of 700, the cluster engine spends a
 tenth of its time collecting, although it keeps most of its objects."""
 
-COMPLETED = ("COMP_WORDS", "_TYPER_COMPLETE_ARGS")
+_COMPLETION_VARIABLES = ("COMP_WORDS", "_TYPER_COMPLETE_ARGS")
 """The environment variables in which bash and other shells pass the command line that they want completed."""
 
 
 def run(arguments: list[str]) -> int:
     """Run the command that the arguments name, and return its exit code."""
     hush_scapy()
-    gc.set_threshold(_COLLECT_AFTER, *gc.get_threshold()[1:])
-    words = {*arguments, *(word for name in COMPLETED for word in os.environ.get(name, "").split())}
+    gc.set_threshold(_GC_THRESHOLD, *gc.get_threshold()[1:])
+    words = {*arguments, *(word for name in _COMPLETION_VARIABLES for word in os.environ.get(name, "").split())}
     try:
         return application(words)(arguments, prog_name=PROGRAM, standalone_mode=False) or 0
     except SystemExit as ended:

@@ -94,7 +94,7 @@ def prepare_streams() -> None:
                 _prepare_output(name)
 
 
-_replaced: dict[int, TextIO] = {}
+_original_streams: dict[int, TextIO] = {}
 """Keeps the original streams alive, because garbage-collecting one could close its file descriptor."""
 
 
@@ -109,11 +109,11 @@ def _prepare_output(name: str) -> None:
     is_windows = sys.platform == "win32"
     if isinstance(stream.buffer, DiscardingWriter) or (is_windows and stream.isatty()):
         return
-    _replaced[stream.fileno()] = stream
+    _original_streams[stream.fileno()] = stream
     file = DiscardingWriter(io.FileIO(stream.fileno(), "w", closefd=False), is_standard_output=name == "stdout")
     encoding = "utf-8" if is_windows and "PYTHONIOENCODING" not in os.environ else stream.encoding
-    by_line = name == "stderr" or stream.isatty()
-    setattr(sys, name, io.TextIOWrapper(file, encoding, stream.errors, "\n", line_buffering=by_line))
+    line_buffering = name == "stderr" or stream.isatty()
+    setattr(sys, name, io.TextIOWrapper(file, encoding, stream.errors, "\n", line_buffering=line_buffering))
     if stream is getattr(sys, f"__{name}__"):  # Textual writes to the original stream, such as sys.__stderr__
         setattr(sys, f"__{name}__", getattr(sys, name))
 

@@ -50,7 +50,7 @@ class _Unpadded:
         return getattr(self._stream, name)
 
 
-class _PlainTypes:
+class _TidyHelp:
     """A mixin for typer's command classes that tidies up their help."""
 
     def get_params(self, ctx: Any) -> list[Any]:
@@ -69,11 +69,11 @@ class _PlainTypes:
             super().format_help(ctx, formatter)  # type: ignore[misc]
 
 
-class _SingleCommand(_PlainTypes, TyperCommand):
+class _SingleCommand(_TidyHelp, TyperCommand):
     pass
 
 
-class CommandGroup(_PlainTypes, TyperGroup):
+class CommandGroup(_TidyHelp, TyperGroup):
     """A typer command that has subcommands, such as ``fuzz``."""
 
 
@@ -160,7 +160,7 @@ LAST_PANELS = ("Reading", "Node settings", "As in tcpdump")
 def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
     """Wrap a command's function for typer, which wants a parameter for each option instead of groups of options."""
     groups, parameters = parameters_of(run)
-    formers = {each: _former(each) for each in parameters}
+    formers = {each: _former_option(each) for each in parameters}
 
     def command(**given: Any) -> None:
         values = {each: given[each.name] for each in parameters}
@@ -173,13 +173,13 @@ def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
             raise typer.BadParameter(str(error)) from None
 
     hidden = [_typer_parameter(former, hidden=True) for former in formers.values() if former]
-    signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_place) + hidden)
+    signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_help_order) + hidden)
     command.__signature__ = signature  # type: ignore[attr-defined]
     command.__annotations__ = {name: parameter.annotation for name, parameter in signature.parameters.items()}
     return command
 
 
-def _former(parameter: Parameter) -> Parameter | None:
+def _former_option(parameter: Parameter) -> Parameter | None:
     """Return a copy of an option under its former name, or None if it has never been renamed."""
     declared = parameter.declared
     if not isinstance(declared, Option) or not declared.former:
@@ -188,7 +188,7 @@ def _former(parameter: Parameter) -> Parameter | None:
     return replace(parameter, name=f"former_{parameter.name}", declared=replace(declared, usage=usage))
 
 
-def _place(parameter: inspect.Parameter) -> int:
+def _help_order(parameter: inspect.Parameter) -> int:
     """Return the sort key of an option in the help: options below a heading in LAST_PANELS come last."""
     panel = parameter.annotation.__metadata__[0].rich_help_panel
     return LAST_PANELS.index(panel) + 1 if panel in LAST_PANELS else 0

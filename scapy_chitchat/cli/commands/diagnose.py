@@ -47,7 +47,7 @@ _INTERRUPTED = "interrupted: the result only covers what was read so far"
 
 
 @dataclass(frozen=True)
-class ForAMinute(LiveOptions):
+class TimedLiveOptions(LiveOptions):
     """The live capture options, with a default time limit, because the result is only printed at the end."""
 
     PANEL: ClassVar[str] = "Capture"
@@ -63,13 +63,13 @@ class DiagnoseOptions(FileOptions, Times, DetectorOptions, Period):
 
 
 def diagnose(
-    live: ForAMinute,
+    live: TimedLiveOptions,
     options: DiagnoseOptions,
     files: Files = [],  # noqa: B006
     probing: ProbeOptions = ProbeOptions(),
 ) -> int:
     """Print the problems of the clusters in ``files``, or on the interfaces of ``live``. Return the exit code."""
-    if live.lists_interfaces():
+    if live.print_interfaces():
         return 0
     live.check_arguments(files, takes_files=True, reads_pipe="diagnose")
     options.check_order()

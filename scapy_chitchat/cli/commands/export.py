@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.export.writer import Writer
 
 
-WORKERS_FROM = 4 * 1024 * 1024
+MIN_BYTES_FOR_WORKERS = 4 * 1024 * 1024
 """For captures smaller than this many bytes, starting worker processes takes longer than they save."""
 
 
@@ -148,7 +148,7 @@ def _exporter(writer: Writer, files: Sequence[str], options: ExportOptions, exit
     tables = options.tables or tuple(TABLES)
     jobs = options.jobs
     if not jobs:
-        is_small = all(map(os.path.isfile, files)) and sum(map(os.path.getsize, files)) < WORKERS_FROM
+        is_small = all(map(os.path.isfile, files)) and sum(map(os.path.getsize, files)) < MIN_BYTES_FOR_WORKERS
         jobs = 1 if is_small else min(2, cores())  # message rows and events each take about half the time
     if jobs == 1 or set(tables) == {"events"}:
         return TableExporter(writer, tables, Cluster(options.settings()), files)

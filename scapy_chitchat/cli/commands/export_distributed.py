@@ -48,8 +48,8 @@ def export_in_steps(files: Sequence[str], options: ExportOptions, on_deleting: C
         return INTERRUPTED
     place = outcome.place
     counters = place.reader.counters
-    for trouble in place.troubles:
-        complain(trouble)
+    for error in place.troubles:
+        complain(error)
     show_tables(outcome.files, outcome.rows, options.output)
     if not (place.messages or place.troubles):
         complain(captures.nothing_found(options.ports, counters))
@@ -69,12 +69,12 @@ def _work(files: Sequence[str], options: ExportOptions) -> Work:
         )
     paths = tuple(map(_full_path, files))
     with ThreadPoolExecutor(OPENED_AT_ONCE) as threads:
-        begins = () if options.as_given else tuple(threads.map(first_time, paths))
+        start_times = () if options.as_given else tuple(threads.map(first_time, paths))
     if options.force and all(first_time(path) == inf for path in paths):
         raise CommandFailed(f"none of the captures contains a readable frame, so {options.output} was left unchanged")
     captures = Captures(
         paths,
-        begins,
+        start_times,
         tuple(options.ports),
         options.dedup,
         options.skip_bytes,

@@ -30,7 +30,7 @@ from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import literal, matches, printable
 
 _SHORTEST_BAR, _LONGEST_BAR = 4, 40
-_BESIDE_NAME = 16  # the width of the delay column, plus the spaces between columns
+_FIXED_WIDTH = 16  # the width of the delay column, plus the spaces between columns
 
 Key = Annotated[str, Argument("KEY", "The key to follow; * and ? are wildcards.")]
 
@@ -92,10 +92,10 @@ def print_step(step: Step, clock: Clock) -> bool:
     out.print(wrapped(heading, columns, 4), style="bold", soft_wrap=True)
     names = full_names = _observer_names(step)
     reason = max((len(WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None), default=0)
-    if 0 < columns < max(map(len, names), default=0) + _BESIDE_NAME + max(reason, SHORTEST_TEXT):
+    if 0 < columns < max(map(len, names), default=0) + _FIXED_WIDTH + max(reason, SHORTEST_TEXT):
         names = _brief_observer_names(step)
     width = max(map(len, names), default=0)
-    room = max(columns - width - _BESIDE_NAME, _SHORTEST_BAR) if columns else sys.maxsize
+    room = max(columns - width - _FIXED_WIDTH, _SHORTEST_BAR) if columns else sys.maxsize
     bar = min(room, _LONGEST_BAR)
     delays = [rung.time - step.owner_time for rung in step.rungs if rung.time is not None]
     longest = max(delays, default=0)

@@ -48,7 +48,7 @@ def check_protocol(value: str) -> str:
 
 
 @dataclass(frozen=True)
-class Asking:
+class QueryOptions:
     """The options that control how the node is queried."""
 
     cluster: Annotated[str, CLUSTER_ID]
@@ -84,7 +84,7 @@ class Asking:
 
 def probe(
     target: Annotated[str, Argument("HOST:PORT", "The node's gossip address. The port defaults to 7280.")],
-    how: Asking,
+    how: QueryOptions,
     json: Json = False,
     node: Node = (),
     key: Key = (),
@@ -179,7 +179,7 @@ def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> 
     numbers = ["generation_id", "heartbeat", "last_gc_version", "max_version", "told_up_to", "keys"]
     if answer.watched:
         words.append(f"in {answer.watched:.1f} s")
-    if_hidden = {"generation_id": _marker_of_earlier(answer.members)}
+    if_hidden = {"generation_id": _earlier_generation_marker(answer.members)}
     fit = Fit(_OPTIONAL_COLUMNS, if_hidden=if_hidden)
     print_table(out, "Members", words, numbers, [_member_row(member) for member in members[:most]], fit)
     _print_omitted(out.print, len(members) - most, "member")
@@ -192,7 +192,7 @@ def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> 
         _print_omitted(out.print, keys - most, "key")
 
 
-def _marker_of_earlier(members: Sequence[ToldMember]) -> Callable[[Row], Row]:
+def _earlier_generation_marker(members: Sequence[ToldMember]) -> Callable[[Row], Row]:
     """Return a function that marks the node_id in a row if ``members`` has a later generation of that node."""
     latest = dict(sorted((printable(member.node_id), member.generation_id) for member in members))
 
@@ -222,12 +222,12 @@ _STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost (other ge
 
 
 def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]:
-    key, value = (_cut(text) if cut else text for text in (key_value.key, key_value.value))
+    key, value = (_truncate(text) if cut else text for text in (key_value.key, key_value.value))
     numbers = (str(member.generation_id), str(key_value.version))
     return [printable(member.node_id), printable(key), printable(value), key_value.status, *numbers]
 
 
-def _cut(text: str) -> str:
+def _truncate(text: str) -> str:
     if len(text) <= MAX_CHARACTERS:
         return text
     return f"{text[:MAX_CHARACTERS]}… ({counted(len(text), 'character')})"
@@ -242,8 +242,7 @@ def _print_omitted(write: Callable[[str], None], number: int, noun: str) -> None
 
 
 def _report_missing(answer: Answer, incomplete: Sequence[ToldMember]) -> int:
-    """Report what the node didn't send, and return the exit code. ``incomplete`` lists the members with missing keys.
-    """
+    """Report what the node didn't send, and return the exit code. ``incomplete`` lists the members with missing keys."""
     stuck = [member for member in incomplete if member.stuck]
     unsent = [member for member in incomplete if not member.stuck]
     if stuck:

@@ -266,12 +266,12 @@ def replay(
     for line in summary(run.messages.tally, to_file=bool(target.write), to_node=to_node, is_timed=not timing.asap):
         print(line, file=out, flush=True)
     if not is_finished:
-        _complain_of("interrupted, so nothing was verified" if target.verify else "interrupted", *run.warnings())
+        _complain_all("interrupted, so nothing was verified" if target.verify else "interrupted", *run.warnings())
         return INTERRUPTED
     result = run.result()
     if result.members and result.ok:
         print(verified(run.messages, result.members, result.keys, is_complete=result.verified), file=out, flush=True)
-    _complain_of(period.note(), *result.warnings, *result.failures)
+    _complain_all(period.note(), *result.warnings, *result.failures)
     return BAD_INPUT if result.failures or sources.failed else 0
 
 
@@ -309,7 +309,7 @@ def _warn(text: str) -> None:
     complain(text)
 
 
-def _complain_of(*lines: str) -> None:
+def _complain_all(*lines: str) -> None:
     for line in filter(None, lines):
         complain(line)
 

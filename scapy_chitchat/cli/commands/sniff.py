@@ -36,7 +36,7 @@ def sniff(
     probing: ProbeOptions = ProbeOptions(),
 ) -> int:
     """Print the messages on interfaces, or serve metrics, until Ctrl-C or a limit. Return the exit code."""
-    if live.lists_interfaces():
+    if live.print_interfaces():
         return 0
     live.check_arguments(expression, takes_files=False)
     output = Output(options, quiet=bool(metrics.metrics))

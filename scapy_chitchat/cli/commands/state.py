@@ -54,7 +54,7 @@ from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import either, matches, printable
 
 _MAX_CLUSTERS = 20
-_LONGEST_VALUE = 80
+_MAX_VALUE_LENGTH = 80
 _VERDICTS = {None: "unknown", True: "alive", False: "dead"}
 
 
@@ -93,11 +93,15 @@ def state(files: Files, options: StateOptions) -> int:
         source.until_ctrl_c("interrupted: showing the state as of the last message read"),
     ):
         reader.read()
-    states = [(part, whole) for whole in reader.states(options.cluster, period) if (part := narrowed(whole, options))]
+    states = [
+        (filtered, unfiltered)
+        for unfiltered in reader.states(options.cluster, period)
+        if (filtered := narrowed(unfiltered, options))
+    ]
     with only_printing(source.exit_code):
         if options.json:
-            for part, _ in states:
-                sys.stdout.buffer.write(part.as_json() + b"\n")
+            for filtered, _ in states:
+                sys.stdout.buffer.write(filtered.as_json() + b"\n")
         elif states:
             _print_clusters(states, reader, diagnosis, capture, options)
         sys.stdout.flush()
@@ -125,17 +129,17 @@ def _print_clusters(
         troubled = {problem.cluster_id for problem in problems if problem.severity != "note"}
         states = sorted(states, key=lambda state: (state[0].cluster_id not in troubled, -state[0].messages))
     estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
-    lacking = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
-    for part, whole in states[:_MAX_CLUSTERS]:
-        if not whole.nodes:
-            messages = f"{counted(whole.messages, 'message')} from cluster {printable(whole.cluster_id)}"
+    coverage_notes = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
+    for filtered, unfiltered in states[:_MAX_CLUSTERS]:
+        if not unfiltered.nodes:
+            messages = f"{counted(unfiltered.messages, 'message')} from cluster {printable(unfiltered.cluster_id)}"
             console().print(f"No nodes were found in {messages}.\n", markup=False)
             continue
         if not (options.observer or options.key or options.node or options.differences):
-            own_problems = [problem for problem in problems if problem.cluster_id == part.cluster_id]
-            print_worst(lacking.get(part.cluster_id or "", ""), own_problems, capture)
+            own_problems = [problem for problem in problems if problem.cluster_id == filtered.cluster_id]
+            print_worst(coverage_notes.get(filtered.cluster_id or "", ""), own_problems, capture)
         clock = reader.clock(options.zone)
-        StateTables(part, whole, estimates.get(part.cluster_id), options, clock).print_cluster()
+        StateTables(filtered, unfiltered, estimates.get(filtered.cluster_id), options, clock).print_cluster()
     if more > 0:
         console().print(f"{counted(more, 'more cluster')} not shown: use --cluster ID to see one, or --json for all")
 
@@ -171,8 +175,7 @@ _Generation = TypeVar("_Generation", NodeState, ReplicaState)
 
 
 def _selected(generations: list[_Generation], options: StateOptions) -> list[_Generation]:
-    """Return the generations that match ``--node``. With ``--key``, keep only matching keys, and require at least one.
-    """
+    """Return the generations that match ``--node``. With ``--key``, keep only matching keys, and require at least one."""
     generations = [generation for generation in generations if matches(options.node or "*", generation.node_id)]
     if not options.key:
         return generations
@@ -217,36 +220,47 @@ class StateTables:
     """Prints the tables of one cluster."""
 
     def __init__(
-        self, part: ClusterState, whole: ClusterState, estimates: Estimates | None, options: StateOptions, clock: Clock
+        self,
+        filtered: ClusterState,
+        unfiltered: ClusterState,
+        estimates: Estimates | None,
+        options: StateOptions,
+        clock: Clock,
     ) -> None:
-        """Prepare the tables of a cluster. ``part``: its state after the filters. ``whole``: its state before them.
+        """Prepare the tables of a cluster. ``filtered``: its state after the filters. ``unfiltered``: its state before them.
 
         ``estimates``: the estimated settings of its nodes. ``clock``: converts times to text.
         """
-        self.part, self.whole, self.estimates, self.options, self.clock = part, whole, estimates, options, clock
-        self.views = ViewsInWords(whole)
+        self.filtered, self.unfiltered, self.estimates, self.options, self.clock = (
+            filtered,
+            unfiltered,
+            estimates,
+            options,
+            clock,
+        )
+        self.views = ViewsInWords(unfiltered)
         self.out = console()
-        self.cluster = "(unknown ID)" if part.cluster_id is None else printable(part.cluster_id)
-        self.time = clock.text(part.time)
+        self.cluster = "(unknown ID)" if filtered.cluster_id is None else printable(filtered.cluster_id)
+        self.time = clock.text(filtered.time)
 
     def print_cluster(self) -> None:
         """Print the tables that the options ask for, followed by notes on how reliable they are."""
         options = self.options
-        has_keys = bool(options.keys or options.key)
+        wants_keys = bool(options.keys or options.key)
         if options.differences:
             self._print_differences()
         elif options.observer:
-            for observer in self.part.observers:
+            for observer in self.filtered.observers:
                 name = f"{printable(observer.node_id)} (generation {start_text(observer.generation_id)})"
-                if has_keys:
+                if wants_keys:
                     self._print_keys(f"Keys as seen by {name}", observer.replicas)
                 else:
                     self._print_replicas_of(observer, f"Cluster {self.cluster} as seen by {name} at {self.time}")
         else:
             if not options.key:
                 self._print_nodes()
-            if has_keys:
-                self._print_keys(f"Keys in cluster {self.cluster} at {self.time}", self.part.nodes)
+            if wants_keys:
+                self._print_keys(f"Keys in cluster {self.cluster} at {self.time}", self.filtered.nodes)
         self._print_notes()
 
     def _print_rows(self, title: str, words: list[str], numbers: list[str], rows: Iterable[dict[str, str]]) -> None:
@@ -272,12 +286,12 @@ class StateTables:
         }
 
     def _print_nodes(self) -> None:
-        title = f"Cluster {self.cluster} at {self.time}: {counted(self.part.messages, 'message')}"
+        title = f"Cluster {self.cluster} at {self.time}: {counted(self.filtered.messages, 'message')}"
         words, numbers = ["node", "address"], ["considered alive by", "versions behind", "phi", "max version", "keys"]
         if self.options.wide:
             words = ["node", "generation", "address", "considered alive by", "considered dead by"]
             numbers = ["versions behind", "phi", "heartbeat", "per second", "max version", "last GC version", "keys"]
-        self._print_rows(title, words, numbers, map(self._node_row, self.part.nodes))
+        self._print_rows(title, words, numbers, map(self._node_row, self.filtered.nodes))
 
     def _node_row(self, node: NodeState) -> dict[str, str]:
         alive, dead = self.views.alive(node)
@@ -340,15 +354,15 @@ class StateTables:
 
     def _value_cells(self, value: KeyValueState) -> list[str]:
         text = printable(value.value)
-        if len(text) > _LONGEST_VALUE:
-            text = f"{text[:_LONGEST_VALUE]}… ({len(value.value):,} characters)"
+        if len(text) > _MAX_VALUE_LENGTH:
+            text = f"{text[:_MAX_VALUE_LENGTH]}… ({len(value.value):,} characters)"
         since = "-" if value.since is None else self.clock.text(value.since)
         return [text, value.status if value.certain else f"{value.status}?", f"{value.version:,}", since]
 
     def _print_differences(self) -> None:
         """Print a row for each replica that observers disagree on, and for each node that an observer does not know."""
         rows = []
-        for observer in self.part.observers:
+        for observer in self.filtered.observers:
             for replica in observer.replicas:
                 row = self._replica_row(observer, replica)
                 words = [
@@ -358,7 +372,7 @@ class StateTables:
                     _VERDICTS[replica.alive],
                 ]
                 rows.append([*words, f"{replica.max_version:,}", row["versions behind"], row["phi"]])
-        for node in () if self.options.observer else self.part.nodes:
+        for node in () if self.options.observer else self.filtered.nodes:
             name, generation, version = printable(node.node_id), start_text(node.generation_id), f"{node.max_version:,}"
             for observer in self.views.without(node):
                 rows.append([name, generation, printable(observer.node_id), "not known to it", "-", version, "-"])
@@ -371,11 +385,11 @@ class StateTables:
 
     def _print_notes(self) -> None:
         """Print how many digest entries were predicted correctly, the estimated settings, and what is uncertain."""
-        self.out.print(confidence(self.whole, self.estimates))
+        self.out.print(confidence(self.unfiltered, self.estimates))
         estimated = list(guesses(self.estimates)) if self.estimates else []
         if estimated:
             self.out.print(f"estimated from the traffic: {'; '.join(estimated)}")
-        for doubt in doubts(self.whole, self.estimates):
+        for doubt in doubts(self.unfiltered, self.estimates):
             self.out.print(f"note: {doubt}")
         self.out.print()
 

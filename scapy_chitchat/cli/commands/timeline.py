@@ -47,10 +47,10 @@ from scapy_chitchat.util.text import matches, printable
 KINDS: tuple[str, ...] = get_args(Kind)
 """The values of --kind."""
 
-FOLDED = ("changed", "bad-cluster")
+COLLAPSED_KINDS = ("changed", "bad-cluster")
 """The event kinds whose repeats are hidden after the first few, unless --all is given."""
 
-SHOWN = 3
+REPEATS_SHOWN = 3
 """How many similar events are printed before the rest are hidden."""
 
 
@@ -187,12 +187,16 @@ class _LinePrinter(_EventPrinter):
         """The "not-read" events that are waiting to be printed on one line."""
 
     def show(self, event: Event) -> None:
-        if self.unread and not (event.event == "not-read" and _source(event) == _source(self.unread[0])):
+        if self.unread and not (event.event == "not-read" and _origin(event) == _origin(self.unread[0])):
             self._print_unread()
-        self._print_hidden(event.time)
+        self._print_finished_groups(event.time)
         if event.event == "not-read":
             self.unread.append(event)
-        elif self.options.all or event.event not in FOLDED or (entry := self.log.add(event)).times <= SHOWN:
+        elif (
+            self.options.all
+            or event.event not in COLLAPSED_KINDS
+            or (entry := self.log.add(event)).times <= REPEATS_SHOWN
+        ):
             self._print_line(event, sentence(event))
         else:
             self.hidden.pop(entry.number, None)
@@ -200,16 +204,16 @@ class _LinePrinter(_EventPrinter):
 
     def finish(self) -> None:
         self._print_unread()
-        self._print_hidden(inf)
+        self._print_finished_groups(inf)
 
-    def _print_hidden(self, now: float) -> None:
+    def _print_finished_groups(self, now: float) -> None:
         """Print the last event of each group that ended before ``now``, with the number of events hidden."""
         while self.hidden:
             number, (entry, last) = next(iter(self.hidden.items()))
             if now - last.time <= MERGED_WITHIN[last.event]:
                 return
             del self.hidden[number]
-            between = entry.times - SHOWN - 1
+            between = entry.times - REPEATS_SHOWN - 1
             more = f" ({counted(between, 'similar event')} hidden; use --all to see them)" if between else ""
             self._print_line(last, sentence(last) + more)
 
@@ -232,7 +236,7 @@ class _LinePrinter(_EventPrinter):
             print(line, flush=True)  # Rich would take a third of the time of the whole command
 
 
-def _source(event: Event) -> tuple[object, ...]:
+def _origin(event: Event) -> tuple[object, ...]:
     """Return a key that is the same for events that the same message revealed about the same generation."""
     return event.frame, event.time, event.cluster_id, event.node_id, event.generation_id
 

@@ -27,8 +27,8 @@ from scapy_chitchat.util.signals import on_ctrl_c, set_deadline
 from scapy_chitchat.watch.sources import WatchedFiles, WatchedInterfaces
 from scapy_chitchat.watch.watcher import FOLLOWED_VERSIONS, Watcher
 
-_LINES_KEPT = 10
-_CHECK_TERMINAL_EVERY = 0.5
+_MAX_NOTICES = 10
+_TERMINAL_CHECK_SECONDS = 0.5
 
 
 @dataclass(frozen=True)
@@ -46,7 +46,7 @@ def watch(
     probing: ProbeOptions = ProbeOptions(),
 ) -> int:
     """Show the cluster until the user quits. Return the exit code."""
-    if live.lists_interfaces():
+    if live.print_interfaces():
         return 0
     live.check_arguments(files, takes_files=True, reads_pipe="watch")
     want_extra("watch", "watch", "textual")
@@ -55,21 +55,21 @@ def watch(
     sources = Sources([_moved_input() if file == "-" else file for file in files], as_given=options.as_given)
     if not _has_terminal():
         raise CommandFailed("watch needs a terminal; to write to a file or a pipe, use state or timeline")
-    said: deque[str] = deque(maxlen=_LINES_KEPT)
+    notices: deque[str] = deque(maxlen=_MAX_NOTICES)
 
-    def say(line: str) -> None:
+    def add_notice(line: str) -> None:
         if not line.startswith("so far"):  # the screen already shows the losses so far
-            said.append(line)
+            notices.append(line)
 
-    def last_said() -> str:
-        return said[-1] if len(said) > 1 else ""  # the first line only says that the capture has begun
+    def latest_notice() -> str:
+        return notices[-1] if len(notices) > 1 else ""  # the first line only says that the capture has begun
 
-    probe = probing.start(say, is_possible=not files, needs="-i")
+    probe = probing.start(add_notice, is_possible=not files, needs="-i")
     with ExitStack() as opened:
-        source = None if files else opened.enter_context(live.open(options, say))
+        source = None if files else opened.enter_context(live.open(options, add_notice))
         if source:
-            said.appendleft(source.listening())
-            interfaces = WatchedInterfaces(source, options.reading_settings, last_said)
+            notices.appendleft(source.listening())
+            interfaces = WatchedInterfaces(source, options.reading_settings, latest_notice)
             watcher = Watcher(interfaces, settings_of(options), poll=probe.poll if probe else None)
         else:
             captures = WatchedFiles(sources, options.reading_settings)
@@ -82,7 +82,7 @@ def watch(
         watcher.join()
         if source:
             source.stop()
-    for line in (*said, *(closing_lines(source) if source else ()), *watcher.failures, *notes(watcher.counters)):
+    for line in (*notices, *(closing_lines(source) if source else ()), *watcher.failures, *notes(watcher.counters)):
         complain(line)
     return BAD_INPUT if watcher.failures or sources.failed or (source and source.failure) else app.return_code or 0
 
@@ -97,7 +97,7 @@ def _ending_with_terminal() -> Iterator[None]:
     ended = threading.Event()
 
     def check() -> None:
-        while not ended.wait(_CHECK_TERMINAL_EVERY):
+        while not ended.wait(_TERMINAL_CHECK_SECONDS):
             if not _has_terminal():
                 signal.raise_signal(signal.SIGINT)
                 return

@@ -29,7 +29,7 @@ def columns(names: str) -> tuple[str, ...]:
     columns = tuple(name.strip() for name in names.split(",") if name.strip())
     for name in columns:
         first, dot, rest = name.partition(".")
-        if first not in known and (ours := _in_place_of_filter(name, known)):
+        if first not in known and (ours := _wireshark_equivalent(name, known)):
             raise ValueError(f"{name!r} is a Wireshark field name; use {ours} instead")
         if first not in known:
             raise ValueError(f"unknown field {name!r}; choose from {', '.join(known)}")
@@ -39,7 +39,7 @@ def columns(names: str) -> tuple[str, ...]:
     return columns
 
 
-def _in_place_of_filter(name: str, known: dict[str, set[str]]) -> str:
+def _wireshark_equivalent(name: str, known: dict[str, set[str]]) -> str:
     """Return our name for a Wireshark field such as ``chitchat.key_value_op.key``, or "" if there is none."""
     item, _, value = name.removeprefix("chitchat.").rpartition(".")
     if not item:

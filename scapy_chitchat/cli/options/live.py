@@ -22,7 +22,7 @@ from scapy_chitchat.util.output_files import is_stream
 from scapy_chitchat.util.signals import set_deadline
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
-_HABITS = "As in tcpdump"
+_TCPDUMP_PANEL = "As in tcpdump"
 _WHOLE_PACKET = 65535
 _MAX_FILES = 500
 """The limit for -W. Files that only root may write are kept open, and a process can often have only 1,024 open."""
@@ -34,24 +34,24 @@ _EXPRESSION = re.compile(
 _ONLY_PORTS = re.compile(r"(udp (and )?)?port \d+( or (udp )?(port )?\d+)*|udp and \(port \d+( or (port )?\d+)*\)")
 
 
-def _instead_of_filter(expression: str, interfaces: Sequence[str], reads_pipe: str) -> str:
+def _filter_advice(expression: str, interfaces: Sequence[str], reads_pipe: str) -> str:
     """Tell the user what to do instead of passing a tcpdump filter: use equivalent options, or pipe from tcpdump."""
     if expression == "udp":
         return "use --any-port instead of this filter expression"
     if _ONLY_PORTS.fullmatch(expression):
         ports = " ".join(f"--port {port}" for port in re.findall(r"\d+", expression))
         return f"use {ports} instead of this filter expression; that also keeps the fragments of large messages"
-    lacking = "no option is equivalent to this filter expression"
+    problem = "no option is equivalent to this filter expression"
     if "port" in expression:
-        lacking += " (--any-port captures all ports and, unlike a port filter, keeps IP fragments)"
+        problem += " (--any-port captures all ports and, unlike a port filter, keeps IP fragments)"
     interface, quoted = shell.quote(interfaces[0] if len(interfaces) == 1 else "any"), shell.quote(expression)
     if sys.platform == "win32":  # Windows has no tcpdump, and PowerShell corrupts binary data in pipes
         chosen = interface if len(interfaces) == 1 else "INTERFACE"
-        return f"{lacking}; capture with: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
-    return f"{lacking}; use tcpdump: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat {reads_pipe} -"
+        return f"{problem}; capture with: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
+    return f"{problem}; use tcpdump: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat {reads_pipe} -"
 
 
-def _check_way(value: str) -> str:
+def _check_backend(value: str) -> str:
     if value not in WAYS:
         raise ValueError(f"{value!r} is not one of {', '.join(WAYS)}")
     return value
@@ -110,19 +110,19 @@ class LiveOptions:
         Option(
             "--capture-with WAY",
             f"How to capture: {', '.join(WAYS[1:])}, or auto for the first that works. socket is Linux only.",
-            callback=_check_way,
+            callback=_check_backend,
             autocompletion=list(WAYS).copy,
         ),
     ] = "auto"
-    numeric: Annotated[bool, Option("-n", "No effect: names are never looked up.", panel=_HABITS)] = False
-    line_buffered: Annotated[bool, Option("-l", "No effect: lines are always printed immediately.", panel=_HABITS)] = (
-        False
-    )
+    numeric: Annotated[bool, Option("-n", "No effect: names are never looked up.", panel=_TCPDUMP_PANEL)] = False
+    line_buffered: Annotated[
+        bool, Option("-l", "No effect: lines are always printed immediately.", panel=_TCPDUMP_PANEL)
+    ] = False
     packet_buffered: Annotated[
-        bool, Option("-U", "No effect: packets are always saved immediately.", panel=_HABITS)
+        bool, Option("-U", "No effect: packets are always saved immediately.", panel=_TCPDUMP_PANEL)
     ] = False
     snap_length: Annotated[
-        int, Option("-s 0", "No effect: packets are always captured in full.", min=0, panel=_HABITS)
+        int, Option("-s 0", "No effect: packets are always captured in full.", min=0, panel=_TCPDUMP_PANEL)
     ] = 0
 
     def __post_init__(self) -> None:
@@ -133,7 +133,7 @@ class LiveOptions:
         if self.file_size and is_stream(self.write):
             raise WrongUsage("-C can only rotate files, not a pipe or a device")
 
-    def lists_interfaces(self) -> bool:
+    def print_interfaces(self) -> bool:
         """Print the interfaces if ``-D`` asks for them. Return True if so, because the command is then done."""
         if self.list_interfaces:
             try:
@@ -151,7 +151,7 @@ class LiveOptions:
         """
         text = " ".join(words)
         if (self.interface or not takes_files) and _EXPRESSION.match(text):
-            raise WrongUsage(_instead_of_filter(text, self.interface, reads_pipe))
+            raise WrongUsage(_filter_advice(text, self.interface, reads_pipe))
         if not takes_files and words:
             what = "leave this out" if self.interface else "specify an interface with -i"
             raise WrongUsage(f"{text}: {what}, or read files with 'scapy-chitchat read'")

@@ -385,8 +385,7 @@ class MessageOptions(ReadingOptions, MessageSubjects, PrintingOptions):
     """The options of every command that prints messages."""
 
     def criteria(self) -> Criteria:
-        """Convert the filter options to the library's criteria. ``sniff`` has no time filters, so those may be missing.
-        """
+        """Convert the filter options to the library's criteria. ``sniff`` has no time filters, so those may be missing."""
         from scapy_chitchat.analysis.message_filters import Criteria
 
         names = [each.name for each in fields(Criteria) if hasattr(self, each.name)]

@@ -38,7 +38,7 @@ _TYPE_COLOURS = {
 _SEVERITY_COLOURS = {"error": "red", "warning": "yellow", "note": None}  # None: the terminal's usual colour
 _COLOUR_CODES = {"red": 31, "green": 32, "yellow": 33, "blue": 34, "magenta": 35, "cyan": 36}
 
-_COLUMNS_FOR = {"date": 130, "version": 130, "size": 110, "frame": 100, "digest": 100}
+_MIN_TERMINAL_WIDTH = {"date": 130, "version": 130, "size": 110, "frame": 100, "digest": 100}
 """The optional parts of a message's line, and how wide the terminal must be for each one to be shown.
 
 What is hidden depends only on the terminal, never on the message, so that all the lines stay aligned.
@@ -149,7 +149,7 @@ class LinePrinter(Printer):
         self.colour = is_coloured(sys.stdout)
         self.width = terminal_width()
         if self.width and may_hide:
-            self.hidden = [part for part, needed in _COLUMNS_FOR.items() if self.width < needed]
+            self.hidden = [part for part, needed in _MIN_TERMINAL_WIDTH.items() if self.width < needed]
         self._write = sys.stdout.write  # three times as fast as print
         self._known: dict[tuple[bytes, int], str] = {}
         """The texts of the latest datagrams by their bytes and the number of missing ones: half of them come again."""
@@ -202,11 +202,11 @@ class LinePrinter(Printer):
             text = self._known[data, cut] = self._describe(captured)
         digits = str(time)
         date = _iso_second(digits[:-decimals]) if 0 < decimals < len(digits) and time > 0 else None
-        when = f"{date}.{digits[-decimals:]}Z" if date else _iso(captured)
+        when = f"{date}.{digits[-decimals:]}Z" if date else _iso_time(captured)
         if date and "date" in self.hidden:
             when = f"{date.partition('T')[2]}.{digits[-decimals:][:3]}Z"
         frame = "" if "frame" in self.hidden else f"{number!s:>6}  "
-        return f"{frame}{when}  {_ends(source, source_port, destination, destination_port)}  {text}"
+        return f"{frame}{when}  {_endpoints(source, source_port, destination, destination_port)}  {text}"
 
     def _describe(self, captured: CapturedMessage) -> str:
         """Return a message's type, version, size and contents, followed by finding codes such as ``[bad-utf8]``."""
@@ -217,7 +217,7 @@ class LinePrinter(Printer):
             "type": self._paint(kind.ljust(6 if self.hidden else 10), _TYPE_COLOURS.get(kind)),
             "version": "-" if version is None else f"V{version}",
             "size": f"{captured.wire_length!s:>5} B",
-            **_contents(values, is_whole=message is not None),
+            **_contents(values, is_complete=message is not None),
         }
         words = [text for part, text in parts.items() if part not in self.hidden]
         if findings := captured.findings:
@@ -240,12 +240,12 @@ def _key_value_line(entry: JsonObject) -> str:
 
 
 @lru_cache(maxsize=8192)
-def _ends(source: str, source_port: int, destination: str, destination_port: int) -> str:
+def _endpoints(source: str, source_port: int, destination: str, destination_port: int) -> str:
     """Return the addresses of sender and receiver: ``10.0.0.1:7280 > 10.0.0.2:7280``."""
     return f"{join_address(source, source_port)} > {join_address(destination, destination_port)}"
 
 
-def _iso(captured: CapturedMessage) -> str:
+def _iso_time(captured: CapturedMessage) -> str:
     """Return the time of a message as ISO 8601 in UTC, with as many decimals as the capture has."""
     text = captured.time_text
     seconds, _, decimals = text.partition(".")
@@ -262,12 +262,12 @@ def _iso_second(seconds: str) -> str | None:
         return None
 
 
-def _contents(values: JsonObject, *, is_whole: bool) -> dict[str, str]:
+def _contents(values: JsonObject, *, is_complete: bool) -> dict[str, str]:
     """Return the words for each field of a message's body, as far as it could be read: ``{"digest": "digest=3"}``."""
     words = {"cluster_id": ""}  # the first, although it is the last on the wire
     last = "delta" if "delta" in values else "digest"
     for name, value in values.items():
-        at_least = "" if is_whole or name != last else "at least "
+        at_least = "" if is_complete or name != last else "at least "
         if name == "digest":
             words[name] = f"digest={at_least}{len(value)}"
         elif name == "delta":

@@ -17,7 +17,7 @@ from scapy_chitchat.capture import (
 from scapy_chitchat.cli.common import complain, console
 from scapy_chitchat.cli.options.shared import MessageOptions
 from scapy_chitchat.cli.printing.message_formats import Printer, printer_for
-from scapy_chitchat.cli.printing.no_match_hint import Met, Unmatched
+from scapy_chitchat.cli.printing.no_match_hint import NoMatchHint, SeenValues
 from scapy_chitchat.cli.printing.summary import Summary, print_stats
 from scapy_chitchat.cli.printing.terminal_width import PIPE
 
@@ -26,7 +26,7 @@ from scapy_chitchat.cli.printing.terminal_width import PIPE
 class OutputTotals:
     """The counts kept by an ``Output``. Worker processes return theirs for the main process to add up."""
 
-    unmatched: Met
+    unmatched: SeenValues
     summary: Summary | None
     messages: int = 0
     refused: int = 0
@@ -40,7 +40,7 @@ class Output:
         """Choose the format of the output. ``quiet``: print messages only if an option such as --json asks for them."""
         self.options = options
         self.counters = Counters()
-        self.unmatched = Unmatched(options)
+        self.unmatched = NoMatchHint(options)
         self.totals = OutputTotals(self.unmatched.met, Summary() if options.summary else None)
         self._printer = Printer() if quiet and not options.asks_for_messages else printer_for(options)
         self._started = time.perf_counter()

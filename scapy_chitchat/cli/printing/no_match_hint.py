@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage
 
 _MAX_NAMES = 8  # listed per filter
-_LONGEST_NAME = 60
+_MAX_NAME_LENGTH = 60
 
 
 @dataclass
-class Met:
+class SeenValues:
     """The node IDs, keys, times and so on that occurred in messages rejected by the filters."""
 
     passed: bool = False
@@ -34,29 +34,29 @@ class Met:
     """The values seen, keyed by the filter's noun. For the time filter, these are just the earliest and the latest."""
 
 
-class Unmatched:
+class NoMatchHint:
     """Collects values from the messages that the filters reject, to suggest what the user could have asked for."""
 
     def __init__(self, options: MessageOptions) -> None:
         self._options = options
         self._criteria = options.criteria()
         self._filters = filters_of(self._criteria)
-        self.met = Met()
+        self.seen = SeenValues()
 
     def add(self, captured: CapturedMessage) -> None:
         """Collect values from a message that the filters rejected."""
-        if not self.met.passed:
-            for each in self._filters:
-                self._add(each, each.values(self._criteria, captured))
+        if not self.seen.passed:
+            for message_filter in self._filters:
+                self._add(message_filter, message_filter.values(self._criteria, captured))
 
-    def join(self, later: Met) -> None:
+    def join(self, later: SeenValues) -> None:
         """Add what another process has collected from later messages."""
-        self.met.passed |= later.passed
-        for each in self._filters:
-            self._add(each, later.values.get(each.noun, ()))
+        self.seen.passed |= later.passed
+        for message_filter in self._filters:
+            self._add(message_filter, later.values.get(message_filter.noun, ()))
 
     def _add(self, of: Filter, found: Iterable[Any]) -> None:
-        values = self.met.values.setdefault(of.noun, [])
+        values = self.seen.values.setdefault(of.noun, [])
         for value in found:
             if of is PERIOD:
                 values[:] = min([*values, value]), max([*values, value])
@@ -71,15 +71,17 @@ class Unmatched:
         ``messages`` is the number of messages read. Return None if there were none, if any passed, or if there are no
         filters.
         """
-        if self.met.passed or not messages or not self._filters:
+        if self.seen.passed or not messages or not self._filters:
             return None
-        given = " ".join(words_of(self._options, [name for each in self._filters for name in each.fields]))
+        given = " ".join(
+            words_of(self._options, [name for message_filter in self._filters for name in message_filter.fields])
+        )
         hints = "; ".join(map(self._hint, self._filters))
         matches = "matches" if messages == 1 else "match"
         return f"0 of {counted(messages, 'message')} {matches} {printable(given)}: {hints}"
 
     def _hint(self, of: Filter) -> str:
-        noun, values = of.noun, sorted(self.met.values.get(of.noun, ()))
+        noun, values = of.noun, sorted(self.seen.values.get(of.noun, ()))
         if "key" in of.fields and self._options.node:
             noun = f"keys of {printable(' or '.join(self._options.node))}"
         if not values:
@@ -87,5 +89,7 @@ class Unmatched:
         if of is PERIOD:
             first, last = values[0], values[-1]
             return f"the {noun} seen are {date_text(first)} to {date_text(last)} (+{(last - first) / SECOND:.1f})"
-        short = [name if len(name) <= _LONGEST_NAME else f"{name[:_LONGEST_NAME]}…" for name in values[:_MAX_NAMES]]
+        short = [
+            name if len(name) <= _MAX_NAME_LENGTH else f"{name[:_MAX_NAME_LENGTH]}…" for name in values[:_MAX_NAMES]
+        ]
         return f"the {noun} seen are {', '.join(map(printable, short))}{' …' if len(values) > _MAX_NAMES else ''}"

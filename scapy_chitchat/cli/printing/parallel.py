@@ -33,10 +33,10 @@ from scapy_chitchat.util.workers import Worker, Workers
 MAX_BYTES = 1 << 18
 """A batch is closed once it exceeds this size, which is a few hundredths of a second of work."""
 
-DATAGRAM_BYTES = 64
+DATAGRAM_OVERHEAD = 64
 """Added to each datagram's size when filling a batch, because even an empty datagram takes time to process."""
 
-PIECE = 4096
+PIECE_BYTES = 4096
 """The most that is written to standard output at once, unless a single line is longer."""
 
 
@@ -68,21 +68,21 @@ def show_with_workers(
 
     The caller must iterate even without ``-w``, when nothing is yielded: this prints the messages.
     """
-    unsaid: list[str] = []
+    pending_errors: list[str] = []
     try:
         with worker_errors(), Workers(Worker(BatchPrinter, options) for _ in range(options.jobs)) as workers:
-            for batch, result in workers.in_order(_tasks(sources, output, options, period, unsaid)):
+            for batch, result in workers.in_order(_tasks(sources, output, options, period, pending_errors)):
                 output.add(result.totals)
                 for piece in _pieces(result.text):
                     sys.stdout.buffer.write(piece)
                 for _ in batch.errors:
                     sys.stdout.flush()
-                    complain(unsaid.pop(0))
+                    complain(pending_errors.pop(0))
                 if options.write:
                     yield from (batch.frames[position] for position in result.passed)
     finally:
         # Reading runs ahead of printing. If we stop early, its errors still affect the exit code, so report them.
-        for error in unsaid:
+        for error in pending_errors:
             complain(error)
 
 
@@ -90,7 +90,7 @@ def _pieces(text: bytes) -> Iterator[memoryview]:
     """Split ``text`` into pieces of whole lines, so that Ctrl-C cuts no line."""
     start, view = 0, memoryview(text)
     while start < len(text):
-        end = text.rfind(b"\n", start, start + PIECE) + 1 or text.find(b"\n", start) + 1 or len(text)
+        end = text.rfind(b"\n", start, start + PIECE_BYTES) + 1 or text.find(b"\n", start) + 1 or len(text)
         yield view[start:end]
         start = end
 
@@ -159,7 +159,7 @@ def _batches(sources: CaptureSet, output: Output, options: ReadOptions, errors: 
         batch.datagrams.append(datagram)
         if cluster_of is not None:
             batch.clusters.append(cluster_of(CapturedMessage(datagram, options.stream_bytes)))
-        size += len(datagram.data) + DATAGRAM_BYTES
+        size += len(datagram.data) + DATAGRAM_OVERHEAD
     yield batch
 
 

@@ -51,17 +51,17 @@ def capture_words(files: Sequence[str], options: FileOptions) -> str:
     return shell.join([*words, *("FILE" if file == "-" else file for file in files)])
 
 
-def print_worst(lacking: str, problems: Sequence[Problem], capture: str) -> None:
+def print_worst(coverage_note: str, problems: Sequence[Problem], capture: str) -> None:
     """Print what is missing from the capture, then the worst ongoing problem and how many others there are.
 
     ``capture`` holds the arguments for the suggested ``diagnose`` command, such as ``--port 7281 a.pcap``.
     """
-    if lacking:
-        StyledLine(wrapped(lacking, terminal_width(), 0)).print(console())
-    lasting = [problem for problem in problems if problem.until is None and problem.severity != "note"]
-    if lasting:
-        worst = lasting[0]
-        more = f" ({len(lasting) - 1} more: scapy-chitchat diagnose {capture})" if len(lasting) > 1 else ""
+    if coverage_note:
+        StyledLine(wrapped(coverage_note, terminal_width(), 0)).print(console())
+    ongoing = [problem for problem in problems if problem.until is None and problem.severity != "note"]
+    if ongoing:
+        worst = ongoing[0]
+        more = f" ({len(ongoing) - 1} more: scapy-chitchat diagnose {capture})" if len(ongoing) > 1 else ""
         text = wrapped(f"{worst.severity}: {worst.text}", terminal_width(), 0) + more
         StyledLine(text, PROBLEM_STYLES[worst.severity], len(worst.severity)).print(console())
 
@@ -74,10 +74,10 @@ def problem_lines(
     Text is wrapped at ``width``, but the command under each problem is kept on one line. Set ``wraps`` if the output is
     a terminal, where a long command still takes up more than one line.
     """
-    several = len({problem.cluster_id for problem in problems}) > 1
+    has_several_clusters = len({problem.cluster_id for problem in problems}) > 1
     left = most
     for number, problem in enumerate(problems):
-        lines = _lines_of(problem, clock, width, name_cluster=several)
+        lines = _lines_of(problem, clock, width, name_cluster=has_several_clusters)
         rest = problems[number:]
         height = sum(-(-len(line.text) // width) if wraps else 1 for line in lines)
         if height > left - (len(rest) > 1):

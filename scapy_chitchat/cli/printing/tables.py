@@ -46,9 +46,9 @@ def print_table(
     used = [column for column in range(len(words)) if not column or any(row[column] for row in rows)]
     rows = [[*(row[column] for column in used), *row[len(words) :]] for row in rows]
     words = [words[column] for column in used]
-    numbers = _in_lines(numbers)
+    numbers = _break_titles(numbers)
     shown = table(title, words, numbers, rows)
-    if _missing_width(shown, out):
+    if _widen_console(shown, out):
         stacked = []
         for row in rows:
             others = zip(words[1:], row[1:], strict=False)
@@ -62,22 +62,22 @@ def print_lines(
     out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]], fit: Fit = Fit()
 ) -> None:
     """Print a table like ``print_table``, but shorten the names in the first column instead of stacking cells."""
-    numbers = _in_lines(numbers)
+    numbers = _break_titles(numbers)
     shown = table(title, words, numbers, rows)
-    if _missing_width(shown, out):
-        missing = _missing_width(table(title, words, numbers, rows, pad=0), out)
+    if _widen_console(shown, out):
+        missing = _widen_console(table(title, words, numbers, rows, pad=0), out)
         longest = max((len(row[0]) for row in rows), default=0)
         names = short_names([row[0] for row in rows], max(SHORTEST_NAME, longest - missing))
         shown = table(title, words, numbers, [[names[row[0]], *row[1:]] for row in rows], pad=0)
     print_fitted(out, shown, fit)
 
 
-def _in_lines(titles: list[str]) -> list[str]:
+def _break_titles(titles: list[str]) -> list[str]:
     """Break the titles of numeric columns into short lines, because those columns are narrow."""
     return [title.replace("_version", "_\nversion").replace(" ", "\n") for title in titles]
 
 
-def _missing_width(shown: Table, out: Console) -> int:
+def _widen_console(shown: Table, out: Console) -> int:
     """Widen a file's or pipe's console to fit the table, up to WIDEST, and return by how much it still overflows.
 
     For a terminal, return 0 and leave the fitting to ``print_fitted``.

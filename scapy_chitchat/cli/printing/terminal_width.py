@@ -35,7 +35,7 @@ Row: TypeAlias = dict[str, str]
 SHORTEST_TEXT = 16
 """A column is never truncated below this width."""
 
-AMPLE_TEXT = 40
+COMFORTABLE_WIDTH = 40
 """An optional column is only shown if that leaves this much room for each column that can be truncated."""
 
 PAGER = "| more" if sys.platform == "win32" else "| less -S"
@@ -44,7 +44,7 @@ PAGER = "| more" if sys.platform == "win32" else "| less -S"
 PIPE = "| more" if sys.platform == "win32" else "| cat"
 """The alternative to PAGER for commands that run until Ctrl-C, whose output a pager would hold back."""
 
-_COLOUR = re.compile(r"\x1b\[\d+m")
+_COLOUR_CODE = re.compile(r"\x1b\[\d+m")
 
 
 @dataclass(frozen=True)
@@ -99,7 +99,7 @@ class _NarrowTable:
             self.heading.append(title)
         for title in self.hidden.copy():
             self.hidden.remove(title)
-            if self._room(self._widths(AMPLE_TEXT)) < 0:
+            if self._room(self._widths(COMFORTABLE_WIDTH)) < 0:
                 self.hidden.append(title)
 
     def _shown_rows(self) -> list[Row]:
@@ -117,7 +117,7 @@ class _NarrowTable:
         """Return the width of each column that is shown, if long texts are cut at ``longest``."""
         rows = self._shown_rows()
         widths = {
-            title: max(map(_columns, [*self._header(title), *(row[title] for row in rows)]))
+            title: max(map(_display_width, [*self._header(title), *(row[title] for row in rows)]))
             for title in self.columns
             if title not in (*self.hidden, *self.heading)
         }
@@ -132,7 +132,7 @@ class _NarrowTable:
         cells = []
         for title, width in widths.items():
             cell = cut(row[title], width, keep_end=title in self.fit.cut_middle)
-            blanks = " " * (width - _columns(cell))
+            blanks = " " * (width - _display_width(cell))
             cells.append(blanks + cell if self.columns[title].justify == "right" else cell + blanks)
         gap = "  " if self._room(widths) >= len(widths) else " "
         return f"{'   ' if self.heading else ' '}{gap.join(cells)}"
@@ -159,13 +159,13 @@ class _NarrowTable:
             losses.append(f"{counted(len(self.hidden), 'column is', 'columns are')} hidden")
         if widths != whole:
             losses.append("text is truncated")
-        if losses or max(map(_columns, lines)) > self.out.width:
+        if losses or max(map(_display_width, lines)) > self.out.width:
             what = " and ".join(losses).capitalize() if losses else "Rows are wrapped"
             redirection = "2>&1 " if self.out.stderr else ""
             self.out.print(f"{what}. For the full table, add {redirection}{PAGER}", style="dim", end="\n\n")
 
 
-def _columns(text: str) -> int:
+def _display_width(text: str) -> int:
     """Return how many terminal cells ``text`` takes up. Many Asian characters take two."""
     if text.isascii():
         return len(text)
@@ -176,7 +176,7 @@ def _columns(text: str) -> int:
 
 def cut(text: str, width: int, *, keep_end: bool = False) -> str:
     """Truncate ``text`` to ``width``, replacing its end with "…", or its middle if ``keep_end`` is set."""
-    if _columns(text) <= width:
+    if _display_width(text) <= width:
         return text
     from rich.cells import set_cell_size
 
@@ -199,7 +199,7 @@ def wrapped(line: str, width: int, indent: int) -> str:
         return line
     parts, used = [], 0
     for blanks, word in re.findall(r"( *)([^ ]+|$)", line):
-        size = _columns(_COLOUR.sub("", word))
+        size = _display_width(_COLOUR_CODE.sub("", word))
         if word and used > indent and used + len(blanks) + size > width:
             parts.append(f"\n{' ' * indent}{word}")
             used = indent + size

@@ -6,7 +6,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Annotated
 
-from scapy_chitchat.cli.commands.wireshark.files import Force, built_plugin, remarks_beside, write_ours
+from scapy_chitchat.cli.commands.wireshark.files import Force, built_plugin, status_stream, write_ours
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.install import PLUGIN_NAME
@@ -22,7 +22,7 @@ def build(
     force: Force = False,
 ) -> None:
     """Compile the C dissector for the installed Wireshark, and write the plugin to ``output``."""
-    remarks = remarks_beside(output, source)
+    remarks = status_stream(output, source)
     if source:
         print(f"{source} {write_ours(source, dissector.c(), force)}", file=remarks)
     version, plugin = built_plugin()

@@ -94,7 +94,7 @@ def remove(path: Path) -> None:
         path.unlink(missing_ok=True)
 
 
-def remarks_beside(*outputs: Path | None) -> TextIO:
+def status_stream(*outputs: Path | None) -> TextIO:
     """Return the stream for status messages: standard output, unless one of the ``outputs`` is already going there."""
     return sys.stderr if any(path and is_same(path, sys.stdout) for path in outputs) else sys.stdout
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Annotated, ClassVar
 
-from scapy_chitchat.cli.commands.wireshark.files import Force, remarks_beside, write_ours
+from scapy_chitchat.cli.commands.wireshark.files import Force, status_stream, write_ours
 from scapy_chitchat.cli.common import CommandFailed, WrongUsage
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.wireshark.dissector import lua
@@ -61,21 +61,21 @@ def generate(
             dissector = dissector_of(find_layer(options.layer), options.name, options.ports())
         except NoDissectorError as error:
             raise CommandFailed(str(error)) from None
-    remarks = remarks_beside(Path(output))
+    remarks = status_stream(Path(output))
     if output == "-":
         print(dissector.text, end="")
         remarks = sys.stderr
     else:
         print(f"{output} {write_ours(Path(output), dissector.text, force)}", file=remarks)
     if options.layer:
-        print("\n".join(_limits(dissector)), file=remarks, flush=True)
+        print("\n".join(_describe_coverage(dissector)), file=remarks, flush=True)
         try:
             print(try_in_tshark(dissector), file=remarks)
         except NoDissectorError as error:
             raise CommandFailed(str(error)) from None
 
 
-def _limits(dissector: Written) -> list[str]:
+def _describe_coverage(dissector: Written) -> list[str]:
     """Return lines that list the dissector's ports, and the parts of the Scapy layer that couldn't be translated."""
     named = (("UDP", dissector.ports.udp), ("TCP", dissector.ports.tcp))
     claimed = [f"{name} {', '.join(map(str, ports))}" for name, ports in named if ports]

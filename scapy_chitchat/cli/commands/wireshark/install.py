@@ -105,8 +105,8 @@ def _how_to_check(installed: Path, *, custom: bool) -> list[str]:
 
     ``custom`` means that ``--folder`` was used.
     """
-    in_c = installed.name == setup.PLUGIN_NAME
-    restart = "Restart Wireshark." if in_c else "If Wireshark is running, choose Analyze > Reload Lua Plugins."
+    is_plugin = installed.name == setup.PLUGIN_NAME
+    restart = "Restart Wireshark." if is_plugin else "If Wireshark is running, choose Analyze > Reload Lua Plugins."
     if custom:
         return ["Run `tshark -G folders` to check that Wireshark loads plugins from that folder.", restart]
     loaded = setup.is_loaded(installed)
@@ -118,14 +118,14 @@ def _how_to_check(installed: Path, *, custom: bool) -> list[str]:
     if loaded:
         return ["tshark loaded the dissector and decoded a test message.", restart]
     uses_another = setup.is_loaded()
-    if uses_another and not in_c:
+    if uses_another and not is_plugin:
         return ["tshark is using another copy of the dissector. Run `scapy-chitchat wireshark where` to find it."]
     if hasattr(os, "geteuid") and os.geteuid() == 0 and installed.is_relative_to(Path.home()):
         lines = [
             "tshark did not load the dissector, because it only reads the global plugin folder when run as root. "
             "Install with --global, or run Wireshark as an ordinary user."
         ]
-    elif in_c:
+    elif is_plugin:
         lines = [
             "tshark did not load the plugin, which was built for another Wireshark version. See `tshark --version`."
         ]
