@@ -93,7 +93,7 @@ _HOMES = {
     "wire.layers": ("Block", "Chitchat", "NodeDigest", *LAYER_NAMES),
 }
 _WITH_SCAPY = ("wire.", "integration.", "node.answering_machine")
-"""The modules that need Scapy. We avoid importing it for the others, as that takes longer than reading most captures."""
+"""The modules that need Scapy. The others avoid it, because importing it takes longer than reading most captures."""
 
 __all__ = [
     "ABSENT",

@@ -103,10 +103,9 @@ def with_different(function: Callable[..., Any]) -> Any:
             named["single_cases"] = different
         return function(*arguments, **named)
 
-    signature, former = (
-        inspect.signature(function),
-        inspect.signature(call, follow_wrapped=False).parameters["different"],
-    )
+    # Add the deprecated argument to the signature that help() and inspect report.
+    signature = inspect.signature(function)
+    former = inspect.signature(call, follow_wrapped=False).parameters["different"]
     call.__signature__ = signature.replace(parameters=[*signature.parameters.values(), former])  # type: ignore[attr-defined]
     return call
 
@@ -128,7 +127,8 @@ def with_plain_values(layer: type, writer: Callable[..., bytes]) -> Callable[...
         name = layer.__name__
         warn(f"{name}.pack without an item", f"bytes({name}(...))")
         _, *parameters = inspect.signature(writer).parameters.values()
-        former = [each.replace(kind=each.POSITIONAL_OR_KEYWORD) for each in parameters if each.default is each.empty]
+        required = [parameter for parameter in parameters if parameter.default is parameter.empty]
+        former = [parameter.replace(kind=parameter.POSITIONAL_OR_KEYWORD) for parameter in required]
         return writer(layer(), **inspect.Signature(former).bind(*values, **named).arguments)
 
     return pack

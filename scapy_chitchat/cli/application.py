@@ -24,7 +24,9 @@ def run(arguments: list[str]) -> int:
     """Run the command that the arguments name, and return its exit code."""
     hush_scapy()
     gc.set_threshold(_GC_THRESHOLD, *gc.get_threshold()[1:])
-    words = {*arguments, *(word for name in _COMPLETION_VARIABLES for word in os.environ.get(name, "").split())}
+    words = set(arguments)
+    for variable in _COMPLETION_VARIABLES:
+        words.update(os.environ.get(variable, "").split())
     try:
         return application(words)(arguments, prog_name=PROGRAM, standalone_mode=False) or 0
     except SystemExit as ended:
@@ -34,12 +36,19 @@ def run(arguments: list[str]) -> int:
     except Exception as error:
         if not hasattr(error, "format_message"):  # the class of usage errors depends on the version of typer
             raise
-        # one line instead of typer's box; none where the help was printed
-        context = getattr(error, "ctx", None)
-        if text := _missing_key(error) or error.format_message().removeprefix("Invalid value: "):
-            see = " See" if text.endswith("?") else "; see"
-            complain(f"{text.rstrip('.')}{see} {context.command_path if context else PROGRAM} -h")
+        _report_usage_error(error)
         return WRONG_USAGE
+
+
+def _report_usage_error(error: Any) -> None:
+    """Print a usage error as a single line, instead of typer's box."""
+    text = _missing_key(error) or error.format_message().removeprefix("Invalid value: ")
+    if not text:  # typer has printed the help instead
+        return
+    context = getattr(error, "ctx", None)
+    command = context.command_path if context else PROGRAM
+    see = " See" if text.endswith("?") else "; see"
+    complain(f"{text.rstrip('.')}{see} {command} -h")
 
 
 def _missing_key(error: Any) -> str:

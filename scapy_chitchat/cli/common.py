@@ -107,11 +107,15 @@ def _prepare_output(name: str) -> None:
     stream = getattr(sys, name)
     stream.reconfigure(errors="backslashreplace")
     is_windows = sys.platform == "win32"
-    if isinstance(stream.buffer, DiscardingWriter) or (is_windows and stream.isatty()):
+    if isinstance(stream.buffer, DiscardingWriter):  # already replaced
+        return
+    if is_windows and stream.isatty():
         return
     _original_streams[stream.fileno()] = stream
     file = DiscardingWriter(io.FileIO(stream.fileno(), "w", closefd=False), is_standard_output=name == "stdout")
-    encoding = "utf-8" if is_windows and "PYTHONIOENCODING" not in os.environ else stream.encoding
+    encoding = stream.encoding
+    if is_windows and "PYTHONIOENCODING" not in os.environ:
+        encoding = "utf-8"
     line_buffering = name == "stderr" or stream.isatty()
     setattr(sys, name, io.TextIOWrapper(file, encoding, stream.errors, "\n", line_buffering=line_buffering))
     if stream is getattr(sys, f"__{name}__"):  # Textual writes to the original stream, such as sys.__stderr__
@@ -141,7 +145,11 @@ def console(*, stderr: bool = False) -> Console:
 
     stream = sys.stderr if stderr else sys.stdout
     colours: Literal["auto"] | None = "auto" if is_coloured(stream) else None
-    width, legacy = (None, None) if stream.isatty() else (200, False)  # Rich takes a pipe for an old Windows console
+    width: int | None = None  # None lets Rich detect it
+    legacy: bool | None = None
+    if not stream.isatty():
+        width = 200
+        legacy = False  # Rich would mistake a pipe for an old Windows console
     return Console(
         stderr=stderr,
         highlight=False,
@@ -165,7 +173,8 @@ def progress_bar(title: str, total: int, *, silent: bool) -> Iterator[Callable[[
     reads. Otherwise, the bar is only shown if standard output is redirected, so that the two don't get mixed up.
     """
     has_terminal = sys.stderr.isatty() and can_move_cursor()
-    if total < PROGRESS_FROM or not has_terminal or (sys.stdout.isatty() and not silent):
+    prints_to_terminal = not silent and sys.stdout.isatty()
+    if total < PROGRESS_FROM or not has_terminal or prints_to_terminal:
         yield lambda position: None
         return
     from rich.progress import Progress, TextColumn

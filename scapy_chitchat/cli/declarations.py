@@ -44,13 +44,13 @@ class Option:
     parser: Callable[[str], Any] | None = None
     """Converts the user's string, and may raise ValueError or WrongUsage. The default is the option's type."""
     callback: Callable[[Any], Any] | None = None
-    """Validates the converted value, and returns what the command should receive. May raise ValueError or WrongUsage."""
+    """Converts the string that the user typed. May raise ValueError or WrongUsage. Defaults to the option type."""
     autocompletion: Callable[[], list[str]] | None = None
     show_default: bool = True
     former: str = ""
     """An earlier name of the option. It still works, but help and completion do not show it."""
     role: Role | None = None
-    """What the command does with this path. Every path option needs one, so that no output overwrites an input."""
+    """What the command does with this path. Every path option needs one, to prevent overwriting inputs."""
 
     @property
     def names(self) -> list[str]:
@@ -64,26 +64,38 @@ class Option:
         return None if last.startswith("-") else last
 
     def value_of(self, given: Any, kind: Any) -> Any:
-        """Convert what the command line or the default gives to the type ``kind``. Raises ValueError or WrongUsage."""
-        value = [self._item(each, kind) for each in given or ()] if is_repeatable(kind) else self._item(given, kind)
-        return self.callback(value) if self.callback else value
-
-    def _item(self, value: Any, kind: Any) -> Any:
-        if not isinstance(value, str):  # a default, or a flag
-            return value
-        if parser := parse_duration if self.metavar == "SECONDS" else self.parser:
-            value = parser(value)
+        """Convert the user's input or a default to the type ``kind``, and check it. Raises ValueError or WrongUsage."""
+        if is_repeatable(kind):
+            value = [self._convert(item, kind) for item in given or ()]
         else:
-            make = (*get_args(kind), kind)[0]  # int for ``int``, ``int | None`` and ``list[int]``
-            try:
-                value = make(value)
-            except ValueError:
-                raise WrongUsage(f"{value!r} is not a {'whole ' if make is int else ''}number") from None
+            value = self._convert(given, kind)
+        if self.callback:
+            return self.callback(value)
+        return value
+
+    def _convert(self, given: Any, kind: Any) -> Any:
+        if not isinstance(given, str):  # a default, or a flag
+            return given
+        value = self._parse(given, kind)
+        # The comparisons are negated so that they also reject NaN.
         if self.min is not None and not value >= self.min:
             raise WrongUsage(f"must be at least {self.min:,}, not {value}")
         if self.max is not None and not value <= self.max:
             raise WrongUsage(f"must be at most {self.max:,}, not {value}")
         return value
+
+    def _parse(self, text: str, kind: Any) -> Any:
+        if self.metavar == "SECONDS":  # every such option also accepts a unit, as in 10m
+            return parse_duration(text)
+        if self.parser:
+            return self.parser(text)
+        type_arguments = get_args(kind)
+        item_type = type_arguments[0] if type_arguments else kind  # int for ``int | None`` and ``list[int]`` too
+        try:
+            return item_type(text)
+        except ValueError:
+            expected = "whole number" if item_type is int else "number"
+            raise WrongUsage(f"{text!r} is not a {expected}") from None
 
 
 def is_repeatable(kind: Any) -> bool:
@@ -161,7 +173,8 @@ def arguments_of(groups: dict[str, type], values: dict[Parameter, Any]) -> dict[
     arguments = {parameter.name: value for parameter, value in values.items() if not parameter.group}
     for name, group in groups.items():
         arguments[name] = group(**{option.name: value for option, value in values.items() if option.group == name})
-    if any(value and parameter.declared.role for parameter, value in values.items()):  # saves an import
+    has_paths = any(value and parameter.declared.role for parameter, value in values.items())
+    if has_paths:  # otherwise, skip the import that the check needs
         _check_files(values)
     return arguments
 
@@ -178,13 +191,17 @@ def _check_files(values: dict[Parameter, Any]) -> None:
 
     files: list[NamedFile] = []
     for parameter, value in values.items():
-        if value and (role := parameter.declared.role):
-            option = parameter.declared.names[0] if isinstance(parameter.declared, Option) else ""
-            files += [NamedFile(option, role, str(path)) for path in (value if isinstance(value, list) else [value])]
+        role = parameter.declared.role
+        if not value or not role:
+            continue
+        option = parameter.declared.names[0] if isinstance(parameter.declared, Option) else ""
+        files += [NamedFile(option, role, str(path)) for path in _as_list(value)]
     try:
         check_outputs(files)
+    except OutputIsArgument as error:
+        raise CommandFailed(str(error)) from None
     except OutputError as error:
-        raise (CommandFailed if isinstance(error, OutputIsArgument) else WrongUsage)(str(error)) from None
+        raise WrongUsage(str(error)) from None
     for file in files:
         if file.option == "-w" and file.path.lower().endswith(_COMPRESSED):
             complain(f"{file.path} will not be compressed, despite its name: -w writes plain pcapng")
@@ -196,29 +213,41 @@ def options_of(group: type, parameter: str = "") -> list[Parameter]:
     options = []
     for field in fields(group):
         default = field.default_factory() if field.default_factory is not MISSING else field.default
-        declaring = next(base for base in group.__mro__ if field.name in inspect.get_annotations(base))
-        panel = declaring.__dict__.get("PANEL")
+        # An inherited option stays under the heading of the class that declared it.
+        declaring_class = next(base for base in group.__mro__ if field.name in inspect.get_annotations(base))
+        panel = vars(declaring_class).get("PANEL")
         options.append(Parameter(parameter, field.name, *_kind_and_option(hints[field.name]), default, panel))
     return options
 
 
 def words_of(group: Any, names: Iterable[str]) -> list[str]:
-    """Return the words of a command line that give the fields ``names`` of the dataclass ``group`` their values."""
+    """Turn the named fields of an option group back into command-line words, such as ``["--port", "7281"]``.
+
+    This is for suggesting commands to the user. Fields that have their default, or don't exist, are left out.
+    """
     options = {option.name: option for option in options_of(type(group))}
     words: list[str] = []
     for name in names:
-        option, value = options.get(name), getattr(group, name, None)
-        if option and value not in (option.default, []) and isinstance(option.declared, Option):
-            usage = option.declared.names[-1]
-            for item in value if isinstance(value, list) else [value]:
-                words += [usage] if item is True else [usage, str(item)]
+        option = options.get(name)
+        if option is None or not isinstance(option.declared, Option):
+            continue
+        value = getattr(group, name, None)
+        if value in (option.default, []):
+            continue
+        for item in _as_list(value):
+            words.append(option.declared.names[-1])
+            if item is not True:  # a flag takes no value
+                words.append(str(item))
     return words
 
 
-def _kind_and_option(hint: Any) -> tuple[Any, Option | Argument]:
-    """Split a type hint with ``Annotated`` into the type of the value, and the declared option or argument.
+def _as_list(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [value]
 
-    If the default is None, Python 3.10 puts ``Optional`` around the hint, which is ignored here.
-    """
-    kind, declared = get_args(next((part for part in get_args(hint) if get_origin(part) is Annotated), hint))
+
+def _kind_and_option(hint: Any) -> tuple[Any, Option | Argument]:
+    """Split ``Annotated[int, Option(...)]`` into the type and the declaration."""
+    # If the default is None, Python 3.10 wraps the hint in Optional, so look for the Annotated inside it.
+    annotated = next((part for part in get_args(hint) if get_origin(part) is Annotated), hint)
+    kind, declared = get_args(annotated)
     return kind, declared

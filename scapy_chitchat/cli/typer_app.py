@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import MISSING, replace
 from importlib import import_module
-from typing import Annotated, Any, TextIO, cast
+from typing import Annotated, Any, TextIO, cast, get_args
 
 import typer
 from typer.core import TyperCommand, TyperGroup
@@ -120,37 +120,42 @@ def _add_commands(
     heading: str | None = None,
 ) -> None:
     """Add the ``commands`` from ``package`` to ``app``, under ``heading``. See ``application`` for ``words``."""
-    for name, first in commands.items():
+    for name, summary in commands.items():
         if words is not None and name not in words:
             # This command won't be run, so a placeholder is enough to list it in the help.
-            app.command(name, cls=_SingleCommand, help=first, rich_help_panel=heading)(lambda: None)
+            app.command(name, cls=_SingleCommand, help=summary, rich_help_panel=heading)(lambda: None)
             continue
         module = import_module(f"{package}.{name.replace('-', '_')}")
         declared = getattr(module, "COMMAND", None) or module.GROUP
         if isinstance(declared, Group):
             group = typer.Typer(
                 cls=CommandGroup,
-                help=_help(first, f"Run '{PROGRAM} {name} COMMAND -h' to see the options.", declared.examples),
+                help=_help(summary, f"Run '{PROGRAM} {name} COMMAND -h' to see the options.", declared.examples),
                 no_args_is_help=True,
                 rich_markup_mode="rich",
             )
             _add_commands(group, module.__name__, declared.commands, words)
             app.add_typer(group, name=name, rich_help_panel=heading)
         else:
-            text, needs_arguments = _help(first, declared.more, declared.examples), not declared.bare
-            add = app.command(
-                name, cls=_SingleCommand, help=text, no_args_is_help=needs_arguments, rich_help_panel=heading
+            register = app.command(
+                name,
+                cls=_SingleCommand,
+                help=_help(summary, declared.more, declared.examples),
+                no_args_is_help=not declared.bare,
+                rich_help_panel=heading,
             )
-            add(flattened(declared.run))
+            register(flattened(declared.run))
 
 
-def _help(first: str, more: str, examples: tuple[str, ...]) -> str:
-    """Return the text of ``-h``: the first sentence, more paragraphs, and examples. Rich wraps the lines."""
-    paragraphs = [" ".join(paragraph.split()) for paragraph in (first, *more.strip().split("\n\n")) if paragraph]
-    shown = "\n".join(
-        f"  {line}" for example in examples for line in shell.fold(shell.example(example), _EXAMPLE_WIDTH)
-    )
-    return "\n\n".join([*paragraphs, "Examples:" if len(examples) > 1 else "Example:", shown])
+def _help(summary: str, more: str, examples: tuple[str, ...]) -> str:
+    """Return a command's help text. Each paragraph is joined into a single line, which Rich then wraps."""
+    paragraphs = [summary, *more.strip().split("\n\n")]
+    paragraphs = [" ".join(paragraph.split()) for paragraph in paragraphs if paragraph]
+    example_lines = []
+    for example in examples:
+        example_lines += [f"  {line}" for line in shell.fold(shell.example(example), _EXAMPLE_WIDTH)]
+    heading = "Examples:" if len(examples) > 1 else "Example:"
+    return "\n\n".join([*paragraphs, heading, "\n".join(example_lines)])
 
 
 LAST_PANELS = ("Reading", "Node settings", "As in tcpdump")
@@ -158,22 +163,30 @@ LAST_PANELS = ("Reading", "Node settings", "As in tcpdump")
 
 
 def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
-    """Wrap a command's function for typer, which wants a parameter for each option instead of groups of options."""
+    """Wrap a command's function in one that has a separate parameter for every option, as typer expects."""
     groups, parameters = parameters_of(run)
-    formers = {each: _former_option(each) for each in parameters}
+
+    # An option's former name is registered as a second, hidden option, so that the help doesn't show it.
+    former_options: dict[Parameter, Parameter] = {}
+    for parameter in parameters:
+        if former := _former_option(parameter):
+            former_options[parameter] = former
 
     def command(**given: Any) -> None:
-        values = {each: given[each.name] for each in parameters}
-        for each, former in formers.items():
-            if former and values[each] == each.default:
-                values[each] = given[former.name]
+        values = {parameter: given[parameter.name] for parameter in parameters}
+        for parameter, former in former_options.items():
+            if values[parameter] == parameter.default:  # if both names are used, the current one wins
+                values[parameter] = given[former.name]
         try:
-            raise typer.Exit(run(**arguments_of(groups, values)) or 0)
+            code = run(**arguments_of(groups, values))
         except WrongUsage as error:
             raise typer.BadParameter(str(error)) from None
+        raise typer.Exit(code or 0)
 
-    hidden = [_typer_parameter(former, hidden=True) for former in formers.values() if former]
-    signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_help_order) + hidden)
+    hidden = [_typer_parameter(former, hidden=True) for former in former_options.values()]
+    visible = sorted(map(_typer_parameter, parameters), key=_help_order)
+    signature = inspect.Signature(visible + hidden)
+    # Typer reads both the signature and the annotations.
     command.__signature__ = signature  # type: ignore[attr-defined]
     command.__annotations__ = {name: parameter.annotation for name, parameter in signature.parameters.items()}
     return command
@@ -190,34 +203,42 @@ def _former_option(parameter: Parameter) -> Parameter | None:
 
 def _help_order(parameter: inspect.Parameter) -> int:
     """Return the sort key of an option in the help: options below a heading in LAST_PANELS come last."""
-    panel = parameter.annotation.__metadata__[0].rich_help_panel
+    _, typer_info = get_args(parameter.annotation)
+    panel = typer_info.rich_help_panel
     return LAST_PANELS.index(panel) + 1 if panel in LAST_PANELS else 0
 
 
 def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.Parameter:
     """Convert an option or argument to a parameter of the function that typer calls."""
-    declared, default = parameter.declared, parameter.default
-    shown: Any
+    declared = parameter.declared
+    typer_info: Any
     if isinstance(declared, Argument):
-        shown = typer.Argument(metavar=declared.metavar, help=declared.help)
+        typer_info = typer.Argument(metavar=declared.metavar, help=declared.help)
     else:
-        shown = typer.Option(
+        is_flag = parameter.kind is bool
+        has_real_default = parameter.default not in (0, "", None)  # these just mean "not given"
+        typer_info = typer.Option(
             *declared.names,
             help=declared.help,
             metavar=declared.metavar,
             rich_help_panel=declared.panel or parameter.panel,
-            parser=None if parameter.kind is bool else lambda word: word,
+            parser=None if is_flag else _unparsed,
             callback=_converter(declared, parameter.kind),
             autocompletion=declared.autocompletion,
-            show_default=declared.show_default and default not in (0, "", None),  # which mean "not given"
+            show_default=declared.show_default and has_real_default,
             hidden=hidden,
         )
+    # Typer knows that a list is a repeatable option, but it doesn't support Sequence.
+    kind = list[str] if parameter.kind == Sequence[str] else parameter.kind
+    default = inspect.Parameter.empty if parameter.default is MISSING else parameter.default
     return inspect.Parameter(
-        parameter.name,
-        inspect.Parameter.KEYWORD_ONLY,
-        default=inspect.Parameter.empty if default is MISSING else default,
-        annotation=Annotated[list[str] if parameter.kind == Sequence[str] else parameter.kind, shown],
+        parameter.name, inspect.Parameter.KEYWORD_ONLY, default=default, annotation=Annotated[kind, typer_info]
     )
+
+
+def _unparsed(word: Any) -> Any:
+    """Replace typer's own parsing, so that ``Option.value_of`` gets the value exactly as it was typed."""
+    return word
 
 
 def _converter(option: Option, kind: Any) -> Callable[[Any], Any]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import sys
 import time
+from collections.abc import Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from glob import escape
@@ -69,7 +70,8 @@ def diagnose(
     probing: ProbeOptions = ProbeOptions(),
 ) -> int:
     """Print the problems of the clusters in ``files``, or on the interfaces of ``live``. Return the exit code."""
-    if live.print_interfaces():
+    if live.list_interfaces:
+        live.print_interfaces()
         return 0
     live.check_arguments(files, takes_files=True, reads_pipe="diagnose")
     options.check_order()
@@ -138,9 +140,9 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
     problems = part.problems()
     if not saved:  # the commands that problems usually suggest need a capture file
         command = _watch_command(live, options, probing)
-        problems = [msgspec.structs.replace(each, next=command) for each in problems]
-    lacks_answer = probe is not None and not probe.has_answer and part.reader.messages > 0
-    failed = bool(source.failure) or lacks_answer
+        problems = [msgspec.structs.replace(problem, next=command) for problem in problems]
+    probe_failed = probe is not None and not probe.has_answer and part.reader.messages > 0
+    failed = bool(source.failure) or probe_failed
     remarks = [*closing_lines(source), *part.reader.corrections]
     return _ReadOutcome(part, problems, source.counters, remarks, failed, ended_at=ended_at)
 
@@ -149,7 +151,9 @@ def _saved_files(live: LiveOptions) -> list[str]:
     """Return the file arguments that would read back what ``-w`` saved, or [] if there is no such file."""
     if not live.write or is_stream(live.write):
         return []
-    return [f"{escape(live.write)}*" if live.file_size else live.write]
+    if live.file_size:  # rotated files get a number after their name
+        return [f"{escape(live.write)}*"]
+    return [live.write]
 
 
 def _watch_command(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOptions) -> str:
@@ -162,33 +166,56 @@ def _watch_command(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOp
 
 
 def _show(verdict: PartVerdict, outcome: _ReadOutcome, options: DiagnoseOptions) -> None:
-    """Print the problems as JSON, or as text that begins with what the captures lack, and the all-clear if any."""
-    part = outcome.part
-    reader = part.reader
-    if not reader.messages:
+    """Print the problems as JSON or text, along with any caveats about the result."""
+    if not outcome.part.reader.messages:
         return
-    problems, all_clear = verdict.problems, verdict.all_clear
-    caveats = [*verdict.caveats, *filter(None, [part.shortfall(options.zone, outcome.ended_at)])]
+    caveats = list(verdict.caveats)
+    if shortfall := outcome.part.shortfall(options.zone, outcome.ended_at):
+        caveats.append(shortfall)
     if options.json:
-        for problem in problems:
-            sys.stdout.buffer.write(problem.as_json() + b"\n")
-        sys.stdout.flush()
-        for caveat in caveats:
-            complain(caveat)
-        return
-    out, is_terminal = console(), sys.stdout.isatty()
+        _print_json(verdict.problems, caveats)
+    else:
+        _print_text(verdict, caveats, outcome, options)
+
+
+def _print_json(problems: Iterable[Problem], caveats: list[str]) -> None:
+    for problem in problems:
+        sys.stdout.buffer.write(problem.as_json() + b"\n")
+    sys.stdout.flush()
+    for caveat in caveats:
+        complain(caveat)
+
+
+def _print_text(verdict: PartVerdict, caveats: list[str], outcome: _ReadOutcome, options: DiagnoseOptions) -> None:
+    """Print gaps in the capture, the all-clear and the caveats, and then as many problems as will fit."""
+    out = console()
+    is_terminal = sys.stdout.isatty()
     width = out.width if is_terminal else 100
 
     def styled(text: str, style: str = "") -> list[StyledLine]:
         return [StyledLine(line, style) for line in wrap(text, max(width, 60), break_on_hyphens=False)]
 
-    lacking = lacks(reader.cluster.coverage(), options.cluster)
-    above = [line for text in lacking for line in styled(text)][:_MAX_REMARKS]
-    above += styled(" ".join((all_clear, *caveats)).strip(), "" if caveats else "green")
-    on_stderr = len([*notes(outcome.counters), *outcome.remarks]) + outcome.failed + bool(reader.undecoded())
-    room = _MAX_LINES - len(above) - on_stderr
-    for line in (*above, *problem_lines(problems, part.clock(options.zone), width, room, wraps=is_terminal)):
+    gap_lines = []
+    for text in lacks(outcome.part.reader.cluster.coverage(), options.cluster):
+        gap_lines += styled(text)
+    conclusion = " ".join((verdict.all_clear, *caveats)).strip()
+    conclusion_style = "" if caveats else "green"
+    header = gap_lines[:_MAX_REMARKS] + styled(conclusion, conclusion_style)
+
+    room = _MAX_LINES - len(header) - _stderr_line_count(outcome)
+    body = problem_lines(verdict.problems, outcome.part.clock(options.zone), width, room, wraps=is_terminal)
+    for line in (*header, *body):
         line.print(out)
+
+
+def _stderr_line_count(outcome: _ReadOutcome) -> int:
+    """Return how many lines to reserve for standard error, which shares the screen with the problems."""
+    count = len([*notes(outcome.counters), *outcome.remarks])
+    if outcome.failed:
+        count += 1
+    if outcome.part.reader.undecoded():
+        count += 1
+    return count
 
 
 def _finish(verdict: PartVerdict, outcome: _ReadOutcome) -> int:
@@ -199,13 +226,20 @@ def _finish(verdict: PartVerdict, outcome: _ReadOutcome) -> int:
         explain_no_messages(reader)
     for line in (*reader.warnings(), *outcome.remarks):
         complain(line)
-    has_problems = any(problem.severity != "note" for problem in verdict.problems) and not outcome.interrupted
-    why = verdict.why_not_judged if reader.messages else ""
-    if line := why or reader.undecoded():
-        complain(line)
-    if has_problems:
-        return _FOUND_PROBLEMS  # also if the end of a capture is cut off, which happens often
-    return code or (0 if reader.messages and not why else BAD_INPUT)
+    why_not_judged = verdict.why_not_judged if reader.messages else ""
+    if why_not_judged:
+        complain(why_not_judged)
+    elif undecoded := reader.undecoded():
+        complain(undecoded)
+
+    has_problems = any(problem.severity != "note" for problem in verdict.problems)
+    if has_problems and not outcome.interrupted:
+        return _FOUND_PROBLEMS  # even if reading failed, because captures are often truncated at the end
+    if code != 0:
+        return code
+    if why_not_judged or not reader.messages:
+        return BAD_INPUT
+    return 0
 
 
 COMMAND = Command(

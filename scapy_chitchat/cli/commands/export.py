@@ -83,7 +83,13 @@ class ExportOptions(FileOptions, DetectorOptions):
     @property
     def file_format(self) -> str:
         """Return the format of the tables: "parquet", "jsonl", "csv", or "exact.csv" for CSV with ``--exact``."""
-        return "jsonl" if self.jsonl else "exact.csv" if self.exact else "csv" if self.csv else "parquet"
+        if self.jsonl:
+            return "jsonl"
+        if self.exact:
+            return "exact.csv"
+        if self.csv:
+            return "csv"
+        return "parquet"
 
 
 def export(files: Files, options: ExportOptions) -> int:
@@ -91,15 +97,18 @@ def export(files: Files, options: ExportOptions) -> int:
     want_extra("an export", "export", "pyarrow")
     from scapy_chitchat.cli.commands.export_distributed import export_in_steps
 
-    code, has_deleted = None, False
+    code = None
+    has_deleted = False
 
     def on_deleting() -> None:
         nonlocal has_deleted
         has_deleted = True
 
     try:
-        is_in_steps = options.scheduler or is_remote(options.output)
-        code = (export_in_steps if is_in_steps else _export_here)(files, options, on_deleting)
+        if options.scheduler or is_remote(options.output):
+            code = export_in_steps(files, options, on_deleting)
+        else:
+            code = _export_here(files, options, on_deleting)
     finally:
         if has_deleted and code != 0:
             complain(f"{one_line(options.output)}: some or all of the earlier export's tables have been deleted")

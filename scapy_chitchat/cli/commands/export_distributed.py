@@ -6,9 +6,9 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from math import inf
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from scapy_chitchat import __version__
 from scapy_chitchat.capture import notes
@@ -99,11 +99,11 @@ def _run(work: Work, options: ExportOptions, on_deleting: Callable[[], None]) ->
 
     shown = one_line(options.output)
     try:
-        workers = (
-            dask(options.scheduler, options.jobs or cores())
-            if options.scheduler
-            else nullcontext((InlineExecutor(), lambda: 1))
-        )
+        workers: AbstractContextManager[tuple[Any, Callable[[], int]]]
+        if options.scheduler:
+            workers = dask(options.scheduler, options.jobs or cores())
+        else:
+            workers = nullcontext((InlineExecutor(), lambda: 1))
         with workers as (executor, room):  # connect first, so that nothing is deleted if that fails
             plan = ExportPlan(work, anew=options.force, on_deleting=on_deleting)
             earlier = f"{shown}: this export was started by an earlier version of scapy-chitchat"

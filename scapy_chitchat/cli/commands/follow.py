@@ -29,7 +29,8 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import literal, matches, printable
 
-_SHORTEST_BAR, _LONGEST_BAR = 4, 40
+_MIN_BAR_WIDTH = 4
+_MAX_BAR_WIDTH = 40
 _FIXED_WIDTH = 16  # the width of the delay column, plus the spaces between columns
 
 Key = Annotated[str, Argument("KEY", "The key to follow; * and ? are wildcards.")]
@@ -49,6 +50,7 @@ class FollowOptions(FileOptions, Times, DetectorOptions):
 def follow(key: Key, files: Files, options: FollowOptions) -> int:
     """Read the files and print when each node had each version of the key. Return the exit code."""
     nodes = tuple(map(literal, options.node or ["*"]))
+    # Keep one version more than we show, to know whether any were left out.
     settings = options.settings(follow=(literal(key), nodes), follow_limit=options.last + 1)
     source = FileInput(files, options)
     reader = EngineReader(source, EngineFeed(Cluster(settings)))
@@ -64,7 +66,8 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
             if options.json:
                 sys.stdout.buffer.write(step.as_json() + b"\n")
             else:
-                is_shortened |= print_step(step, reader.clock(options.zone))
+                was_cut = print_step(step, reader.clock(options.zone))
+                is_shortened = is_shortened or was_cut
         if is_shortened:
             console().print(f"Some rows are shortened. To see them in full, add {PAGER}", style="dim")
         sys.stdout.flush()
@@ -73,63 +76,92 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
         complain(f"showing only the last {shown}; increase --last to see more")
     code = finish(source, reader, "" if steps else f"no match for key {key!r}", options.node)
     for state in reader.states(options.cluster):
-        for gap in gaps([node for node in state.nodes if matches(options.node or "*", node.node_id)]):
+        owners = [node for node in state.nodes if matches(options.node or "*", node.node_id)]
+        for gap in gaps(owners):
             complain(f"there may be later versions: {gap}")
     return code
 
 
 def print_step(step: Step, clock: Clock) -> bool:
-    """Print ``step``, a version of a key, and for each observer how long after the owner it had this version.
+    """Print one version of a key, and how long it took to reach each observer.
 
-    Return True if rows were shortened to fit the terminal.
+    Return True if the rows had to be shortened to fit the terminal.
     """
-    out, columns = console(), terminal_width()
+    out = console()
+    columns = terminal_width()
+    out.print(wrapped(_heading(step, clock), columns, 4), style="bold", soft_wrap=True)
+
+    reasons = [WHY_BEHIND[rung.why] for rung in step.rungs if rung.time is None]
+    names = full_names = _observer_names(step)
+    needed = _max_length(full_names) + _FIXED_WIDTH + max(_max_length(reasons), SHORTEST_TEXT)
+    if 0 < columns < needed:
+        names = _brief_observer_names(step)
+    name_width = _max_length(names)
+    # The last column holds either a bar or the reason why the observer is behind.
+    room = max(columns - name_width - _FIXED_WIDTH, _MIN_BAR_WIDTH) if columns else sys.maxsize
+
+    delays = [rung.time - step.owner_time for rung in step.rungs if rung.time is not None]
+    longest_delay = max(delays, default=0)
+    for name, rung in zip(names, step.rungs, strict=True):
+        if rung.time is None:
+            delay_text = "behind"
+            last_column = cut(WHY_BEHIND[rung.why], room)
+            style = "red"
+        else:
+            delay = rung.time - step.owner_time
+            delay_text = f"{delay / SECOND:+.3f} s"
+            last_column = _bar(delay, longest_delay, min(room, _MAX_BAR_WIDTH))
+            style = "green"
+        out.print(f"  {name:<{name_width}}  {delay_text:>10}  {last_column}", style=style, soft_wrap=True)
+    out.print(f"  {_outcome(len(step.rungs), len(delays), longest_delay)}\n")
+    return names != full_names or _max_length(reasons) > room
+
+
+def _max_length(texts: list[str]) -> int:
+    return max(map(len, texts), default=0)
+
+
+def _heading(step: Step, clock: Clock) -> str:
     status = "" if step.status == "Set" else f" ({step.status})"
-    heading = (
+    return (
         f"{_full_name(step.subject)}: {printable(step.key)} = {quoted(step.value)}{status}, version {step.version}, "
         f"first seen at {clock.text(step.owner_time)}"
     )
-    out.print(wrapped(heading, columns, 4), style="bold", soft_wrap=True)
-    names = full_names = _observer_names(step)
-    reason = max((len(WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None), default=0)
-    if 0 < columns < max(map(len, names), default=0) + _FIXED_WIDTH + max(reason, SHORTEST_TEXT):
-        names = _brief_observer_names(step)
-    width = max(map(len, names), default=0)
-    room = max(columns - width - _FIXED_WIDTH, _SHORTEST_BAR) if columns else sys.maxsize
-    bar = min(room, _LONGEST_BAR)
-    delays = [rung.time - step.owner_time for rung in step.rungs if rung.time is not None]
-    longest = max(delays, default=0)
-    for name, rung in zip(names, step.rungs, strict=True):
-        if rung.time is None:
-            delay, explanation, style = "behind", cut(WHY_BEHIND[rung.why], room), "red"
-        else:
-            nanoseconds = rung.time - step.owner_time
-            delay, style = f"{nanoseconds / SECOND:+.3f} s", "green"
-            explanation = "━" * max(1, round(bar * max(nanoseconds, 0) / longest)) if longest > 0 else "━"
-        out.print(f"  {name:<{width}}  {delay:>10}  {explanation}", style=style, soft_wrap=True)
-    behind = len(step.rungs) - len(delays)
-    if not step.rungs:
-        total = "no other node was there to receive it"
-    elif behind:
-        total = f"reached {len(delays):,} of {counted(len(step.rungs), 'observer')}"
-    else:
-        everyone = "the only observer" if len(delays) == 1 else f"all {len(delays):,} observers"
-        total = f"reached {everyone} in {longest / SECOND:.3f} s"
-    out.print(f"  {total}\n")
-    return names != full_names or reason > room
+
+
+def _bar(delay: int, longest_delay: int, width: int) -> str:
+    """Return a bar that fills ``width`` for the longest delay, and is always at least one character long."""
+    if longest_delay <= 0:
+        return "━"
+    length = round(width * max(delay, 0) / longest_delay)
+    return "━" * max(1, length)
+
+
+def _outcome(observers: int, reached: int, longest_delay: int) -> str:
+    if not observers:
+        return "no other node was there to receive it"
+    if reached < observers:
+        return f"reached {reached:,} of {counted(observers, 'observer')}"
+    everyone = "the only observer" if reached == 1 else f"all {reached:,} observers"
+    return f"reached {everyone} in {longest_delay / SECOND:.3f} s"
 
 
 def _observer_names(step: Step) -> list[str]:
     """Return each observer's node ID, adding its generation where the ID alone would be ambiguous."""
     observers = [rung.observer for rung in step.rungs]
     counts = Counter(generation.node_id for generation in (step.subject, *observers))
-    return [_full_name(each) if counts[each.node_id] > 1 else printable(each.node_id) for each in observers]
+    names = []
+    for observer in observers:
+        is_ambiguous = counts[observer.node_id] > 1
+        names.append(_full_name(observer) if is_ambiguous else printable(observer.node_id))
+    return names
 
 
 def _brief_observer_names(step: Step) -> list[str]:
     """Return each observer's node ID, marked as earlier if that node has since restarted."""
     observers = [rung.observer for rung in step.rungs]
-    latest = dict(sorted((each.node_id, each.generation_id) for each in (step.subject, *observers)))
+    generations = [(member.node_id, member.generation_id) for member in (step.subject, *observers)]
+    latest = dict(sorted(generations))  # the last entry for each node wins
     names = []
     for observer in observers:
         name = printable(observer.node_id)

@@ -84,7 +84,7 @@ class QueryOptions:
 
 def probe(
     target: Annotated[str, Argument("HOST:PORT", "The node's gossip address. The port defaults to 7280.")],
-    how: QueryOptions,
+    query: QueryOptions,
     json: Json = False,
     node: Node = (),
     key: Key = (),
@@ -102,12 +102,12 @@ def probe(
     try:
         answer = ask(
             target,
-            how.cluster,
-            version=how.version,
-            timeout=how.timeout,
-            tries=how.tries,
-            watch=how.watch,
-            allow_remote=how.allow_remote,
+            query.cluster,
+            version=query.version,
+            timeout=query.timeout,
+            tries=query.tries,
+            watch=query.watch,
+            allow_remote=query.allow_remote,
         )
     except TargetError as error:
         raise WrongUsage(str(error)) from None
@@ -174,27 +174,29 @@ def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> 
         f"{counted(answer.size, 'byte')} in {counted(answer.answers, 'answer')}: "
         f"{counted(len(members), 'member')}, {counted(keys, 'key')}\n",
     )
-    most = limit or max(len(members), keys)
+    max_rows = limit or max(len(members), keys)
     words = ["node_id", "gossip_advertise_addr"]
     numbers = ["generation_id", "heartbeat", "last_gc_version", "max_version", "told_up_to", "keys"]
     if answer.watched:
         words.append(f"in {answer.watched:.1f} s")
     if_hidden = {"generation_id": _earlier_generation_marker(answer.members)}
     fit = Fit(_OPTIONAL_COLUMNS, if_hidden=if_hidden)
-    print_table(out, "Members", words, numbers, [_member_row(member) for member in members[:most]], fit)
-    _print_omitted(out.print, len(members) - most, "member")
+    print_table(out, "Members", words, numbers, [_member_row(member) for member in members[:max_rows]], fit)
+    _print_omitted(out.print, len(members) - max_rows, "member")
     if keys:
         rows: list[list[str]] = []
         for member in members:
-            rows += [_key_row(member, key_value, cut=bool(limit)) for key_value in member.keys[: most - len(rows)]]
+            room = max_rows - len(rows)
+            rows += [_key_row(member, key_value, cut=bool(limit)) for key_value in member.keys[:room]]
         fit = replace(KEYS_FIT, if_hidden={**KEYS_FIT.if_hidden, **if_hidden})
         print_table(out, "Keys", ["node_id", "key", "value", "status"], ["generation_id", "version"], rows, fit)
-        _print_omitted(out.print, keys - most, "key")
+        _print_omitted(out.print, keys - max_rows, "key")
 
 
 def _earlier_generation_marker(members: Sequence[ToldMember]) -> Callable[[Row], Row]:
     """Return a function that marks the node_id in a row if ``members`` has a later generation of that node."""
-    latest = dict(sorted((printable(member.node_id), member.generation_id) for member in members))
+    generations = [(printable(member.node_id), member.generation_id) for member in members]
+    latest = dict(sorted(generations))  # the last entry for each node wins
 
     def mark(row: Row) -> Row:
         node_id = row["node_id"]
@@ -222,7 +224,8 @@ _STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost (other ge
 
 
 def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]:
-    key, value = (_truncate(text) if cut else text for text in (key_value.key, key_value.value))
+    key = _truncate(key_value.key) if cut else key_value.key
+    value = _truncate(key_value.value) if cut else key_value.value
     numbers = (str(member.generation_id), str(key_value.version))
     return [printable(member.node_id), printable(key), printable(value), key_value.status, *numbers]
 
@@ -242,7 +245,7 @@ def _print_omitted(write: Callable[[str], None], number: int, noun: str) -> None
 
 
 def _report_missing(answer: Answer, incomplete: Sequence[ToldMember]) -> int:
-    """Report what the node didn't send, and return the exit code. ``incomplete`` lists the members with missing keys."""
+    """Report what the node didn't send, and return the exit code. The ``incomplete`` members have keys missing."""
     stuck = [member for member in incomplete if member.stuck]
     unsent = [member for member in incomplete if not member.stuck]
     if stuck:
@@ -263,7 +266,10 @@ def _names(members: Sequence[ToldMember]) -> str:
         for member in members[:MAX_NAMES]
     ]
     more = len(members) - MAX_NAMES
-    return ", ".join(names) + (f" and {counted(more, 'more member')}" if more > 0 else "")
+    text = ", ".join(names)
+    if more > 0:
+        text += f" and {counted(more, 'more member')}"
+    return text
 
 
 COMMAND = Command(

@@ -36,6 +36,7 @@ def read(files: Files, options: ReadOptions) -> int:
     def code() -> int:
         return exit_code(interrupted=interrupted, failed=sources.failed)
 
+    # If printing is all we do, we can exit as soon as nobody reads the output. A -w file must still be finished.
     with nullcontext() if saves_file(options.write) else only_printing(code):
         try:
             _show(sources, output, options, period)
@@ -60,7 +61,7 @@ def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRa
     saves_up_to_count = saves_file(options.write) and options.count > 0
     with ExitStack() as opened:
         writer = opened.enter_context(CaptureWriter(options.write)) if options.write else None
-        if not saves_up_to_count:
+        if not saves_up_to_count:  # with -c, the file should get all the messages that were asked for
             opened.enter_context(stopping_live_pipes(sources))
         opened.enter_context(sources.progress())
         # workers print in batches, which would delay messages that arrive through a pipe
@@ -69,11 +70,13 @@ def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRa
 
             shown = show_with_workers(sources, output, options, period)
         else:
-            captured = sources.frames(before_waiting=partial(_flush, writer) if writer else None)
+            flush = partial(_flush, writer) if writer else None
+            captured = sources.frames(before_waiting=flush)
             messages = options.reading_settings().messages(captured, output.counters, keep_frames=bool(options.write))
             shown = output.show(messages, Selection(options.criteria(), period=period))
+        opened.enter_context(closing(shown))
         number = 0
-        for number, frames in enumerate(opened.enter_context(closing(shown)), start=1):
+        for number, frames in enumerate(shown, start=1):
             if writer:
                 for frame in frames:
                     writer.frame(frame)

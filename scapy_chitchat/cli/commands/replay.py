@@ -126,7 +126,8 @@ class TimingOptions:
     seconds: Seconds = 0
 
     def __post_init__(self) -> None:
-        if (self.speed != 1.0) + bool(self.rate) + self.asap > 1:
+        given = [self.speed != 1.0, bool(self.rate), self.asap]
+        if sum(given) > 1:
             raise WrongUsage("choose one of --speed, --rate and --asap")
         if self.no_window and not self.asap:
             raise WrongUsage("--no-window needs --asap")
@@ -164,7 +165,7 @@ class RewritingOptions:
     version: Annotated[
         int | None,
         Option(
-            f"--protocol {'|'.join(str(each.value) for each in ProtocolVersion)}",
+            f"--protocol {'|'.join(str(version.value) for version in ProtocolVersion)}",
             "Convert messages to this protocol version. Nodes older than 0.12 only support 0.",
             min=min(ProtocolVersion).value,
             max=max(ProtocolVersion).value,
@@ -208,7 +209,9 @@ class AnswerOptions:
         """Return the function that prints an answer; None if answers are only counted."""
         if self.json:
             return JsonPrinter().show
-        return LinePrinter(MessageOptions()).show if self.verbose else None
+        if self.verbose:
+            return LinePrinter(MessageOptions()).show
+        return None
 
 
 def replay(
@@ -261,7 +264,7 @@ def replay(
         is_finished = _play(run, timing, waits=not target.write)
 
     sys.stdout.flush()
-    out = sys.stderr if answers.json else sys.stdout
+    out = sys.stderr if answers.json else sys.stdout  # keep the summary out of the JSON
     to_node = isinstance(run, NodeReplay)
     for line in summary(run.messages.tally, to_file=bool(target.write), to_node=to_node, is_timed=not timing.asap):
         print(line, file=out, flush=True)
@@ -284,9 +287,10 @@ def _play(run: Replay, timing: TimingOptions, *, waits: bool) -> bool:
     status = StatusLine(lambda: _progress(run.messages.tally, time.perf_counter() - started))
     run.messages.captures.show_progress = lambda _: status.update()
     gc.freeze()  # a full garbage collection would take longer than many of the gaps between messages
+    on_pause = _report_pause if waits else lambda _: None
     try:
         with _stopping_if_endless(run.messages.captures, timing):
-            run.play(timing.seconds or inf, status.update, _report_pause if waits else lambda _: None)
+            run.play(timing.seconds or inf, status.update, on_pause)
     except KeyboardInterrupt:
         return False
     finally:

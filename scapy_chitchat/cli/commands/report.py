@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import PurePath
@@ -61,17 +60,24 @@ def report(files: Files, options: ReportOptions) -> int:
             collector.event(event)
     reader = part.reader
     if not sections:
-        return finish(source, reader, f"no match for cluster {either(options.cluster)}") or BAD_INPUT
+        code = finish(source, reader, f"no match for cluster {either(options.cluster)}")
+        return code or BAD_INPUT  # no page was written, so this is never a success
     with only_printing(source.exit_code):
         write_whole(options.output, _page(sections, part, source, collector, options).encode())
     return finish(source, reader)
 
 
 def _without_folders(paths: Sequence[str]) -> list[str]:
-    """Return the last parts of paths, as few as tell them apart: the page is shared, and folders may be private."""
-    parts = [PurePath(path).parts or (path,) for path in paths]
-    kept = next(count for count in itertools.count(1) if len({each[-count:] for each in parts}) == len(set(parts)))
-    return [str(PurePath(*each[-kept:])) for each in parts]
+    """Strip as many leading folders as possible while keeping the paths distinct.
+
+    Reports get shared, and folder names may be private.
+    """
+    split_paths = [PurePath(path).parts or (path,) for path in paths]
+    distinct = len(set(split_paths))
+    depth = 1
+    while len({parts[-depth:] for parts in split_paths}) < distinct:
+        depth += 1
+    return [str(PurePath(*parts[-depth:])) for parts in split_paths]
 
 
 def _sections(reader: EngineReader, collector: Collector, options: ReportOptions) -> list[ClusterSection]:
@@ -84,17 +90,18 @@ def _sections(reader: EngineReader, collector: Collector, options: ReportOptions
     estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
     steps = [step for step in reader.cluster.followed() if step.first_time >= reader.first_time]
     coverage = {part.cluster_id: part.text for part in reader.cluster.coverage()}
-    sections = [
-        ClusterSection(
+    sections = []
+    for state in reader.states(options.cluster):
+        if state.cluster_id not in collector.clusters:
+            continue
+        section = ClusterSection(
             state=state,
             steps=[step for step in steps if step.cluster_id == state.cluster_id],
             coverage=coverage.get(state.cluster_id or "", ""),
             problems=[],
             estimates=estimates[state.cluster_id],
         )
-        for state in reader.states(options.cluster)
-        if state.cluster_id in collector.clusters
-    ]
+        sections.append(section)
     return sorted(sections, key=lambda section: -section.state.messages)
 
 
@@ -113,7 +120,8 @@ def _page(
         elif verdict.all_clear:
             section.all_clear = " ".join((verdict.all_clear, *verdict.caveats))
     reader = part.reader
-    corrections, paths = reader.corrections, source.captures.files
+    corrections = reader.corrections
+    paths = source.captures.files
     for path, name in zip(paths, _without_folders(paths), strict=True):
         corrections = [line.replace(path, name) for line in corrections]
     facts = CaptureFacts(

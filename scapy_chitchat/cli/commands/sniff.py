@@ -36,7 +36,8 @@ def sniff(
     probing: ProbeOptions = ProbeOptions(),
 ) -> int:
     """Print the messages on interfaces, or serve metrics, until Ctrl-C or a limit. Return the exit code."""
-    if live.print_interfaces():
+    if live.list_interfaces:
+        live.print_interfaces()
         return 0
     live.check_arguments(expression, takes_files=False)
     output = Output(options, quiet=bool(metrics.metrics))
@@ -48,9 +49,10 @@ def sniff(
 
     def output_closed() -> None:
         nonlocal has_lost_reader
-        if not (is_saved or source.failure):
+        if not is_saved and not source.failure:
             sys.exit(0)
-        if is_saved and not (live.seconds or count):  # with a limit, the file gets all that was asked for
+        has_limit = live.seconds or count
+        if is_saved and not has_limit:  # with a limit, keep going so that the file is complete
             has_lost_reader = True
             source.stop()
 
@@ -67,8 +69,10 @@ def sniff(
 
         if exporter:
             exporter.start()
-        complain(source.listening() + (f", metrics at {exporter.url}" if exporter else ""))
-        if live.write and (filters := _filter_words(options)):
+        metrics_note = f", metrics at {exporter.url}" if exporter else ""
+        complain(source.listening() + metrics_note)
+        filters = _filter_words(options)
+        if live.write and filters:
             complain(f"-w saves every message, not just the ones that match {filters}")
         messages = source.messages(source.frames(tick), options.reading_settings(), output.counters)
         shown = output.show(messages, Selection(options.criteria()), exporter.take if exporter else None)

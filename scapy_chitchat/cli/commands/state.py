@@ -14,7 +14,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Annotated, ClassVar, TypeVar
+from typing import Annotated, ClassVar, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -79,6 +79,13 @@ class StateOptions(FileOptions, Subjects, Times, DetectorOptions):
     json: Json = False
 
 
+class _StatePair(NamedTuple):
+    """One cluster's state, with and without the filter options applied."""
+
+    filtered: ClusterState
+    unfiltered: ClusterState
+
+
 def state(files: Files, options: StateOptions) -> int:
     """Print the state of the clusters in captures. Return the exit code."""
     source = FileInput(files, options)
@@ -93,11 +100,10 @@ def state(files: Files, options: StateOptions) -> int:
         source.until_ctrl_c("interrupted: showing the state as of the last message read"),
     ):
         reader.read()
-    states = [
-        (filtered, unfiltered)
-        for unfiltered in reader.states(options.cluster, period)
-        if (filtered := narrowed(unfiltered, options))
-    ]
+    states = []
+    for unfiltered in reader.states(options.cluster, period):
+        if filtered := narrowed(unfiltered, options):
+            states.append(_StatePair(filtered, unfiltered))
     with only_printing(source.exit_code):
         if options.json:
             for filtered, _ in states:
@@ -105,14 +111,16 @@ def state(files: Files, options: StateOptions) -> int:
         elif states:
             _print_clusters(states, reader, diagnosis, capture, options)
         sys.stdout.flush()
-    if reader.messages and period and not window.has_later_messages and not options.json:
+    is_after_capture = reader.messages and period and not window.has_later_messages
+    if is_after_capture and not options.json:
         last = reader.clock(options.zone).text(reader.last_time)
         complain(f"there are no messages after {last}, so all nodes are treated as silent from then on")
-    return finish(source, reader, "" if states else _why_nothing(options), [*options.node, *options.observer])
+    no_results = "" if states else _why_nothing(options)
+    return finish(source, reader, no_results, [*options.node, *options.observer])
 
 
 def _print_clusters(
-    states: list[tuple[ClusterState, ClusterState]],
+    states: list[_StatePair],
     reader: EngineReader,
     diagnosis: Diagnosis,
     capture: str,
@@ -122,20 +130,20 @@ def _print_clusters(
 
     ``capture`` holds the arguments for the suggested ``diagnose`` command, such as ``--port 7281 a.pcap``.
     """
-    _, first_cluster = states[0]
-    problems = diagnosis.problems(first_cluster.time)
+    problems = diagnosis.problems(states[0].unfiltered.time)
     more = len(states) - _MAX_CLUSTERS
     if more > 0:
-        troubled = {problem.cluster_id for problem in problems if problem.severity != "note"}
-        states = sorted(states, key=lambda state: (state[0].cluster_id not in troubled, -state[0].messages))
+        unhealthy = {problem.cluster_id for problem in problems if problem.severity != "note"}
+        states = sorted(states, key=lambda pair: (pair.filtered.cluster_id not in unhealthy, -pair.filtered.messages))
     estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
     coverage_notes = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
+    is_overview = not (options.observer or options.key or options.node or options.differences)
     for filtered, unfiltered in states[:_MAX_CLUSTERS]:
         if not unfiltered.nodes:
             messages = f"{counted(unfiltered.messages, 'message')} from cluster {printable(unfiltered.cluster_id)}"
             console().print(f"No nodes were found in {messages}.\n", markup=False)
             continue
-        if not (options.observer or options.key or options.node or options.differences):
+        if is_overview:
             own_problems = [problem for problem in problems if problem.cluster_id == filtered.cluster_id]
             print_worst(coverage_notes.get(filtered.cluster_id or "", ""), own_problems, capture)
         clock = reader.clock(options.zone)
@@ -156,18 +164,23 @@ def _why_nothing(options: StateOptions) -> str:
 def narrowed(state: ClusterState, options: StateOptions) -> ClusterState | None:
     """Return a copy of ``state`` with only the selected nodes, keys and observers, or None if nothing matches."""
     nodes = _selected(state.nodes, options)
-    asked = [observer for observer in state.observers if matches(options.observer or "*", observer.node_id)]
+    selected_observers = [
+        observer for observer in state.observers if matches(options.observer or "*", observer.node_id)
+    ]
     has_filter = options.node or options.key or options.observer
-    if has_filter and (not nodes or (options.observer and not asked)):
+    if has_filter and not nodes:
+        return None
+    if options.observer and not selected_observers:
         return None
     views = ViewsInWords(state) if options.differences else None
     observers = []
-    for observer in asked:
+    for observer in selected_observers:
         replicas = _selected(observer.replicas, options)
         if views:
             replicas = [replica for replica in replicas if views.differs(observer, replica)]
-        if replicas or not views:
-            observers.append(replace(observer, replicas=replicas))
+            if not replicas:
+                continue
+        observers.append(replace(observer, replicas=replicas))
     return replace(state, nodes=nodes, observers=observers)
 
 
@@ -175,13 +188,14 @@ _Generation = TypeVar("_Generation", NodeState, ReplicaState)
 
 
 def _selected(generations: list[_Generation], options: StateOptions) -> list[_Generation]:
-    """Return the generations that match ``--node``. With ``--key``, keep only matching keys, and require at least one."""
+    """Return the generations that match ``--node``. With ``--key``, keep only matching keys, and require one."""
     generations = [generation for generation in generations if matches(options.node or "*", generation.node_id)]
     if not options.key:
         return generations
     found = []
     for generation in generations:
-        if key_values := {key: value for key, value in generation.key_values.items() if matches(options.key, key)}:
+        key_values = {key: value for key, value in generation.key_values.items() if matches(options.key, key)}
+        if key_values:
             found.append(replace(generation, key_values=key_values))
     return found
 
@@ -227,17 +241,12 @@ class StateTables:
         options: StateOptions,
         clock: Clock,
     ) -> None:
-        """Prepare the tables of a cluster. ``filtered``: its state after the filters. ``unfiltered``: its state before them.
-
-        ``estimates``: the estimated settings of its nodes. ``clock``: converts times to text.
-        """
-        self.filtered, self.unfiltered, self.estimates, self.options, self.clock = (
-            filtered,
-            unfiltered,
-            estimates,
-            options,
-            clock,
-        )
+        """Prepare the tables. ``estimates`` holds the node settings that were estimated from the traffic."""
+        self.filtered = filtered
+        self.unfiltered = unfiltered
+        self.estimates = estimates
+        self.options = options
+        self.clock = clock
         self.views = ViewsInWords(unfiltered)
         self.out = console()
         self.cluster = "(unknown ID)" if filtered.cluster_id is None else printable(filtered.cluster_id)
@@ -263,21 +272,24 @@ class StateTables:
                 self._print_keys(f"Keys in cluster {self.cluster} at {self.time}", self.filtered.nodes)
         self._print_notes()
 
-    def _print_rows(self, title: str, words: list[str], numbers: list[str], rows: Iterable[dict[str, str]]) -> None:
-        """Print a table of generations. Each row is a dict from the title of a column to the cell.
+    def _print_rows(self, title: str, words: list[str], numbers: list[str], rows: Iterable[Row]) -> None:
+        """Print the text columns ``words`` and the numeric columns ``numbers``. Other cells in ``rows`` are ignored."""
+        columns = words + numbers
+        cells = [[row[column] for column in columns] for row in rows]
+        if self.options.wide:
+            print_table(self.out, title, words, numbers, cells, _WIDE_FIT)
+        else:
+            print_lines(self.out, title, words, numbers, cells, _FIT)
 
-        ``words``: the titles of the columns with text. ``numbers``: those of the columns with numbers.
-        """
-        print_rows, fit = (print_table, _WIDE_FIT) if self.options.wide else (print_lines, _FIT)
-        print_rows(self.out, title, words, numbers, [[row[name] for name in (*words, *numbers)] for row in rows], fit)
-
-    def _generation_cells(self, generation: NodeState | ReplicaState) -> dict[str, str]:
-        """Return the cells that the tables of nodes and of replicas have in common, by the title of the column."""
+    def _generation_cells(self, generation: NodeState | ReplicaState) -> Row:
+        """Return the cells that the node table and the replica table have in common."""
         owner = self.views.nodes.get(id_of(generation))
-        is_earlier = bool(owner and owner.run == "earlier")
+        is_earlier = owner is not None and owner.run == "earlier"
         name = printable(generation.node_id)
+        if is_earlier and not self.options.wide:  # with --wide, the generation column has the mark
+            name += EARLIER
         return {
-            "node": f"{name}{EARLIER}" if is_earlier and not self.options.wide else name,
+            "node": name,
             "generation": start_text(generation.generation_id, is_earlier=is_earlier),
             "address": generation.gossip_advertise_addr,
             "heartbeat": f"{generation.heartbeat:,}",
@@ -287,20 +299,24 @@ class StateTables:
 
     def _print_nodes(self) -> None:
         title = f"Cluster {self.cluster} at {self.time}: {counted(self.filtered.messages, 'message')}"
-        words, numbers = ["node", "address"], ["considered alive by", "versions behind", "phi", "max version", "keys"]
         if self.options.wide:
             words = ["node", "generation", "address", "considered alive by", "considered dead by"]
             numbers = ["versions behind", "phi", "heartbeat", "per second", "max version", "last GC version", "keys"]
+        else:
+            words = ["node", "address"]
+            numbers = ["considered alive by", "versions behind", "phi", "max version", "keys"]
         self._print_rows(title, words, numbers, map(self._node_row, self.filtered.nodes))
 
-    def _node_row(self, node: NodeState) -> dict[str, str]:
+    def _node_row(self, node: NodeState) -> Row:
         alive, dead = self.views.alive(node)
-        lag, behind = self.views.lag(node)
+        lag, who_is_behind = self.views.lag(node)
+        if who_is_behind and self.options.wide:
+            lag = f"{lag} ({who_is_behind})"
         return {
             **self._generation_cells(node),
             "considered alive by": alive,
             "considered dead by": dead,
-            "versions behind": f"{lag} ({behind})" if behind and self.options.wide else lag,
+            "versions behind": lag,
             "phi": self.views.phi(node),
             "per second": "-" if node.heartbeat_rate is None else f"{node.heartbeat_rate:,.1f}",
             "max version": f"{node.max_version:,}",
@@ -308,80 +324,105 @@ class StateTables:
 
     def _print_replicas_of(self, observer: ObserverState, title: str) -> None:
         """Print one observer's view of the cluster, with one row per replica."""
-        words, numbers = ["node", "verdict"], ["phi", "heartbeats behind", "max version", "versions behind", "keys"]
         if self.options.wide:
             words = ["node", "generation", "address", "verdict", "digests"]
             numbers = ["phi", "heartbeat", "heartbeats behind", "max version", "versions behind"]
             numbers += ["last GC version", "keys"]
+        else:
+            words = ["node", "verdict"]
+            numbers = ["phi", "heartbeats behind", "max version", "versions behind", "keys"]
         rows = (self._replica_row(observer, replica) for replica in observer.replicas)
         self._print_rows(title, words, numbers, rows)
-        reasons = {replica.in_digest for replica in observer.replicas if replica.presumed}
-        if True in reasons:
+        # Explain the question marks that _replica_row puts after presumed versions.
+        presumed = [replica for replica in observer.replicas if replica.presumed]
+        if any(replica.in_digest for replica in presumed):
             self.out.print("?: this version was sent to the node, but may not have been read")
-        if False in reasons:
+        if any(not replica.in_digest for replica in presumed):
             self.out.print("?: the node no longer lists this member in its digests, and may have forgotten it")
 
-    def _replica_row(self, observer: ObserverState, replica: ReplicaState) -> dict[str, str]:
-        """Return the cells about a replica, by the title of their column."""
+    def _replica_row(self, observer: ObserverState, replica: ReplicaState) -> Row:
         owner = self.views.nodes.get(id_of(replica))
-        lag = max(0, owner.heartbeat - replica.heartbeat) if owner and owner.last_spoke is not None else None
+        heartbeats_behind = "-"
+        if owner and owner.last_spoke is not None:
+            heartbeats_behind = f"{max(0, owner.heartbeat - replica.heartbeat):,}"
+        max_version = f"{replica.max_version:,}"
+        if replica.presumed:
+            max_version += "?"
+        is_itself = id_of(replica) == id_of(observer)
         return {
             **self._generation_cells(replica),
-            "verdict": "itself" if id_of(replica) == id_of(observer) else _VERDICTS[replica.alive],
+            "verdict": "itself" if is_itself else _VERDICTS[replica.alive],
             "digests": "" if replica.in_digest else "not listed",
             "phi": "-" if replica.phi is None else f"{replica.phi:.2f}",
-            "heartbeats behind": "-" if lag is None else f"{lag:,}",
-            "max version": f"{replica.max_version:,}{'?' if replica.presumed else ''}",
+            "heartbeats behind": heartbeats_behind,
+            "max version": max_version,
             "versions behind": f"{self.views.lacks(replica):,}",
         }
 
     def _print_keys(self, title: str, generations: Sequence[NodeState | ReplicaState]) -> None:
-        key_values = [(each, key, value) for each in generations for key, value in sorted(each.key_values.items())]
-        if not key_values:
+        rows = []
+        has_uncertain_values = False
+        for generation in generations:
+            for key, value in sorted(generation.key_values.items()):
+                rows.append([self._owner_name(generation), printable(key), *self._value_cells(value)])
+                if not value.certain:
+                    has_uncertain_values = True
+        if not rows:
             self.out.print(f"{title}: none")
             return
-        rows = [[self._owner_name(each), printable(key), *self._value_cells(value)] for each, key, value in key_values]
         print_table(self.out, title, ["node", "key", "value", "status"], ["version", "since"], rows, KEYS_FIT)
-        if not all(value.certain for _, _, value in key_values):
+        if has_uncertain_values:
             self.out.print("?: may have been replaced by a version that is not in the capture")
 
     def _owner_name(self, generation: NodeState | ReplicaState) -> str:
-        """Return the node_id of a generation, with a remark if the generation is an earlier one or dead."""
+        """Return a generation's node ID, marked if the node has since restarted or is dead."""
+        name = printable(generation.node_id)
         owner = self.views.nodes.get(id_of(generation))
         if owner and owner.run == "earlier":
-            return f"{printable(generation.node_id)}{EARLIER}"
-        return f"{printable(generation.node_id)}{' (dead)' if owner and self.views.is_dead(owner) else ''}"
+            return name + EARLIER
+        if owner and self.views.is_dead(owner):
+            return f"{name} (dead)"
+        return name
 
     def _value_cells(self, value: KeyValueState) -> list[str]:
         text = printable(value.value)
         if len(text) > _MAX_VALUE_LENGTH:
             text = f"{text[:_MAX_VALUE_LENGTH]}… ({len(value.value):,} characters)"
         since = "-" if value.since is None else self.clock.text(value.since)
-        return [text, value.status if value.certain else f"{value.status}?", f"{value.version:,}", since]
+        status = value.status if value.certain else f"{value.status}?"
+        return [text, status, f"{value.version:,}", since]
 
     def _print_differences(self) -> None:
-        """Print a row for each replica that observers disagree on, and for each node that an observer does not know."""
-        rows = []
-        for observer in self.filtered.observers:
-            for replica in observer.replicas:
-                row = self._replica_row(observer, replica)
-                words = [
-                    printable(replica.node_id),
-                    row["generation"],
-                    printable(observer.node_id),
-                    _VERDICTS[replica.alive],
-                ]
-                rows.append([*words, f"{replica.max_version:,}", row["versions behind"], row["phi"]])
-        for node in () if self.options.observer else self.filtered.nodes:
-            name, generation, version = printable(node.node_id), start_text(node.generation_id), f"{node.max_version:,}"
-            for observer in self.views.without(node):
-                rows.append([name, generation, printable(observer.node_id), "not known to it", "-", version, "-"])
+        rows = self._differing_replica_rows()
+        if not self.options.observer:
+            rows += self._unknown_node_rows()
         if not rows:
             self.out.print(f"All observers in cluster {self.cluster} agree at {self.time}.")
             return
         title = f"Differences between observers in cluster {self.cluster} at {self.time}"
-        titles, numbers = ["node", "generation", "observer", "verdict"], ["max version", "versions behind", "phi"]
-        print_table(self.out, title, titles, numbers, sorted(rows), _DIFFERENCES_FIT)
+        words = ["node", "generation", "observer", "verdict"]
+        numbers = ["max version", "versions behind", "phi"]
+        print_table(self.out, title, words, numbers, sorted(rows), _DIFFERENCES_FIT)
+
+    def _differing_replica_rows(self) -> list[list[str]]:
+        """Return one row per replica. With ``--differences``, ``narrowed`` has already dropped those that agree."""
+        rows = []
+        for observer in self.filtered.observers:
+            for replica in observer.replicas:
+                cells = self._replica_row(observer, replica)
+                names = [printable(replica.node_id), cells["generation"], printable(observer.node_id)]
+                numbers = [f"{replica.max_version:,}", cells["versions behind"], cells["phi"]]
+                rows.append([*names, _VERDICTS[replica.alive], *numbers])
+        return rows
+
+    def _unknown_node_rows(self) -> list[list[str]]:
+        """Return one row for each node and each observer that doesn't know about it."""
+        rows = []
+        for node in self.filtered.nodes:
+            for observer in self.views.without(node):
+                names = [printable(node.node_id), start_text(node.generation_id), printable(observer.node_id)]
+                rows.append([*names, "not known to it", "-", f"{node.max_version:,}", "-"])
+        return rows
 
     def _print_notes(self) -> None:
         """Print how many digest entries were predicted correctly, the estimated settings, and what is uncertain."""

@@ -61,7 +61,8 @@ def _check_kinds(values: list[str] | None) -> list[str]:
     except ValueError:
         from scapy_chitchat import diagnosis
 
-        for name in ",".join(values or ()).lower().replace(" ", "").split(","):
+        given = ",".join(values or ()).lower().replace(" ", "")
+        for name in given.split(","):
             if name in diagnosis.KINDS and name not in KINDS:
                 raise ValueError(
                     f"{name!r} is a kind of problem, not a kind of event: run 'scapy-chitchat diagnose' to find "
@@ -120,23 +121,25 @@ def timeline(files: Files, options: TimelineOptions) -> int:
         printer.finish()
     for line in lacks(reader.cluster.coverage(), options.cluster):
         complain(line)
-    return finish(
-        source, reader, "" if has_events else "no events match the filters", [*options.node, *options.observer]
-    )
+    no_results = "" if has_events else "no events match the filters"
+    return finish(source, reader, no_results, [*options.node, *options.observer])
 
 
 def _is_selected(event: Event, options: TimelineOptions) -> bool:
     """Return True if an event passes all filters other than --since and --until."""
     key = None if event.key is UNSET else event.key
     observer = event.observer.node_id if event.observer else None
-    return (
-        (not options.kinds or event.event in options.kinds)
-        and (not options.cluster or event.cluster_id in options.cluster)
-        and (not options.not_key or not matches(options.not_key, key))
-        and (not options.node or matches(options.node, event.node_id))
-        and (not options.observer or matches(options.observer, observer))
-        and (not options.key or matches(options.key, key))
-    )
+    if options.kinds and event.event not in options.kinds:
+        return False
+    if options.cluster and event.cluster_id not in options.cluster:
+        return False
+    if options.not_key and matches(options.not_key, key):
+        return False
+    if options.node and not matches(options.node, event.node_id):
+        return False
+    if options.observer and not matches(options.observer, observer):
+        return False
+    return not options.key or matches(options.key, key)
 
 
 class _EventPrinter:
@@ -158,7 +161,8 @@ class _CountPrinter(_EventPrinter):
         self.counts: Counter[tuple[str, str]] = Counter()
 
     def show(self, event: Event) -> None:
-        self.counts[event.event, printable(event.node_id) if event.node_id is not None else "-"] += 1
+        node = "-" if event.node_id is None else printable(event.node_id)
+        self.counts[event.event, node] += 1
 
     def finish(self) -> None:
         # These tuples sort by kind, in the order of KINDS, and then by descending count.
@@ -177,30 +181,34 @@ class _LinePrinter(_EventPrinter):
     """
 
     def __init__(self, options: TimelineOptions, reader: EngineReader) -> None:
-        self.options, self.reader = options, reader
+        self.options = options
+        self.reader = reader
         self.log = Log()
         self.hidden: dict[int, tuple[Entry, Event]] = {}
         """The groups with unprinted events, and the last event of each. The least recently updated comes first."""
         self.clusters: set[str | None] = set()
-        self.out, self.width = console(), terminal_width()
+        self.out = console()
+        self.width = terminal_width()
         self.unread: list[Event] = []
         """The "not-read" events that are waiting to be printed on one line."""
 
     def show(self, event: Event) -> None:
-        if self.unread and not (event.event == "not-read" and _origin(event) == _origin(self.unread[0])):
+        if self.unread and not self._continues_unread(event):
             self._print_unread()
         self._print_finished_groups(event.time)
         if event.event == "not-read":
             self.unread.append(event)
-        elif (
-            self.options.all
-            or event.event not in COLLAPSED_KINDS
-            or (entry := self.log.add(event)).times <= REPEATS_SHOWN
-        ):
-            self._print_line(event, sentence(event))
-        else:
-            self.hidden.pop(entry.number, None)
-            self.hidden[entry.number] = entry, event
+            return
+        if event.event in COLLAPSED_KINDS and not self.options.all:
+            group = self.log.add(event)
+            if group.times > REPEATS_SHOWN:
+                self.hidden.pop(group.number, None)  # so that it moves to the end
+                self.hidden[group.number] = group, event
+                return
+        self._print_line(event, sentence(event))
+
+    def _continues_unread(self, event: Event) -> bool:
+        return event.event == "not-read" and _origin(event) == _origin(self.unread[0])
 
     def finish(self) -> None:
         self._print_unread()
@@ -218,9 +226,12 @@ class _LinePrinter(_EventPrinter):
             self._print_line(last, sentence(last) + more)
 
     def _print_unread(self) -> None:
-        if self.unread:
-            unread, self.unread = self.unread, []
-            self._print_line(unread[0], sentence(unread[0]) if len(unread) == 1 else _unread_sentence(unread))
+        if not self.unread:
+            return
+        events = self.unread
+        self.unread = []
+        text = sentence(events[0]) if len(events) == 1 else _unread_sentence(events)
+        self._print_line(events[0], text)
 
     def _print_line(self, event: Event, text: str) -> None:
         self.clusters.add(event.cluster_id)

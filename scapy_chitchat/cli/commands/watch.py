@@ -46,7 +46,8 @@ def watch(
     probing: ProbeOptions = ProbeOptions(),
 ) -> int:
     """Show the cluster until the user quits. Return the exit code."""
-    if live.print_interfaces():
+    if live.list_interfaces:
+        live.print_interfaces()
         return 0
     live.check_arguments(files, takes_files=True, reads_pipe="watch")
     want_extra("watch", "watch", "textual")
@@ -55,6 +56,7 @@ def watch(
     sources = Sources([_moved_input() if file == "-" else file for file in files], as_given=options.as_given)
     if not _has_terminal():
         raise CommandFailed("watch needs a terminal; to write to a file or a pipe, use state or timeline")
+    # Textual owns the screen while it runs, so collect the lines for standard error and print them afterwards.
     notices: deque[str] = deque(maxlen=_MAX_NOTICES)
 
     def add_notice(line: str) -> None:
@@ -82,9 +84,13 @@ def watch(
         watcher.join()
         if source:
             source.stop()
-    for line in (*notices, *(closing_lines(source) if source else ()), *watcher.failures, *notes(watcher.counters)):
+    capture_notes = closing_lines(source) if source else []
+    for line in (*notices, *capture_notes, *watcher.failures, *notes(watcher.counters)):
         complain(line)
-    return BAD_INPUT if watcher.failures or sources.failed or (source and source.failure) else app.return_code or 0
+    capture_failed = source is not None and source.failure
+    if watcher.failures or sources.failed or capture_failed:
+        return BAD_INPUT
+    return app.return_code or 0
 
 
 def _has_terminal() -> bool:

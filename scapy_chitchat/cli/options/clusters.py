@@ -40,7 +40,11 @@ class Times:
     @property
     def zone(self) -> Zone:
         """Return how times are printed: "utc" or "local" as dates, "start" as seconds since the first message."""
-        return "utc" if self.utc else "local" if self.local else "start"
+        if self.utc:
+            return "utc"
+        if self.local:
+            return "local"
+        return "start"
 
 
 @dataclass(frozen=True)

@@ -25,17 +25,20 @@ def columns(names: str) -> tuple[str, ...]:
     from scapy_chitchat.records.checks import Finding
     from scapy_chitchat.records.classes import json_names
 
-    known = {**{name: set() for name in COMMON_FIELDS}, **json_names(), "findings": set(Finding._fields)}
+    known: dict[str, set[str]] = {name: set() for name in COMMON_FIELDS}  # the subfields of each field
+    known.update(json_names())
+    known["findings"] = set(Finding._fields)
     columns = tuple(name.strip() for name in names.split(",") if name.strip())
     for name in columns:
-        first, dot, rest = name.partition(".")
-        if first not in known and (ours := _wireshark_equivalent(name, known)):
-            raise ValueError(f"{name!r} is a Wireshark field name; use {ours} instead")
-        if first not in known:
+        field, dot, subfield = name.partition(".")
+        if field not in known:
+            if ours := _wireshark_equivalent(name, known):
+                raise ValueError(f"{name!r} is a Wireshark field name; use {ours} instead")
             raise ValueError(f"unknown field {name!r}; choose from {', '.join(known)}")
-        if dot and rest not in known[first]:
-            below = ", ".join(f"{first}.{field}" for field in sorted(known[first]))
-            raise ValueError(f"unknown field {name!r}; " + (f"choose from {below}" if below else f"use {first}"))
+        if dot and subfield not in known[field]:
+            choices = ", ".join(f"{field}.{choice}" for choice in sorted(known[field]))
+            advice = f"choose from {choices}" if choices else f"use {field}"
+            raise ValueError(f"unknown field {name!r}; {advice}")
     return columns
 
 
@@ -44,5 +47,10 @@ def _wireshark_equivalent(name: str, known: dict[str, set[str]]) -> str:
     item, _, value = name.removeprefix("chitchat.").rpartition(".")
     if not item:
         return value if value in known else ""
-    within = "digest" if item == "node_digest" else "delta" if item.endswith("_op") else ""
-    return f"{within}.{value}" if value in known.get(within, ()) else ""
+    if item == "node_digest":
+        field = "digest"
+    elif item.endswith("_op"):
+        field = "delta"
+    else:
+        return ""
+    return f"{field}.{value}" if value in known.get(field, ()) else ""

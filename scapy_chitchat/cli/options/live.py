@@ -44,7 +44,8 @@ def _filter_advice(expression: str, interfaces: Sequence[str], reads_pipe: str) 
     problem = "no option is equivalent to this filter expression"
     if "port" in expression:
         problem += " (--any-port captures all ports and, unlike a port filter, keeps IP fragments)"
-    interface, quoted = shell.quote(interfaces[0] if len(interfaces) == 1 else "any"), shell.quote(expression)
+    interface = shell.quote(interfaces[0] if len(interfaces) == 1 else "any")
+    quoted = shell.quote(expression)
     if sys.platform == "win32":  # Windows has no tcpdump, and PowerShell corrupts binary data in pipes
         chosen = interface if len(interfaces) == 1 else "INTERFACE"
         return f"{problem}; capture with: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
@@ -128,19 +129,19 @@ class LiveOptions:
     def __post_init__(self) -> None:
         if 0 < self.snap_length < _WHOLE_PACKET:
             raise WrongUsage(f"-s {self.snap_length} would truncate messages: leave it out, or use -s 0")
-        if (self.file_size and not self.write) or (self.file_count and not self.file_size):
+        size_without_file = self.file_size and not self.write
+        count_without_size = self.file_count and not self.file_size
+        if size_without_file or count_without_size:
             raise WrongUsage("-C needs -w, and -W needs -C, as in -w gossip.pcapng -C 100 -W 24")
         if self.file_size and is_stream(self.write):
             raise WrongUsage("-C can only rotate files, not a pipe or a device")
 
-    def print_interfaces(self) -> bool:
-        """Print the interfaces if ``-D`` asks for them. Return True if so, because the command is then done."""
-        if self.list_interfaces:
-            try:
-                print(interface_list(self.capture_with))
-            except CaptureError as error:
-                raise CommandFailed(str(error)) from None
-        return self.list_interfaces
+    def print_interfaces(self) -> None:
+        """Print the available interfaces, for ``-D``."""
+        try:
+            print(interface_list(self.capture_with))
+        except CaptureError as error:
+            raise CommandFailed(str(error)) from None
 
     def check_arguments(self, words: Sequence[str], *, takes_files: bool, reads_pipe: str = "read") -> None:
         """Check the positional arguments, ``words``, against ``-i``. Raises WrongUsage.
@@ -169,9 +170,10 @@ class LiveOptions:
         _ = reading.unwrapper  # import the user's module now, so that it can't fail after the -w file is replaced
         if self.any_port and ports:
             raise WrongUsage("choose one of --port and --any-port")
+        captured_ports = ports or UDP_PORTS
         settings = LiveSettings(
             self.interface,
-            () if self.any_port else ports or UDP_PORTS,
+            () if self.any_port else captured_ports,
             self.tunnels,
             not self.no_promiscuous_mode,
             self.capture_with,

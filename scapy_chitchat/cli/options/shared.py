@@ -46,7 +46,8 @@ def check_names(noun: str, names: Iterable[str]) -> Callable[[list[str] | None],
     known = {name.lower(): name for name in names}
 
     def check(values: list[str] | None) -> list[str]:
-        given = [name.strip() for value in values or () for name in value.split(",") if name.strip()]
+        parts = ",".join(values or ()).split(",")
+        given = [part.strip() for part in parts if part.strip()]
         for name in given:
             if name.lower() not in known:
                 raise ValueError(f"unknown {noun} {name!r}; choose from {', '.join(known.values())}")
@@ -102,7 +103,10 @@ def check_output(path: str) -> str:
         raise ValueError(
             "standard output is a terminal: redirect it to a file, or pipe it to a program that reads captures"
         )
-    if path and is_same(sys.stdout.fileno() if path == "-" else path, sys.stderr):
+    if not path:
+        return path
+    destination = sys.stdout.fileno() if path == "-" else path
+    if is_same(destination, sys.stderr):
         raise ValueError("standard error goes to the same place and would corrupt the capture: redirect it elsewhere")
     return path
 
@@ -311,7 +315,11 @@ class Period:
     def check_order(self) -> None:
         """Raise WrongUsage if the period ends before it begins, as far as that is known without the capture."""
         since, until = moment_of(self.since), moment_of(self.until)
-        if since and until and since.counts_from == until.counts_from != "midnight" and since > until:
+        if not since or not until:
+            return
+        # Times of day can't be compared, because the period may span midnight.
+        is_comparable = since.counts_from == until.counts_from and since.counts_from != "midnight"
+        if is_comparable and since > until:
             raise WrongUsage(f"--since {self.since} is after --until {self.until}")
 
 
@@ -359,7 +367,8 @@ class PrintingOptions:
     ] = False
 
     def __post_init__(self) -> None:
-        if self.json + self.verbose + bool(self.fields) > 1:
+        formats = [self.json, self.verbose, bool(self.fields)]
+        if sum(formats) > 1:
             raise WrongUsage("choose one of --json, -v and --fields")
         if self.rows and len(self.lists) != 1:
             raise WrongUsage("--rows needs --fields with fields from exactly one list, such as delta.key,delta.value")
@@ -367,7 +376,7 @@ class PrintingOptions:
     @property
     def lists(self) -> set[str]:
         """Return the lists that ``--fields`` refers to: ``{"delta"}`` if its value is ``time,delta.key``."""
-        return {first for first, dot, _ in (name.partition(".") for name in self.fields.split(",")) if dot}
+        return {name.partition(".")[0] for name in self.fields.split(",") if "." in name}
 
     @property
     def asks_for_messages(self) -> bool:
@@ -385,10 +394,10 @@ class MessageOptions(ReadingOptions, MessageSubjects, PrintingOptions):
     """The options of every command that prints messages."""
 
     def criteria(self) -> Criteria:
-        """Convert the filter options to the library's criteria. ``sniff`` has no time filters, so those may be missing."""
+        """Convert the filter options to the library's criteria. Note that ``sniff`` has no time filters."""
         from scapy_chitchat.analysis.message_filters import Criteria
 
-        names = [each.name for each in fields(Criteria) if hasattr(self, each.name)]
+        names = [criterion.name for criterion in fields(Criteria) if hasattr(self, criterion.name)]
         return Criteria(**{name: getattr(self, name) for name in names})
 
 

@@ -61,7 +61,9 @@ def printer_for(options: MessageOptions) -> Printer:
         return JsonPrinter()
     if options.fields:
         return ColumnPrinter(options)
-    return LinePrinter(options, may_hide=not options.verbose) if options.prints_messages else Printer()
+    if options.prints_messages:
+        return LinePrinter(options, may_hide=not options.verbose)
+    return Printer()
 
 
 class JsonPrinter(Printer):
@@ -85,43 +87,49 @@ class ColumnPrinter(Printer):
 
     def __init__(self, options: MessageOptions) -> None:
         self._criteria = options.criteria()
-        self.list = next(iter(options.lists)) if options.rows else ""
-        """The list whose entries are the rows; empty if each message is a row."""
-        self.paths = [name.partition(".")[::2] for name in options.fields.split(",")]
-        """The parts of each column's name: ``("delta", "key")``, or ``("time", "")``."""
-        self.fields: dict[str, set[str]] = {}  # the second parts by the first
-        for first, rest in self.paths:
-            self.fields.setdefault(first, set()).add(rest)
+        self._row_list = next(iter(options.lists)) if options.rows else ""
+        """With ``--rows``, the name of the list whose entries become the rows, such as "delta"."""
+        self._columns: list[tuple[str, str]] = []
+        """The field and subfield of each column: ``("delta", "key")``, or ``("time", "")``."""
+        self._subfields: dict[str, set[str]] = {}
+        for name in options.fields.split(","):
+            field, _, subfield = name.partition(".")
+            self._columns.append((field, subfield))
+            self._subfields.setdefault(field, set()).add(subfield)
 
     def show(self, captured: CapturedMessage) -> None:
         """Print the row or rows of a message."""
         values = self._values(captured)
-        if not self.list:
-            print("\t".join(self._column(values, *path) for path in self.paths))
+        if not self._row_list:
+            print("\t".join(self._column(values, field, subfield) for field, subfield in self._columns))
             return
-        for entry in selected_entries(self._criteria, self.list, values):
-            if not self.fields[self.list].isdisjoint(entry):
-                print("\t".join(_cell(entry.get(rest) if rest else values.get(first)) for first, rest in self.paths))
+        wanted = self._subfields[self._row_list]
+        for entry in selected_entries(self._criteria, self._row_list, values):
+            if wanted.isdisjoint(entry):
+                continue
+            row = [entry.get(subfield) if subfield else values.get(field) for field, subfield in self._columns]
+            print("\t".join(map(_cell, row)))
 
     def _values(self, captured: CapturedMessage) -> JsonObject:
-        """Return the JSON of a message, but only the fields that are in the columns."""
+        """Return the JSON form of a message, converting only the fields that the columns need."""
         values: JsonObject = {}
         message = captured.message
         record = structs.asdict(message) if message else captured.values()
-        for name in self.fields:
+        for name in self._subfields:
             if name in COMMON_FIELDS:
                 values[name] = COMMON_FIELDS[name](captured)
             elif name == "findings":
                 values[name] = [finding.as_dict() for finding in captured.findings]
-            elif record.get(name, UNSET) is not UNSET:  # UNSET: only other protocol versions have the field
+            elif record.get(name, UNSET) is not UNSET:  # UNSET marks a field from another protocol version
                 values[name] = to_builtins(record[name])
         return values
 
-    def _column(self, values: JsonObject, first: str, rest: str) -> str:
-        if not rest:
-            return _cell(values.get(first))
-        entries = (entry for entry in values.get(first, ()) if not self.fields[first].isdisjoint(entry))
-        return ",".join(_quoted(_cell(entry.get(rest))) for entry in entries)
+    def _column(self, values: JsonObject, field: str, subfield: str) -> str:
+        if not subfield:
+            return _cell(values.get(field))
+        wanted = self._subfields[field]
+        entries = (entry for entry in values.get(field, ()) if not wanted.isdisjoint(entry))
+        return ",".join(_quoted(_cell(entry.get(subfield))) for entry in entries)
 
 
 def _cell(value: object) -> str:
@@ -151,8 +159,8 @@ class LinePrinter(Printer):
         if self.width and may_hide:
             self.hidden = [part for part, needed in _MIN_TERMINAL_WIDTH.items() if self.width < needed]
         self._write = sys.stdout.write  # three times as fast as print
-        self._known: dict[tuple[bytes, int], str] = {}
-        """The texts of the latest datagrams by their bytes and the number of missing ones: half of them come again."""
+        self._descriptions: dict[tuple[bytes, int], str] = {}
+        """Recent results of ``_describe``, by payload and number of missing bytes. About half of payloads repeat."""
         if options.verbose:
             from scapy.config import conf
             from scapy.themes import DefaultTheme, NoTheme
@@ -162,7 +170,9 @@ class LinePrinter(Printer):
     def show(self, captured: CapturedMessage) -> None:
         """Print the line of a message, and the details below it."""
         line = self.line(captured)
-        self._write(f"{wrapped(line, self.width, 8) if self.width else line}\n")
+        if self.width:
+            line = wrapped(line, self.width, indent=8)
+        self._write(f"{line}\n")
         if self._selects_key_values:
             for key_value in selected_key_values(self._criteria, captured.values()):
                 self._print_detail(_key_value_line(key_value))
@@ -192,29 +202,44 @@ class LinePrinter(Printer):
             Chitchat(captured.data).show()
 
     def line(self, captured: CapturedMessage) -> str:
-        """Return the line of a message: its frame, time, addresses, type and contents."""
+        """Return the line for a message: its frame number, time, addresses, type and contents."""
+        # Unpacking the whole tuple at once is faster than reading nine attributes.
         datagram = captured.datagram
         number, time, decimals, source, source_port, destination, destination_port, data, cut, _, _, _, _, _ = datagram
-        text = self._known.get((data, cut))
-        if text is None:
-            if len(self._known) >= MAX_RECENT:
-                self._known.clear()
-            text = self._known[data, cut] = self._describe(captured)
+
+        description = self._descriptions.get((data, cut))
+        if description is None:
+            if len(self._descriptions) >= MAX_RECENT:
+                self._descriptions.clear()
+            description = self._descriptions[data, cut] = self._describe(captured)
+
+        # The time is an integer whose last ``decimals`` digits are the fraction of a second. Splitting the digits keeps
+        # them exact, and lets consecutive messages share the cached date.
         digits = str(time)
-        date = _iso_second(digits[:-decimals]) if 0 < decimals < len(digits) and time > 0 else None
-        when = f"{date}.{digits[-decimals:]}Z" if date else _iso_time(captured)
-        if date and "date" in self.hidden:
-            when = f"{date.partition('T')[2]}.{digits[-decimals:][:3]}Z"
+        date = None
+        if time > 0 and 0 < decimals < len(digits):
+            date = _iso_second(digits[:-decimals])
+        if not date:
+            when = _iso_time(captured)
+        elif "date" in self.hidden:
+            time_of_day = date.partition("T")[2]
+            milliseconds = digits[-decimals:][:3]
+            when = f"{time_of_day}.{milliseconds}Z"
+        else:
+            when = f"{date}.{digits[-decimals:]}Z"
+
         frame = "" if "frame" in self.hidden else f"{number!s:>6}  "
-        return f"{frame}{when}  {_endpoints(source, source_port, destination, destination_port)}  {text}"
+        return f"{frame}{when}  {_endpoints(source, source_port, destination, destination_port)}  {description}"
 
     def _describe(self, captured: CapturedMessage) -> str:
         """Return a message's type, version, size and contents, followed by finding codes such as ``[bad-utf8]``."""
         message = captured.message
         values = structs.asdict(message) if message else captured.values()
-        kind, version = values.get("type", "?"), values.get("version")
+        kind = values.get("type", "?")
+        version = values.get("version")
+        type_width = 6 if self.hidden else 10  # enough for "SynAck", or for "BadCluster" too
         parts = {
-            "type": self._paint(kind.ljust(6 if self.hidden else 10), _TYPE_COLOURS.get(kind)),
+            "type": self._paint(kind.ljust(type_width), _TYPE_COLOURS.get(kind)),
             "version": "-" if version is None else f"V{version}",
             "size": f"{captured.wire_length!s:>5} B",
             **_contents(values, is_complete=message is not None),
@@ -222,7 +247,7 @@ class LinePrinter(Printer):
         words = [text for part, text in parts.items() if part not in self.hidden]
         if findings := captured.findings:
             for severity, colour in _SEVERITY_COLOURS.items():
-                codes = dict.fromkeys(each.code for each in findings if each.severity == severity)
+                codes = dict.fromkeys(finding.code for finding in findings if finding.severity == severity)
                 words += [self._paint(f"[{code}]", colour) for code in codes]
         return "  ".join(words)
 
@@ -263,17 +288,23 @@ def _iso_second(seconds: str) -> str | None:
 
 
 def _contents(values: JsonObject, *, is_complete: bool) -> dict[str, str]:
-    """Return the words for each field of a message's body, as far as it could be read: ``{"digest": "digest=3"}``."""
-    words = {"cluster_id": ""}  # the first, although it is the last on the wire
-    last = "delta" if "delta" in values else "digest"
+    """Summarize each field of a message's body, as in ``{"digest": "digest=3"}``.
+
+    If the message could only be partly decoded, its last list may have more entries, so that count says "at least".
+    """
+    summaries = {"cluster_id": ""}  # reserves the first position, although the cluster ID comes last on the wire
+    last_list = "delta" if "delta" in values else "digest"
     for name, value in values.items():
-        at_least = "" if is_complete or name != last else "at least "
+        at_least = "at least " if not is_complete and name == last_list else ""
         if name == "digest":
-            words[name] = f"digest={at_least}{len(value)}"
+            summaries[name] = f"digest={at_least}{len(value)}"
         elif name == "delta":
+            # A valid message has records, and a partly decoded one has dicts.
             ops = [op["op"] if isinstance(op, dict) else op.__struct_config__.tag for op in value]
-            nodes, keys = counted(ops.count("Node"), "node"), counted(ops.count("KeyValue"), "key")
-            words[name] = f"delta={at_least}{nodes}/{keys}"
+            nodes = counted(ops.count("Node"), "node")
+            keys = counted(ops.count("KeyValue"), "key")
+            summaries[name] = f"delta={at_least}{nodes}/{keys}"
         elif name not in ("type", "version") and value is not UNSET:
-            words[name] = f"{name.replace('cluster_id', 'cluster')}={printable(value)}"
-    return {name: text for name, text in words.items() if text}
+            label = name.replace("cluster_id", "cluster")
+            summaries[name] = f"{label}={printable(value)}"
+    return {name: text for name, text in summaries.items() if text}

@@ -41,7 +41,7 @@ class Output:
         self.options = options
         self.counters = Counters()
         self.unmatched = NoMatchHint(options)
-        self.totals = OutputTotals(self.unmatched.met, Summary() if options.summary else None)
+        self.totals = OutputTotals(self.unmatched.seen, Summary() if options.summary else None)
         self._printer = Printer() if quiet and not options.asks_for_messages else printer_for(options)
         self._started = time.perf_counter()
 
@@ -52,18 +52,23 @@ class Output:
         on_message: Callable[[CapturedMessage], None] | None = None,
     ) -> Generator[tuple[Frame, ...]]:
         """Print the messages that pass ``selection``, and yield their frames. Call ``on_message`` with all messages."""
-        totals, met, summary, stats = self.totals, self.unmatched.met, self.totals.summary, self.options.stats
-        has_filters, show = bool(selection.filters), self._printer.show
+        # Look these up once, because the loop runs for every message.
+        totals = self.totals
+        seen = self.unmatched.seen
+        summary = totals.summary
+        stats = self.options.stats
+        has_filters = bool(selection.filters)
+        show = self._printer.show
         for captured in messages:
             totals.messages += 1
-            if stats:  # checking for an error forces the message to be decoded
-                totals.refused += captured.error is not None
+            if stats and captured.error is not None:  # only for --stats, because it forces the message to be decoded
+                totals.refused += 1
             if on_message is not None:
                 on_message(captured)
             if has_filters and not selection.keeps(captured):
                 self.unmatched.add(captured)
                 continue
-            met.passed = True
+            seen.passed = True
             if summary:
                 summary.add(captured)
             show(captured)
@@ -79,8 +84,10 @@ class Output:
 
     def print_tables(self, dropped: int | None = None) -> None:
         """Print the tables that the options ask for. ``dropped`` is the number of frames that the kernel dropped."""
-        stderr, totals = self.options.prints_messages, self.totals
-        if (hidden := self._printer.hidden) and totals.unmatched.passed:
+        stderr = self.options.prints_messages  # keep the tables out of a stream of messages
+        totals = self.totals
+        hidden = self._printer.hidden
+        if hidden and totals.unmatched.passed:
             parts = f"{', '.join(hidden[:-1])} and {hidden[-1]}".capitalize()
             console().print(f"{parts} are hidden. To see them, add {PIPE}", style="dim")
         if totals.summary:
@@ -91,7 +98,8 @@ class Output:
 
     def print_notes(self) -> None:
         """Print on standard error why no message passed the filters, and what was lost or could not be read."""
-        if (line := self.unmatched.line(self.totals.messages)) is not None:
-            complain(line)
+        hint = self.unmatched.line(self.totals.messages)
+        if hint is not None:
+            complain(hint)
         for line in notes(self.counters):
             complain(line)

@@ -55,12 +55,13 @@ class NoMatchHint:
         for message_filter in self._filters:
             self._add(message_filter, later.values.get(message_filter.noun, ()))
 
-    def _add(self, of: Filter, found: Iterable[Any]) -> None:
-        values = self.seen.values.setdefault(of.noun, [])
+    def _add(self, message_filter: Filter, found: Iterable[Any]) -> None:
+        values = self.seen.values.setdefault(message_filter.noun, [])
         for value in found:
-            if of is PERIOD:
-                values[:] = min([*values, value]), max([*values, value])
-            elif len(values) > _MAX_NAMES:
+            if message_filter is PERIOD:
+                times = [*values, value]
+                values[:] = min(times), max(times)
+            elif len(values) > _MAX_NAMES:  # one more than we list, to know whether the list is complete
                 break
             elif value not in values:
                 values.append(value)
@@ -73,23 +74,27 @@ class NoMatchHint:
         """
         if self.seen.passed or not messages or not self._filters:
             return None
-        given = " ".join(
-            words_of(self._options, [name for message_filter in self._filters for name in message_filter.fields])
-        )
+        option_names = [name for message_filter in self._filters for name in message_filter.fields]
+        given = " ".join(words_of(self._options, option_names))
         hints = "; ".join(map(self._hint, self._filters))
         matches = "matches" if messages == 1 else "match"
         return f"0 of {counted(messages, 'message')} {matches} {printable(given)}: {hints}"
 
-    def _hint(self, of: Filter) -> str:
-        noun, values = of.noun, sorted(self.seen.values.get(of.noun, ()))
-        if "key" in of.fields and self._options.node:
+    def _hint(self, message_filter: Filter) -> str:
+        noun = message_filter.noun
+        values = sorted(self.seen.values.get(noun, ()))
+        if "key" in message_filter.fields and self._options.node:
             noun = f"keys of {printable(' or '.join(self._options.node))}"
         if not values:
             return f"no {noun} were seen"
-        if of is PERIOD:
+        if message_filter is PERIOD:
             first, last = values[0], values[-1]
             return f"the {noun} seen are {date_text(first)} to {date_text(last)} (+{(last - first) / SECOND:.1f})"
-        short = [
-            name if len(name) <= _MAX_NAME_LENGTH else f"{name[:_MAX_NAME_LENGTH]}…" for name in values[:_MAX_NAMES]
-        ]
-        return f"the {noun} seen are {', '.join(map(printable, short))}{' …' if len(values) > _MAX_NAMES else ''}"
+        listed = ", ".join(printable(_truncate(name)) for name in values[:_MAX_NAMES])
+        if len(values) > _MAX_NAMES:
+            listed += " …"
+        return f"the {noun} seen are {listed}"
+
+
+def _truncate(name: str) -> str:
+    return name if len(name) <= _MAX_NAME_LENGTH else f"{name[:_MAX_NAME_LENGTH]}…"

@@ -87,10 +87,14 @@ def show_with_workers(
 
 
 def _pieces(text: bytes) -> Iterator[memoryview]:
-    """Split ``text`` into pieces of whole lines, so that Ctrl-C cuts no line."""
-    start, view = 0, memoryview(text)
+    """Split ``text`` into pieces of whole lines, so that Ctrl-C never leaves half a line in the output."""
+    view = memoryview(text)
+    start = 0
     while start < len(text):
-        end = text.rfind(b"\n", start, start + PIECE_BYTES) + 1 or text.find(b"\n", start) + 1 or len(text)
+        newline = text.rfind(b"\n", start, start + PIECE_BYTES)
+        if newline < 0:  # this line is longer than a piece
+            newline = text.find(b"\n", start)
+        end = newline + 1 if newline >= 0 else len(text)
         yield view[start:end]
         start = end
 
@@ -106,8 +110,11 @@ def _tasks(
     learned: Future[Learned] = Future()
     learned.set_result(Learned())
     for batch in _batches(sources, output, options, errors):
-        for datagram in batch.datagrams if period else ():
-            period.holds(datagram.nanoseconds)  # workers get a copy with known ends, and their counts are lost
+        if period:
+            # Called for its side effects: it resolves relative times such as +10, and counts the messages. Workers
+            # can't do this for us, because they only get a copy of the period.
+            for datagram in batch.datagrams:
+                period.holds(datagram.nanoseconds)
         if learns:
             learned_before, learned = learned, Future()
             yield partial(_learn_and_show, batch, period, learned_before, learned)
@@ -191,7 +198,11 @@ class BatchPrinter:
         datagrams, or is None if ``learn`` has already received them.
         """
         cluster_ids = iter(clusters)
-        cluster_of = (lambda _: next(cluster_ids)) if self._options.cluster else None
+
+        def next_cluster_id(_: CapturedMessage) -> str | None:
+            return next(cluster_ids)  # the selection asks once per message, in order
+
+        cluster_of = next_cluster_id if self._options.cluster else None
         selection = Selection(self._options.criteria(), learned, cluster_of, period)
         output = Output(self._options)
         # A new bundle is decoded lazily, so that each message can be freed before the next one is created.

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import fields
+from math import ceil
 from textwrap import wrap
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -67,7 +68,7 @@ def print_worst(coverage_note: str, problems: Sequence[Problem], capture: str) -
 
 
 def problem_lines(
-    problems: Sequence[Problem], clock: Clock, width: int, most: int, *, wraps: bool
+    problems: Sequence[Problem], clock: Clock, width: int, max_lines: int, *, wraps: bool
 ) -> Iterator[StyledLine]:
     """Yield at most ``max_lines`` lines about the problems. If some don't fit, the last line counts them.
 
@@ -75,15 +76,18 @@ def problem_lines(
     a terminal, where a long command still takes up more than one line.
     """
     has_several_clusters = len({problem.cluster_id for problem in problems}) > 1
-    left = most
+    lines_left = max_lines
     for number, problem in enumerate(problems):
         lines = _lines_of(problem, clock, width, name_cluster=has_several_clusters)
         rest = problems[number:]
-        height = sum(-(-len(line.text) // width) if wraps else 1 for line in lines)
-        if height > left - (len(rest) > 1):
+        height = len(lines)
+        if wraps:
+            height = sum(ceil(len(line.text) / width) for line in lines)
+        reserved = 1 if len(rest) > 1 else 0  # for the "Not shown" line
+        if height > lines_left - reserved:
             yield StyledLine(f"Not shown: {count_by_severity(rest)}. Use --json to see everything.", "dim")
             return
-        left -= height
+        lines_left -= height
         yield from lines
 
 

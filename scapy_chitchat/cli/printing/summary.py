@@ -15,6 +15,8 @@ from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.util.text import one_line, printable
 
 if TYPE_CHECKING:
+    from rich.console import Console
+
     from scapy_chitchat.capture import CapturedMessage, Counters
 
 
@@ -32,12 +34,19 @@ class _Sizes:
     def __init__(self) -> None:
         self.count = self.total = self.largest = self.frame = 0
 
-    def add(self, size: int, frame: int, count: int = 1, largest: int = 0) -> None:
-        """Add ``count`` messages with ``size`` bytes altogether. ``largest`` and ``frame`` are those of the largest."""
-        self.count += count
+    def add(self, size: int, frame: int) -> None:
+        self.count += 1
         self.total += size
-        if (largest or size) > self.largest:
-            self.largest, self.frame = largest or size, frame
+        if size > self.largest:
+            self.largest = size
+            self.frame = frame
+
+    def merge(self, later: _Sizes) -> None:
+        self.count += later.count
+        self.total += later.total
+        if later.largest > self.largest:
+            self.largest = later.largest
+            self.frame = later.frame
 
     def cells(self) -> list[str]:
         mean = self.total / self.count if self.count else 0
@@ -72,39 +81,51 @@ class Summary:
         """Add the counts from another summary, which covers later messages."""
         for own, others in ((self.types, later.types), (self.pairs, later.pairs)):
             for name, sizes in others.items():
-                own.setdefault(name, _Sizes()).add(sizes.total, sizes.frame, sizes.count, sizes.largest)
+                own.setdefault(name, _Sizes()).merge(sizes)
         self.clusters.update(later.clusters)
         self.codes.update(later.codes)
         self.findings.update(later.findings)
 
     def print(self, *, stderr: bool) -> None:
-        """Print the tables that have rows, on standard output or standard error."""
+        """Print the tables that have any rows, on standard output or standard error."""
         out = console(stderr=stderr)
         if not self.types:
             return
-        types = sorted(self.types.items(), key=lambda item: -item[1].count)
-        rows = [[*kind, *sizes.cells()] for kind, sizes in types]
+        rows = [[*kind, *sizes.cells()] for kind, sizes in _most_frequent_first(self.types)]
         print_fitted(out, table("Messages", ["type", "version"], _Sizes.TITLES, rows), _SIZES_FIT)
         if self.clusters:
             clusters = [((printable(name),), count) for name, count in self.clusters.most_common()]
             print_fitted(out, table("Clusters", ["cluster_id"], ["Syn messages"], _rows(clusters, "clusters")))
-        pairs = sorted(self.pairs.items(), key=lambda item: -item[1].count)
-        rows = [[*ends, *sizes.cells()] for ends, sizes in pairs[:MAX_ROWS]]
-        rows += _rows([(ends, sizes.count) for ends, sizes in pairs], "pairs")[MAX_ROWS:]  # one for all others
-        print_fitted(out, table("Node pairs", ["from", "to"], _Sizes.TITLES, rows), _SIZES_FIT)
+        self._print_pairs(out)
         if self.codes:
-            rows = [[CODES[code].severity, code, CODES[code].text, f"{n:,}"] for code, n in self.codes.most_common()]
-            findings = table("Findings", ["severity", "code", "meaning"], ["messages"], rows)
-            print_fitted(out, findings, Fit(cut_end=("meaning",)))
-            received: Counter[tuple[str, ...]] = Counter()
-            for (code, _, destination), count in self.findings.items():
-                received[code, destination] += count
-            for plural, words, counts in (
-                ("pairs", ["code", "from", "to"], self.findings),
-                ("receivers", ["code", "receiver"], received),
-            ):
-                ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
-                print_fitted(out, table(f"Findings by {plural[:-1]}", words, ["messages"], _rows(ordered, plural)))
+            self._print_findings(out)
+
+    def _print_pairs(self, out: Console) -> None:
+        pairs = _most_frequent_first(self.pairs)
+        rows = [[*addresses, *sizes.cells()] for addresses, sizes in pairs[:MAX_ROWS]]
+        counts = [(addresses, sizes.count) for addresses, sizes in pairs]
+        rows += _rows(counts, "pairs")[MAX_ROWS:]  # just the row that sums up the rest, if there is one
+        print_fitted(out, table("Node pairs", ["from", "to"], _Sizes.TITLES, rows), _SIZES_FIT)
+
+    def _print_findings(self, out: Console) -> None:
+        rows = [[CODES[code].severity, code, CODES[code].text, f"{n:,}"] for code, n in self.codes.most_common()]
+        findings = table("Findings", ["severity", "code", "meaning"], ["messages"], rows)
+        print_fitted(out, findings, Fit(cut_end=("meaning",)))
+
+        by_receiver: Counter[tuple[str, ...]] = Counter()
+        for (code, _, destination), count in self.findings.items():
+            by_receiver[code, destination] += count
+        _print_findings_by(out, "pair", ["code", "from", "to"], self.findings)
+        _print_findings_by(out, "receiver", ["code", "receiver"], by_receiver)
+
+
+def _most_frequent_first(groups: dict[tuple[str, str], _Sizes]) -> list[tuple[tuple[str, str], _Sizes]]:
+    return sorted(groups.items(), key=lambda item: -item[1].count)
+
+
+def _print_findings_by(out: Console, noun: str, titles: list[str], counts: Counter[tuple[str, ...]]) -> None:
+    ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
+    print_fitted(out, table(f"Findings by {noun}", titles, ["messages"], _rows(ordered, f"{noun}s")))
 
 
 def _rows(counts: Sequence[tuple[tuple[str, ...], int]], plural: str) -> list[list[str]]:

@@ -43,12 +43,14 @@ def print_table(
     Empty text columns are left out, except for the first. In a narrow terminal, the table shrinks as ``fit`` allows. In
     a file or a pipe, a table wider than WIDEST has each row's text cells stacked in the first column.
     """
-    used = [column for column in range(len(words)) if not column or any(row[column] for row in rows)]
+    has_content = [any(row[column] for row in rows) for column in range(len(words))]
+    used = [column for column in range(len(words)) if column == 0 or has_content[column]]
     rows = [[*(row[column] for column in used), *row[len(words) :]] for row in rows]
     words = [words[column] for column in used]
     numbers = _break_titles(numbers)
     shown = table(title, words, numbers, rows)
-    if _widen_console(shown, out):
+    overflow = _widen_console(shown, out)
+    if overflow:
         stacked = []
         for row in rows:
             others = zip(words[1:], row[1:], strict=False)
@@ -64,10 +66,11 @@ def print_lines(
     """Print a table like ``print_table``, but shorten the names in the first column instead of stacking cells."""
     numbers = _break_titles(numbers)
     shown = table(title, words, numbers, rows)
-    if _widen_console(shown, out):
-        missing = _widen_console(table(title, words, numbers, rows, pad=0), out)
+    overflow = _widen_console(shown, out)
+    if overflow:
+        overflow = _widen_console(table(title, words, numbers, rows, pad=0), out)
         longest = max((len(row[0]) for row in rows), default=0)
-        names = short_names([row[0] for row in rows], max(SHORTEST_NAME, longest - missing))
+        names = short_names([row[0] for row in rows], max(SHORTEST_NAME, longest - overflow))
         shown = table(title, words, numbers, [[names[row[0]], *row[1:]] for row in rows], pad=0)
     print_fitted(out, shown, fit)
 

@@ -81,88 +81,151 @@ def full_width(table: Table, out: Console) -> int:
 
 
 class _NarrowTable:
-    """A table with the columns and widths that fit a terminal."""
+    """Lays out and prints a table that is too wide for the terminal. Columns are identified by their titles."""
 
     def __init__(self, out: Console, table: Table, fit: Fit) -> None:
-        self.out, self.table, self.fit = out, table, fit
-        self.columns = {str(each.header).replace("_\n", "_").replace("\n", " "): each for each in table.columns}
-        """The columns by their titles in one line."""
-        cells = zip(*(map(str, column.cells) for column in table.columns), strict=True)
-        self.rows = [dict(zip(self.columns, row, strict=True)) for row in cells]
-        self.long = [title for title in self.columns if title in (*fit.cut_end, *fit.cut_middle)]
+        self.out = out
+        self.table = table
+        self.fit = fit
+        self.columns = {_one_line_title(str(column.header)): column for column in table.columns}
+        cells_by_column = [map(str, column.cells) for column in table.columns]
+        self.rows = [dict(zip(self.columns, cells, strict=True)) for cells in zip(*cells_by_column, strict=True)]
+        self.truncatable = [title for title in self.columns if title in (*fit.cut_end, *fit.cut_middle)]
+
+        # Start with every optional column hidden, make the others fit, and then bring back what there is room for.
         self.hidden = [title for title in fit.optional if title in self.columns]
-        self.heading: list[str] = []
-        """The titles of the first columns, if their cells are a heading above the rows that share them."""
-        for title in [title for title in self.columns if title not in self.hidden][:-1]:
-            if title in self.long or self._room(self._widths(SHORTEST_TEXT)) >= 0:
+        self.heading_columns: list[str] = []
+        self._move_columns_to_headings()
+        self._restore_optional_columns()
+
+    def _move_columns_to_headings(self) -> None:
+        """Turn the leftmost columns into group headings until the rest fit, always keeping at least one column."""
+        required = [title for title in self.columns if title not in self.hidden]
+        for title in required[:-1]:
+            if title in self.truncatable or self._fits(self._widths(SHORTEST_TEXT)):
                 break
-            self.heading.append(title)
+            self.heading_columns.append(title)
+
+    def _restore_optional_columns(self) -> None:
+        """Try each hidden column, the most important first, and keep it if the table still fits."""
         for title in self.hidden.copy():
             self.hidden.remove(title)
-            if self._room(self._widths(COMFORTABLE_WIDTH)) < 0:
+            if not self._fits(self._widths(COMFORTABLE_WIDTH)):
                 self.hidden.append(title)
 
     def _shown_rows(self) -> list[Row]:
-        """Return the rows, with the cells that speak for hidden columns."""
+        """Return the rows, with ``Fit.if_hidden`` applied for the columns that are currently hidden."""
         rows = self.rows
-        for title, replace in self.fit.if_hidden.items():
+        for title, replacement_cells in self.fit.if_hidden.items():
             if title in self.hidden:
-                rows = [row | replace(row) for row in rows]
+                rows = [row | replacement_cells(row) for row in rows]
         return rows
 
-    def _header(self, title: str) -> list[str]:
+    def _header_lines(self, title: str) -> list[str]:
         return str(self.columns[title].header).split("\n")
 
-    def _widths(self, longest: int) -> dict[str, int]:
-        """Return the width of each column that is shown, if long texts are cut at ``longest``."""
+    def _widths(self, truncate_at: int) -> dict[str, int]:
+        """Return the width of each visible column, with the truncatable ones limited to ``truncate_at``."""
         rows = self._shown_rows()
-        widths = {
-            title: max(map(_display_width, [*self._header(title), *(row[title] for row in rows)]))
-            for title in self.columns
-            if title not in (*self.hidden, *self.heading)
-        }
-        return {title: min(width, longest) if title in self.long else width for title, width in widths.items()}
+        widths = {}
+        for title in self.columns:
+            if title in self.hidden or title in self.heading_columns:
+                continue
+            cells = self._header_lines(title) + [row[title] for row in rows]
+            width = max(map(_display_width, cells))
+            widths[title] = min(width, truncate_at) if title in self.truncatable else width
+        return widths
 
-    def _room(self, widths: Mapping[str, int]) -> int:
-        """Return what is left of a line with one blank before each column; a negative number if it is too long."""
-        indent = 2 if self.heading else 0
+    def _spare_width(self, widths: Mapping[str, int]) -> int:
+        """Return the room left on a line that has one space before each column. It's negative if the line overflows."""
+        indent = 2 if self.heading_columns else 0
         return self.out.width - sum(widths.values()) - len(widths) - indent
 
-    def _line(self, row: Row, widths: Mapping[str, int]) -> str:
+    def _fits(self, widths: Mapping[str, int]) -> bool:
+        return self._spare_width(widths) >= 0
+
+    def _final_widths(self) -> dict[str, int]:
+        """Return the column widths, after narrowing the widest truncatable column until the table fits, if it can."""
+        widths = self._widths(max(self.out.width, SHORTEST_TEXT))
+        while not self._fits(widths):
+            candidates = [title for title in self.truncatable if widths.get(title, 0) > SHORTEST_TEXT]
+            if not candidates:
+                break
+            widest = max(candidates, key=lambda title: widths[title])
+            widths[widest] -= 1
+        return widths
+
+    def _format_row(self, row: Row, widths: Mapping[str, int]) -> str:
         cells = []
         for title, width in widths.items():
             cell = cut(row[title], width, keep_end=title in self.fit.cut_middle)
-            blanks = " " * (width - _display_width(cell))
-            cells.append(blanks + cell if self.columns[title].justify == "right" else cell + blanks)
-        gap = "  " if self._room(widths) >= len(widths) else " "
-        return f"{'   ' if self.heading else ' '}{gap.join(cells)}"
+            padding = " " * (width - _display_width(cell))
+            if self.columns[title].justify == "right":
+                cells.append(padding + cell)
+            else:
+                cells.append(cell + padding)
+        has_room_for_wide_gaps = self._spare_width(widths) >= len(widths)
+        gap = "  " if has_room_for_wide_gaps else " "
+        margin = "   " if self.heading_columns else " "
+        return margin + gap.join(cells)
 
-    def print(self) -> None:
-        """Print the table, and below it what was given up."""
-        whole, widths = self._widths(sys.maxsize), self._widths(max(self.out.width, SHORTEST_TEXT))
-        while self._room(widths) < 0 and (wide := [each for each in self.long if widths.get(each, 0) > SHORTEST_TEXT]):
-            widths[max(wide, key=widths.__getitem__)] -= 1
-        self.out.print(self.table.title, style="italic", end="\n\n")
-        if self.heading:
-            self.out.print(f" {', '.join(self.heading)}", style="bold")
-        height = max(len(self._header(title)) for title in widths)
-        for number in range(-height, 0):
-            line = self._line({title: ([""] * height + self._header(title))[number] for title in widths}, widths)
-            self.out.print(line.rstrip(), style="bold", soft_wrap=True)
-        lines = [" " + ("-" if self.out.options.ascii_only else "─") * (min(len(line), self.out.width) - 1)]
-        for heading, rows in groupby(self._shown_rows(), lambda row: "  ".join(row[each] for each in self.heading)):
-            lines += [f" {heading}"] if self.heading else []
-            lines += [self._line(row, widths).rstrip() for row in rows]
-        self.out.print("\n".join(lines), end="\n\n", soft_wrap=True)
+    def _format_header(self, widths: Mapping[str, int]) -> list[str]:
+        """Return the lines of the header. Titles that have fewer lines than the others are aligned at the bottom."""
+        height = max(len(self._header_lines(title)) for title in widths)
+        rows = [dict.fromkeys(widths, "") for _ in range(height)]
+        for title in widths:
+            lines = self._header_lines(title)
+            for row, line in zip(rows[-len(lines) :], lines, strict=True):
+                row[title] = line
+        return [self._format_row(row, widths) for row in rows]
+
+    def _format_body(self, widths: Mapping[str, int]) -> list[str]:
+        def heading_of(row: Row) -> str:
+            return "  ".join(row[title] for title in self.heading_columns)
+
+        lines = []
+        for heading, rows in groupby(self._shown_rows(), heading_of):
+            if self.heading_columns:
+                lines.append(f" {heading}")
+            lines += [self._format_row(row, widths).rstrip() for row in rows]
+        return lines
+
+    def _describe_losses(self, widths: Mapping[str, int], lines: list[str]) -> str:
+        """Return what the reader is missing, such as "2 columns are hidden", or "" if the table is complete."""
         losses = []
         if self.hidden:
             losses.append(f"{counted(len(self.hidden), 'column is', 'columns are')} hidden")
-        if widths != whole:
+        if widths != self._widths(sys.maxsize):
             losses.append("text is truncated")
-        if losses or max(map(_display_width, lines)) > self.out.width:
-            what = " and ".join(losses).capitalize() if losses else "Rows are wrapped"
+        if losses:
+            return " and ".join(losses).capitalize()
+        if max(map(_display_width, lines)) > self.out.width:
+            return "Rows are wrapped"
+        return ""
+
+    def print(self) -> None:
+        """Print the table, followed by a note if anything had to be left out."""
+        widths = self._final_widths()
+        self.out.print(self.table.title, style="italic", end="\n\n")
+        if self.heading_columns:
+            self.out.print(f" {', '.join(self.heading_columns)}", style="bold")
+        header = self._format_header(widths)
+        for line in header:
+            self.out.print(line.rstrip(), style="bold", soft_wrap=True)
+
+        dash = "-" if self.out.options.ascii_only else "─"
+        table_width = min(len(header[-1]), self.out.width)
+        lines = [" " + dash * (table_width - 1), *self._format_body(widths)]
+        self.out.print("\n".join(lines), end="\n\n", soft_wrap=True)
+
+        if losses := self._describe_losses(widths, lines):
             redirection = "2>&1 " if self.out.stderr else ""
-            self.out.print(f"{what}. For the full table, add {redirection}{PAGER}", style="dim", end="\n\n")
+            self.out.print(f"{losses}. For the full table, add {redirection}{PAGER}", style="dim", end="\n\n")
+
+
+def _one_line_title(header: str) -> str:
+    """Undo the line breaks that tables.py puts in headers, to get the title by which a ``Fit`` knows the column."""
+    return header.replace("_\n", "_").replace("\n", " ")
 
 
 def _display_width(text: str) -> int:
@@ -180,9 +243,12 @@ def cut(text: str, width: int, *, keep_end: bool = False) -> str:
         return text
     from rich.cells import set_cell_size
 
-    mark = "…" if (sys.stdout.encoding or "").lower().startswith("utf") else "..."
-    end = width // 3 if keep_end else 0
-    return f"{set_cell_size(text, width - end - len(mark))}{mark}{set_cell_size(text[::-1], end)[::-1]}"
+    is_unicode = (sys.stdout.encoding or "").lower().startswith("utf")
+    ellipsis = "…" if is_unicode else "..."
+    tail_width = width // 3 if keep_end else 0
+    head = set_cell_size(text, width - tail_width - len(ellipsis))
+    tail = set_cell_size(text[::-1], tail_width)[::-1]  # reversed, because Rich can only crop on the right
+    return head + ellipsis + tail
 
 
 def terminal_width() -> int:
@@ -191,19 +257,25 @@ def terminal_width() -> int:
 
 
 def wrapped(line: str, width: int, indent: int) -> str:
-    """Return a line broken at blanks to fit ``width`` columns, and with ``indent`` blanks after each break.
+    """Wrap ``line`` at spaces to fit ``width``, and indent the continuation lines. A width of 0 disables wrapping.
 
-    Words stay whole, and the codes of colours take no room. With a ``width`` of 0 the line is not broken.
+    Unlike ``textwrap``, this knows that colour codes take up no room, and that some characters take two cells.
     """
-    if not width or (len(line) <= width and line.isascii()):
+    if not width:
         return line
-    parts, used = [], 0
-    for blanks, word in re.findall(r"( *)([^ ]+|$)", line):
-        size = _display_width(_COLOUR_CODE.sub("", word))
-        if word and used > indent and used + len(blanks) + size > width:
-            parts.append(f"\n{' ' * indent}{word}")
-            used = indent + size
-        elif word:
-            parts.append(blanks + word)
-            used += len(blanks) + size
+    if len(line) <= width and line.isascii():
+        return line
+    parts = []
+    position = 0
+    for spaces, word in re.findall(r"( *)([^ ]+|$)", line):
+        if not word:
+            continue
+        word_width = _display_width(_COLOUR_CODE.sub("", word))
+        end = position + len(spaces) + word_width
+        if end > width and position > indent:  # at or before the indent, a new line would gain no room
+            parts.append("\n" + " " * indent + word)
+            position = indent + word_width
+        else:
+            parts.append(spaces + word)
+            position = end
     return "".join(parts)

@@ -42,7 +42,8 @@ def closing_lines(source: LiveSource) -> list[str]:
 
 def nothing_seen(source: LiveSource) -> str:
     """Return the line to print if a live capture had no message. It names options that may help."""
-    line, ports = f"no chitchat messages on {source.place}", ", ".join(map(str, sorted(source.settings.ports)))
+    line = f"no chitchat messages on {source.place}"
+    ports = ", ".join(map(str, sorted(source.settings.ports)))
     if not ports:
         return f"{line} among {counted(source.counters.datagrams, 'UDP datagram')}"
     advice = "use --port for another port, or --any-port for all ports"

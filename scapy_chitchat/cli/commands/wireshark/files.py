@@ -54,8 +54,9 @@ class PluginFolder:
         """
         folders = [self.path(found)] if self.folder or self.everyone else found.personal_folders
         paths = [path for folder in folders for path in dissectors(folder)]
-        if other := next((path for path in paths if not (force or is_dissector(path))), None):
-            raise CommandFailed(f"{other} is not scapy-chitchat's dissector; move it elsewhere, or add --force")
+        for path in paths:
+            if not force and not is_dissector(path):
+                raise CommandFailed(f"{path} is not scapy-chitchat's dissector; move it elsewhere, or add --force")
         return paths
 
 
@@ -96,7 +97,10 @@ def remove(path: Path) -> None:
 
 def status_stream(*outputs: Path | None) -> TextIO:
     """Return the stream for status messages: standard output, unless one of the ``outputs`` is already going there."""
-    return sys.stderr if any(path and is_same(path, sys.stdout) for path in outputs) else sys.stdout
+    for path in outputs:
+        if path and is_same(path, sys.stdout):
+            return sys.stderr
+    return sys.stdout
 
 
 def not_ours(path: object) -> CommandFailed:

@@ -41,7 +41,8 @@ class LayerOptions:
         named: dict[str, list[int]] = {"udp": [], "tcp": []}
         for port in self.port:
             number, _, transport = port.partition("/")
-            if not number.isdigit() or not 0 < int(number) < 65536 or transport not in ("", *named):
+            is_valid_number = number.isdigit() and 0 < int(number) < 65536
+            if not is_valid_number or transport not in ("", *named):
                 raise WrongUsage(f"--port {port}: expected a port from 1 to 65535, or PORT/tcp")
             named[transport or "udp"].append(int(number))
         return Ports(named["udp"], named["tcp"])

@@ -54,15 +54,8 @@ def install(
         print(f"{path} {write_ours(path, text, force)}")
     custom = place.folder is not None
     for path in present:
-        if path in files:
-            continue
-        if path.suffix == ".lua":
-            remove(path)
-            print(f"{path} removed: only one copy is needed")
-        elif not compiled and not custom and setup.retire(path):  # tshark may not read the folder of --folder
-            print(f"{path} removed: tshark now loads the Lua dissector")
-        elif not compiled:
-            print(f"{path} is still in use because tshark did not load the Lua dissector; remove this file to switch")
+        if path not in files:
+            _remove_leftover(path, compiled=compiled, custom=custom)
     if not custom:
         for path in setup.rivals(found, folder):
             print(f"{path} is also loaded, but Wireshark can only use one copy of the dissector; remove this one")
@@ -72,7 +65,8 @@ def install(
         rules = found.configuration / setup.COLOURS_NAME
         print(f"{rules} {write_ours(rules, profiles.marked(profiles.colour_rules()), force)}")
         print("To use the rules, open View > Coloring Rules in Wireshark and import that file.")
-    print("\n".join(_how_to_check([*files][-1], custom=custom)))
+    active = list(files)[-1]  # the C plugin if there is one, and otherwise the Lua script
+    print("\n".join(_how_to_check(active, custom=custom)))
     if filters:
         print("\n".join(filter_lines()))
     if compiled:
@@ -88,8 +82,25 @@ def install(
         )
 
 
+def _remove_leftover(path: Path, *, compiled: bool, custom: bool) -> None:
+    """Remove a dissector left by an earlier installation, if that's safe. ``custom`` means that --folder was used."""
+    if path.suffix == ".lua":
+        remove(path)
+        print(f"{path} removed: only one copy is needed")
+        return
+    if compiled:  # it's a plugin for another Wireshark version, or in another folder
+        return
+    # ``retire`` first checks that tshark loads the Lua dissector, which it may not do from a custom folder.
+    was_removed = False if custom else setup.retire(path)
+    if was_removed:
+        print(f"{path} removed: tshark now loads the Lua dissector")
+    else:
+        print(f"{path} is still in use because tshark did not load the Lua dissector; remove this file to switch")
+
+
 def _install_profile(found: setup.WiresharkFolders, force: bool) -> None:
-    target, changed = profiles.folder(found.configuration), profiles.changed(found.configuration)
+    target = profiles.folder(found.configuration)
+    changed = profiles.changed(found.configuration)
     if changed and not force:
         raise CommandFailed(
             f"{target} was not replaced because {', '.join(changed)} changed since it was installed; "
@@ -120,7 +131,8 @@ def _how_to_check(installed: Path, *, custom: bool) -> list[str]:
     uses_another = setup.is_loaded()
     if uses_another and not is_plugin:
         return ["tshark is using another copy of the dissector. Run `scapy-chitchat wireshark where` to find it."]
-    if hasattr(os, "geteuid") and os.geteuid() == 0 and installed.is_relative_to(Path.home()):
+    is_root = hasattr(os, "geteuid") and os.geteuid() == 0
+    if is_root and installed.is_relative_to(Path.home()):
         lines = [
             "tshark did not load the dissector, because it only reads the global plugin folder when run as root. "
             "Install with --global, or run Wireshark as an ordinary user."

@@ -15,7 +15,8 @@ def uninstall(place: PluginFolder, force: Force = False) -> None:
     """Remove the dissector, the profile and the colouring rules. With ``force``, remove even modified files."""
     found = setup.folders()
     folder = place.path(found)
-    files, rules = place.dissectors(found, force), found.configuration / setup.COLOURS_NAME
+    files = place.dissectors(found, force)
+    rules = found.configuration / setup.COLOURS_NAME
     removed, kept = _remove_profile(found.configuration, force)
     if rules.is_file() and (force or profiles.is_as_written(rules)):
         files.append(rules)
@@ -32,7 +33,8 @@ def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[
 
     Return the paths that were removed, and lines that explain why anything was kept.
     """
-    target, changed = profiles.folder(configuration), profiles.changed(configuration)
+    target = profiles.folder(configuration)
+    changed = profiles.changed(configuration)
     if changed and not force:
         return [], [f"{target} kept: {', '.join(changed)} changed since it was installed; use --force to remove it"]
     if not target.exists():

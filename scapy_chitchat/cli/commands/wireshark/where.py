@@ -3,6 +3,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from pathlib import Path
+
 from scapy_chitchat.cli.declarations import Command
 from scapy_chitchat.wireshark import install as setup
 
@@ -13,16 +16,24 @@ def where() -> None:
     print(
         "plugin folders reported by tshark" if found.asked else "tshark not found; showing the default plugin folders"
     )
-    for title, folders in (
-        ("personal", found.personal_folders),
-        ("global", [found.everyone] if found.everyone else []),
-    ):
-        present = [path for folder in folders for path in setup.dissectors(folder)]
-        for target in present or [folder / setup.FILE_NAME for folder in folders[:1]]:
-            state = (
-                "not installed" if not target.exists() else "installed" if setup.is_dissector(target) else "not ours"
-            )
-            print(f"{title:9} {target} ({state})")
+    _print_dissectors("personal", found.personal_folders)
+    if found.everyone:
+        _print_dissectors("global", [found.everyone])
+
+
+def _print_dissectors(title: str, folders: Sequence[Path]) -> None:
+    """Print the dissectors in ``folders``, or, if there are none, where one would be installed."""
+    paths = [path for folder in folders for path in setup.dissectors(folder)]
+    if folders and not paths:
+        paths = [folders[0] / setup.FILE_NAME]
+    for path in paths:
+        if not path.exists():
+            state = "not installed"
+        elif setup.is_dissector(path):
+            state = "installed"
+        else:
+            state = "not ours"
+        print(f"{title:9} {path} ({state})")
 
 
 COMMAND = Command(
