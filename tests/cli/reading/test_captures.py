@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Progress reports and pipe detection in ``Sources``."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from scapy_chitchat.capture import Counters
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.cli.reading.captures import Sources
+from tests.support import PCAPS
+
+THREE = str(PCAPS / "v0-three-nodes.pcap")
+
+
+def test_the_progress_ends_with_the_size_of_the_files() -> None:
+    sources = Sources([THREE], Counters(), as_given=False, silent=True)
+    assert sum(1 for _ in sources.frames()) > 10
+    assert sources._bytes_read == os.path.getsize(THREE)
+
+
+def test_the_progress_is_shown_every_thousand_frames(tmp_path: Path) -> None:
+    reached: list[int] = []
+    frames = list(Sources([THREE], Counters(), as_given=False, silent=True).frames())
+    with CaptureWriter(str(tmp_path / "a.pcap"), 1) as written:
+        for number in range(2100):
+            written.frame(frames[number % len(frames)])
+    sources = Sources([str(tmp_path / "a.pcap")], Counters(), as_given=False, silent=True)
+    sources.show_progress = reached.append
+    assert sum(1 for _ in sources.frames()) == 2100
+    assert len(reached) == 2
+    assert 0 < reached[0] < reached[1]
+
+
+def test_standard_input_is_no_file() -> None:
+    assert [Sources([path], Counters(), as_given=False, silent=True).has_pipes is False for path in (THREE, "-")] == [
+        True,
+        False,
+    ]
