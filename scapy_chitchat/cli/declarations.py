@@ -44,7 +44,7 @@ class Option:
     parser: Callable[[str], Any] | None = None
     """Converts the user's string, and may raise ValueError or WrongUsage. The default is the option's type."""
     callback: Callable[[Any], Any] | None = None
-    """Converts the string that the user typed. May raise ValueError or WrongUsage. Defaults to the option type."""
+    """Checks the converted value, and returns what the command receives. May raise ValueError or WrongUsage."""
     autocompletion: Callable[[], list[str]] | None = None
     show_default: bool = True
     former: str = ""
