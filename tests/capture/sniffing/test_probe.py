@@ -46,7 +46,7 @@ def test_only_a_probe_tells_what_was_set_before(lab: Lab, nodes) -> None:
     asking = lab.start("diagnose", f"-i lo --seconds 15 {PROBE}")
     assert asking.process.wait(60) == 3
     assert "sent the keys of 3 nodes" in asking.said
-    assert "indexer-0 and searcher-0 gossip, but have been NOT_READY" in asking.said
+    assert "indexer-0 and searcher-0 are gossiping but have been NOT_READY" in asking.said
     assert "since before the capture" in " ".join(asking.said.split())
 
 
