@@ -28,7 +28,7 @@ def address_bytes(text: str) -> bytes:
 
 
 def split_address(text: str) -> tuple[str, int | None]:
-    """Return the address and the port in a text such as ``[::1]:7280``; the port is None if the text has none.
+    """Split a string such as ``[::1]:7280`` into its address and its port, which is None if there isn't one.
 
     Raises ValueError if the port is not a number up to 65535.
     """
@@ -43,7 +43,7 @@ def split_address(text: str) -> tuple[str, int | None]:
 
 @lru_cache(maxsize=8192)
 def join_address(ip: str, port: int) -> str:
-    """Return address and port as one text, such as ``[::1]:7280``."""
+    """Join an address and a port into a string such as ``[::1]:7280``."""
     return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
 

@@ -27,7 +27,9 @@ _IPV6 = rf"{_BEFORE}(?:[0-9a-fA-F]{{0,4}}:){{2,7}}[0-9a-fA-F.]+(?:%\w+)?{_AFTER}
 # dashed IP address, and a Docker container ID that happens to have only digits.
 _NAME = r"(?:(?=[\d_.-]{0,252}[A-Za-z])\w[\w.-]{0,252}|\d{1,3}(?:-\d{1,3}){3}|\d{12})"
 
-_IP = re.compile(f"{_IPV4}|{_IPV6}", re.ASCII)
+# Patterns that find hosts
+_IP = re.compile(f"{_IPV4}|{_IPV6}", re.ASCII)  # 10.0.0.1 or fd00::1
+# The host in postgres://user@db.example.com/orders
 _URL_HOST = re.compile(rf"(?P<before>://{_USER})(?P<host>(?!\w+://)[\w.-]+)", re.ASCII)
 # gRPC puts the host where other URLs have their path: dns:///HOST, dns://RESOLVER/HOST or dns:HOST:PORT
 _GRPC_HOST = re.compile(
@@ -35,14 +37,18 @@ _GRPC_HOST = re.compile(
     r"(?P<host>[\w.-]+)",
     re.ASCII,
 )
+# The name in db.example.com:5432
 _NAME_WITH_PORT = re.compile(rf"{_BEFORE}(?P<name>{_NAME})(?=:(?P<port>{_PORT}){_AFTER})", re.ASCII)
-_HOST_FIELD = re.compile(rf'(?P<start>{HOST_KEY}": ?")(?P<value>[^"]*)')
+_HOST_FIELD = re.compile(rf'(?P<start>{HOST_KEY}": ?")(?P<value>[^"]*)')  # "host": "db" in JSON
 # Outside of a URL, what comes before an "@" may be the host, as in db.example.com@zone-a. So a login has no dots.
 _LOGIN = rf"(?:[\w-]+(?::[^\s/@]*)?@(?={_NAME}|{_IPV4}))?"
 _LEADING_HOST = re.compile(
     rf"\A(?![\w+.-]+://|unix:(?!\d+$))(?P<before>dns:(?=[A-Za-z])|{_LOGIN})(?P<host>[A-Za-z0-9_.-][\w.-]*)"
 )
+"""Matches the db in ``db:5432`` or ``admin@db``, at the start of a value that isn't a URL or a Unix socket."""
 _ONLY_A_HOST = re.compile(rf"(?:[\w.:-]+@|dns:)?{_NAME}(?::\d+)?")
+
+# Patterns that tell hosts from things that only look like them
 _QUANTITY = re.compile(r"(?i)\d+(?:\.\d+)?(?:[kmgtp]i?b?|b|[num]?s|min|h|d)")
 """Matches the value of a setting such as mem_per_host=16GiB."""
 _ENDS_IN_HOST_KEY = re.compile(f"{HOST_KEY}$")
@@ -69,11 +75,11 @@ _PLAIN_WORD = re.compile(r"(?![0-9a-f]{12}$)\d*[A-Za-z_]+|v[\d.]+")
 """Matches ``cpu``, ``1080p`` and ``v1.2``, but not a Docker container ID."""
 _OF_ADDRESSES = re.compile(r"(?i)host|addr|endpoint|ur[il]|peer|seed|server|broker|leader|listen|rpc|http|api|db")
 _SERVICE_PORTS = {80, 443, 2379, 3306, 4222, 5432, 5672, 6379, 7280, 7281, 8080, 8443, 9092, 9200, 11211, 27017, 50051}
-_NAT64 = IPv6Network("64:ff9b::/32")
+_NAT64 = IPv6Network("64:ff9b::/32")  # in a reserved range, but used to reach IPv4 hosts
 _CONTEXT = 40
 """How many characters before a possible host we search for a hint at what it is."""
 
-# each begins with a fixed character, which makes the search fast
+# Traces of an IPv4 address; a URL, IPv6 address or port; and a JSON field. A fixed first character makes them fast.
 _SIGNS = (
     re.compile(rb"\.\d{1,3}\.\d{1,3}\.\d"),
     re.compile(rb":(?://|:[0-9a-fA-F]|(?:[0-9a-fA-F]{1,4}:){4}|80|443|[1-9]\d{3})"),

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Asks Linux about network interfaces, by ioctl: /sys may show those of another network namespace."""
+"""Queries Linux's network interfaces. We use ioctl, because /sys may show another network namespace."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from contextlib import suppress
 
 _SIOCGIFFLAGS, _SIOCGIFHWADDR, _SIOCGIFMTU = 0x8913, 0x8927, 0x8921
 _IFF_RUNNING = 0x40
-_REQUEST = struct.Struct("@16s24x")
+_REQUEST = struct.Struct("@16s24x")  # struct ifreq: the interface's name, then the result at offset 16
 
 ETHERNET_HARDWARE, LOOPBACK_HARDWARE = 1, 772
 """Results of ``hardware``."""
@@ -49,7 +49,7 @@ def neighbours() -> set[bytes]:
 
 
 def _ask_kernel(name: str, request: int) -> bytes:
-    import fcntl  # which not every system has
+    import fcntl  # not available on Windows
 
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as requester:
         return fcntl.ioctl(requester, request, _REQUEST.pack(os.fsencode(name)))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Builds IP packets of datagrams, whole or in fragments, without Scapy, which would be too slow for a million."""
+"""Wraps datagrams in IP packets, fragmenting them if needed. Scapy would be too slow for millions of packets."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads from /proc how full the receive queues of this machine's UDP sockets are, and what Linux dropped there."""
+"""Reads from /proc how full the receive queues of this machine's UDP sockets are, and how many datagrams were lost."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from scapy_chitchat.net.udp import Address
 
 
 class Queue(NamedTuple):
-    """Counts for the receive queue of a UDP socket, or of several at one address: waiting bytes, dropped datagrams."""
+    """The state of a UDP socket's receive queue, or the combined state of several sockets at one address."""
 
     waiting: int
     """Bytes in the queue. The kernel adds about 768 to the size of each datagram."""
@@ -69,6 +69,6 @@ def _listed(table: Path, places: set[str]) -> list[_Socket]:
     found = []
     for line in lines:
         _, local, remote, _, queues, _, _, _, _, inode, *_, dropped = line.split()
-        if local in places and remote.endswith(":0000"):  # not connected: it receives from everybody
+        if local in places and remote.endswith(":0000"):  # a connected socket wouldn't receive from us
             found.append(_Socket(local, Queue(int(queues.partition(":")[2], 16), int(dropped)), int(inode)))
     return found

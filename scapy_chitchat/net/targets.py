@@ -21,7 +21,7 @@ class NoSuchHostError(Exception):
 
 
 def split_target(target: str, default_port: int) -> tuple[str, int]:
-    """Return host and port of ``HOST:PORT``, ``[IPV6]:PORT`` or a host alone. Raises TargetError for other texts."""
+    """Split ``HOST:PORT``, ``[IPV6]:PORT`` or a bare host into host and port. Raises TargetError if it is invalid."""
     try:
         host, port = split_address(target)
     except ValueError as error:
@@ -51,7 +51,7 @@ def addresses_of(target: str, default_port: int, *, allow_remote: bool = False) 
 def address_of(target: str, default_port: int, *, allow_remote: bool = False) -> Address:
     """Return one result of ``addresses_of``, which has the same arguments and errors. IPv4 is preferred."""
     addresses = addresses_of(target, default_port, allow_remote=allow_remote)
-    return min(addresses, key=len)  # those of IPv4 have two items, those of IPv6 four
+    return min(addresses, key=len)  # IPv4 socket addresses have two items, and IPv6 ones have four
 
 
 def target_text(address: Address) -> str:
@@ -71,7 +71,8 @@ def is_here(address: Address) -> bool:
             probe.connect((host, 9, *address[2:]) if ip.version == 6 else (host, 9))  # with UDP, nothing is sent
         except OSError:
             return False
-        return ip_address(as_in_packets(probe.getsockname()[0])) == ip  # only its own packets have that source
+        # The kernel only picks the destination as the source address if it is one of our own.
+        return ip_address(as_in_packets(probe.getsockname()[0])) == ip
 
 
 def local_address(ip: str, port: int) -> Address | None:

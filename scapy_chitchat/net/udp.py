@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""UDP sockets for the conversation with one node."""
+"""UDP sockets for talking to one node."""
 
 from __future__ import annotations
 
@@ -79,8 +79,8 @@ def connected_to(address: Address) -> socket.socket:
         connected.connect(address)
         if connected.getsockname()[:2] != connected.getpeername()[:2]:
             return connected
-        # nobody listens there, and the system gave this socket the same port: it would receive its own datagrams;
-        # as long as it is open, the next one gets another port
+        # Nothing is listening there, and the system happened to give us that very port, so we would receive our own
+        # datagrams. Keeping this socket open forces the next one onto a different port.
         other = connected_to(address)
     except OSError:
         connected.close()
@@ -101,14 +101,14 @@ def udp_socket(family: int) -> socket.socket:
 
 
 IP_RECVERR, IPV6_RECVERR = 11, 25
-"""Options of Linux: a socket that is not connected also gets an error if nobody listens at the target."""
+"""Linux socket options that report a closed port even on an unconnected socket."""
 
 
 class Line:
     """A UDP socket that sends to one address and receives answers from any address. Receiving never blocks.
 
-    A node that listens at all addresses of its machine may answer from another one than was asked. On systems other
-    than Linux, such answers are not received.
+    A node that listens on all of its machine's addresses may answer from a different one than we sent to. Such answers
+    are only received on Linux.
     """
 
     def __init__(self, address: Address) -> None:
@@ -144,7 +144,7 @@ class Line:
             return None
         except OSError as error:
             self._forget_errors()
-            if error.errno == errno.EMSGSIZE:  # a smaller MTU on the way has become known: what comes next is cut to it
+            if error.errno == errno.EMSGSIZE:  # the path MTU has shrunk, and later datagrams will be fragmented to fit
                 return None
             raise
         return data, sender
@@ -174,7 +174,7 @@ class Line:
 def _unconnected(connected: socket.socket) -> socket.socket:
     """Close a connected socket. Return one that receives from every sender, at the same IP address and a new port."""
     own, peer = connected.getsockname(), connected.getpeername()
-    held = [connected]
+    held = [connected]  # rejected sockets stay open until the end, so that we don't get the same port again
     try:
         while True:
             opened = udp_socket(connected.family)
@@ -183,7 +183,7 @@ def _unconnected(connected: socket.socket) -> socket.socket:
             if connected.family == socket.AF_INET6:
                 opened.setsockopt(socket.IPPROTO_IPV6, IPV6_RECVERR, 1)
             opened.bind((own[0], 0, *own[2:]))
-            if opened.getsockname()[1] != peer[1]:
+            if opened.getsockname()[1] != peer[1]:  # otherwise we might receive our own datagrams
                 return held.pop()
     finally:
         for unused in held:

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""An answering machine: a made-up cluster's node, which real nodes can have as a seed.
+"""A Scapy answering machine that simulates a node, which real nodes can use as a seed.
 
-It is the other side of a probe: who takes it for a seed learns of its members. What comes is read as records and not as
-layers, which are for people to look at: a hostile message of 65 KB becomes a tree of layers in 20 seconds.
+It is the counterpart of a probe: any node that sends it a Syn learns about its members. Incoming messages are decoded
+as records rather than Scapy layers, because that is faster and a hostile message can contain a huge number of items.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class GossipSocket(SuperSocket):
 
 
 LARGEST_SYN = 1024 * 1024
-"""Bytes of a digest, decompressed, that is answered: more than 10,000 members."""
+"""We ignore a Syn whose digest decompresses to more bytes than this, which is enough for over 10,000 members."""
 
 
 class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names them)
@@ -126,14 +126,14 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
         if not (self.allow_remote or is_here((ip.src, 0))):
             return False
         if self._socket():
-            return True  # it listens where it listens
+            return True  # a socket only receives what is addressed to it
         if req == self._last:  # the loopback interface shows each packet twice: as it goes out, and as it comes in
             self._last = None
             return False
         self._last = req
         return join_address(ip.dst, req[UDP].dport) in {each.gossip_advertise_addr for each in self.cluster.members}
 
-    def make_reply(self, req: Packet) -> Any:  # a packet or None; Scapy's own type has no place for that
+    def make_reply(self, req: Packet) -> Any:  # Packet | None, but Scapy's signature doesn't allow None
         """Return the packet that answers a Syn, or None if a node would refuse the Syn."""
         ip = _ip(req)
         try:
@@ -188,7 +188,7 @@ def as_membership(described: Membership | JsonObject | str | bytes | Path) -> Me
 
 
 MTU = 1500
-"""Bytes of an IP packet above which a reply goes out as fragments."""
+"""Replies larger than this many bytes are sent as IP fragments."""
 
 
 def _fragments(reply: Packet) -> list[Packet]:

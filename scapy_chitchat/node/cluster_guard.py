@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Asks a node whether it belongs to a cluster.
 
-Only a Syn names its cluster, so only a Syn is answered with BadCluster. A node takes the members and keys in a SynAck
-or Ack of any cluster, and keeps them. Whoever sends those must therefore ask first.
+Only a Syn carries a cluster ID, so only a Syn can be rejected with BadCluster. A node accepts and keeps the members and
+keys in a SynAck or Ack from any cluster. So before sending those, we have to check the node's cluster ourselves.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class ClusterGuard:
     """Decides which clusters' SynAcks and Acks the node at one address may get. It asks the node once per cluster."""
 
     def __init__(self, address: Address, stated: str | None = None) -> None:
-        """``stated``: the node's cluster according to the user, which counts if the node does not answer."""
+        """``stated``: the node's cluster according to the user, which we trust if the node doesn't answer."""
         self.address = address
         self.cluster_id: str | None = None
         """The cluster that the node has confirmed."""
@@ -58,6 +58,7 @@ class ClusterGuard:
         """The answer to the Syn that ``has_stopped`` has sent."""
         self._stated = stated
         self._is_no_node = False
+        """True if something reads our Syns but never answers, like a test's sink. It is safe to send anything to it."""
 
     def allows(self, cluster_id: str | None) -> bool:
         """Return True if the node may get a SynAck or Ack of this cluster. None: the message's cluster is unknown."""
@@ -71,12 +72,12 @@ class ClusterGuard:
         answer = answer_to(self.address, cluster_id)
         if answer is None and answer_to(self.address, other_than(cluster_id), len(VERSIONS)) is None:
             self.is_silent = True
-            # A node of another cluster answers each Syn that it reads. A stalled one has not read them.
+            # A node answers every Syn from another cluster. If it is merely stalled, our Syns are still in its queue.
             queue = queue_at(self.address) if is_here(self.address) else None
             self._is_no_node = queue is not None and not queue.waiting and not self.others
             return
-        # A node that refuses another cluster but is silent to this one has a SynAck that fits no datagram (chitchat
-        # 0.9, lib.rs:140). It is asked again, because it may have just started or woken up.
+        # If a node rejects another cluster but doesn't answer for this one, its SynAck is too large for a datagram
+        # (chitchat 0.9, lib.rs:140). Or it has only just started or woken up, so ask once more.
         answer = answer or answer_to(self.address, cluster_id)
         if answer and type_of(answer) is MessageType.BadCluster:
             self.others.add(cluster_id)
@@ -84,12 +85,15 @@ class ClusterGuard:
             self.cluster_id, self.first_answer = cluster_id, answer or b""
 
     def has_stopped(self) -> bool:
-        """Return True if the node does not answer now. It may leave a large SynAck out, but never a BadCluster."""
+        """Query the node, and return True if it no longer answers.
+
+        A node may fail to send a large SynAck, so we also try to provoke a BadCluster.
+        """
         own = self.cluster_id or ""
         self.last_answer = answer_to(self.address, own)
         return not (self.last_answer or answer_to(self.address, other_than(own)))
 
 
 def other_than(cluster_id: str) -> str:
-    """Return the name of another cluster. A node that reads answers its Syns with a BadCluster, which always fits."""
+    """Return a different cluster ID. A working node always answers that with a BadCluster, which is small."""
     return f"not {cluster_id}"[:100]

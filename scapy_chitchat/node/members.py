@@ -7,8 +7,8 @@ Both use the same JSON, so the answering machine can repeat what a probe found o
         "gossip_advertise_addr": "127.0.0.1:7280", "heartbeat": 12, "last_gc_version": 0, "max_version": 3,
         "key_values": [{"key": "k", "value": "v", "version": 3, "status": "Set"}]}]}
 
-Of a member only node_id and gossip_advertise_addr are required; ``key_values`` may be an object of keys and values.
-``"format": "scapy-chitchat.cluster 1"`` may stand beside cluster_id, as ``probe --json`` writes it.
+A member only needs node_id and gossip_advertise_addr, and ``key_values`` can also be an object that maps keys to
+values. ``probe --json`` adds ``"format": "scapy-chitchat.cluster 1"`` next to cluster_id, which is optional.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from scapy_chitchat.util.file_formats import Format
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM, ProtocolVersion
 
 FORMAT = Format("scapy-chitchat.cluster", 1)
-"""The format of cluster files. One that names no format is of version 1."""
+"""The format of cluster files. A file that doesn't state its format is taken to be version 1."""
 
 
 class KeyValue(msgspec.Struct):
@@ -118,12 +118,12 @@ class Membership(msgspec.Struct):
 
 
 def _lacking(member: Member, known: NodeDigest | None) -> Iterator[DeltaItem]:
-    """Yield the operations that a node lacks about ``member``. ``known``: the member's entry in the node's digest."""
+    """Yield the changes to ``member`` that a node is missing. ``known``: the member's entry in that node's digest."""
     floor = known.max_version if known else 0
     if member.max_version <= floor:
         return
     if floor < member.last_gc_version:
-        floor = 0  # what the reader lacks has been collected: it is to drop its copy
+        floor = 0  # the node has missed deletions that were since garbage-collected, so it has to start over
     yield NodeOp(*member.chitchat_id, member.last_gc_version, floor)
     newer = sorted((key for key in member.keys if key.version > floor), key=lambda key: key.version)
     yield from (KeyValueOp(key.key, key.value, key.version, key.status) for key in newer)

@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Asks one node for everything that it knows: a probe.
+"""Probes a node: asks it for everything that it knows.
 
-A node answers a Syn without a digest with its own digest and as many key-values as fit into a datagram. The next
-questions have a digest that claims to know those, until nothing is missing. The probe never names itself: it becomes no
-member of the cluster (probe_answers.py explains why nothing else changes on the node).
+A node answers a Syn that has an empty digest with its own digest, and as many key-values as fit in a datagram. We then
+send a digest that lists what we have received, get the next batch, and repeat until nothing is missing. The probe never
+lists itself, so it doesn't become a member. probe_answers.py explains why nothing else changes on the node.
 
-Some nodes that know a lot answer no Syn, but other questions. Nodes of 0.13 that are set to V1 calculate with the space
-of a V1 message, and do not answer a Syn of V0, but one of V1. Nodes of 0.9 calculate with the digest in the question,
-and do not answer an empty one, but they answer a SynAck with an Ack, which has no digest.
+There are two ways to ask. A Syn is answered with a SynAck, which is the only way to get the node's digest. A SynAck is
+answered with an Ack, which has no digest and so has more room for key-values. We need both, and both protocol versions,
+because a node with a lot of state can build an answer that is too large to send:
+
+- A 0.13 node that is set to V1 budgets for a V1 message. It may not answer a V0 Syn, but does answer a V1 Syn.
+- A 0.9 node budgets for our digest instead of its own. It may not answer an empty Syn, but does answer a SynAck.
 """
 
 from __future__ import annotations
@@ -32,10 +35,10 @@ from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS, ProtocolVersion
 
 MAX_ANSWERS = 4096
-"""After so many answers, the probe ends: the node would send new members and keys for ever."""
+"""We give up after this many answers, in case the node keeps sending new members and keys forever."""
 
 MAX_FRUITLESS = 3
-"""After so many answers in a row without anything new, the probe ends."""
+"""How many answers in a row may contain nothing new before we give up."""
 
 MACOS_HINT = (
     "if the node runs on macOS, its answer may be larger than the sysctl net.inet.udp.maxdgram allows "
@@ -243,11 +246,11 @@ class _Probe:
             f"a node that has panicked doesn't answer at all; {MACOS_HINT}"
         )
 
-    # --- one question ---
+    # --- a single request ---
 
     def _exchange(self, *, by_syn: bool, tries: int = 0) -> _Told | None:
         """Send a Syn if ``by_syn``, or else a SynAck, up to ``tries`` times (0: ``self.tries``). Return the answer."""
-        ordered = sorted(self.versions, key=lambda version: version != self.version)
+        ordered = sorted(self.versions, key=lambda version: version != self.version)  # the last one that worked first
         for version in islice(cycle(ordered), tries or self.tries):
             message = self._ask(version, by_syn=by_syn)
             if message:

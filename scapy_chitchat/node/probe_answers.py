@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Combines what a node tells about its cluster in several answers.
+"""Pieces together a node's view of its cluster from several answers.
 
-An answer has only what fits into a datagram, and the state changes between two answers. Nodes combine the deltas of
-their peers in the same way: a section continues where the one before ended, or replaces the copy if deleted keys were
-collected in between.
+An answer only has what fits in a datagram, and the state can change between answers. We merge them the way a node
+merges deltas: a section either continues where the previous one ended or, if deleted keys were garbage-collected in the
+meantime, replaces our copy of the member.
 
-The next question has a digest that claims to know what was told. It must change nothing on the node. A heartbeat above
-the one that the node knows would be a sign of life, so all entries have heartbeat 0. The node would also add members
-that it does not know, so the digest only names members of the node's own last digest. These are known for certain: a
-node leaves out a dead member after half of the grace period, and forgets it at the end.
+Each request has a digest of what we have so far, and that digest must not change anything on the node. A higher
+heartbeat than the node knows would count as a sign of life, so we always send 0. The node would also add any member it
+doesn't know, so we only list those in its own latest digest. It can't have forgotten them yet: a node stops listing a
+dead member halfway through the grace period, and only forgets it at the end.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class ToldMember(Member):
 
 @dataclass
 class _KnownMember:
-    """A member of the cluster while answers about it arrive. ``member`` returns the result as a ToldMember."""
+    """What we know about a member so far. ``member`` converts it to the final result."""
 
     identity: ChitchatId
     first_heartbeat: int | None = None
@@ -62,14 +62,14 @@ class _KnownMember:
         return self.heartbeat - (self.first_heartbeat or 0)
 
     def take_entry(self, entry: NodeDigest) -> None:
-        if entry.max_version < self.told_up_to:  # it was started again, with the same generation_id
+        if entry.max_version < self.told_up_to:  # it has restarted with the same generation_id
             self._forget_key_values()
         if entry.max_version > self.max_version:
-            self.stuck = False  # perhaps what did not fit was overwritten
+            self.stuck = False  # the oversized value may have been overwritten
         self.heartbeat, self.max_version = entry.heartbeat, entry.max_version
         if self.first_heartbeat is None:
             self.first_heartbeat = entry.heartbeat
-        if entry.last_gc_version <= self.told_up_to:
+        if entry.last_gc_version <= self.told_up_to:  # otherwise we have missed deletions, and need a replacement
             self._collect(entry.last_gc_version)
 
     def is_replaced_by(self, opening: NodeOp) -> bool:
@@ -128,17 +128,17 @@ class _KnownMember:
 
     def request_entry(self) -> NodeDigest:
         """Return the member's entry in a digest that asks for more."""
-        # the entry pretends to know a key-value that is too large to be sent: the node then tells about other members
+        # For a stuck member, pretend that we have everything, so that the node moves on to the other members.
         claimed = self.max_version if self.stuck else self.told_up_to
         return NodeDigest(*self.identity, 0, self.last_gc_version, claimed)
 
 
 class CollectedAnswers:
-    """Collects what one node tells about the members of its cluster in several answers.
+    """Collects a node's answers into a list of members.
 
-    ``unnamed``: the node's address if it is link-local. A node that advertises it with a zone would add an entry
-    about itself as a second member, because digests have no zones. So requests leave that entry out, and the node
-    repeats its own keys in each answer. Only if these leave no room for anything new, requests name it after all.
+    ``unnamed``: the node's address, if it is link-local. Digests have no zones, so a node that advertises
+    one wouldn't recognize its own entry, and would add itself as a second member. We therefore leave that entry out of
+    our requests, at the cost of getting the node's own keys in every answer. We only list it if they fill the answer.
     """
 
     def __init__(self, unnamed: str = "") -> None:
@@ -172,8 +172,8 @@ class CollectedAnswers:
         return self._members.setdefault(id_of(part), _KnownMember(id_of(part)))
 
     def finds_stuck_member(self, message: SynAck | Ack) -> bool:
-        """Return True if an answer shows that a member's next key-value is too large to be sent, and remember that."""
-        # such an answer begins with a section without operations, though there was space for some
+        """Mark a member as stuck if an answer shows that its next key-value is too large. Return True if so."""
+        # Such an answer starts with an empty section, even though the whole datagram was still available.
         first = next(iter(sections(message.delta)), None)
         if first is None or first.changes or self._member(first.node).is_ahead_of(first.node):
             return False
@@ -182,11 +182,11 @@ class CollectedAnswers:
 
     @property
     def lacks_something(self) -> bool:
-        """True if the node has something that it has not told yet and that fits into a message."""
+        """True if the node has changes that we haven't received, and that are small enough to send."""
         return any(not (known.is_complete or known.stuck) for known in self._members.values())
 
     def digest(self) -> tuple[NodeDigest, ...]:
-        """Return the digest that asks the probed node for everything that it has not told yet."""
+        """Return the digest that asks the node for everything that we haven't received yet."""
         entries = (known.request_entry() for known in self._members.values())
         return tuple(entry for entry in entries if self._names_all or entry.gossip_advertise_addr != self._unnamed)
 

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Sends questions to a node and waits for the answers.
+"""Sends requests to a node and waits for the answers.
 
-Gossip has no transaction ids, so the caller decides for each datagram whether it is the answer. The questions change
-nothing on the node except its own heartbeat.
+Gossip has no transaction IDs, so the caller has to decide whether a datagram is the answer. The requests don't change
+anything on the node except its own heartbeat.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ Found = TypeVar("Found")
 
 
 def syn(version: int, cluster_id: str, digest: Iterable[NodeDigest] = ()) -> bytes:
-    """Return a Syn of this protocol version, as bytes. It asks for a node's digest and what ``digest`` lacks."""
+    """Encode a Syn, which asks a node for its digest and for the changes that ``digest`` is missing."""
     return encode(Syn(version, cluster_id=cluster_id, digest=tuple(digest)))
 
 
 def telling_nothing(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
-    """Return a SynAck without key-values, as bytes. It asks a node for the key-values that ``digest`` lacks.
+    """Encode a SynAck with an empty delta, which asks a node for the changes that ``digest`` is missing.
 
     The answer is an Ack. An Ack has no digest, so more key-values fit, and nodes send it even if a SynAck is too large
     for a datagram. Nodes do not check the cluster of a SynAck. ``version``: the protocol version.
@@ -45,7 +45,7 @@ def telling_nothing(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
 
 
 def risen(before: Iterable[NodeDigest], after: Iterable[NodeDigest]) -> list[ChitchatId]:
-    """Return the members whose heartbeat has risen between two answers of a node. The node itself is among them."""
+    """Return the members whose heartbeat increased between two answers from a node, which include the node itself."""
     heartbeats = {id_of(entry): entry.heartbeat for entry in before}
     return [id_of(entry) for entry in after if entry.heartbeat > heartbeats.get(id_of(entry), entry.heartbeat)]
 

@@ -8,7 +8,7 @@ from typing import Any, TypeAlias
 import msgspec
 
 JsonObject: TypeAlias = dict[str, Any]
-"""An object of JSON."""
+"""A JSON object."""
 
 
 class Record(msgspec.Struct, frozen=True, gc=False):
@@ -27,5 +27,5 @@ class Record(msgspec.Struct, frozen=True, gc=False):
 
 
 def as_in_json(value: Record | JsonObject) -> JsonObject:
-    """Return a record, or a dict that contains records, as an object of JSON."""
+    """Convert a record, or a dict that contains records, to a JSON-compatible dict."""
     return msgspec.json.decode(msgspec.json.encode(value), type=JsonObject)

@@ -45,15 +45,15 @@ class WireValue(NamedTuple):
 
     name: str
     kind: Literal["tag", "choice", "number", "text", "address", "counted", "stream"]
-    """The last two are lists: after their count, or in a compressed stream."""
+    """The last two are lists: "counted" is prefixed with its number of items, and "stream" is compressed."""
     size: int
-    """The bytes of a number, or of the length, IP version or count with which the value begins."""
+    """The size of a number, or of the length, IP version or count that the value starts with."""
     choices: type[IntEnum] | None = None
     refused_as: str = ""
     """The finding code for a number that is none of the ``choices``."""
 
     def end(self, data: bytes, pos: int) -> int:
-        """Return the offset after this value, which begins at ``pos`` and is no list."""
+        """Return the offset after this value, which starts at ``pos``. It must not be a list."""
         if self.kind == "text":
             return pos + 2 + (data[pos] | data[pos + 1] << 8)
         if self.kind == "address":

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds where values are in the bytes of a message or an item, by the table of values of its protocol version."""
+"""Finds the offsets of values in an encoded message or item, using the field descriptions in VALUES."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The digest and the delta of any message, and the sections of a delta.
+"""Accessors for the digest and delta of any message, and for the sections of a delta.
 
-A Node operation begins a section. The operations after it, up to the next one, are about its node.
+A *section* is a Node operation and the operations that follow it, up to the next one. They all apply to that node.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Section(msgspec.Struct, frozen=True, gc=False):
 
 
 def joined(delta: Iterable[Section]) -> tuple[DeltaItem, ...]:
-    """Return the operations of all sections in ``delta`` as one tuple, as a message has them."""
+    """Flatten sections into a delta. This is the inverse of ``sections``."""
     return tuple(op for section in delta for op in (section.node, *section.changes))
 
 

@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Sends captured messages again.
+"""Replays captured messages to a node, a file or a network interface.
 
 ``replay_captures`` does what the command ``replay --to`` does, with the same guards:
 
     result = replay_captures("prod.pcap", "127.0.0.1:7280", cluster_id="test", to_loopback=True, fill_gaps=True)
 
-Read runs.py first, which connects the parts. ``Messages`` reads captures, selects messages (``Choice``), changes them
-(``Rewriting``), and says when each is due (``Pace``). ``play`` sends them to a node (``ToNode``), into a file
-(``ToFile``) or to an interface (``ToInterface``). These parts send whatever they are given.
+Read runs.py first, because it connects the parts. ``Messages`` reads captures, selects messages (``Choice``), changes
+them (``Rewriting``), and works out when each one is due (``Pace``). ``play`` sends them through a *channel*: to a node
+(``ToNode``), a file (``ToFile``) or an interface (``ToInterface``).
+
+These parts send whatever they are given. runs.py adds the safety checks (guards.py) and, for a node, checks afterwards
+that everything arrived (verify.py). summary.py turns the outcome into text.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``replay_captures``: the command ``replay --to`` as a function. This module checks the arguments; runs.py works."""
+"""``replay_captures``, the Python equivalent of ``replay --to``. It checks its arguments and hands over to runs.py."""
 
 from __future__ import annotations
 
@@ -138,12 +138,12 @@ def _address(to: str, *, allow_remote: bool) -> Address:
 
 
 def _checked_rewriting(rewriting: Rewriting, cluster_id: str | None, *, fill_gaps: bool) -> Rewriting:
-    """Return a rewriting with the changes of the other arguments, and with its addresses as messages have them."""
+    """Return ``rewriting`` merged with the other arguments, with its addresses in canonical form."""
     check_type("rewriting", rewriting, Rewriting, "a Rewriting")
     cluster_id = rewriting.cluster_id if cluster_id is None else cluster_id
     if cluster_id is not None:
         check_type("cluster_id", cluster_id, str, "a string")
-        encode(Syn(cluster_id=cluster_id))  # its error names the field
+        encode(Syn(cluster_id=cluster_id))  # raises ValueError now, rather than mid-replay, if it can't be encoded
     if rewriting.version is not None:
         check_number("rewriting.version", rewriting.version, 0, max(ProtocolVersion).value, whole=True)
     check_number("rewriting.heartbeat_offset", rewriting.heartbeat_offset, -inf, whole=True)

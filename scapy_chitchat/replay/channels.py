@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The destinations of replayed messages: a node, a file, an interface."""
+"""The channels that take replayed messages to their destination: a node, a file or a network interface.
+
+UDP has no flow control, so sending as fast as possible can overflow a node's receive buffer. With ``window``,
+``ToNode`` adds up the buffer space that its messages need at worst, and only when that estimate reaches BUFFER_BUDGET
+does it check how much the node has read.
+"""
 
 from __future__ import annotations
 
@@ -24,29 +29,29 @@ from scapy_chitchat.util.waiting import wait_until_ready
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS
 
 LONGEST_SLEEP = 0.5
-"""Seconds. Ctrl-C may come just before a system call and is only noticed after it. A capture may also ask for a pause
-of centuries, which no system call accepts."""
+"""The longest single sleep, in seconds. A Ctrl-C that arrives just before a system call is only noticed after it, and a
+capture may ask for a pause of centuries, which no system call accepts."""
 
 
 ROOM = 128 * 1024
-"""Bytes, including the kernel's own, that may wait in a node's socket: Linux gives it 208 KiB by default."""
+"""How many bytes we let pile up in a node's socket, including overhead. Linux's default limit is 208 KiB."""
 
 SMALL = 768
-"""Bytes that the kernel needs for a small datagram. A large one takes up to twice its size."""
+"""The buffer space that the kernel needs for even a small datagram. A large one takes up to twice its size."""
 
 POLL_SECONDS = 0.001
 """Seconds between two checks of a full queue."""
 
 STUCK_SECONDS = 5.0
-"""Seconds after which a node that reads nothing is not waited for, until it answers again."""
+"""How long to wait for a node that isn't reading. After that, we don't wait for it again until it answers."""
 
 
 QUIET_SECONDS = 0.05
-"""Seconds without an answer after which a node on another machine has probably read everything."""
+"""If a remote node hasn't answered for this many seconds, we assume that it has read everything."""
 
 
 def _socket_address(address: Address | str) -> Address:
-    """Return HOST:PORT as a tuple. Channels have no guard, so the host may be any machine."""
+    """Return HOST:PORT as a tuple. Channels make no safety checks, so the host may be any machine."""
     return address_of(address, UDP_PORTS[0], allow_remote=True) if isinstance(address, str) else address
 
 
@@ -72,8 +77,8 @@ class ToNode:
         self._window = window
         self._address = self.socket.getpeername()
         self._is_here = is_here(self._address)
-        self._used = 0
-        self._stuck_at = -1  # the number of answers when the node was last waited for in vain
+        self._used = 0  # an upper estimate of the bytes waiting in the node's socket
+        self._stuck_at = -1  # the number of answers at the time we last gave up waiting for the node
         before = self._queue()
         self._dropped_before = before.dropped if before else 0
         self.tally = tally
@@ -109,7 +114,7 @@ class ToNode:
     def _wait_for_room(self, size: int) -> None:
         """Wait until the node's socket has room for ``size`` more bytes, but not longer than STUCK_SECONDS."""
         until = time.perf_counter() + STUCK_SECONDS
-        while self._used and self._used + size > ROOM:
+        while self._used and self._used + size > ROOM:  # an empty buffer always has room
             if time.perf_counter() >= until:
                 self._stuck_at = self.tally.answers.total()
                 break
@@ -171,7 +176,7 @@ class ToNode:
 
 
 _READ_ANSWERS_EVERY = 32
-"""Number of messages after which answers are read, even if there is no time to wait."""
+"""Answers are read after this many messages, even if we never have to wait."""
 
 
 class ToFile:
@@ -204,7 +209,7 @@ class ToFile:
 _BROADCAST = b"\xff" * 6
 
 LINK_SECONDS = 1.5
-"""Seconds to wait for a link: Linux notes that one is up at most a second later (net/core/link_watch.c)."""
+"""Seconds to wait for a link. Linux can take a second to notice that one is up (net/core/link_watch.c)."""
 
 ECHO_NANOSECONDS, ECHO_SLACK = 10**8, 1000
 """How much later than its sending a packet may be captured, and how much earlier, because timestamps are rounded."""
@@ -289,7 +294,10 @@ class ToInterface:
 
 
 def guard_of_listeners(rewriting: Rewriting) -> Callable[[Datagram, str | None], bool]:
-    """Return ``allows`` for ``Messages`` that go to an interface. It asks nodes that listen on this machine."""
+    """Return the ``allows`` callback of ``Messages`` for a replay to an interface.
+
+    Injected packets may reach a node on this machine. If one listens at a packet's destination, we check its cluster.
+    """
 
     @lru_cache(maxsize=4096)
     def guard_at(ip: str, port: int) -> ClusterGuard | None:

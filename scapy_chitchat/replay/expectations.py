@@ -27,6 +27,7 @@ class SentMember:
     """The highest heartbeat since the last section that could have reset the node's copy of the member."""
     last_gc_version: int = 0
     reached: int = 0
+    """The highest version that was sent."""
     keys: dict[str, KeyValueOp] = field(default_factory=dict)
 
     def take(self, section: Section) -> None:
@@ -78,6 +79,6 @@ class SelectedValues:
                     keys[op.key].contents.add(Content(op.value, op.status))
 
     def forget(self, keys: Iterable[tuple[ChitchatId, str]]) -> None:
-        """Stop expecting these keys, each of which comes with its member."""
+        """Stop expecting these keys, given as (member, key) pairs."""
         for member, key in keys:
             self.members[member].pop(key, None)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keeps a replay from making a node gossip to other machines, and from giving it another cluster's keys."""
+"""Safety checks: a replay must not make a node gossip with other machines, or give it another cluster's keys."""
 
 from __future__ import annotations
 
@@ -21,20 +21,20 @@ from scapy_chitchat.replay.selection import Selected, SkipError
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 
 NAMES_ELSEWHERE = "naming addresses beyond this machine's loopback"
-"""Why a message is skipped that would make a node gossip to another machine."""
+"""Skip reason: the message would make a node gossip with another machine."""
 
 UNREAD_BLOCK = "with a compressed block that cannot be checked for addresses"
-"""Why a message is skipped that our decoder cannot read to its end, although a node may."""
+"""Skip reason: we can't decompress the whole message, but a node might be able to."""
 
 NOT_ITS_CLUSTER = "not known to be of the node's cluster"
-"""Why a SynAck or Ack is skipped that could give a node the members and keys of another cluster."""
+"""Skip reason: the SynAck or Ack could give a node the members and keys of another cluster."""
 
 GUARD_REASONS = NAMES_ELSEWHERE, UNREAD_BLOCK, NOT_ITS_CLUSTER
-"""All reasons for which a guard skips a message."""
+"""All the reasons why a guard may skip a message."""
 
 
 class ReplayGuards:
-    """Checks selected messages, as they will be once rewritten. ``Messages`` explains the arguments."""
+    """Checks selected messages as they will look after rewriting. See ``Messages`` for the arguments."""
 
     def __init__(
         self,
@@ -54,11 +54,11 @@ class ReplayGuards:
 
     @property
     def held_back(self) -> set[ChitchatId]:
-        """The members that were only in messages which a guard has skipped."""
+        """The members that only appeared in messages that a guard skipped."""
         return self._stopped - self.passed
 
     def report_first_remote_value(self, report: Callable[[KeyValueOp], None]) -> None:
-        """Let ``report`` get the first key-value that passes with the address of another machine."""
+        """Call ``report`` with the first key-value that is let through although it has another machine's address."""
         self._on_remote_value = report
 
     def with_clusters(self, datagrams: Iterator[Datagram]) -> Iterable[tuple[Datagram, str | None]]:
@@ -81,7 +81,7 @@ class ReplayGuards:
             report(op)
 
     def _why_held_back(self, selected: Selected, nodes: list[ChitchatId], cluster_id: str | None) -> str:
-        """Return why a message that names these ``nodes`` must not be sent; empty if it may."""
+        """Return why a message about these ``nodes`` must not be sent, or an empty string if it is safe."""
         if (receiver := self._keep_to) is not None:
             if any_elsewhere(nodes, receiver):
                 return NAMES_ELSEWHERE

@@ -18,8 +18,8 @@ class Pace:
 
 
 SET_BACK = 10**9
-"""Nanoseconds. The clock was set back if a message is earlier than the one before by more than this. Otherwise the
-frames are only out of order."""
+"""If time goes backwards by more than this many nanoseconds, the capture's clock was set back. Smaller steps just mean
+that frames are out of order."""
 
 
 class Timetable:
@@ -32,7 +32,7 @@ class Timetable:
         self._last: int | None = None
 
     def new_capture(self) -> None:
-        """Prepare for the messages of another capture. The first of them is due at once."""
+        """Start on another capture, whose first message is due immediately."""
         self._last = None
 
     def due(self, captured_at: int) -> float:

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Sends each message of a replay through a channel when it is due.
 
-``play`` uses the times of the capture, not the gaps between messages, so that delays do not add up. It prepares
-messages before they are due, because encoding a message of 60 KB takes longer than many a gap.
+``play`` schedules each message from the start of the replay, not from the previous message, so that delays don't add
+up. It also prepares messages ahead of time, because encoding 60 KB often takes longer than the pause before it.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Channel(Protocol):
 
 
 LONG_PAUSE = 60.0
-"""Seconds above which a pause is reported."""
+"""Pauses longer than this many seconds are announced, so that the replay doesn't appear to hang."""
 
 
 def play(
@@ -64,7 +64,7 @@ def play(
     started = time.perf_counter()
     try:
         messages.read_ahead()
-        started = time.perf_counter()
+        started = time.perf_counter()  # reading ahead doesn't count as sending time
         source = iter(messages) if seconds == inf else _within(seconds, messages)
         # A file only records the due times. A subclass might do something else when it is asked to wait.
         never_waits = messages.pace.asap or type(channel) is ToFile
@@ -73,7 +73,7 @@ def play(
             channel.send(message)
             tally.sent[message.kind] += 1
             tally.bytes += len(message.data)
-            if is_live:  # the next message may be long in coming
+            if is_live:  # the next message may take a while, so read answers or flush the file now
                 channel.wait(0)
             if watch and number % _WATCH_EVERY == 0:
                 watch()
@@ -93,7 +93,7 @@ _CLOCK_TICK = max(time.get_clock_info("time").resolution, 1e-5)
 
 
 def _within(seconds: float, messages: Messages) -> Iterator[Outgoing]:
-    """Yield the messages that are read and due within ``seconds``. On Unix, a silent pipe ends in time, too."""
+    """Yield the messages that are read and due within ``seconds``. On Unix, this also stops waiting on an idle pipe."""
     end = messages.captures.deadline = time.perf_counter() + seconds
     with suppress(TimeIsUp):
         for message in messages:

@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds out whether a message would make a node send to other machines: nodes gossip to every address that they read.
+"""Checks whether a message would make a node contact other machines. A node gossips with every address it hears about.
 
-Only addresses of this machine's loopback are safe. Every other form may belong to somebody else: multicast and
-broadcast, an IPv4 address within an IPv6 one, a link-local one without its zone, and the unspecified one, which other
-systems treat differently than Linux does. This machine's own addresses on its networks are no exception, because a
-program there may be a member of a larger cluster. The only exception is the address of the node that reads the message.
+Only loopback addresses are safe. Anything else may reach somebody else: multicast and broadcast addresses, IPv4
+addresses embedded in IPv6 ones, link-local addresses without a zone, and the unspecified address, which other systems
+treat differently from Linux. Even this machine's own network addresses are unsafe, because a program listening there
+may belong to a larger cluster. The only exception is the address of the node that receives the message.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wire.stream import DISPUTED_ERROR
 
 LARGEST_DECODED = 1024 * 1024
-"""Bytes of a stream above which a hostile message is not decoded: that would take longer than the node needs."""
+"""We don't decompress more bytes than this, because a hostile message would take us longer than it takes the node."""
 
 
 def named_nodes(message: Message | None) -> list[ChitchatId]:
@@ -39,9 +39,9 @@ class HeardNodes(NamedTuple):
     """The nodes that a node learns of when it reads a message, and whether one may be on another machine."""
 
     nodes: Collection[ChitchatId]
-    """The nodes that the message contains; none if a node refuses the message."""
+    """The nodes that the message mentions. Empty if the message is invalid."""
     elsewhere: bool
-    """True if an address may be on another machine, even if only nodes of other versions read so far. Addresses in
+    """True if an address may be on another machine, even if only other chitchat versions would read it. Addresses in
     keys and values count too, because the node's application may connect to them."""
 
 
@@ -55,7 +55,7 @@ def names_elsewhere(data: bytes, own: str = "") -> bool:
 
 def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
     """Return the nodes that the node at ``reader_address`` learns of when it reads a message."""
-    try:
+    try:  # an outline is much cheaper than decoding, and is enough unless the keys or values may contain hosts
         parts = outline(data, LARGEST_DECODED)
         in_digest = parts.digest[0].heads if parts.digest else ()
         nodes: Collection[ChitchatId] = [*in_digest, *(subject(section, parts.version) for section in parts.delta)]
@@ -86,5 +86,5 @@ def tells_elsewhere(error: DecodeError, reader_address: str = "") -> bool:
 
 
 def node_may_read_on(error: DecodeError) -> bool:
-    """Return True if a node may decompress what our decoder could not, so that its addresses are unknown."""
+    """Return True if a node might decompress what we couldn't, and find addresses there that we haven't checked."""
     return error.code == "stream-limit" or (error.code == "bad-zstd" and DISPUTED_ERROR in error.reason)

@@ -13,7 +13,7 @@ from scapy_chitchat.records.sections import digest_of
 
 
 def digest_in(data: bytes | None) -> dict[ChitchatId, NodeDigest]:
-    """Return the digest entries of a node's answer by member; none if there is no answer that can be decoded."""
+    """Return the digest entries of a node's answer, by member. Empty if the answer is missing or invalid."""
     try:
         return {id_of(entry): entry for entry in digest_of(decode(data or b""))}
     except DecodeError:
@@ -23,8 +23,8 @@ def digest_in(data: bytes | None) -> dict[ChitchatId, NodeDigest]:
 def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answers: int) -> bool:
     """Ask a node twice, and return True if its answers prove a restart since ``first_answer``.
 
-    A node always lists itself, and raises its heartbeat with each Syn. So it has restarted if the first answer lacks
-    it, or if its heartbeat has risen by less than ``answers``, the number of Syns that it has answered since.
+    A node always lists itself, and increments its heartbeat for each Syn. So it has restarted if it is missing from the
+    first answer, or if its heartbeat has increased by less than ``answers``, the number of Syns it has answered since.
     """
     first, before, now = map(digest_in, (first_answer, answer_to(address, cluster_id), answer_to(address, cluster_id)))
 
@@ -34,5 +34,6 @@ def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answer
         was_reset = now[member].last_gc_version > first[member].last_gc_version  # by a message about the node itself
         return now[member].heartbeat < first[member].heartbeat + answers and not was_reset
 
-    candidates = risen(before.values(), now.values())  # another member's heartbeat may have arrived in between
+    # The node is among the members whose heartbeat just increased. We can't tell which, so all of them have to be new.
+    candidates = risen(before.values(), now.values())
     return bool(first and candidates) and all(map(is_new, candidates))

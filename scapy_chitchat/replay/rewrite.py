@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Rewrites messages so that another node accepts them.
 
-A message is decoded, changed as a record, and encoded as a node does, so that blocks, lengths and counts are right. A
-message without changes keeps its bytes.
+A message is decoded, changed as a record, and encoded the way a node would do it, so that its blocks, lengths and
+counts are right. A message that needs no changes keeps its original bytes.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class RewriteError(ValueError):
 
 
 class TooLargeError(RewriteError):
-    """The rewritten message does not fit a datagram."""
+    """The rewritten message is too large to fit in a datagram."""
 
 
 class LoopbackAddresses:
@@ -115,7 +115,7 @@ UNCHANGED = Rewriting()
 
 
 def with_loopback(rewriting: Rewriting, target: Address | None) -> Rewriting:
-    """Return a rewriting that also moves all other addresses to loopback, but not to that of the node ``target``."""
+    """Return a rewriting that also moves all unmapped addresses to loopback, avoiding the address of ``target``."""
     taken = {ip for ip, _ in map(split_address, rewriting.addresses.values())}
     if target:
         taken.add(str(target[0]))
@@ -123,13 +123,13 @@ def with_loopback(rewriting: Rewriting, target: Address | None) -> Rewriting:
 
 
 def parse_mapping(pairs: Iterable[str]) -> dict[str, str]:
-    """Return ``OLD=NEW`` texts as a mapping. Raises ValueError if a text has another form, or if OLD occurs twice."""
+    """Parse ``OLD=NEW`` strings into a dict. Raises ValueError if one is malformed, or if OLD occurs twice."""
     mapping: dict[str, str] = {}
     for pair in pairs:
         old, equals, new = pair.partition("=")
         if not (equals and old):
             raise ValueError(f"{pair!r} is not of the form OLD=NEW")
-        if re.search(r"(?<!\\),.*=", new):
+        if re.search(r"(?<!\\),.*=", new):  # a=b,c=d is probably meant as two mappings
             raise ValueError(
                 f"{pair} is ambiguous: repeat the option for several mappings, or write a comma in a name as \\,"
             )
@@ -141,14 +141,14 @@ def parse_mapping(pairs: Iterable[str]) -> dict[str, str]:
 
 
 def parse_address_mapping(pairs: Iterable[str]) -> dict[str, str]:
-    """Return ``OLD=NEW`` texts as a mapping of addresses, in the form of ``canonical_address``."""
+    """Parse ``OLD=NEW`` strings into a dict of canonical addresses."""
     return {canonical_address(old): canonical_address(new) for old, new in parse_mapping(pairs).items()}
 
 
 def canonical_address(text: str) -> str:
-    """Return an IP address, maybe with a port, in the form of decoded messages: ``::1`` for ``0:0::1``.
+    """Return an IP address, with or without a port, as decoded messages spell it: ``0:0::1`` becomes ``::1``.
 
-    Raises ValueError for other texts.
+    Raises ValueError for anything else.
     """
     ip, port = split_address(text)
     try:
@@ -159,7 +159,7 @@ def canonical_address(text: str) -> str:
 
 
 def new_generation_id(old: int) -> int:
-    """Return the present time as a generation_id, in the same unit as ``old``, such as seconds or milliseconds."""
+    """Return the current time as a generation_id. Its unit, from seconds to nanoseconds, is guessed from ``old``."""
     now = time.time_ns()
     for per_second, least in ((10**9, 10**17), (10**6, 10**14), (10**3, 10**11)):
         if old >= least:
@@ -168,13 +168,15 @@ def new_generation_id(old: int) -> int:
 
 
 class Rewriter:
-    """Rewrites messages, one after the other, as a ``Rewriting`` says."""
+    """Applies a ``Rewriting`` to a sequence of messages."""
 
     def __init__(self, rewriting: Rewriting) -> None:
         self.rewriting = rewriting
         self._heartbeat_offset = rewriting.heartbeat_offset
         self._shift: int | None = None
+        """What this pass adds to every generation_id. It is chosen when the first one is seen."""
         self._started = 0
+        """The previous pass's shift. Each pass must exceed it, even if the clock hasn't moved on."""
         self.changes_anything = bool(rewriting)
         self._endpoint = lru_cache(maxsize=4096)(rewriting.endpoint)
         self._new_ids: dict[ChitchatId, ChitchatId] = {}
@@ -185,7 +187,7 @@ class Rewriter:
         self._renames = bool(rewriting.nodes or rewriting.addresses or rewriting.loopback or rewriting.new_generation)
 
     def node_ids_instead(self) -> set[str]:
-        """Return the node_ids that have occurred if one that should be replaced is not among them; otherwise none."""
+        """Return the node IDs that we have seen, as suggestions, if one that the user wants to rename is missing."""
         return set() if self.unused.isdisjoint(self.rewriting.nodes) else self._node_ids
 
     def saw_packet(self, datagram: Datagram) -> None:
@@ -194,7 +196,7 @@ class Rewriter:
             self.unused -= {ip, join_address(ip, port)}
 
     def assign_addresses(self, datagram: Datagram, message: Message | None) -> None:
-        """Give the ends of a packet and the members in its message their loopback addresses, if they are to get any."""
+        """With ``loopback``, assign addresses to a packet's sender and receiver, and to the members in its message."""
         if self.rewriting.loopback:
             self._endpoint(datagram.source, datagram.source_port)
             self._endpoint(datagram.destination, datagram.destination_port)
@@ -273,7 +275,7 @@ class Rewriter:
         return new
 
     def _generation(self, generation_id: int) -> int:
-        """Return the new generation_id for an old one. All rise by the same number, which keeps their order."""
+        """Return the new generation_id for an old one. All are shifted by the same amount, to preserve their order."""
         if not self.rewriting.new_generation:
             return generation_id
         if self._shift is None:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A whole replay: its guards, the sending, and the result. The command and ``replay_captures`` both run these."""
+"""Runs a whole replay: sets up the guards, sends the messages and builds the result. Used by the CLI and the API."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class ReplayResult:
 
 @dataclass(frozen=True, kw_only=True)
 class ReplayPlan:
-    """What to send and when, wherever it goes. ``Messages`` explains the fields."""
+    """What to send and when, regardless of the destination. See ``Messages`` for the fields."""
 
     captures: CaptureSet
     reading: ReadingSettings
@@ -82,7 +82,7 @@ class ReplayPlan:
     skip_refused: bool
     allow_remote: bool
     warn: Callable[[str], None]
-    """Gets each warning that cannot wait for the result."""
+    """Called with each warning that can't wait until the replay has finished."""
 
     @property
     def reads_pipe_again(self) -> bool:
@@ -118,7 +118,7 @@ class ReplayPlan:
 
 
 class Replay:
-    """Messages, and the open channel to their destination. Call ``play``, and then ask for the result."""
+    """The messages and an open channel to their destination. Call ``play``, and then ``result``."""
 
     def __init__(self, messages: Messages, channel: Channel) -> None:
         self.messages = messages
@@ -130,7 +130,7 @@ class Replay:
     def play(
         self, seconds: float, watch: Callable[[], None] | None = None, pauses: Callable[[float], None] = lambda _: None
     ) -> None:
-        """Send the messages, as the function ``play`` does. An error of the network becomes a failure of the result."""
+        """Send the messages (see the ``play`` function). A network error isn't raised, but reported in the result."""
         try:
             play(self.messages, self.channel, watch=watch, pauses=pauses, seconds=seconds)
         except OSError as error:
@@ -143,7 +143,7 @@ class Replay:
         self._send_error = f"sending failed after {sent}: {error.strerror or error}; check the firewall and the route"
 
     def warnings(self) -> list[str]:
-        """Return what the user may not have expected. This is also right after an interruption."""
+        """Return the warnings so far. This also works after an interruption."""
         return [*notes(self.messages.captures.counters), *remarks(self.messages)]
 
     def result(self) -> ReplayResult:
@@ -164,7 +164,7 @@ def replay_to_interface(plan: ReplayPlan, interface: str) -> Replay:
 
 
 class NodeReplay(Replay):
-    """A replay to one node, which is asked for its cluster before, and for its state afterwards."""
+    """A replay to one node. We check the node's cluster beforehand, and its state afterwards."""
 
     def __init__(
         self,
@@ -175,7 +175,7 @@ class NodeReplay(Replay):
         window: bool = True,
         on_answer: Callable[[CapturedMessage], None] | None = None,
     ) -> None:
-        """``window`` and ``on_answer`` are those of ``ToNode``. The window applies only to the pace ``asap``."""
+        """See ``ToNode`` for ``window`` and ``on_answer``. The window only applies with ``asap``."""
         self._guard = ClusterGuard(address, plan.rewriting.cluster_id)
         self._gaps = None if plan.rewriting.fill_gaps else GapFinder()
         self._allow_remote = plan.allow_remote
@@ -263,7 +263,7 @@ def _failures_of_verification(answer: Answer, differences: list[str]) -> list[st
 
 
 def _first_few(lines: list[str], rest: str) -> list[str]:
-    """Return the first lines, and one that counts the others. ``rest``: what to call one of those."""
+    """Return the first few lines, plus one that counts the others. ``rest``: the noun for that count."""
     shown = lines[:_MAX_LISTED]
     if more := len(lines) - len(shown):
         shown.append(f"and {counted(more, rest)}")

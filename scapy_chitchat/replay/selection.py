@@ -20,16 +20,16 @@ from scapy_chitchat.util.text import Patterns
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
 
 ECHO = "captured from this replay"
-"""Why a message of a live capture is skipped that the replay itself has sent, or that answers it."""
+"""Skip reason: a live capture has picked up one of the replay's own messages, or an answer to one."""
 
 TRUNCATED = "cut by the capture"
-"""Why a message is skipped whose end wasn't captured."""
+"""Skip reason: the end of the message wasn't captured."""
 
 INVALID = "refused by nodes"
-"""Why an invalid message is skipped if the user asked for that."""
+"""Skip reason: the message is invalid, and the user asked to skip those."""
 
 TOO_LARGE = "too large for a datagram of IPv4"
-"""Why a message is skipped that only fits in an IPv6 datagram."""
+"""Skip reason: the message only fits in an IPv6 datagram."""
 
 _MAX_HEADER_OFFSET = 200
 """How far into a first fragment we look for a message. In a tunnel, it comes after the inner packet's headers."""
@@ -63,7 +63,7 @@ class Selected(NamedTuple):
 
 
 class SkipError(Exception):
-    """A message must not be sent. The text is the reason, under which it is counted."""
+    """Raised for a message that must not be sent. Its text is the key to count it under in ``Tally.skipped``."""
 
 
 class Selector:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Says in words what a replay has sent, what it has skipped, and why it has failed."""
+"""Describes the outcome of a replay: what was sent, what was skipped, and why it failed."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ def _first_names(names: set[str]) -> str:
 
 
 def remarks(messages: Messages) -> Iterator[str]:
-    """Yield a line for each thing that the user may not have expected, but that is no failure."""
+    """Yield a warning for each thing that may surprise the user, but isn't a failure."""
     if messages.tally.sent and messages.unused:
         unused = ", ".join(map(printable, sorted(messages.unused)))
         line = f"not found in {', '.join(messages.captures.arguments)}: {unused}; check --map-node and --map-addr"
@@ -182,7 +182,7 @@ def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
 
 
 def second_copies(messages: Messages, guard: ClusterGuard) -> str:
-    """Return a line about the sent members that the node also has at other addresses. Call it after ``failures_of``."""
+    """Warn about replayed members that the node also knows at other addresses. Call this after ``failures_of``."""
     held = (digest_in(guard.last_answer) or digest_in(messages.tally.first_syn_ack)).keys()
     sent = {(member.node_id, member.generation_id): member for member in sorted(held & messages.guards.passed)}
     twins = sorted(each for each in held - messages.guards.passed if (each.node_id, each.generation_id) in sent)
@@ -197,7 +197,7 @@ def second_copies(messages: Messages, guard: ClusterGuard) -> str:
 
 
 def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]:
-    """Yield why the replay has failed, and what to do. ``guard``: that of the node, which is asked once more."""
+    """Yield each reason why the replay failed, with advice. If there is a ``guard``, its node is queried once more."""
     tally = messages.tally
     if not tally.sent:
         yield _why_nothing_was_sent(messages)
@@ -243,7 +243,7 @@ def _why_nothing_was_sent(messages: Messages) -> str:
 
 
 def _has_restarted(tally: Tally, guard: ClusterGuard) -> bool:
-    """Return True if the node has restarted since it first answered a Syn of the replay, or one of the guard."""
+    """Return True if the node has restarted since it first answered a Syn, from either the replay or the guard."""
     cluster_id = guard.cluster_id
     with suppress(DecodeError):
         if cluster_id is None and isinstance(syn := decode(tally.answered_syn), Syn):

@@ -11,14 +11,14 @@ from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
 from scapy_chitchat.wire.protocol import MessageType
 
 REFUSED = "refused"
-"""The type under which messages are counted that no node accepts."""
+"""The type under which invalid messages are counted."""
 
 _KINDS = {None: REFUSED} | {kind: kind.name for kind in MessageType}
 """Looking a name up here is several times faster than asking the enum for it."""
 
 
 def kind_of(data: bytes) -> str:
-    """Return the type in a message's header, such as "Syn", or REFUSED if nodes refuse the header."""
+    """Return the type in a message's header, such as "Syn", or REFUSED if the header is invalid."""
     return _KINDS[type_of(data)]
 
 

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Lets a command go on when nobody reads what it prints, as after ``| head`` or in a terminal that was closed.
+"""Lets a command continue when nothing is reading its output, as after ``| head`` or when the terminal is closed.
 
-Printing then raises no error, so the command writes its files and returns its exit code. A command that should end
-early says so with ``only_printing`` or ``on_closed_output``.
+Printing then raises no error, so the command can still write its files and return its exit code. A command that should
+stop early instead uses ``only_printing`` or ``on_closed_output``.
 
 Standard error is where failures are reported, so its own failures, such as a full disk, are ignored.
 """
@@ -55,7 +55,8 @@ class DiscardingWriter(io.BufferedWriter):
 
     Other errors are raised for standard output. For standard error, the text that couldn't be written is dropped.
 
-    This is no raw file: there, a Ctrl-C just after a write would make the buffer write the same bytes again.
+    This has to be the buffered layer. In a raw file, a Ctrl-C just after a write would make the buffer above it write
+    the same bytes again.
     """
 
     def __init__(self, file: io.FileIO, *, is_standard_output: bool) -> None:

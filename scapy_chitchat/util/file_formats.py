@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads files that users keep: their encoding, and the format that they name."""
+"""Decodes the files that users keep between runs, and checks which format version they declare."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Format(NamedTuple):
         return f"{self.name} {self.version}"
 
     def version_in(self, text: object) -> int | None:
-        """Return the version in a text such as ``scapy-chitchat.cluster 1``, or None if that names another format.
+        """Return the version in a string such as ``scapy-chitchat.cluster 1``, or None if it is another format.
 
         Raises NewerFormat if this package cannot read the version.
         """
@@ -54,7 +54,7 @@ class Format(NamedTuple):
         return int(number)
 
     def read_json(self, data: str | bytes) -> Any:
-        """Return the decoded JSON of a file. Raises ValueError if it is no JSON, and NewerFormat if it is too new."""
+        """Parse a JSON file. Raises ValueError if it isn't valid JSON, and NewerFormat if it is too new."""
         text = text_of(data) if isinstance(data, bytes) else data.removeprefix("\ufeff")
         if not text.strip():
             raise msgspec.DecodeError("empty")
@@ -68,7 +68,7 @@ class Format(NamedTuple):
 
 
 def _with_line(why: str, text: str) -> str:
-    """Return msgspec's error message ``why`` with the number of a line instead of a byte. ``text``: the wrong JSON."""
+    """Replace the byte offset in msgspec's error message ``why`` with a line number in the JSON ``text``."""
 
     def line(found: re.Match[str]) -> str:
         return f"(line {text.encode()[: int(found[1])].count(10) + 1})"

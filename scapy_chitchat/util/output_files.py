@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes output files as a shell's ``>`` does, but so that a regular file is either complete or unchanged."""
+"""Writes output files like a shell's ``>``, except that a regular file ends up either complete or unchanged.
+
+``whole_file`` writes to a temporary file next to the target, and renames it at the end. Most of this module deals with
+the cases where a rename would behave differently from ``>``: pipes, devices, links, mounts, owners and permissions.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from scapy_chitchat.util.closed_output import DiscardingWriter
 FilePath: TypeAlias = "str | os.PathLike[str]"
 
 UNFINISHED = ".unfinished"
-"""The ending of a file that is being written. Its name also begins with _, so that readers of a folder skip it."""
+"""The suffix of a file that is still being written. Its name also starts with _, so that dataset readers skip it."""
 
 OPEN_OUTPUTS: WeakSet[BinaryIO] = WeakSet()
 """The files that are written in place, any of which may be a pipe that nobody reads."""
@@ -29,7 +33,7 @@ _MAX_LINKS = 40  # as many as Linux follows
 
 @contextmanager
 def naming(path: FilePath) -> Iterator[None]:
-    """Add the path of a file to an OSError in the ``with`` block that has none, such as the one for a full disk."""
+    """Add ``path`` to any OSError in the ``with`` block that doesn't name a file, such as a full disk."""
     try:
         yield
     except OSError as error:
@@ -68,7 +72,7 @@ def is_standard_output(path: FilePath) -> bool:
 def descriptor_of(path: FilePath) -> int | None:
     """Return the open descriptor that a path stands for, as ``-``, /dev/stdout and /dev/fd/3 do, or else None.
 
-    Such a path is a link to the open file (proc(5)). To open that again would lose the position and ``>>``.
+    Such a path is a link to the open file (see proc(5)). Opening it again would lose the position and append mode.
     """
     if is_standard_output(path):
         return sys.stdout.fileno()
@@ -122,9 +126,9 @@ def open_output(path: FilePath, mode: str = "wb") -> BinaryIO:
 def whole_file(path: FilePath) -> Iterator[BinaryIO]:
     """Yield a temporary file to write, which replaces ``path`` if the ``with`` block succeeds. Raises OSError.
 
-    The file keeps its owner, group, mode and extended attributes. It is written in place if it is no regular file, or
-    lies in a read-only folder. If a new file cannot take its place, the complete contents are copied into it: if it has
-    hard links or is mounted, and always on macOS and Windows.
+    The file keeps its owner, group, mode and extended attributes. If it isn't a regular file, or its folder is
+    read-only, it is written in place. If it can't be replaced, the finished contents are copied into it instead. That
+    happens if it has hard links or is a mount point, and always on macOS and Windows.
     """
     target = _replaceable(path)
     if target is None:
@@ -147,7 +151,7 @@ def whole_file(path: FilePath) -> Iterator[BinaryIO]:
     except OSError as error:
         if error.errno is None or error.filename not in (None, unfinished, target):
             raise
-        raise OSError(error.errno, os.strerror(error.errno), os.fspath(path)) from None
+        raise OSError(error.errno, os.strerror(error.errno), os.fspath(path)) from None  # name the user's path
     finally:
         with suppress(OSError):
             os.unlink(unfinished)
@@ -168,12 +172,12 @@ def _replaceable(path: FilePath) -> str | None:
 
 
 def _make_alike(new: int, target: str) -> bool:
-    """Give an open file the permissions of the file ``target``. Return False if it cannot stand in for that file."""
+    """Give an open file the metadata of ``target``. Return False if it can't replace that file unnoticed."""
     try:
         old = os.lstat(target)
     except FileNotFoundError:
         return True
-    if not hasattr(os, "listxattr"):  # only on Linux can Python copy them, and they include access control lists
+    if not hasattr(os, "listxattr"):  # Python can only copy extended attributes, which include ACLs, on Linux
         return False
     with suppress(OSError):
         os.removexattr(new, "system.posix_acl_access")  # inherited from the folder
@@ -193,7 +197,7 @@ def _rename(complete: str, target: str, path: FilePath) -> None:
     try:
         os.replace(complete, target)
     except OSError as error:
-        # mounted into a container, or another user's file in /tmp
+        # We can write, but not replace, a file that is mounted into a container, or another user's file in /tmp.
         if error.errno not in (errno.EBUSY, errno.EPERM, errno.EACCES):
             raise
         with open(complete, "rb") as file:

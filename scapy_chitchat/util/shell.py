@@ -38,9 +38,9 @@ def join(words: Iterable[str]) -> str:
 
 
 def example(command: str) -> str:
-    """Return an example of the help, which is written for a POSIX shell, as it must be typed here.
+    """Adapt an example from the help, which is written for a POSIX shell, to this system.
 
-    sudo has a PATH of its own, so it needs the path of a program in a virtual environment.
+    sudo has its own PATH, so it needs the full path of a program in a virtual environment.
     """
     if sys.platform != "win32":
         return command.replace("sudo scapy-chitchat", 'sudo "$(which scapy-chitchat)"')

@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Handles the signals of all commands.
+"""Signal handling for all commands.
 
-Every request to end takes the same way. SIGTERM, SIGHUP and Ctrl-Break become Ctrl-C, and Ctrl-C runs one action. That
-action raises KeyboardInterrupt, unless a command has chosen another one with ``on_ctrl_c``.
+Every request to stop takes the same path. SIGTERM, SIGHUP and Ctrl-Break are turned into Ctrl-C, and Ctrl-C runs a
+single action. By default that raises KeyboardInterrupt, but a command can choose another one with ``on_ctrl_c``.
 
-A Ctrl-C that closely follows another is ignored. ``timeout`` and a terminal that closes signal the process and then its
-group, and the repeat would interrupt the command while it writes its results.
+A Ctrl-C right after another is ignored. Both ``timeout`` and a closing terminal signal first the process and then its
+group, and the second signal would interrupt the command while it is writing its results.
 
-After SIGTERM or SIGHUP, nobody may be reading the output any more. A timer therefore discards outputs that block.
+After SIGTERM or SIGHUP, there may be nobody left to read the output, so a timer discards any output that blocks.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from math import inf
 from typing import TypeVar
 
 BLOCKED_AFTER = 2.0
-"""Seconds after SIGTERM from which an output that takes nothing is discarded."""
+"""How many seconds after SIGTERM we start discarding output that is blocked."""
 DEADLINE = 8.0
-"""Seconds after SIGTERM at which a live capture or ``watch`` ends in any case. Docker kills after ten."""
+"""How many seconds after SIGTERM a live capture or ``watch`` exits regardless. Docker would kill it after ten."""
 _UNBLOCK_EVERY = 0.5
 """Seconds between two checks of the outputs."""
 _WRITABLE_WITHIN = 0.1
@@ -67,7 +67,8 @@ def _handle_ctrl_c(action: Callable[[], None]) -> None:
         now = time.monotonic()
         if now >= _handled_at + _REPEAT_WITHIN:
             _handled_at = now
-            atexit.register(signal.signal, signal.SIGINT, signal.SIG_IGN)  # Python removes handlers before it ends
+            # Python removes our handler during shutdown, so a late repeat would otherwise kill the process.
+            atexit.register(signal.signal, signal.SIGINT, signal.SIG_IGN)
             action()
 
     signal.signal(signal.SIGINT, handle)
@@ -96,7 +97,7 @@ def press_ctrl_c() -> None:
 
 
 def end_at_once() -> None:
-    """End the process without any cleanup, as Ctrl-C ends a program that has no handler."""
+    """Exit immediately and without any cleanup, like a program that has no Ctrl-C handler."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     signal.raise_signal(signal.SIGINT)
 
@@ -130,7 +131,7 @@ class DeferredCtrlC:
 
 
 def set_deadline() -> None:
-    """Let the process end DEADLINE seconds after one of these signals, whatever it is doing."""
+    """Make the process exit DEADLINE seconds after one of these signals, whatever it is doing."""
     global _has_deadline
     _has_deadline = True
 
@@ -179,7 +180,7 @@ def on_signals(names: Iterable[str], action: Callable[[], None]) -> Iterator[Non
 
 @contextmanager
 def without_interrupts() -> Iterator[None]:
-    """Let processes that start in the ``with`` block ignore Ctrl-C, SIGTERM and SIGHUP: this process handles them."""
+    """Make processes started in the ``with`` block ignore Ctrl-C, SIGTERM and SIGHUP, which this process handles."""
     if sys.platform == "win32":
         import ctypes
 
@@ -192,8 +193,8 @@ def without_interrupts() -> Iterator[None]:
         return
     from multiprocessing import resource_tracker
 
-    resource_tracker.ensure_running()  # its start would unblock the signals
-    # a new process inherits the blocked signals; for this one they are only delayed
+    resource_tracker.ensure_running()  # if it started inside the block, it would unblock the signals
+    # A child process inherits the blocked signals for good. For this process, they are only delayed.
     before = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
     try:
         yield

@@ -13,7 +13,7 @@ _escape = codecs.lookup("unicode_escape").encode
 
 
 def printable(value: object) -> str:
-    """Return a value as text that cannot control a terminal: all that ``str.isprintable`` rejects is escaped.
+    """Return a value as a string that can't control a terminal, by escaping all unprintable characters.
 
     The backslash is escaped, too, to keep the result unambiguous.
     """
@@ -45,7 +45,7 @@ def _escaped_in_json(char: str) -> str:
     code = ord(char)
     if code < 0x10000:
         return f"\\u{code:04x}"
-    high, low = divmod(code - 0x10000, 0x400)
+    high, low = divmod(code - 0x10000, 0x400)  # JSON needs a UTF-16 surrogate pair
     return f"\\u{0xD800 + high:04x}\\u{0xDC00 + low:04x}"
 
 
@@ -70,7 +70,7 @@ def parse_duration(text: str) -> float:
 
 
 def without_middle(text: str, most: int) -> str:
-    """Return a text with at most ``most`` characters. If it is longer, "…" replaces its middle."""
+    """Shorten a string to at most ``most`` characters, by replacing its middle with "…"."""
     if len(text) <= most:
         return text
     end = most * 2 // 3
@@ -81,9 +81,9 @@ _DOMAIN = re.compile(r"\.\S*")
 
 
 def short_names(names: Iterable[str], most: int) -> dict[str, str]:
-    """Return a short form of each name, with at most ``most`` characters. Different names stay different if possible.
+    """Shorten each name to at most ``most`` characters, keeping the names distinct if possible.
 
-    First the domains are removed, such as ``.quickwit-headless.default``, then a first word that all names have.
+    We first drop domains such as ``.quickwit-headless.default``, then a first word that the long names share.
     """
     short = {name: name for name in names}
     hosts = {name: _DOMAIN.sub("…", name, count=1) for name in short if len(name) > most}

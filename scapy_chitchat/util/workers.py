@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Worker processes.
+"""A pool of worker processes.
 
-Each worker creates one object, and calls its methods on request. A thread of this process waits for each answer. A task
-may therefore ask the same worker several times, and wait in between for what other tasks find out. A worker ends when
-its pipe is closed, so none outlives this process.
+Each worker creates one object, and calls its methods on request. Tasks run in threads of this process, so a task can
+call the same worker several times, and wait for other tasks in between. A worker exits when its pipe is closed, so it
+can't outlive this process. That is why we don't use ProcessPoolExecutor, whose workers survive a killed parent.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ from scapy_chitchat.util.signals import without_interrupts
 Result = TypeVar("Result")
 
 TASKS_PER_WORKER = 3
-"""Tasks per worker that may be running or have results that were not fetched yet."""
+"""How many tasks per worker may be outstanding. More keep the workers busy, but their results pile up in memory."""
 
 
 class WorkerDied(Exception):
-    """A worker ended during its work. The message is one line and says what may help."""
+    """A worker exited in the middle of a task. The one-line message says what might help."""
 
 
 class Worker:
     """A process that creates an object by ``make(*arguments)``, and calls its methods on request."""
 
     def __init__(self, make: Callable[..., object], *arguments: object) -> None:
-        # not fork: threads of this process, such as those of pyarrow, may hold locks, which the copy would wait for
+        # Forking could deadlock the child on a lock held by one of our other threads, such as pyarrow's.
         context: Any = get_context("spawn")
         self._pipe, theirs = context.Pipe()
         self._process = context.Process(target=_serve, args=(theirs, make, arguments), daemon=True)
@@ -107,7 +107,7 @@ def _answer(served: object, method: str, arguments: tuple[object, ...]) -> tuple
 
 
 class Workers:
-    """Several worker processes that share tasks. Use this as a context manager, which ends all workers."""
+    """Several worker processes that share tasks. Use it as a context manager, which stops the workers on exit."""
 
     def __init__(self, workers: Iterable[Worker]) -> None:
         self.all = list(workers)
