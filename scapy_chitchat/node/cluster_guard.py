@@ -57,7 +57,7 @@ class ClusterGuard:
         self.last_answer: bytes | None = None
         """The answer to the Syn that ``has_stopped`` has sent."""
         self._stated = stated
-        self._is_no_node = False
+        self._is_not_a_node = False
         """True if something reads our Syns but never answers, like a test's sink. It is safe to send anything to it."""
 
     def allows(self, cluster_id: str | None) -> bool:
@@ -65,7 +65,7 @@ class ClusterGuard:
         if not (cluster_id is None or self.cluster_id is not None or self.is_silent or cluster_id in self.others):
             self._ask(cluster_id)
         if self.is_silent and cluster_id not in self.others:
-            return self._is_no_node or (cluster_id is not None and cluster_id == self._stated)
+            return self._is_not_a_node or (cluster_id is not None and cluster_id == self._stated)
         return cluster_id is not None and cluster_id == self.cluster_id
 
     def _ask(self, cluster_id: str) -> None:
@@ -74,7 +74,7 @@ class ClusterGuard:
             self.is_silent = True
             # A node answers every Syn from another cluster. If it is merely stalled, our Syns are still in its queue.
             queue = queue_at(self.address) if is_here(self.address) else None
-            self._is_no_node = queue is not None and not queue.waiting and not self.others
+            self._is_not_a_node = queue is not None and not queue.waiting and not self.others
             return
         # If a node rejects another cluster but doesn't answer for this one, its SynAck is too large for a datagram
         # (chitchat 0.9, lib.rs:140). Or it has only just started or woken up, so ask once more.

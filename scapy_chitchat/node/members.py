@@ -113,11 +113,13 @@ class Membership(msgspec.Struct):
         empty = SynAck(syn.version, digest=digest)
         room = MAX_DATAGRAM - len(encode(empty))
         known = {id_of(entry): entry for entry in syn.digest}
-        operations = (op for member in self.members for op in _lacking(member, known.get(member.chitchat_id)))
+        operations = (
+            op for member in self.members for op in _missing_operations(member, known.get(member.chitchat_id))
+        )
         return msgspec.structs.replace(empty, delta=tuple(_fitting(operations, room, syn.version)))
 
 
-def _lacking(member: Member, known: NodeDigest | None) -> Iterator[DeltaItem]:
+def _missing_operations(member: Member, known: NodeDigest | None) -> Iterator[DeltaItem]:
     """Yield the changes to ``member`` that a node is missing. ``known``: the member's entry in that node's digest."""
     floor = known.max_version if known else 0
     if member.max_version <= floor:

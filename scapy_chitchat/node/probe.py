@@ -131,7 +131,7 @@ def probe(
     raise trouble or NoAnswerError(f"{target}: no address found")
 
 
-_Told: TypeAlias = SynAck | Ack
+_Reply: TypeAlias = SynAck | Ack
 
 _STOPPED = "it stopped answering"
 
@@ -151,7 +151,7 @@ class _Probe:
         self.sent = self.arrived = 0.0  # the last question, the last answer
         self.digests: list[float] = []  # the times of answers with a digest
         self.version = versions[0]  # of the last answer
-        self.syn_is_silent = self.is_too_large = self.is_news = self.wants_acks = False
+        self.ignores_syns = self.is_too_large = self.got_new_data = self.expects_acks = False
         self.garbage = self.stranger = ""
 
     def tell(self, watch: float) -> Answer:
@@ -160,11 +160,11 @@ class _Probe:
             with Line(self.address) as self.line:
                 self._ask_first()
                 version, seconds = self.version, self.arrived - self.sent
-                trouble = self._ask_on()
+                trouble = self._fetch_rest()
                 if watch and self.digests:
                     time.sleep(watch)
                     answer = self._exchange(by_syn=True)
-                    trouble = self._ask_on() if answer else trouble or _STOPPED
+                    trouble = self._fetch_rest() if answer else trouble or _STOPPED
         except ConnectionRefusedError:
             if not self.answers:
                 raise NoAnswerError(
@@ -192,24 +192,24 @@ class _Probe:
                         f"does answer V{version}: nodes older than 0.12 only support V0, and a node that is set to V1 "
                         "doesn't answer V0 if its digest is large"
                     )
-            self.syn_is_silent = True
+            self.ignores_syns = True
             message = self._exchange(by_syn=False, tries=min(self.tries, 2))
         if message is None:
             raise self._explain_silence()
 
-    def _ask_on(self) -> str:
+    def _fetch_rest(self) -> str:
         """Ask until the node has told everything. Return an empty text, or the reason if it did not tell everything."""
-        by_syn, fruitless, silent = not self.syn_is_silent, 0, False
-        while not self.collected.has_digest or self.collected.lacks_something:
+        by_syn, fruitless, silent = not self.ignores_syns, 0, False
+        while not self.collected.has_digest or self.collected.has_more_to_fetch:
             message = self._exchange(by_syn=by_syn)
             if message is None:
                 if not by_syn or silent:
-                    return self._why_no_more()
-                by_syn, silent, self.syn_is_silent = False, True, True
+                    return self._why_incomplete()
+                by_syn, silent, self.ignores_syns = False, True, True
                 continue
             by_syn = isinstance(message, SynAck)
             silent = silent and not by_syn
-            if self.is_news:
+            if self.got_new_data:
                 fruitless = 0
                 if self.answers > MAX_ANSWERS:
                     return "it never stopped sending new members and keys"
@@ -218,13 +218,13 @@ class _Probe:
             if fruitless > MAX_FRUITLESS:
                 return "its answers stopped containing anything new"
             # what a SynAck has no room for, an Ack may have; what not even an Ack has, nobody gets
-            by_syn = not by_syn and (not self.collected.finds_stuck_member(message) or not self.syn_is_silent)
+            by_syn = not by_syn and (not self.collected.mark_stuck_member(message) or not self.ignores_syns)
         return ""
 
-    def _why_no_more(self) -> str:
+    def _why_incomplete(self) -> str:
         if self.is_too_large:
             return "it has so many members that a request for their keys is too large"
-        if self.syn_is_silent and not self.collected.has_digest:
+        if self.ignores_syns and not self.collected.has_digest:
             reason = "it does not answer Syns, so heartbeats and members without keys are unknown"
             may_be_limited = self.largest_answer <= MACOS_DATAGRAM_LIMIT
             return f"{reason}; {MACOS_HINT}" if may_be_limited else reason
@@ -248,7 +248,7 @@ class _Probe:
 
     # --- a single request ---
 
-    def _exchange(self, *, by_syn: bool, tries: int = 0) -> _Told | None:
+    def _exchange(self, *, by_syn: bool, tries: int = 0) -> _Reply | None:
         """Send a Syn if ``by_syn``, or else a SynAck, up to ``tries`` times (0: ``self.tries``). Return the answer."""
         ordered = sorted(self.versions, key=lambda version: version != self.version)  # the last one that worked first
         for version in islice(cycle(ordered), tries or self.tries):
@@ -257,17 +257,17 @@ class _Probe:
                 return message
         return None
 
-    def _ask(self, version: int, *, by_syn: bool) -> _Told | None:
+    def _ask(self, version: int, *, by_syn: bool) -> _Reply | None:
         digest = self.collected.digest()
         question = syn(version, self.cluster_id, digest) if by_syn else telling_nothing(version, digest)
         self.is_too_large = len(question) > MAX_DATAGRAM
         if self.is_too_large:
             return None
-        self.wants_acks = self.wants_acks or not by_syn
+        self.expects_acks = self.expects_acks or not by_syn
         self.sent = time.monotonic()
-        return ask(self.line, question, self.timeout, self._answer)
+        return ask(self.line, question, self.timeout, self._accept)
 
-    def _answer(self, data: bytes, sender: Address) -> _Told | None:
+    def _accept(self, data: bytes, sender: Address) -> _Reply | None:
         """Return the message in ``data`` if it answers the last question or tells something new, otherwise None."""
         is_stranger = sender[:2] != self.line.address[:2]
         try:
@@ -283,12 +283,12 @@ class _Probe:
                 f"{self.name} is not in cluster {self.cluster_id!r}, and its answer doesn't say which one it is in: "
                 "use the cluster_id from its configuration"
             )
-        if not isinstance(message, (SynAck, Ack) if self.wants_acks else SynAck):
+        if not isinstance(message, (SynAck, Ack) if self.expects_acks else SynAck):
             self.garbage = f"it sent {message.type}"
             return None
         late = self.collected.is_late(message)
-        self.is_news = self.collected.take_answer(message)
-        if late and not self.is_news:
+        self.got_new_data = self.collected.take_answer(message)
+        if late and not self.got_new_data:
             return None
         self.arrived = time.monotonic()
         self.version = message.version
@@ -296,7 +296,7 @@ class _Probe:
         self.size += len(data)
         self.largest_answer = max(self.largest_answer, len(data))
         if isinstance(message, SynAck):
-            self.syn_is_silent = False
+            self.ignores_syns = False
             if not late:
                 self.digests.append(self.arrived)
         return message

@@ -70,7 +70,7 @@ class _KnownMember:
         if self.first_heartbeat is None:
             self.first_heartbeat = entry.heartbeat
         if entry.last_gc_version <= self.told_up_to:  # otherwise we have missed deletions, and need a replacement
-            self._collect(entry.last_gc_version)
+            self._collect_garbage(entry.last_gc_version)
 
     def is_replaced_by(self, opening: NodeOp) -> bool:
         """Return True if a section replaces all known key-values. ``opening``: the section's first operation."""
@@ -89,7 +89,7 @@ class _KnownMember:
         if opening.from_version_excluded > self.told_up_to:
             return False  # a gap
         before = self.told_up_to
-        self._collect(opening.last_gc_version)
+        self._collect_garbage(opening.last_gc_version)
         for op in section.changes:
             version = reached(op)
             if version <= self.told_up_to:
@@ -104,7 +104,7 @@ class _KnownMember:
         self.ops.clear()
         self.told_up_to = self.last_gc_version = 0
 
-    def _collect(self, last_gc_version: int) -> None:
+    def _collect_garbage(self, last_gc_version: int) -> None:
         if last_gc_version > self.last_gc_version:
             self.last_gc_version = last_gc_version
             for op in list(self.ops.values()):
@@ -136,14 +136,14 @@ class _KnownMember:
 class CollectedAnswers:
     """Collects a node's answers into a list of members.
 
-    ``unnamed``: the node's address, if it is link-local. Digests have no zones, so a node that advertises
+    ``omitted_address``: the node's address, if it is link-local. Digests have no zones, so a node that advertises
     one wouldn't recognize its own entry, and would add itself as a second member. We therefore leave that entry out of
     our requests, at the cost of getting the node's own keys in every answer. We only list it if they fill the answer.
     """
 
-    def __init__(self, unnamed: str = "") -> None:
-        self._unnamed = unnamed
-        self._names_all = False
+    def __init__(self, omitted_address: str = "") -> None:
+        self._omitted_address = omitted_address
+        self._lists_all = False
         self.has_digest = False
         """True if the node has sent a digest, and not only key-values."""
         self._members: dict[ChitchatId, _KnownMember] = {}
@@ -158,20 +158,22 @@ class CollectedAnswers:
         news = False
         for section in sections(message.delta):
             news |= self._member(section.node).take_section(section)
-        if not news and self.lacks_something and not self.is_late(message):
-            self._names_all = True
+        if not news and self.has_more_to_fetch and not self.is_late(message):
+            self._lists_all = True
         return news
 
     def is_late(self, message: SynAck | Ack) -> bool:
         """Return True if a message answers an earlier question than the last one: it repeats known changes."""
-        openings = (each.node for each in sections(message.delta) if each.node.gossip_advertise_addr != self._unnamed)
+        openings = (
+            each.node for each in sections(message.delta) if each.node.gossip_advertise_addr != self._omitted_address
+        )
         return any(self._member(opening).is_ahead_of(opening) for opening in openings)
 
     def _member(self, part: NodeDigest | NodeOp) -> _KnownMember:
         """Return the member that a digest entry or a Node operation names. Add the member if it is new."""
         return self._members.setdefault(id_of(part), _KnownMember(id_of(part)))
 
-    def finds_stuck_member(self, message: SynAck | Ack) -> bool:
+    def mark_stuck_member(self, message: SynAck | Ack) -> bool:
         """Mark a member as stuck if an answer shows that its next key-value is too large. Return True if so."""
         # Such an answer starts with an empty section, even though the whole datagram was still available.
         first = next(iter(sections(message.delta)), None)
@@ -181,14 +183,16 @@ class CollectedAnswers:
         return True
 
     @property
-    def lacks_something(self) -> bool:
+    def has_more_to_fetch(self) -> bool:
         """True if the node has changes that we haven't received, and that are small enough to send."""
         return any(not (known.is_complete or known.stuck) for known in self._members.values())
 
     def digest(self) -> tuple[NodeDigest, ...]:
         """Return the digest that asks the node for everything that we haven't received yet."""
         entries = (known.request_entry() for known in self._members.values())
-        return tuple(entry for entry in entries if self._names_all or entry.gossip_advertise_addr != self._unnamed)
+        return tuple(
+            entry for entry in entries if self._lists_all or entry.gossip_advertise_addr != self._omitted_address
+        )
 
     def members(self, *, watched: bool) -> list[ToldMember]:
         """Return the members in the order of the node's digest. Raises ValueError if a member's state is impossible.

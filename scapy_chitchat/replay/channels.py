@@ -33,10 +33,10 @@ LONGEST_SLEEP = 0.5
 capture may ask for a pause of centuries, which no system call accepts."""
 
 
-ROOM = 128 * 1024
+BUFFER_BUDGET = 128 * 1024
 """How many bytes we let pile up in a node's socket, including overhead. Linux's default limit is 208 KiB."""
 
-SMALL = 768
+DATAGRAM_OVERHEAD = 768
 """The buffer space that the kernel needs for even a small datagram. A large one takes up to twice its size."""
 
 POLL_SECONDS = 0.001
@@ -94,7 +94,7 @@ class ToNode:
     def send(self, message: Outgoing) -> None:
         """Send one message to the node, as one datagram."""
         if self._window and self._stuck_at != self.tally.answers.total():
-            self._wait_for_room(SMALL + 2 * len(message.data))
+            self._wait_for_room(DATAGRAM_OVERHEAD + 2 * len(message.data))
         while True:
             try:
                 requests.send(self.socket, message.data)
@@ -105,7 +105,7 @@ class ToNode:
         if message.kind == "Syn" and not self.tally.first_syn_ack:
             self.tally.answered_syn = message.data
         if self._sent % _READ_ANSWERS_EVERY == 0:
-            self._take_answers()
+            self._read_answers()
 
     def _queue(self) -> Queue | None:
         """Return how full the node's socket is; None if that is unknown, as for a node on another machine."""
@@ -114,7 +114,7 @@ class ToNode:
     def _wait_for_room(self, size: int) -> None:
         """Wait until the node's socket has room for ``size`` more bytes, but not longer than STUCK_SECONDS."""
         until = time.perf_counter() + STUCK_SECONDS
-        while self._used and self._used + size > ROOM:  # an empty buffer always has room
+        while self._used and self._used + size > BUFFER_BUDGET:  # an empty buffer always has room
             if time.perf_counter() >= until:
                 self._stuck_at = self.tally.answers.total()
                 break
@@ -141,12 +141,12 @@ class ToNode:
         """Wait for ``seconds``, and count the node's answers that arrive meanwhile."""
         until = time.perf_counter() + seconds
         if not seconds:
-            self._take_answers()
+            self._read_answers()
         while (left := until - time.perf_counter()) > 0:
             if wait_until_ready(self.socket.fileno(), min(left, LONGEST_SLEEP)):
-                self._take_answers()
+                self._read_answers()
 
-    def _take_answers(self) -> None:
+    def _read_answers(self) -> None:
         """Count the answers that have arrived, and pass them to ``on_answer``."""
         while True:
             try:
@@ -247,11 +247,11 @@ class ToInterface:
             if time.monotonic() > until:
                 raise OSError("the link is down, so nobody would receive the packets")
             time.sleep(0.05)
-        self._frames = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
-        self._packets: socket.socket | None = None
+        self._frame_socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
+        self._ip_socket: socket.socket | None = None
         if kind == interfaces.LOOPBACK_HARDWARE:
-            self._packets = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
-            self._packets.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
+            self._ip_socket = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
+            self._ip_socket.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         self._rewriting = wish
         self._ident = 0
         self._sent_at: dict[int, int] = {}
@@ -275,10 +275,10 @@ class ToInterface:
             self._sent_at = dict(sorted(self._sent_at.items(), key=lambda item: item[1])[MAX_REMEMBERED // 2 :])
         self._sent_at[hash((*ends, message.data))] = time.time_ns()
         for packet in ip_packets(ends, message.data, self._ident, self._mtu):
-            if self._packets and ":" not in ends.source:
-                send_with_retries(self._packets.sendto, packet, (ends.destination, 0))
+            if self._ip_socket and ":" not in ends.source:
+                send_with_retries(self._ip_socket.sendto, packet, (ends.destination, 0))
             else:
-                send_with_retries(self._frames.sendto, header + packet, (self._name, 0 if header else ether_type))
+                send_with_retries(self._frame_socket.sendto, header + packet, (self._name, 0 if header else ether_type))
 
     def wait(self, seconds: float) -> None:
         """Sleep for ``seconds``."""
@@ -288,9 +288,9 @@ class ToInterface:
 
     def finish(self, patience: float) -> None:
         """Close the sockets. ``patience`` has no effect, because answers are not read here."""
-        self._frames.close()
-        if self._packets:
-            self._packets.close()
+        self._frame_socket.close()
+        if self._ip_socket:
+            self._ip_socket.close()
 
 
 def guard_of_listeners(rewriting: Rewriting) -> Callable[[Datagram, str | None], bool]:

@@ -15,7 +15,12 @@ from scapy_chitchat.net.hosts import has_other_host
 from scapy_chitchat.records.classes import KeyValueOp, Message
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of
-from scapy_chitchat.replay.remote_addresses import any_elsewhere, named_nodes, node_may_read_on, tells_elsewhere
+from scapy_chitchat.replay.remote_addresses import (
+    any_remote,
+    may_name_remote_address,
+    named_nodes,
+    node_may_read_further,
+)
 from scapy_chitchat.replay.rewrite import Rewriter
 from scapy_chitchat.replay.selection import Selected, SkipError
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
@@ -83,12 +88,12 @@ class ReplayGuards:
     def _why_held_back(self, selected: Selected, nodes: list[ChitchatId], cluster_id: str | None) -> str:
         """Return why a message about these ``nodes`` must not be sent, or an empty string if it is safe."""
         if (receiver := self._keep_to) is not None:
-            if any_elsewhere(nodes, receiver):
+            if any_remote(nodes, receiver):
                 return NAMES_ELSEWHERE
             if selected.message is None and (error := RECENT[selected.datagram.data, self._limit].refusal):
-                if node_may_read_on(error):
+                if node_may_read_further(error):
                     return UNREAD_BLOCK
-                if tells_elsewhere(error, receiver):
+                if may_name_remote_address(error, receiver):
                     return NAMES_ELSEWHERE
         if self._allows and selected.may_have_keys and not self._allows(selected.datagram, cluster_id):
             return NOT_ITS_CLUSTER

@@ -30,7 +30,7 @@ def named_nodes(message: Message | None) -> list[ChitchatId]:
     return [*map(id_of, digest_of(message)), *(id_of(item) for item in delta_of(message) if type(item) is NodeOp)]
 
 
-def any_elsewhere(nodes: Iterable[ChitchatId], reader_address: str = "") -> bool:
+def any_remote(nodes: Iterable[ChitchatId], reader_address: str = "") -> bool:
     """Return True if one of ``nodes`` may be on another machine. The node at ``reader_address`` does not count."""
     return not all(stays_here(node.gossip_advertise_addr, reader_address) for node in nodes)
 
@@ -60,20 +60,20 @@ def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
         in_digest = parts.digest[0].heads if parts.digest else ()
         nodes: Collection[ChitchatId] = [*in_digest, *(subject(section, parts.version) for section in parts.delta)]
         if not may_have_host(b"".join(parts.delta)):
-            return HeardNodes(nodes, any_elsewhere(nodes, reader_address))
+            return HeardNodes(nodes, any_remote(nodes, reader_address))
     except ValueError:  # an unusual message, which a node may accept all the same
         pass
     try:
         message = decode(data, limit=LARGEST_DECODED)
     except DecodeError as error:
         hosts = (has_other_host(op["key"], op["value"]) for op in error.partial.get("delta", ()) if "value" in op)
-        return HeardNodes((), tells_elsewhere(error, reader_address) or any(hosts))
+        return HeardNodes((), may_name_remote_address(error, reader_address) or any(hosts))
     nodes = named_nodes(message)
     hosts = (has_other_host(op.key, op.value) for op in delta_of(message) if type(op) is KeyValueOp)
-    return HeardNodes(nodes, any_elsewhere(nodes, reader_address) or any(hosts))
+    return HeardNodes(nodes, any_remote(nodes, reader_address) or any(hosts))
 
 
-def tells_elsewhere(error: DecodeError, reader_address: str = "") -> bool:
+def may_name_remote_address(error: DecodeError, reader_address: str = "") -> bool:
     """Return True if a message that cannot be decoded may contain an address of another machine.
 
     Nodes of other versions may accept such a message. ``error``: the decoder's error, with the part that was decoded.
@@ -81,10 +81,10 @@ def tells_elsewhere(error: DecodeError, reader_address: str = "") -> bool:
     """
     items = (*error.partial.get("digest", ()), *error.partial.get("delta", ()))
     addresses = [item["gossip_advertise_addr"] for item in items if item.get("gossip_advertise_addr")]
-    hides_digest = node_may_read_on(error) and error.reason.startswith("digest")
+    hides_digest = node_may_read_further(error) and error.reason.startswith("digest")
     return hides_digest or not all(stays_here(address, reader_address) for address in addresses)
 
 
-def node_may_read_on(error: DecodeError) -> bool:
+def node_may_read_further(error: DecodeError) -> bool:
     """Return True if a node might decompress what we couldn't, and find addresses there that we haven't checked."""
     return error.code == "stream-limit" or (error.code == "bad-zstd" and DISPUTED_ERROR in error.reason)

@@ -46,22 +46,22 @@ class LoopbackAddresses:
     def __init__(self, taken: Iterable[str] = ()) -> None:
         """``taken``: IP addresses that must not be assigned, such as the receiver's. Any port is ignored."""
         self._taken = {split_address(address)[0] for address in taken}
-        self._given: dict[str, str] = {}
+        self._replacements: dict[str, str] = {}
         self._used: set[str] = set()
         self._next = int(ip_address("127.1.0.1"))
 
     def instead_of(self, address: str) -> str:
         """Return the loopback address that replaces an address. Both have a port, which stays the same."""
         ip, port = split_address(address)
-        if ip not in self._given:
+        if ip not in self._replacements:
             new = ip
             if not ip_address(ip).is_loopback or ip in self._used:
                 while (new := str(ip_address(self._next))) in self._taken:
                     self._next += 1
-            self._given[ip] = new
+            self._replacements[ip] = new
             self._taken.add(new)
             self._used.add(new)
-        return join_address(self._given[ip], port or 0)
+        return join_address(self._replacements[ip], port or 0)
 
 
 @dataclass(frozen=True)
@@ -175,7 +175,7 @@ class Rewriter:
         self._heartbeat_offset = rewriting.heartbeat_offset
         self._shift: int | None = None
         """What this pass adds to every generation_id. It is chosen when the first one is seen."""
-        self._started = 0
+        self._previous_shift = 0
         """The previous pass's shift. Each pass must exceed it, even if the clock hasn't moved on."""
         self.changes_anything = bool(rewriting)
         self._endpoint = lru_cache(maxsize=4096)(rewriting.endpoint)
@@ -208,7 +208,7 @@ class Rewriter:
         self._heartbeat_offset += self.rewriting.heartbeat_offset
         self._new_ids.clear()
         if self._shift is not None:
-            self._started, self._shift = self._shift, None
+            self._previous_shift, self._shift = self._shift, None
 
     def bytes_of(self, message: Message, data: bytes | None) -> bytes:
         """Return the rewritten bytes of ``message``. ``data``: its bytes, if it was captured. Raises RewriteError."""
@@ -279,5 +279,5 @@ class Rewriter:
         if not self.rewriting.new_generation:
             return generation_id
         if self._shift is None:
-            self._shift = max(new_generation_id(generation_id) - generation_id, self._started + 1)
+            self._shift = max(new_generation_id(generation_id) - generation_id, self._previous_shift + 1)
         return min(max(generation_id + self._shift, 0), MAX_U64)

@@ -201,8 +201,8 @@ def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]
     tally = messages.tally
     if not tally.sent:
         yield _why_nothing_was_sent(messages)
-    elif guard and (trouble := _trouble_of_node(tally, guard)):
-        yield trouble
+    elif guard and (failure := _node_failure(tally, guard)):
+        yield failure
     if tally.sent and has_held_back_everyone(messages):
         members = counted(len(messages.guards.held_back), "member")
         yield f"no member was sent, because the address check held back the messages about {members}"
@@ -253,7 +253,7 @@ def _has_restarted(tally: Tally, guard: ClusterGuard) -> bool:
     return has_restarted(guard.address, cluster_id, first, tally.answers["SynAck"])
 
 
-def _trouble_of_node(tally: Tally, guard: ClusterGuard) -> str:
+def _node_failure(tally: Tally, guard: ClusterGuard) -> str:
     node = join_address(*guard.address[:2])
     if not tally.answers and guard.cluster_id is None:
         if tally.nobody:

@@ -9,17 +9,17 @@ from numbers import Integral
 from typing import Any
 
 
-def check_type(name: str, value: object, expected: Any, in_words: str) -> None:
+def check_type(name: str, value: object, expected: Any, description: str) -> None:
     """Raise TypeError unless the argument ``name`` is an instance of ``expected``."""
     if not isinstance(value, expected):
-        raise TypeError(f"{name} must be {in_words}, not {value!r}")
+        raise TypeError(f"{name} must be {description}, not {value!r}")
 
 
-def check_number(name: str, value: float, least: float, most: float = inf, *, whole: bool = False) -> None:
-    """Raise TypeError or ValueError unless the argument ``name`` is a number from ``least`` to ``most``."""
+def check_number(name: str, value: float, minimum: float, maximum: float = inf, *, whole: bool = False) -> None:
+    """Raise TypeError or ValueError unless the argument ``name`` is a number from ``minimum`` to ``maximum``."""
     check_type(name, value, int if whole else (int, float), "a whole number" if whole else "a number")
-    if not least <= value <= most:
-        allowed = f"at least {least}" if most == inf else f"from {least} to {most}"
+    if not minimum <= value <= maximum:
+        allowed = f"at least {minimum}" if maximum == inf else f"from {minimum} to {maximum}"
         raise ValueError(f"{name} must be {allowed}, not {value}")
 
 

@@ -79,9 +79,9 @@ class DiscardingWriter(io.BufferedWriter):
         try:
             io.BufferedWriter.write(self, data)
         except OSError as error:
-            self._failed(error)
+            self._handle_error(error)
         if self._is_action_due:
-            self._act()
+            self._run_action()
         return len(data)
 
     def flush(self) -> None:
@@ -89,9 +89,9 @@ class DiscardingWriter(io.BufferedWriter):
         try:
             super().flush()
         except OSError as error:
-            self._failed(error)
+            self._handle_error(error)
         if self._is_action_due:
-            self._act()
+            self._run_action()
 
     def has_lost_reader(self) -> bool:
         """Return True if the reader has gone, even if no write has failed yet. Any thread may call this.
@@ -102,7 +102,7 @@ class DiscardingWriter(io.BufferedWriter):
             return True
         return self._is_pipe_or_socket and is_other_end_closed(self._descriptor, to_write=True)
 
-    def _failed(self, error: OSError) -> None:
+    def _handle_error(self, error: OSError) -> None:
         if error.errno in self._errors:
             self._is_discarding = True
             discard(self.fileno())
@@ -124,7 +124,7 @@ class DiscardingWriter(io.BufferedWriter):
             os.dup2(original, descriptor)
             os.close(original)
 
-    def _act(self) -> None:
+    def _run_action(self) -> None:
         if _actions and sys.exc_info()[0] is None:  # the action must not hide an error that is being handled
             self._is_action_due = False
             run_closed_output_action()

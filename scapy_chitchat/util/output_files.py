@@ -142,11 +142,11 @@ def whole_file(path: FilePath) -> Iterator[BinaryIO]:
         with open(unfinished, "x+b", opener=lambda name, flags: os.open(name, flags, mode)) as file:
             yield file
             file.flush()
-            is_alike = _make_alike(file.fileno(), target)
+            can_rename = _copy_metadata(file.fileno(), target)
             os.fsync(file.fileno())  # otherwise a power cut after the rename can leave an empty file
-            if not is_alike:
+            if not can_rename:
                 _copy(file, path)
-        if is_alike:
+        if can_rename:
             _rename(unfinished, target, path)
     except OSError as error:
         if error.errno is None or error.filename not in (None, unfinished, target):
@@ -171,7 +171,7 @@ def _replaceable(path: FilePath) -> str | None:
     return target if is_that_file and os.access(os.path.dirname(target), os.W_OK) else None
 
 
-def _make_alike(new: int, target: str) -> bool:
+def _copy_metadata(new: int, target: str) -> bool:
     """Give an open file the metadata of ``target``. Return False if it can't replace that file unnoticed."""
     try:
         old = os.lstat(target)

@@ -69,31 +69,31 @@ def parse_duration(text: str) -> float:
         ) from None
 
 
-def without_middle(text: str, most: int) -> str:
-    """Shorten a string to at most ``most`` characters, by replacing its middle with "…"."""
-    if len(text) <= most:
+def without_middle(text: str, max_length: int) -> str:
+    """Shorten a string to at most ``max_length`` characters, by replacing its middle with "…"."""
+    if len(text) <= max_length:
         return text
-    end = most * 2 // 3
-    return f"{text[: most - end - 1]}…{text[len(text) - end :]}"
+    end = max_length * 2 // 3
+    return f"{text[: max_length - end - 1]}…{text[len(text) - end :]}"
 
 
 _DOMAIN = re.compile(r"\.\S*")
 
 
-def short_names(names: Iterable[str], most: int) -> dict[str, str]:
-    """Shorten each name to at most ``most`` characters, keeping the names distinct if possible.
+def short_names(names: Iterable[str], max_length: int) -> dict[str, str]:
+    """Shorten each name to at most ``max_length`` characters, keeping the names distinct if possible.
 
     We first drop domains such as ``.quickwit-headless.default``, then a first word that the long names share.
     """
     short = {name: name for name in names}
-    hosts = {name: _DOMAIN.sub("…", name, count=1) for name in short if len(name) > most}
+    hosts = {name: _DOMAIN.sub("…", name, count=1) for name in short if len(name) > max_length}
     words = {host[: host.find("-") + 1] for host in hosts.values()}
-    if len(words) == 1 < len(hosts) and max(map(len, hosts.values())) > most:
+    if len(words) == 1 < len(hosts) and max(map(len, hosts.values())) > max_length:
         start = len(words.pop())
         hosts = {name: host[start:] for name, host in hosts.items()}
-    short.update({name: without_middle(host, most) for name, host in hosts.items()})
+    short.update({name: without_middle(host, max_length) for name, host in hosts.items()})
     if len(set(short.values())) < len(short):
-        short.update({name: without_middle(name, most) for name in hosts})
+        short.update({name: without_middle(name, max_length) for name in hosts})
     return short
 
 

@@ -51,7 +51,7 @@ class Worker:
             result, error = self._pipe.recv()
         except (EOFError, OSError):
             self._process.join()
-            raise WorkerDied(_how_it_ended(self._process.exitcode)) from None
+            raise WorkerDied(_describe_exit(self._process.exitcode)) from None
         if error is not None:
             raise error
         return result
@@ -66,7 +66,7 @@ _KILLED = 9
 """The number of SIGKILL, a name that not every system has."""
 
 
-def _how_it_ended(code: int | None) -> str:
+def _describe_exit(code: int | None) -> str:
     how = f"was killed by signal {-code}" if code is not None and code < 0 else f"exited with code {code}"
     hint = ", possibly because memory ran out: try fewer --jobs" if code == -_KILLED else ""
     return f"a worker process {how}{hint}"

@@ -57,7 +57,7 @@ def versions(member: ToldMember) -> list[int]:
 def test_the_next_question_claims_what_was_told_and_no_heartbeat() -> None:
     telling, member = heard(syn_ack(*section(1, 4)))
     assert (member.told_up_to, member.max_version, member.complete) == (4, 9, False)
-    assert telling.lacks_something
+    assert telling.has_more_to_fetch
     (entry,) = telling.digest()
     assert (entry.node_id, entry.heartbeat, entry.max_version) == ("n", 0, 4)
 
@@ -65,7 +65,7 @@ def test_the_next_question_claims_what_was_told_and_no_heartbeat() -> None:
 def test_a_section_goes_on_where_the_one_before_ended() -> None:
     telling, member = heard(syn_ack(*section(1, 4)), syn_ack(*section(6, 9, after=4)))
     assert (versions(member), member.complete) == ([1, 4, 6, 9], True)
-    assert not telling.lacks_something
+    assert not telling.has_more_to_fetch
 
 
 def test_a_section_behind_a_gap_is_not_taken() -> None:
@@ -98,7 +98,7 @@ def test_told_tombstones_go_when_the_node_has_collected_them() -> None:
 def test_a_member_that_began_anew_is_told_anew() -> None:
     telling, member = heard(syn_ack(*section(1, 9)), syn_ack(max_version=2))
     assert (member.keys, member.told_up_to, member.complete) == ([], 0, False)
-    assert telling.lacks_something
+    assert telling.has_more_to_fetch
 
 
 def test_a_version_without_a_key_completes_a_member() -> None:
@@ -108,16 +108,16 @@ def test_a_version_without_a_key_completes_a_member() -> None:
 
 def test_a_section_without_operations_is_stuck_if_it_had_all_the_room() -> None:
     telling, _ = heard(syn_ack(*section(1, 4)))
-    assert not telling.finds_stuck_member(ack(*section(6, after=4)))
-    assert not telling.finds_stuck_member(ack(*section(after=1)))  # late: to what was asked before
-    assert not telling.finds_stuck_member(ack())
-    assert telling.finds_stuck_member(ack(*section(after=4)))
-    assert not telling.lacks_something
+    assert not telling.mark_stuck_member(ack(*section(6, after=4)))
+    assert not telling.mark_stuck_member(ack(*section(after=1)))  # late: to what was asked before
+    assert not telling.mark_stuck_member(ack())
+    assert telling.mark_stuck_member(ack(*section(after=4)))
+    assert not telling.has_more_to_fetch
     assert telling.digest()[0].max_version == 9
     (member,) = telling.members(watched=False)
     assert (member.stuck, member.complete, member.told_up_to) == (True, False, 4)
     telling.take_answer(syn_ack(max_version=10))  # something changed: perhaps what is too large
-    assert telling.lacks_something
+    assert telling.has_more_to_fetch
 
 
 def test_who_has_left_the_digest_is_named_no_more() -> None:

@@ -11,7 +11,7 @@ from scapy_chitchat.capture import Datagram
 from scapy_chitchat.net import interfaces
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.replay import Messages, Outgoing, Pace, Rewriting, Tally, ToNode, channels, play, player
-from scapy_chitchat.replay.channels import QUIET_SECONDS, ROOM, SMALL, ToInterface, endpoints
+from scapy_chitchat.replay.channels import BUFFER_BUDGET, DATAGRAM_OVERHEAD, QUIET_SECONDS, ToInterface, endpoints
 from scapy_chitchat.replay.runs import NodeReplay
 from tests.support.replaying import at_moments
 
@@ -71,10 +71,11 @@ def network(monkeypatch, clock):
 
 
 @pytest.mark.parametrize(
-    ("window", "size", "seconds"), [(True, ROOM // 2, 0.1), (True, SMALL, 0), (False, ROOM // 2, 0)]
+    ("window", "size", "seconds"),
+    [(True, BUFFER_BUDGET // 2, 0.1), (True, DATAGRAM_OVERHEAD, 0), (False, BUFFER_BUDGET // 2, 0)],
 )
 def test_the_window_waits_until_the_nodes_socket_has_room(network, clock, window, size, seconds):
-    full, empty = Mock(waiting=ROOM, dropped=0), Mock(waiting=0, dropped=0)
+    full, empty = Mock(waiting=BUFFER_BUDGET, dropped=0), Mock(waiting=0, dropped=0)
     network.queue_at.side_effect = lambda _: full if clock.now < 0.1 else empty
     channel = ToNode(THEIRS, Tally(), window=window)
     for _ in range(2):
@@ -90,7 +91,7 @@ def test_without_a_view_of_the_socket_the_window_waits_for_answers_or_silence(ne
     channel = ToNode(THEIRS, Tally(), window=True)
     channel.tally.sent["Syn"] = 2
     for _ in range(2):
-        channel.send(outgoing(bytes(ROOM // 2)))
+        channel.send(outgoing(bytes(BUFFER_BUDGET // 2)))
     assert clock.now == pytest.approx(seconds, abs=0.005)
 
 
@@ -116,7 +117,7 @@ def test_only_a_replay_without_pauses_has_a_window(network, window, asap):
     channel = NodeReplay(plan, THEIRS, verify=False, window=window).channel
     network.queue_at.reset_mock()
     for _ in range(2):
-        channel.send(outgoing(bytes(ROOM // 2)))
+        channel.send(outgoing(bytes(BUFFER_BUDGET // 2)))
     assert network.queue_at.called == (window and asap)
 
 
