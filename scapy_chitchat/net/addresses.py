@@ -13,9 +13,11 @@ from functools import lru_cache
 def address_text(raw: bytes) -> str:
     """Return an IP address of 4 or 16 bytes as text (RFC 5952), as nodes write it."""
     if len(raw) == 16 and not any(raw[:12]):
-        # the C library would write the last four bytes dotted, which is deprecated and no node does
+        # The C library would use dotted notation for the last four bytes. That is deprecated, and nodes don't do it.
         high, low = raw[12] << 8 | raw[13], raw[14] << 8 | raw[15]
-        return f"::{high:x}:{low:x}" if high else f"::{low:x}" if low else "::"
+        if high:
+            return f"::{high:x}:{low:x}"
+        return f"::{low:x}" if low else "::"
     return socket.inet_ntop(socket.AF_INET if len(raw) == 4 else socket.AF_INET6, raw)
 
 

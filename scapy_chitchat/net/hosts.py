@@ -18,9 +18,11 @@ from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 HOST_KEY = r"(?i:host|hostname|addr|address|endpoint)"
 """Matches the end of a key or JSON field name whose value is usually a host."""
 
-_BEFORE, _AFTER = r"(?<![^\s,;|=@\"'\[(])", r"(?![^\s,;|=/\"'\])])"
+# The building blocks of the patterns
+_BEFORE = r"(?<![^\s,;|=@\"'\[(])"  # the start of the string, or a separator
+_AFTER = r"(?![^\s,;|=/\"'\])])"  # the end of the string, or a separator
 _PORT = r"(?:80|443|[1-9]\d{3,4})"
-_USER = r"(?:[^\s/@\"']*@)?"
+_USER = r"(?:[^\s/@\"']*@)?"  # the optional user:password@ of a URL
 _IPV4 = r"(?<![\w.])\d{1,3}(?:\.\d{1,3}){3}(?!\.?\w)"
 _IPV6 = rf"{_BEFORE}(?:[0-9a-fA-F]{{0,4}}:){{2,7}}[0-9a-fA-F.]+(?:%\w+)?{_AFTER}"
 # A name needs a letter, or we would take port mappings and dates for hosts. The exceptions are a Kubernetes pod's
@@ -128,8 +130,12 @@ def has_other_host(key: str, value: str, *, lookalikes: bool = False) -> bool:
 
 def _move_evident_hosts(key: str, value: str, lookalikes: bool) -> tuple[str, str]:
     move = _move_lookalikes if lookalikes else partial(_move_hosts, key)
-    new_key = move(f":{key}")[1:] if may_have_host(key.encode()) else key
-    return new_key, move(value) if may_have_host(value.encode()) else value
+    new_key, new_value = key, value
+    if may_have_host(key.encode()):
+        new_key = move(f":{key}")[1:]  # the colon keeps the start of the key from matching as a host
+    if may_have_host(value.encode()):
+        new_value = move(value)
+    return new_key, new_value
 
 
 def _move_hosts(key: str, text: str) -> str:
@@ -152,7 +158,8 @@ def _move_name_with_port(key: str, match: re.Match[str]) -> str:
         return name
     if port in _SERVICE_PORTS or not _PLAIN_WORD.fullmatch(name):
         return "localhost"
-    return "localhost" if _OF_ADDRESSES.search(f"{key} {_text_before(match)}{name}") else name
+    context = f"{key} {_text_before(match)}{name}"
+    return "localhost" if _OF_ADDRESSES.search(context) else name
 
 
 def _move_field(match: re.Match[str]) -> str:
@@ -211,6 +218,9 @@ def _loopback(host: str) -> str:
     ip = _parse_ip(host)
     if ip is None:
         return "localhost"
-    if (getattr(ip, "ipv4_mapped", None) or ip).is_loopback:
+    unmapped = getattr(ip, "ipv4_mapped", None) or ip
+    if unmapped.is_loopback:
         return host
-    return "::1" if ip.version == 6 else str(IPv4Address(bytes((127, 66)) + ip.packed[2:]))
+    if ip.version == 6:
+        return "::1"
+    return f"127.66.{ip.packed[2]}.{ip.packed[3]}"  # keeping the last two bytes keeps most hosts distinct

@@ -44,7 +44,9 @@ def is_running(name: str) -> bool:
 def neighbours() -> set[bytes]:
     """Return the Ethernet addresses in the kernel's ARP table."""
     with suppress(OSError), open("/proc/net/arp", errors="replace") as table:
-        return {bytes.fromhex(line.split()[3].replace(":", "")) for line in list(table)[1:]} - {bytes(6)}
+        rows = list(table)[1:]
+        addresses = {bytes.fromhex(row.split()[3].replace(":", "")) for row in rows}
+        return addresses - {bytes(6)}  # unresolved entries are all zeros
     return set()
 
 

@@ -54,7 +54,12 @@ def ip_packets(ends: Endpoints, data: bytes, ident: int, mtu: int = 65535 + 40) 
 
 _IPV4_AND_UDP = struct.Struct(">HHHxxHH8sHHHH")
 _VERSION_AND_HEADER_LENGTH = 0x4500
-_TTL_AND_PROTOCOL = 64 << 8 | PROTOCOL_UDP
+_HOP_LIMIT = 64
+_TTL_AND_PROTOCOL = _HOP_LIMIT << 8 | PROTOCOL_UDP
+_IPV4_MORE_FRAGMENTS = 0x2000
+_IPV6_MORE_FRAGMENTS = 1
+_IPV6_FRAGMENT_HEADER = 44
+_IPV6_VERSION = 6 << 28
 
 
 def _whole_ipv4(addresses: bytes, ends: Endpoints, data: bytes, ident: int) -> bytes:
@@ -77,21 +82,28 @@ def _whole_ipv4(addresses: bytes, ends: Endpoints, data: bytes, ident: int) -> b
 
 
 def _ipv4_fragments(addresses: bytes, segment: bytes, ident: int, mtu: int) -> Iterator[bytes]:
-    room = (mtu - 20) // 8 * 8
+    room = (mtu - 20) // 8 * 8  # fragment offsets count in units of 8 bytes
     for start in range(0, len(segment), room):
         piece = segment[start : start + room]
-        place = start // 8 | (0x2000 if start + room < len(segment) else 0)
-        head = struct.pack(">BBHHHBB", 0x45, 0, 20 + len(piece), ident & 0xFFFF, place, 64, PROTOCOL_UDP)
+        offset_and_flags = start // 8
+        if start + room < len(segment):
+            offset_and_flags |= _IPV4_MORE_FRAGMENTS
+        head = struct.pack(
+            ">HHHHH", _VERSION_AND_HEADER_LENGTH, 20 + len(piece), ident & 0xFFFF, offset_and_flags, _TTL_AND_PROTOCOL
+        )
         yield head + struct.pack(">H", checksum(head + b"\0\0" + addresses)) + addresses + piece
 
 
 def _ipv6(addresses: bytes, segment: bytes, ident: int, mtu: int) -> Iterator[bytes]:
     if len(segment) + 40 <= mtu:
-        yield struct.pack(">IHBB", 6 << 28, len(segment), PROTOCOL_UDP, 64) + addresses + segment
+        yield struct.pack(">IHBB", _IPV6_VERSION, len(segment), PROTOCOL_UDP, _HOP_LIMIT) + addresses + segment
         return
-    room = (mtu - 48) // 8 * 8
+    room = (mtu - 48) // 8 * 8  # 40 bytes for the IPv6 header, and 8 for the fragment header
     for start in range(0, len(segment), room):
         piece = segment[start : start + room]
-        place = start | (1 if start + room < len(segment) else 0)
-        fragment = struct.pack(">BBHI", PROTOCOL_UDP, 0, place, ident & 0xFFFFFFFF)
-        yield struct.pack(">IHBB", 6 << 28, 8 + len(piece), 44, 64) + addresses + fragment + piece
+        offset_and_flags = start  # the offset in units of 8 bytes, shifted left by 3 bits
+        if start + room < len(segment):
+            offset_and_flags |= _IPV6_MORE_FRAGMENTS
+        head = struct.pack(">IHBB", _IPV6_VERSION, 8 + len(piece), _IPV6_FRAGMENT_HEADER, _HOP_LIMIT)
+        fragment_header = struct.pack(">BBHI", PROTOCOL_UDP, 0, offset_and_flags, ident & 0xFFFFFFFF)
+        yield head + addresses + fragment_header + piece

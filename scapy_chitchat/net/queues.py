@@ -32,17 +32,19 @@ def queue_at(address: Address) -> Queue | None:
     found = _listening(address)
     if not found:
         return None
-    return Queue(max(each.queue.waiting for each in found), sum(each.queue.dropped for each in found))
+    waiting = max(listener.queue.waiting for listener in found)
+    dropped = sum(listener.queue.dropped for listener in found)
+    return Queue(waiting, dropped)
 
 
 def sockets_at(address: Address) -> set[int]:
     """Return the inodes of the sockets that may receive datagrams to an address of this machine; none without /proc."""
-    return {each.inode for each in _listening(address)}
+    return {listener.inode for listener in _listening(address)}
 
 
 def listens_for_all(address: Address) -> bool:
     """Return True if the socket at an address of this machine listens at all addresses, as with ``0.0.0.0``."""
-    found = [each.place for each in _listening(address)]
+    found = [listener.place for listener in _listening(address)]
     return bool(found) and all(int(place.partition(":")[0], 16) == 0 for place in found)
 
 

@@ -95,4 +95,6 @@ def stays_here(address: str, own: str = "") -> bool:
     is True for loopback addresses, and for ``own`` if this machine has it, because only the node itself listens there.
     """
     ip = ip_address(split_address(as_in_packets(address))[0])
-    return ip.is_loopback or (address == own and not ip.is_unspecified and is_here((str(ip), 0)))
+    if ip.is_loopback:
+        return True
+    return address == own and not ip.is_unspecified and is_here((str(ip), 0))

@@ -112,15 +112,18 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     def parse_options(self, cluster: Membership | JsonObject | str | Path = "{}", allow_remote: bool = False) -> None:
         """Set the cluster to play. Without ``allow_remote``, raises ValueError for members on other machines."""
         self.cluster = as_membership(cluster)
-        away = [each.node_id for each in self.cluster.members if not stays_here(each.gossip_advertise_addr)]
-        if away and not allow_remote:
-            raise ValueError(f"{away[0]!r} has a non-loopback address, which nodes would gossip with: see allow_remote")
+        remote = [member.node_id for member in self.cluster.members if not stays_here(member.gossip_advertise_addr)]
+        if remote and not allow_remote:
+            raise ValueError(
+                f"{remote[0]!r} has a non-loopback address, which nodes would gossip with: see allow_remote"
+            )
         self.allow_remote = allow_remote
         self._last: Packet | None = None
 
     def is_request(self, req: Packet) -> bool:
         """Return True if a packet is a Syn to one of the members."""
-        if UDP not in req or not (IP in req or IPv6 in req) or type_of(_message(req)) is not MessageType.Syn:
+        is_udp = UDP in req and (IP in req or IPv6 in req)
+        if not is_udp or type_of(_message(req)) is not MessageType.Syn:
             return False
         ip = _ip(req)
         if not (self.allow_remote or is_here((ip.src, 0))):
@@ -131,7 +134,8 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
             self._last = None
             return False
         self._last = req
-        return join_address(ip.dst, req[UDP].dport) in {each.gossip_advertise_addr for each in self.cluster.members}
+        addresses = {member.gossip_advertise_addr for member in self.cluster.members}
+        return join_address(ip.dst, req[UDP].dport) in addresses
 
     def make_reply(self, req: Packet) -> Any:  # Packet | None, but Scapy's signature doesn't allow None
         """Return the packet that answers a Syn, or None if a node would refuse the Syn."""
@@ -144,8 +148,8 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
             return None
         for member in self.cluster.members:
             member.heartbeat = min(member.heartbeat + 1, MAX_U64)
-        below = type(ip)(src=ip.dst, dst=ip.src) / UDP(sport=req[UDP].dport, dport=req[UDP].sport)
-        return below / Chitchat(encode(self.cluster.answer(syn)))
+        headers = type(ip)(src=ip.dst, dst=ip.src) / UDP(sport=req[UDP].dport, dport=req[UDP].sport)
+        return headers / Chitchat(encode(self.cluster.answer(syn)))
 
     def send_reply(self, reply: Packet, send_function: Callable[..., object] | None = None) -> None:
         """Send the answer through the node's ``opened_socket``. Without one, call ``send_function`` with IP packets.
@@ -164,8 +168,9 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
 
     def print_reply(self, req: Packet, reply: Packet) -> None:
         """Print a line with the summaries of the Syn and of the answer."""
-        asked: Packet = type(_ip(req))(src=_ip(req).src, dst=_ip(req).dst)
-        super().print_reply(asked / UDP(sport=req[UDP].sport, dport=req[UDP].dport) / Chitchat(_message(req)), reply)
+        ip = _ip(req)
+        headers: Packet = type(ip)(src=ip.src, dst=ip.dst) / UDP(sport=req[UDP].sport, dport=req[UDP].dport)
+        super().print_reply(headers / Chitchat(_message(req)), reply)
 
     def _socket(self) -> SuperSocket | None:
         found: SuperSocket | None = self.optsniff.get("opened_socket") or self.defoptsniff.get("opened_socket")

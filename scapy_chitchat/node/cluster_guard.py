@@ -17,8 +17,11 @@ from scapy_chitchat.node.requests import VERSIONS, ask, syn
 from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
 from scapy_chitchat.wire.protocol import MessageType
 
-TRIES, TIMEOUT = 4, 0.5
-"""How often a node is asked, and how many seconds it has for each answer."""
+TRIES = 4
+"""How many Syns to send before giving up on a node."""
+
+TIMEOUT = 0.5
+"""How many seconds to wait for each answer."""
 
 
 def answer_to(address: Address, cluster_id: str, tries: int = TRIES, timeout: float = TIMEOUT) -> bytes | None:
@@ -62,11 +65,16 @@ class ClusterGuard:
 
     def allows(self, cluster_id: str | None) -> bool:
         """Return True if the node may get a SynAck or Ack of this cluster. None: the message's cluster is unknown."""
-        if not (cluster_id is None or self.cluster_id is not None or self.is_silent or cluster_id in self.others):
+        """Return True if it is safe to send the node a SynAck or Ack from this cluster (None if it is unknown)."""
+        if cluster_id is None:
+            return self._is_not_a_node
+        if cluster_id in self.others:
+            return False
+        if self.cluster_id is None and not self.is_silent:
             self._ask(cluster_id)
-        if self.is_silent and cluster_id not in self.others:
-            return self._is_not_a_node or (cluster_id is not None and cluster_id == self._stated)
-        return cluster_id is not None and cluster_id == self.cluster_id
+        if self.is_silent:
+            return self._is_not_a_node or cluster_id == self._stated
+        return cluster_id == self.cluster_id
 
     def _ask(self, cluster_id: str) -> None:
         answer = answer_to(self.address, cluster_id)
@@ -82,7 +90,8 @@ class ClusterGuard:
         if answer and type_of(answer) is MessageType.BadCluster:
             self.others.add(cluster_id)
         else:
-            self.cluster_id, self.first_answer = cluster_id, answer or b""
+            self.cluster_id = cluster_id
+            self.first_answer = answer or b""
 
     def has_stopped(self) -> bool:
         """Query the node, and return True if it no longer answers.

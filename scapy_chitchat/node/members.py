@@ -138,6 +138,7 @@ def _fitting(operations: Iterable[DeltaItem], room: int, protocol: int) -> Itera
     size = 0
     for op in operations:
         size += len(item_bytes(op, protocol))
-        if size + 3 * (size // BLOCK_SIZE + 1) > room:
+        block_headers = 3 * (size // BLOCK_SIZE + 1)
+        if size + block_headers > room:
             return
         yield op

@@ -122,13 +122,13 @@ def probe(
         addresses = addresses_of(target, UDP_PORTS[0], allow_remote=allow_remote)
     except NoSuchHostError as error:
         raise ProbeError(str(error)) from None
-    trouble: ProbeError | None = None
+    first_error: ProbeError | None = None
     for address in addresses:
         try:
-            return _Probe(address, cluster_id, versions, timeout, tries).tell(watch)
-        except NoAnswerError as error:  # of the addresses of a name, perhaps another is listened at
-            trouble = trouble or error
-    raise trouble or NoAnswerError(f"{target}: no address found")
+            return _Probe(address, cluster_id, versions, timeout, tries).run(watch)
+        except NoAnswerError as error:  # the node may be listening on another of the host's addresses
+            first_error = first_error or error
+    raise first_error or NoAnswerError(f"{target}: no address found")
 
 
 _Reply: TypeAlias = SynAck | Ack
@@ -146,25 +146,44 @@ class _Probe:
         self.versions = versions
         self.timeout = timeout
         self.tries = tries
-        self.collected = CollectedAnswers(self.name if any(address[3:]) else "")
-        self.answers = self.size = self.largest_answer = 0
-        self.sent = self.arrived = 0.0  # the last question, the last answer
-        self.digests: list[float] = []  # the times of answers with a digest
-        self.version = versions[0]  # of the last answer
-        self.ignores_syns = self.is_too_large = self.got_new_data = self.expects_acks = False
-        self.garbage = self.stranger = ""
+        has_zone = any(address[3:])  # only link-local IPv6 addresses have one
+        self.collected = CollectedAnswers(self.name if has_zone else "")
 
-    def tell(self, watch: float) -> Answer:
-        """Ask until the node has told everything. ``watch``: seconds until asking again who is alive; 0: never."""
+        # Statistics for the Answer
+        self.answers = 0
+        self.size = 0
+        self.digest_times: list[float] = []
+
+        # The latest request and answer
+        self.sent_at = 0.0
+        self.answered_at = 0.0
+        self.version = versions[0]
+        self.got_new_data = False
+
+        # How to ask
+        self.ignores_syns = False
+        self.expects_acks = False  # an Ack is only a valid answer once we have sent a SynAck
+
+        # Clues for explaining a failure
+        self.largest_answer = 0
+        self.is_request_too_large = False
+        self.invalid_answer = ""  # what was wrong with it
+        self.other_sender = ""  # the address that answered instead of the one we asked
+
+    def run(self, watch: float) -> Answer:
+        """Fetch everything. Unless ``watch`` is 0, ask again after that many seconds to see who is alive."""
         try:
             with Line(self.address) as self.line:
                 self._ask_first()
-                version, seconds = self.version, self.arrived - self.sent
+                version = self.version
+                round_trip = self.answered_at - self.sent_at
                 trouble = self._fetch_rest()
-                if watch and self.digests:
+                if watch and self.digest_times:
                     time.sleep(watch)
-                    answer = self._exchange(by_syn=True)
-                    trouble = self._fetch_rest() if answer else trouble or _STOPPED
+                    if self._exchange(by_syn=True):
+                        trouble = self._fetch_rest()
+                    elif not trouble:
+                        trouble = _STOPPED
         except ConnectionRefusedError:
             if not self.answers:
                 raise NoAnswerError(
@@ -173,56 +192,77 @@ class _Probe:
             trouble = _STOPPED
         except OSError as error:
             raise NoAnswerError(f"{self.name}: {error.strerror}") from None
-        watched = self.digests[-1] - self.digests[0] if watch and self.digests else 0.0
+        watched = 0.0
+        if watch and self.digest_times:
+            watched = self.digest_times[-1] - self.digest_times[0]
         try:
             members = self.collected.members(watched=watched > 0)
         except ValueError as error:
             raise NotChitchatError(f"{self.name} does not answer like a chitchat node: {error}") from None
         cluster = Membership(self.cluster_id, cast("list[Member]", members))
-        return Answer(self.name, version, seconds, self.answers, self.size, watched, cluster, trouble)
+        return Answer(self.name, version, round_trip, self.answers, self.size, watched, cluster, trouble)
 
     def _ask_first(self) -> None:
-        """Get a first answer. If the node ignores a Syn, try other kinds of questions. Raises ProbeError."""
-        message = self._exchange(by_syn=True)
-        if message is None and not (self.garbage or self.stranger):
-            for version in set(VERSIONS) - set(self.versions):
-                if any(self._ask(version, by_syn=True) for _ in range(2)):
-                    raise NoAnswerError(
-                        f"no answer from {self.name} to {counted(self.tries, 'Syn')} in V{self.versions[0]}, but it "
-                        f"does answer V{version}: nodes older than 0.12 only support V0, and a node that is set to V1 "
-                        "doesn't answer V0 if its digest is large"
-                    )
-            self.ignores_syns = True
-            message = self._exchange(by_syn=False, tries=min(self.tries, 2))
-        if message is None:
+        """Get a first answer, falling back to a SynAck if the node ignores Syns. Raises ProbeError."""
+        if self._exchange(by_syn=True):
+            return
+        if self.invalid_answer or self.other_sender:
+            raise self._explain_silence()
+        self._check_other_versions()
+        self.ignores_syns = True
+        if not self._exchange(by_syn=False, tries=min(self.tries, 2)):
             raise self._explain_silence()
 
+    def _check_other_versions(self) -> None:
+        """Raise NoAnswerError with a hint if the node answers a protocol version that the caller has ruled out."""
+        for version in set(VERSIONS) - set(self.versions):
+            if any(self._ask(version, by_syn=True) for _ in range(2)):
+                raise NoAnswerError(
+                    f"no answer from {self.name} to {counted(self.tries, 'Syn')} in V{self.versions[0]}, but it "
+                    f"does answer V{version}: nodes older than 0.12 only support V0, and a node that is set to V1 "
+                    "doesn't answer V0 if its digest is large"
+                )
+
     def _fetch_rest(self) -> str:
-        """Ask until the node has told everything. Return an empty text, or the reason if it did not tell everything."""
-        by_syn, fruitless, silent = not self.ignores_syns, 0, False
+        """Keep asking until nothing is missing. Return why we had to stop early, or an empty string."""
+        by_syn = not self.ignores_syns
+        last_syn_failed = False
+        fruitless = 0
         while not self.collected.has_digest or self.collected.has_more_to_fetch:
             message = self._exchange(by_syn=by_syn)
             if message is None:
-                if not by_syn or silent:
+                if not by_syn or last_syn_failed:
                     return self._why_incomplete()
-                by_syn, silent, self.ignores_syns = False, True, True
+                # The SynAck may have been too large to send, so ask for Acks instead.
+                by_syn = False
+                last_syn_failed = True
+                self.ignores_syns = True
                 continue
-            by_syn = isinstance(message, SynAck)
-            silent = silent and not by_syn
+            got_syn_ack = isinstance(message, SynAck)
+            if got_syn_ack:
+                last_syn_failed = False
             if self.got_new_data:
-                fruitless = 0
                 if self.answers > MAX_ANSWERS:
                     return "it never stopped sending new members and keys"
+                fruitless = 0
+                by_syn = got_syn_ack  # stay with what works
                 continue
             fruitless += 1
             if fruitless > MAX_FRUITLESS:
                 return "its answers stopped containing anything new"
-            # what a SynAck has no room for, an Ack may have; what not even an Ack has, nobody gets
-            by_syn = not by_syn and (not self.collected.mark_stuck_member(message) or not self.ignores_syns)
+            by_syn = self._change_approach(message)
         return ""
 
+    def _change_approach(self, message: _Reply) -> bool:
+        """React to an answer that had nothing new. Return True if the next request should be a Syn."""
+        if isinstance(message, SynAck):
+            return False  # the next key-value may only fit in an Ack
+        if self.collected.mark_stuck_member(message):  # not even an Ack has room, so move on to the other members
+            return not self.ignores_syns
+        return True
+
     def _why_incomplete(self) -> str:
-        if self.is_too_large:
+        if self.is_request_too_large:
             return "it has so many members that a request for their keys is too large"
         if self.ignores_syns and not self.collected.has_digest:
             reason = "it does not answer Syns, so heartbeats and members without keys are unknown"
@@ -232,14 +272,15 @@ class _Probe:
 
     def _explain_silence(self) -> ProbeError:
         """Return the error that explains why there is no answer."""
-        if self.stranger:
+        if self.other_sender:
             return NoAnswerError(
-                f"no answer from {self.name}, but {self.stranger} answered instead: a node that listens on all "
+                f"no answer from {self.name}, but {self.other_sender} answered instead: a node that listens on all "
                 "addresses may answer from a different one, so probe that address"
             )
-        if self.garbage:
-            return NotChitchatError(f"{self.name} answers, but not like a chitchat node: {self.garbage}")
-        kind = " or ".join(f"V{version}" for version in sorted(set(islice(cycle(self.versions), self.tries))))
+        if self.invalid_answer:
+            return NotChitchatError(f"{self.name} answers, but not like a chitchat node: {self.invalid_answer}")
+        tried = set(islice(cycle(self.versions), self.tries))
+        kind = " or ".join(f"V{version}" for version in sorted(tried))
         return NoAnswerError(
             f"no answer from {self.name} to {counted(self.tries, 'Syn')} in {kind}: check the address, the port and "
             "any firewalls; nodes older than 0.8 use a different protocol, those older than 0.12 only support V0, and "
@@ -259,24 +300,26 @@ class _Probe:
 
     def _ask(self, version: int, *, by_syn: bool) -> _Reply | None:
         digest = self.collected.digest()
-        question = syn(version, self.cluster_id, digest) if by_syn else telling_nothing(version, digest)
-        self.is_too_large = len(question) > MAX_DATAGRAM
-        if self.is_too_large:
+        request = syn(version, self.cluster_id, digest) if by_syn else telling_nothing(version, digest)
+        self.is_request_too_large = len(request) > MAX_DATAGRAM
+        if self.is_request_too_large:
             return None
-        self.expects_acks = self.expects_acks or not by_syn
-        self.sent = time.monotonic()
-        return ask(self.line, question, self.timeout, self._accept)
+        if not by_syn:
+            self.expects_acks = True
+        self.sent_at = time.monotonic()
+        return ask(self.line, request, self.timeout, self._accept)
 
     def _accept(self, data: bytes, sender: Address) -> _Reply | None:
-        """Return the message in ``data`` if it answers the last question or tells something new, otherwise None."""
-        is_stranger = sender[:2] != self.line.address[:2]
+        """Take in a datagram. Return its message if it answers the last request or has new data, otherwise None."""
+        is_from_node = sender[:2] == self.line.address[:2]
         try:
             message = decode(data)
         except DecodeError as error:
-            self.garbage = self.garbage if is_stranger else str(error)
+            if is_from_node:
+                self.invalid_answer = str(error)
             return None
-        if is_stranger:
-            self.stranger = join_address(sender[0], sender[1])
+        if not is_from_node:
+            self.other_sender = join_address(sender[0], sender[1])
             return None
         if isinstance(message, BadCluster):
             raise BadClusterError(
@@ -284,13 +327,13 @@ class _Probe:
                 "use the cluster_id from its configuration"
             )
         if not isinstance(message, (SynAck, Ack) if self.expects_acks else SynAck):
-            self.garbage = f"it sent {message.type}"
+            self.invalid_answer = f"it sent {message.type}"
             return None
         late = self.collected.is_late(message)
         self.got_new_data = self.collected.take_answer(message)
         if late and not self.got_new_data:
             return None
-        self.arrived = time.monotonic()
+        self.answered_at = time.monotonic()
         self.version = message.version
         self.answers += 1
         self.size += len(data)
@@ -298,5 +341,5 @@ class _Probe:
         if isinstance(message, SynAck):
             self.ignores_syns = False
             if not late:
-                self.digests.append(self.arrived)
+                self.digest_times.append(self.answered_at)
         return message

@@ -155,19 +155,22 @@ class CollectedAnswers:
             self._members = {id_of(entry): self._member(entry) for entry in message.digest}
             for entry in message.digest:
                 self._member(entry).take_entry(entry)
-        news = False
+        has_new_data = False
         for section in sections(message.delta):
-            news |= self._member(section.node).take_section(section)
-        if not news and self.has_more_to_fetch and not self.is_late(message):
+            if self._member(section.node).take_section(section):
+                has_new_data = True
+        if not has_new_data and self.has_more_to_fetch and not self.is_late(message):
             self._lists_all = True
-        return news
+        return has_new_data
 
     def is_late(self, message: SynAck | Ack) -> bool:
-        """Return True if a message answers an earlier question than the last one: it repeats known changes."""
-        openings = (
-            each.node for each in sections(message.delta) if each.node.gossip_advertise_addr != self._omitted_address
-        )
-        return any(self._member(opening).is_ahead_of(opening) for opening in openings)
+        """Return True if a message repeats changes that we have, which means that it answers an earlier request."""
+        for section in sections(message.delta):
+            if section.node.gossip_advertise_addr == self._omitted_address:
+                continue  # the node repeats this member in every answer
+            if self._member(section.node).is_ahead_of(section.node):
+                return True
+        return False
 
     def _member(self, part: NodeDigest | NodeOp) -> _KnownMember:
         """Return the member that a digest entry or a Node operation names. Add the member if it is new."""
@@ -206,7 +209,11 @@ class CollectedAnswers:
             member = known.member()
             if watched:
                 member.heartbeat_rise = known.rise
-                is_ghost = identity != newest[identity.node_id] or identity.node_id in living
-                member.state = "alive" if known.rise > 0 else "ghost" if is_ghost else "silent"
+                if known.rise > 0:
+                    member.state = "alive"
+                elif identity != newest[identity.node_id] or identity.node_id in living:
+                    member.state = "ghost"
+                else:
+                    member.state = "silent"
             members.append(member)
         return members

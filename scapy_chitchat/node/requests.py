@@ -65,8 +65,12 @@ def ask(
     """
     send(line, question)
     deadline = time.monotonic() + seconds
-    while (left := deadline - time.monotonic()) > 0 and not (give_up and give_up()):
-        wait_until_ready(line.fileno(), min(left, LOOK_UP) if give_up else left)
+    while (left := deadline - time.monotonic()) > 0:
+        if give_up is not None:
+            if give_up():
+                break
+            left = min(left, LOOK_UP)
+        wait_until_ready(line.fileno(), left)
         received = line.receive()
         found = wanted(*received) if received else None
         if found is not None:

@@ -42,7 +42,10 @@ class Section(msgspec.Struct, frozen=True, gc=False):
     @property
     def reached(self) -> int:
         """The version that the node has after the section; 0 if no operation has a version."""
-        return next(filter(None, map(reached, reversed(self.changes))), 0)
+        for change in reversed(self.changes):
+            if version := reached(change):
+                return version
+        return 0
 
     def about(self, node: ChitchatId) -> Section:
         """Return the same section, but about ``node``."""
@@ -92,5 +95,6 @@ def with_ids(message: _Message, new: Callable[[ChitchatId], ChitchatId]) -> _Mes
     if hasattr(message, "digest"):
         changes["digest"] = tuple(identified(entry, new(id_of(entry))) for entry in message.digest)
     if hasattr(message, "delta"):
-        changes["delta"] = joined(each.about(new(id_of(each.node))) for each in sections(message.delta))
+        renamed = (section.about(new(id_of(section.node))) for section in sections(message.delta))
+        changes["delta"] = joined(renamed)
     return structs.replace(message, **changes)

@@ -161,10 +161,12 @@ def _checked_rewriting(rewriting: Rewriting, cluster_id: str | None, *, fill_gap
 def _check_timing(pace: Pace, loop: int, seconds: float | None) -> None:
     check_number("speed", pace.speed, _SLOWEST)
     check_number("loop", loop, 0, whole=True)
-    for name, value, least in (("rate", pace.rate, _SLOWEST), ("max_gap", pace.max_gap, 0), ("seconds", seconds, 0)):
+    optional = [("rate", pace.rate, _SLOWEST), ("max_gap", pace.max_gap, 0), ("seconds", seconds, 0)]
+    for name, value, minimum in optional:
         if value is not None:
-            check_number(name, value, least)
-    if (pace.speed != 1.0) + bool(pace.rate) + bool(pace.asap) > 1:
+            check_number(name, value, minimum)
+    chosen = [pace.speed != 1.0, bool(pace.rate), bool(pace.asap)]
+    if sum(chosen) > 1:
         raise ValueError("choose one of speed, rate and asap")
     if pace.max_gap is not None and (pace.rate or pace.asap):
         raise ValueError("max_gap cannot be used with rate or asap, which ignore the capture's timing")

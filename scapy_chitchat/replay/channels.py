@@ -93,8 +93,10 @@ class ToNode:
 
     def send(self, message: Outgoing) -> None:
         """Send one message to the node, as one datagram."""
-        if self._window and self._stuck_at != self.tally.answers.total():
-            self._wait_for_room(DATAGRAM_OVERHEAD + 2 * len(message.data))
+        if self._window:
+            is_stuck = self._stuck_at == self.tally.answers.total()
+            if not is_stuck:
+                self._wait_for_room(DATAGRAM_OVERHEAD + 2 * len(message.data))
         while True:
             try:
                 requests.send(self.socket, message.data)
@@ -135,7 +137,8 @@ class ToNode:
         while self.tally.unanswered and time.perf_counter() < until:
             self.wait(POLL_SECONDS)
             if self.tally.answers.total() > answers:
-                until, answers = time.perf_counter() + QUIET_SECONDS, self.tally.answers.total()
+                until = time.perf_counter() + QUIET_SECONDS
+                answers = self.tally.answers.total()
 
     def wait(self, seconds: float) -> None:
         """Wait for ``seconds``, and count the node's answers that arrive meanwhile."""
@@ -158,10 +161,16 @@ class ToNode:
                 continue
             self.tally.count_answer(data)
             if self._on_answer:
-                (there, their_port, *_), (here, our_port, *_) = self._address, self.socket.getsockname()
-                number = self.tally.answers.total()
-                datagram = Datagram(number, time.time_ns(), 9, there, their_port, here, our_port, data, False)
-                self._on_answer(CapturedMessage(datagram))
+                self._on_answer(self._as_captured(data))
+
+    def _as_captured(self, answer: bytes) -> CapturedMessage:
+        """Wrap the node's latest answer as if we had just captured it."""
+        node_ip, node_port = self._address[:2]
+        own_ip, own_port = self.socket.getsockname()[:2]
+        frame_number = self.tally.answers.total()
+        decimals = 9  # the time is in nanoseconds
+        datagram = Datagram(frame_number, time.time_ns(), decimals, node_ip, node_port, own_ip, own_port, answer, False)
+        return CapturedMessage(datagram)
 
     def finish(self, patience: float) -> None:
         """Wait up to ``patience`` seconds for the last answers, and close the socket."""
@@ -207,12 +216,17 @@ class ToFile:
 
 
 _BROADCAST = b"\xff" * 6
+_ETHER_TYPE_IPV4 = 0x0800
+_ETHER_TYPE_IPV6 = 0x86DD
 
 LINK_SECONDS = 1.5
 """Seconds to wait for a link. Linux can take a second to notice that one is up (net/core/link_watch.c)."""
 
-ECHO_NANOSECONDS, ECHO_SLACK = 10**8, 1000
-"""How much later than its sending a packet may be captured, and how much earlier, because timestamps are rounded."""
+ECHO_NANOSECONDS = 10**8
+"""A captured datagram counts as our own if we sent an identical one up to this long before."""
+
+ECHO_SLACK = 1000
+"""Timestamps are rounded, so a packet can appear to be captured this many nanoseconds before it was sent."""
 
 MAX_REMEMBERED = 100_000
 """How many sent datagrams are remembered, to recognize them in a live capture."""
@@ -231,22 +245,20 @@ class ToInterface:
         """``wish``: how to rewrite the packets' addresses. Raises OSError if the interface cannot send packets."""
         if not hasattr(socket, "AF_PACKET"):
             raise OSError("whole packets can only be sent on Linux")
-        self._name, self._mtu = interface, interfaces.mtu(interface)
+        self._name = interface
+        self._mtu = interfaces.mtu(interface)
         kind = interfaces.hardware(interface)
         self._neighbours: set[bytes] = set()
-        self._addresses = b""
-        """The start of a new Ethernet header; empty if the interface has no link layer."""
+        self._default_macs = b""
+        """The destination and source for a new Ethernet header. Empty if the interface has no link layer."""
         if kind == interfaces.ETHERNET_HARDWARE:
-            self._neighbours, self._addresses = interfaces.neighbours(), _BROADCAST + interfaces.mac(interface)
+            self._neighbours = interfaces.neighbours()
+            self._default_macs = _BROADCAST + interfaces.mac(interface)
         elif kind == interfaces.LOOPBACK_HARDWARE:
-            self._addresses = bytes(12)
+            self._default_macs = bytes(12)
         elif kind not in interfaces.BARE_HARDWARE:
             raise OSError(f"its link layer (ARP type {kind}) is neither Ethernet nor plain IP: use --to")
-        until = time.monotonic() + LINK_SECONDS
-        while not interfaces.is_running(interface):
-            if time.monotonic() > until:
-                raise OSError("the link is down, so nobody would receive the packets")
-            time.sleep(0.05)
+        _wait_for_link(interface)
         self._frame_socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
         self._ip_socket: socket.socket | None = None
         if kind == interfaces.LOOPBACK_HARDWARE:
@@ -265,20 +277,29 @@ class ToInterface:
     def send(self, message: Outgoing) -> None:
         """Send one message to the interface, in one packet or in fragments."""
         ends = endpoints(message.datagram, self._rewriting)
-        ether_type = 0x86DD if ":" in ends.source else 0x0800
-        is_known = message.link[:6] in self._neighbours and ends.destination == message.datagram.destination
-        header = self._addresses and (message.link[:-2] if is_known else self._addresses) + ether_type.to_bytes(
-            2, "big"
-        )
+        is_ipv4 = ":" not in ends.source
+        ether_type = _ETHER_TYPE_IPV4 if is_ipv4 else _ETHER_TYPE_IPV6
+        header = self._link_header(message, ends, ether_type)
         self._ident += 1
         if len(self._sent_at) >= MAX_REMEMBERED:
-            self._sent_at = dict(sorted(self._sent_at.items(), key=lambda item: item[1])[MAX_REMEMBERED // 2 :])
+            oldest_first = sorted(self._sent_at.items(), key=lambda item: item[1])
+            self._sent_at = dict(oldest_first[MAX_REMEMBERED // 2 :])
         self._sent_at[hash((*ends, message.data))] = time.time_ns()
+        protocol = 0 if header else ether_type  # without a header, the kernel has to be told what the packet is
         for packet in ip_packets(ends, message.data, self._ident, self._mtu):
-            if self._ip_socket and ":" not in ends.source:
+            if self._ip_socket and is_ipv4:
                 send_with_retries(self._ip_socket.sendto, packet, (ends.destination, 0))
             else:
-                send_with_retries(self._frame_socket.sendto, header + packet, (self._name, 0 if header else ether_type))
+                send_with_retries(self._frame_socket.sendto, header + packet, (self._name, protocol))
+
+    def _link_header(self, message: Outgoing, ends: Endpoints, ether_type: int) -> bytes:
+        """Return the Ethernet header for a message, or no bytes if the interface has no link layer."""
+        if not self._default_macs:
+            return b""
+        captured_mac = message.link[:6]
+        if captured_mac in self._neighbours and ends.destination == message.datagram.destination:
+            return message.link[:-2] + ether_type.to_bytes(2, "big")  # rewriting may have changed the IP version
+        return self._default_macs + ether_type.to_bytes(2, "big")
 
     def wait(self, seconds: float) -> None:
         """Sleep for ``seconds``."""
@@ -293,6 +314,14 @@ class ToInterface:
             self._ip_socket.close()
 
 
+def _wait_for_link(interface: str) -> None:
+    deadline = time.monotonic() + LINK_SECONDS
+    while not interfaces.is_running(interface):
+        if time.monotonic() > deadline:
+            raise OSError("the link is down, so nobody would receive the packets")
+        time.sleep(0.05)
+
+
 def guard_of_listeners(rewriting: Rewriting) -> Callable[[Datagram, str | None], bool]:
     """Return the ``allows`` callback of ``Messages`` for a replay to an interface.
 
@@ -302,7 +331,9 @@ def guard_of_listeners(rewriting: Rewriting) -> Callable[[Datagram, str | None],
     @lru_cache(maxsize=4096)
     def guard_at(ip: str, port: int) -> ClusterGuard | None:
         address = local_address(*rewriting.endpoint(ip, port))
-        return ClusterGuard(address, rewriting.cluster_id) if address and queue_at(address) else None
+        if address and queue_at(address):
+            return ClusterGuard(address, rewriting.cluster_id)
+        return None
 
     def allows(datagram: Datagram, cluster_id: str | None) -> bool:
         guard = guard_at(datagram.destination, datagram.destination_port)
@@ -325,6 +356,8 @@ def endpoints(datagram: Datagram, rewriting: Rewriting, target: Address | None =
     destination = rewriting.endpoint(datagram.destination, datagram.destination_port)
     if target is not None:
         destination = target[0], target[1]
-    if (":" in source[0]) != (":" in destination[0]):
-        source = ("::1" if ":" in destination[0] else "127.0.0.1", source[1])
+    is_to_ipv6 = ":" in destination[0]
+    if (":" in source[0]) != is_to_ipv6:  # a packet can't mix IP versions
+        loopback = "::1" if is_to_ipv6 else "127.0.0.1"
+        source = loopback, source[1]
     return Endpoints(*source, *destination)

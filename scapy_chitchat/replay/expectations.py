@@ -32,16 +32,18 @@ class SentMember:
 
     def take(self, section: Section) -> None:
         """Add the key-values and versions that a section of a delta has for the member."""
-        collected = section.node.last_gc_version
-        if collected:
+        gc_version = section.node.last_gc_version
+        if gc_version:
             # A reset sets the heartbeat to 0. Whether one happens depends on the node's state and on its release.
             self.heartbeat = 0
-        if section.node.from_version_excluded == 0 and collected > max(self.last_gc_version, self.reached):
+        if section.node.from_version_excluded == 0 and gc_version > max(self.last_gc_version, self.reached):
             self.keys.clear()  # the section replaces the whole member
-        self.last_gc_version = max(self.last_gc_version, collected)
+        self.last_gc_version = max(self.last_gc_version, gc_version)
         for op in section.changes:
-            if isinstance(op, KeyValueOp) and op.version > getattr(self.keys.get(op.key), "version", 0):
-                self.keys[op.key] = op
+            if isinstance(op, KeyValueOp):
+                known_version = self.keys[op.key].version if op.key in self.keys else 0
+                if op.version > known_version:
+                    self.keys[op.key] = op
         self.reached = max(self.reached, section.reached)
 
 

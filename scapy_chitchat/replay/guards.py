@@ -87,17 +87,26 @@ class ReplayGuards:
 
     def _why_held_back(self, selected: Selected, nodes: list[ChitchatId], cluster_id: str | None) -> str:
         """Return why a message about these ``nodes`` must not be sent, or an empty string if it is safe."""
-        if (receiver := self._keep_to) is not None:
-            if any_remote(nodes, receiver):
-                return NAMES_ELSEWHERE
-            if selected.message is None and (error := RECENT[selected.datagram.data, self._limit].refusal):
-                if node_may_read_further(error):
-                    return UNREAD_BLOCK
-                if may_name_remote_address(error, receiver):
-                    return NAMES_ELSEWHERE
+        if self._keep_to is not None:
+            reason = self._why_not_local(selected, nodes, self._keep_to)
+            if reason:
+                return reason
         if self._allows and selected.may_have_keys and not self._allows(selected.datagram, cluster_id):
             return NOT_ITS_CLUSTER
         return ""
+
+    def _why_not_local(self, selected: Selected, nodes: list[ChitchatId], receiver: str) -> str:
+        if any_remote(nodes, receiver):
+            return NAMES_ELSEWHERE
+        if selected.message is not None:
+            return ""
+        # We can't decode the message, but a node of another version might accept it.
+        error = RECENT[selected.datagram.data, self._limit].refusal
+        if not error:
+            return ""
+        if node_may_read_further(error):
+            return UNREAD_BLOCK
+        return NAMES_ELSEWHERE if may_name_remote_address(error, receiver) else ""
 
 
 def _remote_value(message: Message | None) -> KeyValueOp | None:

@@ -22,8 +22,14 @@ from scapy_chitchat.replay.channels import ToFile
 from scapy_chitchat.replay.messages import Messages, Outgoing
 from scapy_chitchat.replay.tally import Tally
 
-READY_SECONDS, READY_MESSAGES, READY_BYTES = 0.02, 2048, 16 * 1024 * 1024
-"""Messages are prepared ahead, up to this number and size, as long as the next one is not due within these seconds."""
+READY_SECONDS = 0.02
+"""We stop preparing messages once the next one is due within this many seconds, so as not to send it late."""
+
+READY_MESSAGES = 2048
+"""The most messages to prepare ahead of time. A longer burst has to be prepared while it is being sent."""
+
+READY_BYTES = 16 * 1024 * 1024
+"""The limit on the total size of those messages."""
 
 
 class Channel(Protocol):
@@ -60,7 +66,8 @@ def play(
 
     If an exception is raised, you can still find out from ``messages.tally`` what was sent up to that point.
     """
-    tally, is_live = messages.tally, messages.captures.has_pipes
+    tally = messages.tally
+    is_live = messages.captures.has_pipes
     started = time.perf_counter()
     try:
         messages.read_ahead()
@@ -78,7 +85,8 @@ def play(
             if watch and number % _WATCH_EVERY == 0:
                 watch()
     except BaseException:
-        patience, tally.ended_early = 0.0, True
+        patience = 0.0
+        tally.ended_early = True
         raise
     finally:
         tally.seconds = time.perf_counter() - started
@@ -105,6 +113,46 @@ def _within(seconds: float, messages: Messages) -> Iterator[Outgoing]:
     messages.tally.ended_early = True
 
 
+class _Lookahead:
+    """A queue of messages that have been read and rewritten ahead of time."""
+
+    def __init__(self, source: Iterator[Outgoing], max_messages: int) -> None:
+        self._source = source
+        self._max_messages = max_messages
+        self._ready: deque[Outgoing] = deque()
+        self._size = 0
+        self._failure: CaptureError | None = None
+
+    def next_message(self, start: float | None) -> Outgoing | None:
+        """Top up the queue and take its first message, or return None at the end.
+
+        ``start``: when the replay started, or None if it hasn't yet. A CaptureError is held back until the messages
+        before it have been taken.
+        """
+        ready = self._ready
+        while len(ready) < self._max_messages and self._size < READY_BYTES:
+            if start is not None and ready:
+                time_left = ready[0].due - (time.perf_counter() - start)
+                if time_left < READY_SECONDS:
+                    break
+            try:
+                prepared = next(self._source, None)
+            except CaptureError as error:
+                self._failure = error
+                break
+            if prepared is None:
+                break
+            ready.append(prepared)
+            self._size += len(prepared.data)
+        if ready:
+            message = ready.popleft()
+            self._size -= len(message.data)
+            return message
+        if self._failure:
+            raise self._failure
+        return None
+
+
 def _when_due(
     messages: Messages, source: Iterator[Outgoing], channel: Channel, report_pause: Callable[[float], None]
 ) -> Iterator[Outgoing]:
@@ -112,43 +160,29 @@ def _when_due(
 
     ``report_pause``: called before a long pause, with its length in seconds.
     """
-    ready: deque[Outgoing] = deque()
-    size = 0
-    start: float | None = None
     now = time.perf_counter
-    most = 1 if messages.captures.has_pipes else READY_MESSAGES  # reading ahead would wait for the pipe's writer
-    has_generators = messages.captures.has_generators
-    follows_timestamps = not messages.pace.rate
-    failure: CaptureError | None = None
+    max_ready = 1 if messages.captures.has_pipes else READY_MESSAGES  # reading ahead would wait for the pipe's writer
+    lookahead = _Lookahead(source, max_ready)
+    may_be_stamped_late = messages.captures.has_generators and not messages.pace.rate
+    start: float | None = None
     while True:
-        asked = now()
-        while len(ready) < most and size < READY_BYTES:
-            if start is not None and ready and ready[0].due - (now() - start) < READY_SECONDS:
-                break
-            try:
-                prepared = next(source, None)
-            except CaptureError as error:
-                prepared, failure = None, error
-            if prepared is None:
-                break
-            ready.append(prepared)
-            size += len(prepared.data)
-        if not ready:
-            if failure:
-                raise failure
+        asked_at = now()
+        message = lookahead.next_message(start)
+        if message is None:
             return
         if start is None:
             start = now()
-        message = ready.popleft()
-        size -= len(message.data)
-        if has_generators and follows_timestamps and (delay := _creation_delay(message, now() - asked)) is not None:
+        if may_be_stamped_late:
             # Scapy stamps a packet when the generator creates it, which is after we have waited for the previous one.
             # If that wait counted as a pause in the capture, we would repeat it before every packet.
-            start = min(start, asked + delay / messages.pace.speed - message.due)
-        if (left := message.due - (now() - start)) > 0:
-            if left > LONG_PAUSE:
-                report_pause(left)
-            channel.wait(left)
+            delay = _creation_delay(message, now() - asked_at)
+            if delay is not None:
+                start = min(start, asked_at + delay / messages.pace.speed - message.due)
+        time_left = message.due - (now() - start)
+        if time_left > 0:
+            if time_left > LONG_PAUSE:
+                report_pause(time_left)
+            channel.wait(time_left)
         messages.tally.late = max(messages.tally.late, now() - start - message.due)
         yield message
 

@@ -26,7 +26,9 @@ def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answer
     A node always lists itself, and increments its heartbeat for each Syn. So it has restarted if it is missing from the
     first answer, or if its heartbeat has increased by less than ``answers``, the number of Syns it has answered since.
     """
-    first, before, now = map(digest_in, (first_answer, answer_to(address, cluster_id), answer_to(address, cluster_id)))
+    first = digest_in(first_answer)
+    before = digest_in(answer_to(address, cluster_id))
+    now = digest_in(answer_to(address, cluster_id))
 
     def is_new(member: ChitchatId) -> bool:
         if member not in first:

@@ -54,14 +54,17 @@ class LoopbackAddresses:
         """Return the loopback address that replaces an address. Both have a port, which stays the same."""
         ip, port = split_address(address)
         if ip not in self._replacements:
-            new = ip
-            if not ip_address(ip).is_loopback or ip in self._used:
-                while (new := str(ip_address(self._next))) in self._taken:
-                    self._next += 1
+            may_stay = ip_address(ip).is_loopback and ip not in self._used
+            new = ip if may_stay else self._free_address()
             self._replacements[ip] = new
             self._taken.add(new)
             self._used.add(new)
         return join_address(self._replacements[ip], port or 0)
+
+    def _free_address(self) -> str:
+        while str(ip_address(self._next)) in self._taken:
+            self._next += 1
+        return str(ip_address(self._next))
 
 
 @dataclass(frozen=True)
@@ -87,12 +90,16 @@ class Rewriting:
 
     def address(self, old: str) -> str:
         """Return the address that replaces ``old``, or ``old`` if it stays. Both have a port."""
-        new = self.addresses.get(old) or self.addresses.get(split_address(old)[0]) if self.addresses else None
+        new = None
+        if self.addresses:  # an entry for IP:PORT takes precedence over one for the IP address alone
+            new = self.addresses.get(old) or self.addresses.get(split_address(old)[0])
         if new is None:
             return self.loopback.instead_of(old) if self.loopback else old
         _, port = split_address(old)
         new_ip, new_port = split_address(new)
-        return join_address(new_ip, port or 0 if new_port is None else new_port)
+        if new_port is None:
+            new_port = port or 0
+        return join_address(new_ip, new_port)
 
     def endpoint(self, ip: str, port: int) -> tuple[str, int]:
         """Return the IP address and port that replace those of a packet's sender or receiver."""
@@ -161,8 +168,8 @@ def canonical_address(text: str) -> str:
 def new_generation_id(old: int) -> int:
     """Return the current time as a generation_id. Its unit, from seconds to nanoseconds, is guessed from ``old``."""
     now = time.time_ns()
-    for per_second, least in ((10**9, 10**17), (10**6, 10**14), (10**3, 10**11)):
-        if old >= least:
+    for per_second, threshold in ((10**9, 10**17), (10**6, 10**14), (10**3, 10**11)):  # each is a date in 1973
+        if old >= threshold:
             return now * per_second // 10**9
     return now // 10**9
 
@@ -208,7 +215,8 @@ class Rewriter:
         self._heartbeat_offset += self.rewriting.heartbeat_offset
         self._new_ids.clear()
         if self._shift is not None:
-            self._previous_shift, self._shift = self._shift, None
+            self._previous_shift = self._shift
+            self._shift = None
 
     def bytes_of(self, message: Message, data: bytes | None) -> bytes:
         """Return the rewritten bytes of ``message``. ``data``: its bytes, if it was captured. Raises RewriteError."""

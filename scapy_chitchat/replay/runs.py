@@ -205,7 +205,10 @@ class NodeReplay(Replay):
         if copies := second_copies(self.messages, self._guard):
             result.warnings.append(copies)
         if self._gaps and (advice := ignored_deltas(self._gaps, self._guard)):
-            (result.failures if result.differences else result.warnings).append(advice)
+            if result.differences:  # the ignored deltas probably explain them
+                result.failures.append(advice)
+            else:
+                result.warnings.append(advice)
             result = replace(result, verified=False)
         return result
 

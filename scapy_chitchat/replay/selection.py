@@ -94,7 +94,8 @@ class Selector:
         if is_echo:
             raise SkipError(ECHO)
         captured = CapturedMessage(datagram, self._limit)
-        message, stated = captured.message, kind_of(datagram.data)
+        message = captured.message
+        stated = kind_of(datagram.data)
         kind = REFUSED if message is None and captured.error else stated
         if datagram.cut:
             if self._has_wanted_type(kind, stated) and self.sender.is_at(datagram.source, captured.source):

@@ -43,7 +43,8 @@ _LABELS = {
 
 def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> Iterator[str]:
     """Yield the lines that say how many messages were sent, skipped and answered."""
-    sent, verb = tally.sent.total(), "written" if to_file else "sent"
+    sent = tally.sent.total()
+    verb = "written" if to_file else "sent"
     speed = f", {sent / tally.seconds:,.0f} per second" if tally.seconds and not to_file else ""
     yield f"{verb:<11} {counted(sent, 'message')}, {counted(tally.bytes, 'byte')} in {tally.seconds:.2f} s{speed}"
     yield f"            {_counts(tally.sent)}"
@@ -174,7 +175,9 @@ def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
     digest = tuple(digest_in(guard.last_answer).values())
     if not (members := gaps.ignored(digest)):
         return ""
-    names = ", ".join(map(printable, members[:3])) + (" …" if len(members) > 3 else "")
+    names = ", ".join(map(printable, members[:3]))
+    if len(members) > 3:
+        names += " …"
     what = f"key updates from {counted(len(members), 'member')} ({names}), because earlier versions were not sent"
     if digest:
         return f"the node ignored {what}: add --fill-gaps"
@@ -183,15 +186,18 @@ def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
 
 def second_copies(messages: Messages, guard: ClusterGuard) -> str:
     """Warn about replayed members that the node also knows at other addresses. Call this after ``failures_of``."""
-    held = (digest_in(guard.last_answer) or digest_in(messages.tally.first_syn_ack)).keys()
-    sent = {(member.node_id, member.generation_id): member for member in sorted(held & messages.guards.passed)}
-    twins = sorted(each for each in held - messages.guards.passed if (each.node_id, each.generation_id) in sent)
+    digest = digest_in(guard.last_answer) or digest_in(messages.tally.first_syn_ack)
+    replayed = digest.keys() & messages.guards.passed
+    others = digest.keys() - replayed
+    sent = {(member.node_id, member.generation_id): member for member in sorted(replayed)}
+    twins = sorted(member for member in others if (member.node_id, member.generation_id) in sent)
     if not twins:
         return ""
+    duplicated = {(twin.node_id, twin.generation_id) for twin in twins}
     node_id, generation_id, old = twins[0]
     new = sent[node_id, generation_id].gossip_advertise_addr
     return (
-        f"the node now has duplicates of {counted(len({each[:2] for each in twins}), 'member')} at other addresses, "
+        f"the node now has duplicates of {counted(len(duplicated), 'member')} at other addresses, "
         f"such as {printable(node_id)} at {old} and {new}: use a fresh node, or keep the addresses with --map-addr"
     )
 
@@ -209,18 +215,23 @@ def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]
     if messages.filler and (lost := messages.filler.lost):
         yield f"{counted(lost, 'key')} came after higher versions, too late for a node to accept: {_why_late(messages)}"
     if skipped := tally.skipped[NOT_ITS_CLUSTER]:
-        why = "the captures do not show that they belong to the node's cluster"
-        if guard is None:
-            why = "the node listening at their destination has not confirmed their cluster"
-        elif guard.is_silent:
-            why = "the node did not say whether it is in their cluster"
-        elif guard.others:
-            names = sorted(map(repr, guard.others), key=lambda name: (len(name), name))
-            why = f"the node is not in cluster {_shortened(' or '.join(names[:5]))}"
+        why = _why_cluster_is_unconfirmed(guard)
         yield (
             f"skipped {counted(skipped, 'SynAck or Ack message')}: {why}. To send them anyway, pass the node's cluster "
             "ID with --cluster-id; the node will then store their members and keys"
         )
+
+
+def _why_cluster_is_unconfirmed(guard: ClusterGuard | None) -> str:
+    if guard is None:
+        return "the node listening at their destination has not confirmed their cluster"
+    if guard.is_silent:
+        return "the node did not say whether it is in their cluster"
+    if guard.others:
+        names = sorted(map(repr, guard.others), key=lambda name: (len(name), name))
+        examples = _shortened(" or ".join(names[:5]))
+        return f"the node is not in cluster {examples}"
+    return "the captures do not show that they belong to the node's cluster"
 
 
 def _why_nothing_was_sent(messages: Messages) -> str:
@@ -231,31 +242,44 @@ def _why_nothing_was_sent(messages: Messages) -> str:
         return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
     if captures.has_generators and messages.tally.ended_early and not captures.counters.datagrams:
         return "nothing to send: the time limit ran out before the first packet arrived"
-    hosts = (name.rpartition(":")[0].strip("[]") for name in messages.senders if not names_a_node(name))
-    if messages.senders and not any(map(messages.sender.means, (*messages.senders, *hosts))):
-        by_name = names_a_node(messages.sender.patterns)
+    if _is_sender_unknown(messages):
+        by_name = names_a_node(messages.sender.patterns)  # suggest node IDs for a node ID, and addresses for an address
         alike = {name for name in messages.senders if names_a_node(name) == by_name}
-        senders = _first_names(alike or messages.senders)
-        return f"{printable(', '.join(messages.sender.patterns))} sent nothing in {names}; choose from {senders}"
+        wanted = printable(", ".join(messages.sender.patterns))
+        return f"{wanted} sent nothing in {names}; choose from {_first_names(alike or messages.senders)}"
     if captures.counters.datagrams > captures.counters.other:
         return f"nothing to send: no message in {names} matches the filters"
     return "" if captures.failed else captures.nothing_found(messages.filter.ports or ())
 
 
+def _is_sender_unknown(messages: Messages) -> bool:
+    """Return True if the user selected a sender that matches none of the node IDs, addresses or hosts in the input."""
+    if not messages.senders:
+        return False
+    addresses = [name for name in messages.senders if not names_a_node(name)]
+    hosts = [address.rpartition(":")[0].strip("[]") for address in addresses]
+    return not any(map(messages.sender.means, [*messages.senders, *hosts]))
+
+
 def _has_restarted(tally: Tally, guard: ClusterGuard) -> bool:
     """Return True if the node has restarted since it first answered a Syn, from either the replay or the guard."""
     cluster_id = guard.cluster_id
-    with suppress(DecodeError):
-        if cluster_id is None and isinstance(syn := decode(tally.answered_syn), Syn):
-            cluster_id = syn.cluster_id
-    if cluster_id is None or not (first := tally.first_syn_ack or guard.first_answer):
+    if cluster_id is None:
+        with suppress(DecodeError):
+            syn = decode(tally.answered_syn)
+            if isinstance(syn, Syn):
+                cluster_id = syn.cluster_id
+    first = tally.first_syn_ack or guard.first_answer
+    if cluster_id is None or not first:
         return False
     return has_restarted(guard.address, cluster_id, first, tally.answers["SynAck"])
 
 
 def _node_failure(tally: Tally, guard: ClusterGuard) -> str:
+    """Return the most serious problem with the node itself, or an empty string if there is none."""
     node = join_address(*guard.address[:2])
-    if not tally.answers and guard.cluster_id is None:
+    has_never_answered = not tally.answers and guard.cluster_id is None
+    if has_never_answered:
         if tally.nobody:
             return f"nothing is listening at {node}"
         if tally.wanted:
@@ -271,6 +295,7 @@ def _node_failure(tally: Tally, guard: ClusterGuard) -> str:
         return f"the kernel dropped {dropped}: the node was too slow; use --rate, or --asap without --no-window"
     if tally.wanted and not tally.answers:
         return f"the node at {node} answered none of the messages: if it is older than 0.12, add --protocol 0"
-    if tally.answers["BadCluster"] >= tally.sent["Syn"] > 0 and not tally.skipped[NOT_ITS_CLUSTER]:
+    has_rejected_every_syn = tally.answers["BadCluster"] >= tally.sent["Syn"] > 0
+    if has_rejected_every_syn and not tally.skipped[NOT_ITS_CLUSTER]:  # failures_of reports those skips itself
         return f"the node at {node} is in another cluster: pass its cluster ID with --cluster-id"
     return ""

@@ -71,6 +71,8 @@ def _with_line(why: str, text: str) -> str:
     """Replace the byte offset in msgspec's error message ``why`` with a line number in the JSON ``text``."""
 
     def line(found: re.Match[str]) -> str:
-        return f"(line {text.encode()[: int(found[1])].count(10) + 1})"
+        offset = int(found[1])
+        number = text.encode()[:offset].count(b"\n") + 1
+        return f"(line {number})"
 
     return re.sub(r"\(byte (\d+)\)$", line, why)

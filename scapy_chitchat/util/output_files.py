@@ -47,9 +47,13 @@ def is_same(file: FilePath | int, stream: IO[Any]) -> bool:
     try:
         status = os.stat(file)
         is_sink = stat.S_ISCHR(status.st_mode) and not stream.isatty()  # such as /dev/null
-        if sys.platform == "win32" and not status.st_ino:  # it has no inode for pipes and consoles
-            return isinstance(file, int) and not is_sink and _is_same_object(file, stream.fileno())
-        return bool(status.st_ino) and os.path.samestat(status, os.fstat(stream.fileno())) and not is_sink
+        if is_sink:
+            return False
+        if status.st_ino:
+            return os.path.samestat(status, os.fstat(stream.fileno()))
+        if sys.platform == "win32":  # it has no inodes for pipes and consoles
+            return isinstance(file, int) and _is_same_object(file, stream.fileno())
+        return False
     except (OSError, ValueError, AttributeError):  # a stream may be closed, or None
         return False
 
@@ -60,7 +64,7 @@ if sys.platform == "win32":
         import ctypes
         import msvcrt
 
-        handles = (ctypes.c_void_p(msvcrt.get_osfhandle(each)) for each in (first, second))
+        handles = (ctypes.c_void_p(msvcrt.get_osfhandle(descriptor)) for descriptor in (first, second))
         return bool(ctypes.WinDLL("kernelbase").CompareObjectHandles(*handles))
 
 
@@ -76,8 +80,10 @@ def descriptor_of(path: FilePath) -> int | None:
     """
     if is_standard_output(path):
         return sys.stdout.fileno()
+    if not os.path.exists(path):
+        return None
     name = os.fspath(path)
-    for _ in range(_MAX_LINKS if os.path.exists(path) else 0):
+    for _ in range(_MAX_LINKS):  # follow links one by one, because realpath would go straight past /dev/fd/N
         folder, last = os.path.split(name)
         if last.isdecimal() and os.path.realpath(folder) == os.path.realpath("/dev/fd"):
             return int(last)
@@ -109,7 +115,8 @@ def open_duplicate(descriptor: int) -> BinaryIO:
     printed = getattr(sys.stdout, "buffer", None)
     if isinstance(printed, DiscardingWriter) and descriptor == printed.fileno():
         return DiscardingWriter(io.FileIO(os.dup(descriptor), "w"), is_standard_output=True)
-    return io.BufferedWriter((_WindowsPipe if sys.platform == "win32" else io.FileIO)(os.dup(descriptor), "w"))
+    raw_file = _WindowsPipe if sys.platform == "win32" else io.FileIO
+    return io.BufferedWriter(raw_file(os.dup(descriptor), "w"))
 
 
 def open_output(path: FilePath, mode: str = "wb") -> BinaryIO:

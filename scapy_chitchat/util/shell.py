@@ -6,7 +6,7 @@ from __future__ import annotations
 import re
 import shlex
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -29,7 +29,9 @@ def quote(word: str) -> str:
         return shlex.quote(word)
     if _PLAIN.fullmatch(word):
         return word
-    return '"' + re.sub(r"(\\+)\Z", r"\1\1", _ACTIVE.sub("?", word)) + '"'
+    harmless = _ACTIVE.sub("?", word)
+    escaped = re.sub(r"(\\+)\Z", r"\1\1", harmless)  # a trailing backslash would escape the closing quote
+    return f'"{escaped}"'
 
 
 def join(words: Iterable[str]) -> str:
@@ -44,8 +46,14 @@ def example(command: str) -> str:
     """
     if sys.platform != "win32":
         return command.replace("sudo scapy-chitchat", 'sudo "$(which scapy-chitchat)"')
-    one_line = re.sub(r" \\\n +", " ", command.replace("sudo ", "")).replace("-i eth0", "-i Ethernet")
-    return re.sub(r"\"[^\"]*\"|'([^']*)'", lambda found: found[0] if found[1] is None else f'"{found[1]}"', one_line)
+    one_line = re.sub(r" \\\n +", " ", command.replace("sudo ", ""))
+    one_line = one_line.replace("-i eth0", "-i Ethernet")
+    return re.sub(r"\"[^\"]*\"|'([^']*)'", _with_double_quotes, one_line)
+
+
+def _with_double_quotes(quoted: re.Match[str]) -> str:
+    in_single_quotes = quoted[1]
+    return quoted[0] if in_single_quotes is None else f'"{in_single_quotes}"'
 
 
 def install_command(*packages: str) -> str:
@@ -67,16 +75,22 @@ def fold(command: str, width: int) -> list[str]:
     for line in command.splitlines():
         if len(line) <= width or sys.platform == "win32":
             lines.append(line)
-            continue
-        text = line.removesuffix(_CONTINUED)
-        first, *pieces = _UNBREAKABLE.findall(text)
-        current = text[: text.index(first)] + first
-        for number, piece in enumerate(pieces, start=1):
-            is_last = number == len(pieces) and text == line
-            if len(f"{current} {piece}{'' if is_last else _CONTINUED}") <= width:
-                current += f" {piece}"
-            else:
-                lines.append(current + _CONTINUED)
-                current = f"    {piece}"
-        lines.append(current + line[len(text) :])
+        else:
+            lines += _fold_line(line, width)
     return lines
+
+
+def _fold_line(line: str, width: int) -> Iterator[str]:
+    text = line.removesuffix(_CONTINUED)
+    ending = line[len(text) :]  # the line's own continuation mark, if it has one
+    first, *pieces = _UNBREAKABLE.findall(text)
+    indentation = text[: text.index(first)]
+    current = indentation + first
+    for number, piece in enumerate(pieces, start=1):
+        suffix = ending if number == len(pieces) else _CONTINUED
+        if len(f"{current} {piece}{suffix}") <= width:
+            current += f" {piece}"
+        else:
+            yield current + _CONTINUED
+            current = f"    {piece}"
+    yield current + ending

@@ -137,8 +137,8 @@ def set_deadline() -> None:
 
 
 def _terminate(number: int, _: object) -> None:
-    for each in _available(_TERMINATING):  # a repeat would move the deadline
-        signal.signal(each, signal.SIG_IGN)
+    for terminating in _available(_TERMINATING):  # a repeat would postpone the deadline
+        signal.signal(terminating, signal.SIG_IGN)
     if hasattr(signal, "setitimer"):
         deadline = time.monotonic() + DEADLINE
         signal.signal(signal.SIGALRM, lambda *_: _unblock(number, deadline))

@@ -18,7 +18,9 @@ def printable(value: object) -> str:
     The backslash is escaped, too, to keep the result unambiguous.
     """
     text = str(value)
-    return text if text.isprintable() and "\\" not in text else one_line(text.replace("\\", "\\\\"))
+    if text.isprintable() and "\\" not in text:
+        return text
+    return one_line(text.replace("\\", "\\\\"))
 
 
 def one_line(text: str) -> str:
@@ -51,7 +53,9 @@ def _escaped_in_json(char: str) -> str:
 
 def counted(number: int, word: str, plural: str = "") -> str:
     """Return a number and what it counts: ``1 member``, ``1,200 keys``. ``plural``: by default, ``word`` with an s."""
-    return f"{number:,} {word if number == 1 else plural or word + 's'}"
+    if number == 1:
+        return f"{number:,} {word}"
+    return f"{number:,} {plural or word + 's'}"
 
 
 _UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
@@ -87,12 +91,13 @@ def short_names(names: Iterable[str], max_length: int) -> dict[str, str]:
     """
     short = {name: name for name in names}
     hosts = {name: _DOMAIN.sub("…", name, count=1) for name in short if len(name) > max_length}
-    words = {host[: host.find("-") + 1] for host in hosts.values()}
-    if len(words) == 1 < len(hosts) and max(map(len, hosts.values())) > max_length:
-        start = len(words.pop())
+    first_words = {host[: host.find("-") + 1] for host in hosts.values()}
+    share_first_word = len(hosts) > 1 and len(first_words) == 1
+    if share_first_word and max(map(len, hosts.values())) > max_length:
+        start = len(first_words.pop())
         hosts = {name: host[start:] for name, host in hosts.items()}
     short.update({name: without_middle(host, max_length) for name, host in hosts.items()})
-    if len(set(short.values())) < len(short):
+    if len(set(short.values())) < len(short):  # we have removed what told them apart, so start from the full names
         short.update({name: without_middle(name, max_length) for name in hosts})
     return short
 
@@ -107,16 +112,21 @@ Patterns: TypeAlias = str | Sequence[str]
 
 
 def each_of(patterns: Patterns) -> Sequence[str]:
-    """Return patterns as a sequence. An empty text stands for no pattern."""
-    return ((patterns,) if patterns else ()) if isinstance(patterns, str) else patterns
+    """Return patterns as a sequence. An empty string means that there are none."""
+    if not isinstance(patterns, str):
+        return patterns
+    return (patterns,) if patterns else ()
 
 
 def matches(patterns: Patterns, value: str | None) -> bool:
     """Return True if a value is not None and matches a pattern, in which only ``*`` and ``?`` are wildcards."""
-    if value is not None:
-        for pattern in (patterns,) if isinstance(patterns, str) else patterns:
-            if fnmatchcase(value, literal(pattern)):
-                return True
+    if value is None:
+        return False
+    if isinstance(patterns, str):
+        patterns = (patterns,)
+    for pattern in patterns:  # noqa: SIM110 (filters call this for every message, and any() is slower)
+        if fnmatchcase(value, literal(pattern)):
+            return True
     return False
 
 

@@ -67,9 +67,10 @@ _KILLED = 9
 
 
 def _describe_exit(code: int | None) -> str:
-    how = f"was killed by signal {-code}" if code is not None and code < 0 else f"exited with code {code}"
+    if code is None or code >= 0:
+        return f"a worker process exited with code {code}"
     hint = ", possibly because memory ran out: try fewer --jobs" if code == -_KILLED else ""
-    return f"a worker process {how}{hint}"
+    return f"a worker process was killed by signal {-code}{hint}"
 
 
 @contextmanager
