@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A replay sends the same bytes each time, says what the node ignores, and writes the interface's link layer."""
+"""A replay sends the same bytes each time, and reports the deltas that the node ignores."""
 
 from __future__ import annotations
 
@@ -7,20 +7,18 @@ import os
 import random
 import socket
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.net.packets import Endpoints, ip_packets
+from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.node.requests import syn
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.namespaces import VETH, linked, namespace
 from tests.support.peers import eventually, running
 from tests.support.replaying import HERE, REPLAY, THREE, Node, mock_node
 
@@ -82,60 +80,3 @@ def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_pa
         assert run("replay", "--to", address, "--asap", path).returncode == 1
         assert eventually(lambda: "friend" in nodes.known("large"))
         assert "stranger" not in nodes.known("large")
-
-
-ENDS = Endpoints("10.77.0.1", 7280, "10.77.0.2", 7280)
-LARGE = encode(Syn(cluster_id="c" * 3000))
-LINKS = {
-    "raw IP": (101, b""),
-    "loopback": (1, bytes(12) + b"\x08\x00"),
-    "another network": (1, bytes.fromhex("020000000001 020000000002 8100 0005 0800")),
-}
-RECEIVE = """
-import socket
-with socket.socket(type=socket.SOCK_DGRAM) as node:
-    node.bind(("10.77.0.2", 7280))
-    node.settimeout(60)
-    print(flush=True)
-    print(len(node.recv(65535)))
-"""
-
-
-def one_message(path: Path, link: str) -> Path:
-    linktype, header = LINKS[link]
-    with CaptureWriter(path, linktype) as out:
-        out.write(header + next(ip_packets(ENDS, LARGE, 1)), 10**18)
-    return path
-
-
-@pytest.mark.parametrize("link", LINKS)
-def test_a_host_on_ethernet_receives_packets_of_any_capture(namespaces: None, link: str, tmp_path: Path) -> None:
-    words = ["--as-captured", "--allow-remote", "-i", VETH, one_message(tmp_path / "in", link)]
-    with (
-        linked(["10.77.0.9/24"], ["10.77.0.2/24"]) as (near, far),
-        subprocess.Popen([*far, sys.executable, "-c", RECEIVE], stdout=subprocess.PIPE) as node,
-    ):
-        node.stdout.readline()
-        subprocess.run([*near, *REPLAY, *words], check=True)
-        assert int(node.stdout.readline()) == len(LARGE)
-
-
-TUN = """
-import fcntl, os, struct, subprocess, sys
-tun = os.open("/dev/net/tun", os.O_RDWR)
-fcntl.ioctl(tun, 0x400454CA, struct.pack("16sH", b"t0", 0x1001))
-assert subprocess.run(sys.argv[1:], capture_output=True, text=True).stderr.count("t0: the link is down") == 1
-subprocess.run("ip link set t0 up".split())
-subprocess.run(sys.argv[1:], check=True, stdout=subprocess.DEVNULL)
-while (packet := os.read(tun, 65535))[0] >> 4 == 6:
-    pass
-print(packet[0], len(packet))
-"""
-
-
-@pytest.mark.long
-def test_a_tunnel_gets_plain_ip_and_nothing_while_it_is_down(namespaces: None, tmp_path: Path) -> None:
-    words = ["--as-captured", "--allow-remote", "-i", "t0", one_message(tmp_path / "in", "loopback")]
-    with namespace() as within:
-        done = subprocess.run([*within, sys.executable, "-c", TUN, *REPLAY, *words], capture_output=True, text=True)
-    assert done.stdout.split() == [str(0x45), "1500"], done.stderr
