@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``analyze_captures``: the commands ``diagnose`` and ``state`` as one function."""
+"""``analyze_captures``: the ``diagnose`` and ``state`` commands as one function."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from scapy_chitchat.util import shell
 from scapy_chitchat.util.arguments import check_type
 
 _MIN_NANOSECONDS = 10**10
-"""A smaller number is surely meant as seconds."""
+"""A smaller number is almost certainly meant as seconds."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -103,7 +103,7 @@ def analyze_captures(
 
 
 def _time_text(until: str | int | datetime | None) -> str:
-    """Return the argument ``until`` as a user would type it on the command line; empty for None."""
+    """Return ``until`` as a user would type it on the command line, or "" for None."""
     if until is None:
         return ""
     check_type("until", until, str | int | datetime, 'a string such as "+30", a datetime, or nanoseconds since 1970')

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The latest events, with similar ones merged, so that frequent events do not hide others.
+"""A log of recent events that merges similar ones, so that frequent events don't crowd out the rest.
 
-Merged are the verdicts about one node or by one observer, the messages that one node does not answer or read, and the
-changes of one key. A new event moves its entry to the end. One that only repeats an earlier event is counted there.
+Events are merged when they share a *topic* and are close together in time. For example, "a considers c dead" has two
+topics: deaths of c, and deaths seen by a. It can merge with "b considers c dead" or with "a considers d dead". The
+second event decides which of the two topics the entry is about.
+
+Adding a new event moves its entry to the end of the log. A mere repeat is only counted, and the entry stays put.
 """
 
 from __future__ import annotations
@@ -13,17 +16,17 @@ from typing import NamedTuple
 from scapy_chitchat.cluster import Event
 
 MAX_ENTRIES = 500
-"""The number of entries that are kept."""
+"""How many entries the log keeps."""
 MAX_EVENTS = 200
-"""The number of different events in an entry. The next one begins a new entry."""
+"""The maximum number of distinct events in an entry. The next one starts a new entry."""
 MERGED_WITHIN = {
     **dict.fromkeys(("alive", "dead", "dropped", "forgotten", "reset", "gap", "inapplicable", "changed"), 5 * 10**9),
     **dict.fromkeys(("unanswered", "not-read", "bad-cluster"), 60 * 10**9),
     "propagated": 0,
 }
-"""The kinds of events that are merged, and the longest time in nanoseconds from one event to the next in an entry."""
+"""The kinds of event that are merged, and the longest gap in nanoseconds between two events of one entry."""
 REPEATING = ("unanswered", "not-read", "bad-cluster", "changed")
-"""The kinds of which an event can repeat within an entry."""
+"""The kinds of event that can repeat within an entry. For other kinds, a repeat starts a new entry."""
 
 Topic = tuple[object, ...]
 """A tuple that merged events have in common, such as cluster_id, kind and node_id."""
@@ -33,11 +36,11 @@ class Entry(NamedTuple):
     """An entry of the log: similar events, which are shown in one row."""
 
     number: int
-    """Identifies the entry, also after events were added."""
+    """Identifies the entry, even after more events are added."""
     events: tuple[Event, ...]
-    """The different events, the oldest first."""
+    """The distinct events, oldest first."""
     times: int
-    """The number of events, repeated ones included."""
+    """The number of events, including repeats."""
     until: int
     """The time of the last event, in nanoseconds since the epoch."""
 
@@ -52,7 +55,7 @@ class Log:
         self._count = 0
 
     def entries(self) -> tuple[Entry, ...]:
-        """Return all entries, the oldest first."""
+        """Return all entries, oldest first."""
         return tuple(self._entries.values())
 
     def add(self, event: Event) -> Entry:

@@ -4,8 +4,8 @@
     captured messages -> Sightings -> EngineFeed -> events
                                       (Cluster, then a probe's answer, then Diagnosis)
 
-``Sightings`` holds messages back to correct their order and to drop duplicates. It is a stage of its own, because
-callers count or select the corrected messages before the engine gets them.
+``Sightings`` holds messages back to correct their order and to drop duplicates. It is a separate stage because callers
+count or select the corrected messages before the engine gets them.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ class EngineFeed:
         self._diagnosis = diagnosis
         self._poll = poll
         self.messages = 0
-        """The number of messages that the engine has got."""
+        """The number of messages passed to the engine so far."""
         self.first_time = 0
-        """When the first of them was sent, in nanoseconds since 1970."""
+        """When the first message was sent, in nanoseconds since 1970."""
 
     def take(self, message: CapturedMessage) -> list[Event]:
         """Pass the next message to the engine, and return the events that it reveals."""
@@ -61,7 +61,7 @@ class EngineFeed:
         return events
 
     def forget(self, before: int) -> None:
-        """Forget the generations and problems that ended before a time, so that a live command does not grow."""
+        """Forget generations and problems that ended before a time, to bound the memory of a live command."""
         self.cluster.forget(before)
         if self._diagnosis:
             self._diagnosis.forget(before)

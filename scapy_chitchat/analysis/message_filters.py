@@ -19,7 +19,7 @@ from scapy_chitchat.util.text import Patterns, matches
 
 @dataclass(frozen=True, kw_only=True)
 class Criteria:
-    """What a message must have to pass. An empty field selects all. The fields are named as those of the options."""
+    """What a message needs to pass the filters. The fields match the command's options, and empty ones select all."""
 
     since: str = ""
     until: str = ""
@@ -34,7 +34,7 @@ class Criteria:
 
     @property
     def selects_key_values(self) -> bool:
-        """True if single key-values of a message are selected."""
+        """True if the criteria select individual key-values within a message."""
         return bool(self.key or self.statuses)
 
 
@@ -64,8 +64,8 @@ class Selection:
     ) -> None:
         """Prepare the filters. ``learned``: facts from earlier messages, if there were any.
 
-        ``cluster_of``: returns the cluster_id of a message; by default, the function from ``cluster_finder``.
-        ``period``: the times that pass; by default, those of the criteria, as for a pipe.
+        ``cluster_of``: returns a message's cluster_id. It defaults to the function from ``cluster_finder``.
+        ``period``: the times that pass. By default it is made from the criteria alone, without looking at any files.
         """
         self.criteria = criteria
         self.period = period or TimeRange(criteria.since, criteria.until)
@@ -99,7 +99,7 @@ class Selection:
         for end in (self.sender, self.receiver):
             if not end.patterns:
                 continue
-            if message is None:  # a message that nodes refuse may have been read in part
+            if message is None:  # part of an invalid message may still be readable
                 entries = captured.values().get("digest", ())
                 end.learn(entry.get("gossip_advertise_addr") for entry in entries if end.means(entry.get("node_id")))
             else:
@@ -107,15 +107,15 @@ class Selection:
 
 
 class Filter(NamedTuple):
-    """A filter: its criteria, its test, and what the hint lists if no message passes."""
+    """One filter. If no message passes, the command prints a hint that lists what the user could have asked for."""
 
     fields: tuple[str, ...]
-    """The fields of the criteria. The filter applies if one of them is given."""
+    """The ``Criteria`` fields that turn this filter on."""
     passes: Callable[[Selection, CapturedMessage], bool]
     noun: str
-    """The hint's word for the ``values``."""
+    """What the hint calls the ``values``, such as "keys"."""
     values: Callable[[Criteria, CapturedMessage], Iterable[object]]
-    """Returns what a message has that the criteria could select, such as its keys."""
+    """Returns the values in a message that this filter could match, such as its keys."""
 
 
 def _has_node(selection: Selection, captured: CapturedMessage) -> bool:
@@ -153,7 +153,7 @@ PERIOD = Filter(
     "times",
     lambda _, captured: [captured.datagram.nanoseconds],
 )
-"""The filter by time. The hint names its first and last value, and lists the values of all other filters."""
+"""The time filter. The hint only shows its first and last value, whereas it lists the values of other filters."""
 
 FILTERS = (
     PERIOD,  # must be first, to see every message: +10 counts from the first one
@@ -196,7 +196,7 @@ FILTERS = (
         lambda _, captured: (finding.code for finding in captured.findings),
     ),
 )
-"""All filters, in the order in which they are tested: those that need not decode the message come first."""
+"""All filters, in the order they are tested. The ones that don't need to decode the message come first."""
 
 
 def filters_of(criteria: Criteria) -> list[Filter]:

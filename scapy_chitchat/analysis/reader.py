@@ -30,7 +30,7 @@ class EngineReader:
         origin: int = 0,
         on_message: Callable[[CapturedMessage], None] | None = None,
     ) -> None:
-        """``origin``: needed if files were skipped. ``on_message``: gets each counted message before the engine."""
+        """Pass ``origin`` if earlier files were skipped. ``on_message`` sees each counted message before the engine."""
         self._source = source
         self._sightings = Sightings(source.captures.files)
         self._window = window or ReadingWindow(TimeRange())
@@ -43,9 +43,9 @@ class EngineReader:
         self.messages = 0
         """The number of messages that the window has counted."""
         self.first_time = self.last_time = 0
-        """When the first and the last of them were sent."""
+        """When the first and the last counted messages were sent."""
         self.corrections: list[str] = []
-        """What was wrong in the captures and was corrected, one line each."""
+        """One line for each flaw in the captures that was corrected."""
 
     def events(self) -> Iterator[Event]:
         """Read the messages, and yield the events of the counted ones.
@@ -54,7 +54,7 @@ class EngineReader:
         """
         interrupt = None
         try:
-            # Sightings finds duplicates itself, and needs all of them to know how many there are
+            # Sightings removes duplicates itself, and has to see all of them to count them.
             for events in self._source.map(self._take, keep_duplicates=True):
                 yield from events
                 if self._window.is_closed:
@@ -89,7 +89,7 @@ class EngineReader:
                 self.first_time = self.first_time or time
                 self.last_time = max(self.last_time, time)
                 if self._on_message:
-                    self._on_message(message)  # first: the engine removes the outline
+                    self._on_message(message)  # before the engine, which discards the message's cached outline
                 events += self._feed.take(message)
             elif use == "context":
                 self._feed.take(message)
@@ -107,7 +107,7 @@ class EngineReader:
         return list(filter(None, (self.period.note(), *notes(self._source.captures.counters))))
 
     def why_no_messages(self) -> str:
-        """Return why the period has no message."""
+        """Explain why there are no messages in the period."""
         if not self.origin:
             return self._source.why_empty()
         if self.period.end < self.origin:

@@ -31,9 +31,9 @@ class MessageSource:
         return map(take, reading.messages(self.captures.frames(), self.captures.counters))
 
     def skip_far_files(self, period: TimeRange, margin: int) -> int:
-        """Leave out the rotated files that have no message in ``period``, or within ``margin`` nanoseconds of it.
+        """Skip the rotated files that have no messages within ``margin`` nanoseconds of ``period``.
 
-        Return the time of the first message of all files, which may not be read now; 0 if no file can be left out.
+        Return the time of the very first message, since its file may now be skipped, or 0 if skipping isn't possible.
         """
         files = self.captures.files
         if not period or len(files) < 2 or self.captures.as_given or not all(map(os.path.isfile, files)):

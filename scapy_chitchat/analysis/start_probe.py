@@ -19,11 +19,11 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster import Cluster, Event
 
 _MAX_CLUSTERS = 16
-"""The number of cluster_ids that are tried."""
+"""Give up after trying this many cluster_ids."""
 
 
 class StartProbe:
-    """Asks a node in a thread, so that the capture goes on. ``say`` gets a line about the result.
+    """Probes a node in a background thread, so that the capture continues. ``say`` gets a line about the result.
 
     A Syn must name the node's cluster. So the probe waits for the first captured Syn, and tries the cluster_ids in the
     order in which the capture shows them.
@@ -39,7 +39,7 @@ class StartProbe:
         self.has_answer = False
 
     def poll(self, cluster: Cluster) -> list[Event]:
-        """Go on without waiting. Pass the answer to the engine when it is there, and return the events that follow."""
+        """Advance without blocking. Once the answer arrives, pass it to the engine and return the resulting events."""
         if self._is_over:
             return []
         if self._asking is None:

@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The diagnosis of a capture, or of the part that ``--since`` and ``--until`` select, and its all-clear.
+"""Diagnoses a capture, or the *part* of it that ``--since`` and ``--until`` select, and decides on the all-clear.
 
-A part has the episodes that overlap it. The engine also gets the messages before the part, which show how an episode
-began, and those after it until the episodes have ended, and until it is known whether a short one repeats.
+A part reports every problem that overlaps it. Say the user asks for +60 to +90, and a node is down from +50 to +120.
+The engine needs the messages before +60 to see how the outage began, and those after +90 to see when it ended. So it
+reads on past the part, but only messages within the part are counted.
+
+Finding no problems is not enough for the *all-clear*, the sentence that says so. The messages must also be able to
+show which nodes are alive. That is decided from each cluster's ``Reach`` (who was heard from, and when), which we save
+at the end of the part, before later messages change it.
 """
 
 from __future__ import annotations
@@ -38,14 +43,14 @@ _TOLERANCE = 10 * SECOND
 
 
 class PartVerdict(NamedTuple):
-    """What can be said about some clusters. Of serious problems, ``why_not_judged`` and ``all_clear``, it has one."""
+    """The result for some clusters: either problems or warnings, or ``why_not_judged``, or an ``all_clear``."""
 
     problems: list[Problem]
-    """Problems, warnings and notes, the worst first."""
+    """Problems, warnings and notes, worst first."""
     why_not_judged: str = ""
     all_clear: str = ""
     caveats: Sequence[str] = ()
-    """What the all-clear leaves open."""
+    """What the all-clear doesn't cover."""
 
 
 class Part:
@@ -63,10 +68,12 @@ class Part:
         on_message: Callable[[CapturedMessage], None] | None = None,
         at_end: Callable[[EngineReader], None] = lambda reader: None,
     ) -> None:
-        """``capture``: the words that name the captures in suggested commands. ``is_rotated``: they lose old files.
+        """Prepare to read ``source``.
 
-        ``on_message``: gets each message of the part before the engine does. ``at_end``: is called when the engine has
-        got the last of them, and no later one yet.
+        ``capture``: how suggested commands should refer to the captures.
+        ``is_rotated``: old files get deleted, so suggested commands need dates instead of offsets such as +60.
+        ``on_message``: called with each message of the part, before the engine gets it.
+        ``at_end``: called once, when the engine has seen the part's last message and nothing later.
         """
         self.period = period
         self._implied_end = period.implied_end()
@@ -124,7 +131,7 @@ class Part:
     # --- the all-clear ---
 
     def verdict(self, problems: Sequence[Problem], cluster_ids: Sequence[str], zone: Zone) -> PartVerdict:
-        """Return the verdict on these clusters, or on all if none is named. ``problems``: those of all clusters."""
+        """Return the verdict on the named clusters, or on all if none is named. ``problems`` may include any others."""
         own = [each for each in problems if each.cluster_id in cluster_ids or not cluster_ids]
         if any(each.severity != "note" for each in own):
             return PartVerdict(own)
@@ -148,9 +155,9 @@ class Part:
         return ""
 
     def _why_not_judged(self, cluster_ids: Sequence[str]) -> str:
-        """Return why the captures do not show which nodes are alive; empty if they do.
+        """Explain why the captures can't show which nodes are alive, or return "" if they can.
 
-        ``cluster_ids``: the clusters that were asked for; empty for all.
+        ``cluster_ids``: the clusters that the user asked about, or empty for all.
         """
         reader, seen = self.reader, self._reach_at_end()
         if not reader.messages:

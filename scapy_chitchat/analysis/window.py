@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decides by its time what becomes of a message, if the user has asked for a period."""
+"""Decides what to do with each message, based on its time and the period that the user asked for."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Literal
 from scapy_chitchat.analysis.formatting.times import TimeRange
 
 Use = Literal["counted", "context", "skipped"]
-"""A counted message belongs to the result, and so do its events. One that is context only goes to the engine."""
+"""A "counted" message and its events are part of the result. A "context" message is only passed to the engine."""
 
 
 class ReadingWindow:
@@ -19,12 +19,12 @@ class ReadingWindow:
         self.period = period
         self._is_unlimited = not period
         self.has_later_messages = False
-        """True once a message after the period has come. All that follow count as later, whatever their time."""
+        """True once a message has arrived after the period. From then on all count as later, whatever their time."""
         self.is_closed = False
         """True if no further message is needed."""
 
     def use_of(self, time: int) -> Use:
-        """Return the use of the next message. Call this once for each message, in their order."""
+        """Decide what to do with the next message. Call this once per message, in order."""
         if self._is_unlimited:
             return "counted"
         is_inside = self.period.holds(time)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Makes columns of Arrow from what Python gathers quickly: arrays of numbers, and rows that are kept once."""
+"""Builds Arrow columns from the two things that Python can collect quickly: number arrays and deduplicated rows."""
 
 from __future__ import annotations
 
@@ -33,19 +33,19 @@ _NUMBERS = {"i": pa.int32(), "q": pa.int64(), "Q": pa.uint64()}
 
 
 def numbers(values: array[int]) -> pa.Array:
-    """Return an array of numbers as a column of Arrow. Do not change the array afterwards: the column uses it."""
+    """Wrap an array of numbers as an Arrow column. They share memory, so don't change the array afterwards."""
     return pa.Array.from_buffers(_NUMBERS[values.typecode], len(values), [None, pa.py_buffer(values)])
 
 
 NO_TIME = -(2**63)
-"""Stands for a time that no table can hold."""
+"""The placeholder for a time that is outside ``TIMES``."""
 
 TIMES = range(NO_TIME + 1, 2**63)
 """The times that a table can hold, up to the year 2262, in nanoseconds since the epoch."""
 
 
 def times(nanoseconds: array[int]) -> pa.Array:
-    """Return times, in nanoseconds since 1970, as a column of Arrow. NO_TIME, for a time after 2262, becomes null."""
+    """Return times, in nanoseconds since 1970, as an Arrow column. NO_TIME becomes null."""
     column = numbers(nanoseconds)
     if NO_TIME in nanoseconds:
         column = pc.if_else(pc.equal(column, NO_TIME), None, column)
@@ -53,7 +53,7 @@ def times(nanoseconds: array[int]) -> pa.Array:
 
 
 def column(values: Sequence[object], kind: Kind) -> pa.Array:
-    """Return values as a column of Arrow. ``kind``: the name of their type in the tables, such as "text"."""
+    """Return values as an Arrow column. ``kind`` is their type in the schema, such as "text"."""
     if kind == "text":
         return pa.array(values, pa.string()).dictionary_encode()
     if kind == "time":
@@ -62,10 +62,10 @@ def column(values: Sequence[object], kind: Kind) -> pa.Array:
 
 
 class DistinctRows(dict[Hashable, int]):
-    """The rows of a table, each of which is stored only once.
+    """A table that stores each distinct row only once.
 
-    ``self[row]`` returns the index of a row, and stores the row first if it is new. To add a row to the table, append
-    its index to ``numbers``.
+    ``self[row]`` returns a row's index, and stores the row first if it is new. The table itself is the list of indices
+    in ``indices``, so you add a row with ``table.indices.append(table[row])``.
     """
 
     def __init__(self, kinds: dict[str, Kind]) -> None:

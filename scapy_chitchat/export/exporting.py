@@ -26,7 +26,7 @@ class EventFinder:
         self._feed = EngineFeed(cluster)
 
     def take(self, message: CapturedMessage) -> list[Event]:
-        """Read the next captured message. Return the events that it reveals, also about earlier ones."""
+        """Read the next message, and return the events that it reveals, which may concern earlier messages."""
         return self._feed.take_all(self._sightings.take(message))
 
     def finish(self) -> list[Event]:
@@ -40,7 +40,7 @@ class EventFinder:
 
 
 class TableExporter:
-    """Makes the rows of tables from messages and their events, and gives the rows to a writer of files."""
+    """Turns messages and their events into table rows, and passes them to a writer."""
 
     def __init__(
         self, writer: Writer, tables: Collection[str], cluster: Cluster | None, capture_names: Sequence[str] = ()
@@ -57,7 +57,7 @@ class TableExporter:
         self._has_message_tables = set(tables) != {"events"}
         self.messages = 0
         self.corrections: list[str] = []
-        """What was corrected in the captures to find events, a line each; known at the end."""
+        """One line for each flaw in the captures that was corrected to find events. Only filled in at the end."""
 
     def take(self, message: CapturedMessage) -> None:
         """Add the rows of the next message. Write the rows so far if there are many."""

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The folders of tables: TABLE/cluster=…/hour=…, as Hive names them.
+"""Names the folders of a table in the Hive style: TABLE/cluster=…/hour=….
 
-They let readers find files quickly. Each row has its cluster and time as well, so nothing is lost if a cluster_id makes
-no good name for a folder, or if there are too many: such clusters share a folder.
+The folders only help readers to find files quickly. Every row also has its cluster and time, so nothing is lost when
+clusters have to share a folder, because there are too many or because a cluster_id is unusable as a folder name.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ OTHER = "__other__"
 """Stands for clusters without a folder of their own."""
 
 MAX_CLUSTERS = 200
-"""The most clusters that have folders of their own. Later ones share a folder."""
+"""The maximum number of clusters with their own folder. Later ones share a folder."""
 
 MAX_HOURS = 10_000
-"""The most hours that have folders of their own: more than a year has."""
+"""The maximum number of hours with their own folder. This is more than a year."""
 
 _LONGEST = 64 if sys.platform == "win32" else 200
-"""The most characters of a folder's name. File systems take 255, but Windows by default only 260 for a whole path."""
+"""The maximum length of a folder name. File systems allow 255, but Windows by default only 260 for the whole path."""
 
 _TABLE_FILE = r"(part|rows|events)(-\w+)?-\d{6,}\.(parquet|jsonl|csv|exact\.csv)"
 _FILE_NAME = re.compile(rf"{_TABLE_FILE}|_{_TABLE_FILE}(-\w+)?{re.escape(UNFINISHED)}")
@@ -68,7 +68,7 @@ class Folders:
 
 
 def is_export_file(name: str) -> bool:
-    """Return True if an export gives this name to a file. It deletes no other files."""
+    """Return True if an export could have written a file with this name. We never delete any other files."""
     return bool(_FILE_NAME.fullmatch(name))
 
 

@@ -38,7 +38,8 @@ class _ExactCsv:
     """A CSV file with text exactly as it was sent. Text is in quotes, null is empty without quotes."""
 
     def __init__(self, path: Path, schema: pa.Schema) -> None:
-        self._file = pa.OSFile(str(path), "w")  # the writer closes no file, and Windows renames no open one
+        # Open the file ourselves, because CSVWriter doesn't close it, and Windows can't rename an open file.
+        self._file = pa.OSFile(str(path), "w")
         self._writer = pyarrow.csv.CSVWriter(self._file, _plain(schema.empty_table(), join=True).schema)
 
     def write(self, rows: pa.Table) -> None:
@@ -50,8 +51,8 @@ class _ExactCsv:
 
 
 _FORMULA = r"\A('*[=+\-@\t\r\n＝＋－＠])"  # noqa: RUF001  # some spreadsheets also take the wide forms
-"""Matches the start of a text that a spreadsheet runs as a formula. Texts that already look escaped match as well:
-removing one apostrophe then always gives the text as it was sent."""
+"""Matches the start of a string that a spreadsheet would run as a formula. Strings that already look escaped match too,
+so that removing one apostrophe always restores the original."""
 
 
 class _Csv(_ExactCsv):
@@ -84,7 +85,7 @@ class _JsonLines:
 
 
 def _plain(rows: pa.Table, *, join: bool) -> pa.Table:
-    """Return rows with times as text, and without dictionary encoding. ``join``: make one text of each list."""
+    """Return rows with times as strings, and without dictionary encoding. ``join``: turn each list into one string."""
     return pa.table({name: _plain_column(rows.column(name), join) for name in rows.schema.names})
 
 
@@ -104,4 +105,4 @@ def _plain_column(values: pa.ChunkedArray, join: bool) -> pa.ChunkedArray:
 
 
 FORMATS: dict[str, type[TableFile]] = {"parquet": _Parquet, "jsonl": _JsonLines, "csv": _Csv, "exact.csv": _ExactCsv}
-"""By the ending of their files."""
+"""The class for each format, by file extension."""

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``export --jobs``: this process keeps the messages in order, workers make and write the rows.
+"""``export --jobs``: this process reads the messages in order, and workers build and write the rows.
 
-One worker is given all messages, and finds the events. The others share the messages, and make their rows. Each writes
-its own files, so that no row has to be sent back.
+One worker gets every message, because finding events needs them all. The others split the messages between them. Each
+worker writes its own files, so no rows have to be sent back.
 """
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ class ExportTarget(NamedTuple):
 
     folder: str
     kind: str
-    """The format of the files, by their ending."""
+    """The file format, given as its extension."""
     limit: int
-    """The most decompressed bytes of a digest or delta."""
+    """The size limit for a decompressed digest or delta."""
     capture_names: tuple[str, ...] = ()
 
 
@@ -93,7 +93,7 @@ class EventExporter(TableExporter):
 
 
 class SharingExporter(TableExporter):
-    """Exports messages with several worker processes. It is a context manager that ends them."""
+    """Exports messages with several worker processes. Use it as a context manager, which stops them."""
 
     def __init__(
         self, writer: Writer, tables: Collection[str], jobs: int, target: ExportTarget, settings: Settings
@@ -111,7 +111,7 @@ class SharingExporter(TableExporter):
             for number in range(jobs - len(self._event_workers.all))
         )
         self._datagrams: list[Datagram] = []
-        """The datagrams that no worker has been given yet, and their clusters."""
+        """The datagrams that haven't been sent to a worker yet. ``_cluster_ids`` has the cluster of each one."""
         self._cluster_ids: list[str | None] = []
         self._size = 0
         """The bytes of these datagrams."""
@@ -125,7 +125,7 @@ class SharingExporter(TableExporter):
         if error is not None:
             for path in Path(self._folder).glob(f"*/cluster=*/hour=*/_part-*{UNFINISHED}"):
                 if is_export_file(path.name):
-                    with suppress(OSError):  # it must not hide the error before
+                    with suppress(OSError):  # don't hide the original error
                         path.unlink()
 
     def _add(self, message: CapturedMessage, cluster_id: str | None) -> None:
@@ -153,7 +153,7 @@ class SharingExporter(TableExporter):
         """End the export early: let the workers write all rows so far. Do not call ``take`` afterwards."""
         self._hand_out()
         for workers in (self._message_workers, self._event_workers):
-            for _ in workers.rest():
+            for _ in workers.rest():  # wait for the batches in progress
                 pass
             for worker in workers.all:
                 files, rows, corrections = worker.ask("close")

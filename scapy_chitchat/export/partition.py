@@ -1,5 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Gathers the rows of one cluster and hour, table by table."""
+"""Collects the rows of one partition (one cluster and hour), table by table.
+
+A message can have hundreds of rows, and most of them look like rows we have already seen. So instead of building a
+Python object per row, each table stores its distinct rows once (``DistinctRows``) and appends only their indices to an
+array. Arrow expands the indices into full columns at the end.
+
+For example, the first digest that lists nodes a, b and c stores three rows, and caches the indices [0, 1, 2] under the
+digest's *layout*: which nodes it lists, in which order. Each later digest with that layout only appends [0, 1, 2] and
+its own heartbeats and versions. Delta sections are cached in the same way, by their bytes.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +35,7 @@ if TYPE_CHECKING:
 
 
 def _kinds(table: str, first_name: str, last_name: str) -> dict[str, Kind]:
-    """Return the names and types of a table's columns from ``first_name`` to ``last_name``, both included."""
+    """Return the names and types of a table's columns, from ``first_name`` to ``last_name`` inclusive."""
     names = [column.name for column in TABLES[table]]
     columns = TABLES[table][names.index(first_name) : names.index(last_name) + 1]
     return {column.name: column.kind for column in columns}
@@ -38,22 +47,22 @@ _OPERATION = _kinds("operations", "op", "max_version")
 _FINDING = _kinds("findings", "code", "detail")
 
 _OF_MESSAGE = [column.name for column in TABLES["findings"] if column in TABLES["messages"]]
-"""The columns about the message that a row belongs to."""
+"""The columns that other tables copy from the messages table, such as time and source."""
 
 NO_ERROR: tuple[object, ...] = (None,) * 5
-"""The values of the columns error to error_detail for a message that nodes accept."""
+"""The five error columns (error to error_detail) of a valid message."""
 
 
 @dataclass
 class GatheredSize:
-    """The rows that wait to be written: their number, and roughly the bytes of their texts, repeated ones only once."""
+    """How much is waiting to be written: the number of rows, and roughly the size of their distinct strings."""
 
     rows: int = 0
     bytes: int = 0
 
 
 class MessageRows:
-    """Gathers the rows of the table of messages: one for each message."""
+    """Collects the rows of the messages table, one per message."""
 
     def __init__(self) -> None:
         self._numbers = array("Q")
@@ -74,6 +83,7 @@ class MessageRows:
         ``number``: the number of the message in this export, from 1. ``time``: in nanoseconds since 1970. ``contents``:
         the values of eight columns: cluster_id, version, type, and the five from error to error_detail.
         """
+        # One unpacking is faster than seven attribute lookups, and this runs for every message.
         frame, _, _, source, source_port, destination, port, data, _, tunnel, _, _, _, _ = datagram
         row = len(self._numbers)
         self._numbers.append(number)
@@ -90,7 +100,7 @@ class MessageRows:
         return row
 
     def columns(self) -> dict[str, pa.Array]:
-        """Return all columns of the table of messages, by their names."""
+        """Return all columns of the messages table, by name."""
         return {
             "message": numbers(self._numbers),
             "frame": numbers(self._frames),
@@ -102,15 +112,18 @@ class MessageRows:
 
 
 class _ListRows:
-    """Gathers the rows of a table that can have several rows for each message, or none."""
+    """The base for tables that have any number of rows per message.
+
+    ``message_index`` is always the message's row in the messages table, as returned by ``MessageRows.add``.
+    """
 
     def __init__(self, size: GatheredSize, kinds: dict[str, Kind]) -> None:
         self.size = size
         self.rows = DistinctRows(kinds)
         self._messages = array("i")
-        """Each message that has rows here: its row number in the table of messages, ..."""
+        """The ``message_index`` of each message that has rows in this table."""
         self._starts = array("i")
-        """... and its first row here."""
+        """For each of those messages, the position of its first row in this table."""
 
     def __len__(self) -> int:
         return len(self.rows.numbers)
@@ -137,7 +150,7 @@ class _ListRows:
 
 
 class EntryRows(_ListRows):
-    """Gathers the rows of the table of digest entries: one for each node in the digest of a message."""
+    """Collects the rows of the digest_entries table, one per node in a message's digest."""
 
     def __init__(self, size: GatheredSize) -> None:
         super().__init__(size, _RUN)
@@ -169,12 +182,12 @@ class EntryRows(_ListRows):
 
 
 class OperationRows(_ListRows):
-    """Gathers the rows of the table of operations: one for each operation in the delta of a message."""
+    """Collects the rows of the operations table, one per operation in a message's delta."""
 
     def __init__(self, size: GatheredSize) -> None:
         super().__init__(size, _OPERATION)
         self._sections: dict[tuple[bytes, int], tuple[object, array[int]]] = {}
-        """The run that a section is about, and the indices of its operations, by the section's bytes."""
+        """A section's generation and row indices, by its bytes and protocol version."""
 
     def find(self, delta: Iterable[bytes], protocol: int) -> list[array[int]]:
         """Return the indices in ``self.rows`` of a delta's operations, an array for each section. Store new operations.
@@ -209,7 +222,7 @@ class OperationRows(_ListRows):
 
 
 class FindingRows(_ListRows):
-    """Gathers the rows of the table of findings: one for each error, warning or note about a message."""
+    """Collects the rows of the findings table, one per error, warning or note about a message."""
 
     def add(self, message_index: int, findings: Sequence[Finding]) -> None:
         """Add the findings about the message in row ``message_index`` of the messages table."""
@@ -223,13 +236,14 @@ class FindingRows(_ListRows):
         )
 
 
+# Each column is the Event attribute of the same name, except that ``observer`` is split into two columns.
 _OBSERVER = _kinds("events", "observer", "observer_generation_id")
 _EVENT = {column.name: column.kind for column in TABLES["events"] if column.name not in _OBSERVER}
 _event_values = attrgetter(*_EVENT)
 
 
 class EventColumns:
-    """Gathers the rows of the table of events: one for each event."""
+    """Collects the rows of the events table, one per event."""
 
     def __init__(self) -> None:
         self._rows: list[tuple[object, ...]] = []
@@ -253,7 +267,7 @@ class EventColumns:
 
 
 class PartRows:
-    """Gathers the rows of all tables for one cluster and hour."""
+    """Collects the rows of all tables for one partition."""
 
     def __init__(self, size: GatheredSize) -> None:
         self.messages = MessageRows()
@@ -265,7 +279,7 @@ class PartRows:
     def batches(self) -> Iterator[tuple[str, pa.RecordBatch]]:
         """Yield the name and the rows of each table that has rows.
 
-        Do not add rows to this object afterwards: the yielded rows use its memory.
+        Don't add rows to this object afterwards, because the batches share its memory.
         """
         if self.events:
             yield "events", _batch("events", self.events.columns())

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The names of the tables, their columns, and what the columns mean.
 
-The names are those of ``read --json`` and ``timeline --json``. A column is never renamed, and never changes its type or
-meaning, while VERSION stays the same; new ones may come. columns.py calculates the values of a new column.
+The names match ``read --json`` and ``timeline --json``. As long as VERSION stays the same, columns may be added, but
+never change their name, type or meaning. If you add a column, calculate its values in partition.py.
 """
 
 from __future__ import annotations
@@ -10,15 +10,15 @@ from __future__ import annotations
 from typing import Literal, NamedTuple, TypeAlias
 
 VERSION = 1
-"""The version of the layout. It stands in the metadata of each file."""
+"""The version of the layout, which is stored in each file's metadata."""
 
 Kind: TypeAlias = Literal["u64", "f64", "time", "flag", "text", "texts", "lists"]
-"""What a column holds: a number from 0 to 2⁶⁴ - 1; a fraction; nanoseconds since the epoch, in UTC; true or null; a
-text, of which each stands once in a file (dictionary-encoded); a list of texts; a list of such lists."""
+"""A column's type: an unsigned 64-bit integer, a float, nanoseconds since 1970 in UTC, true or null, a string
+(dictionary-encoded), a list of strings, or a list of lists of strings."""
 
 
 class Column(NamedTuple):
-    """A column of a table: its name, the kind of its values, and what they mean, also if a value is null."""
+    """A table column: its name, its type, and what its values mean, including null."""
 
     name: str
     kind: Kind
@@ -35,7 +35,7 @@ _MESSAGE = (
     Column("source", "text", "The sender's address and port."),
     Column("destination", "text", "The receiver's address and port."),
 )
-"""What every table but the events says of the message that a row is from."""
+"""The columns that describe a row's message. Every table except events has them."""
 
 _NODE = (
     Column("node_id", "text", "The node that the row is about."),

@@ -19,10 +19,10 @@ from scapy_chitchat.export.formats import FORMATS, TableFile
 from scapy_chitchat.util.output_files import UNFINISHED, naming
 
 MAX_WAITING = 1 << 24
-"""The most bytes of rows that wait in memory, so that a few large pieces are written instead of many small ones."""
+"""How many bytes of rows to buffer, so that we write a few large chunks instead of many small ones."""
 
 MAX_OPEN = 200
-"""The most files that are open at a time."""
+"""The maximum number of open files."""
 
 
 class _File:
@@ -60,7 +60,7 @@ class _File:
             os.replace(self._unfinished, self.path)
 
     def abandon(self) -> None:
-        """Delete the file that is being written, if possible: an error here must not hide the one before."""
+        """Delete the unfinished file. Errors are ignored, so that they don't hide the original one."""
         if self._file is not None:
             with suppress(OSError, pa.ArrowException):  # or pyarrow complains on standard error that it was not closed
                 self._file.close()
@@ -75,12 +75,12 @@ class Writer:
     """
 
     def __init__(self, folder: str | os.PathLike[str], kind: str = "parquet", name: str = "part") -> None:
-        """``kind``: the ending of the files. ``name``: the beginning of their names, different for each writer."""
+        """``kind``: the file extension. ``name``: the prefix of the file names, which must be unique to this writer."""
         self._folder = folder
         self._kind = kind
         self._name = name
         self._files: dict[tuple[str, str], _File] = {}
-        """By table and folder; the one that was written last is at the end."""
+        """The open files by table and folder, least recently used first."""
         self._numbers = count()
         self._waiting = 0
         self.files: Counter[str] = Counter()
@@ -100,7 +100,7 @@ class Writer:
         if file is None:
             if len(self._files) >= MAX_OPEN:
                 self._close_oldest()
-            # the number keeps names different where two folders are one, as where case does not count
+            # The number keeps names unique even if two folders turn out to be one, on a case-insensitive file system.
             name = f"{self._name}-{next(self._numbers):06}.{self._kind}"
             file = _File(Path(self._folder, *place, name), FORMATS[self._kind])
         self._files[place] = file
@@ -119,7 +119,7 @@ class Writer:
                 self.write(TableBatch(table, NOWHERE, pa.RecordBatch.from_pylist([], SCHEMAS[table])))
 
     def _close_oldest(self) -> None:
-        """Complete one file: the one that has received no rows for the longest time."""
+        """Complete the least recently used file."""
         place, file = next(iter(self._files.items()))
         file.close()
         del self._files[place]

@@ -39,7 +39,7 @@ class MetricsExporter:
         self.url = server.url
 
     def start(self) -> None:
-        """Start the server in a thread. Drop privileges before: the thread would keep its capabilities."""
+        """Start the server in a thread. Drop privileges first, or the thread will keep its capabilities."""
         self._server.start()
         if not self._server.is_loopback:
             self._say(f"the metrics are also reachable from other machines: {self.url}")

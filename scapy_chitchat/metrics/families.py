@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Turn the counters, and figures of the engine, into metrics as prometheus_client writes them.
+"""Turns the tally's counts and the engine's figures into prometheus_client's metric *families*.
 
-Each counter starts with 0 when its cluster becomes known, so that Prometheus notices the first increase.
+A family is one metric with all of its series. Most functions here build a dict from label values to numbers, such as
+``{("prod", "alive"): 3, ("prod", "dead"): 1}``, and ``_family`` adds the type and help text from definitions.py.
+
+Every counter is exported as 0 as soon as its cluster is known, because Prometheus would otherwise miss the first
+increase. Several clusters can share the label "other" (see ``ClusterLabels``), and their figures are then combined.
 """
 
 from __future__ import annotations
@@ -31,7 +35,7 @@ from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MessageType
 
 MOST_NODES = 1000
-"""The largest number of members with metrics of their own."""
+"""The maximum number of members that get per-node metrics."""
 
 Key = TypeVar("Key", bound=tuple[str, ...])
 """The values of a metric's labels."""
@@ -74,7 +78,7 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
 
 
 class _ReadyMetrics(Collector):
-    """Passes a list of finished metrics to prometheus_client, which accepts them only from a collector."""
+    """Wraps a list of finished metrics, because prometheus_client only accepts them from a collector."""
 
     def __init__(self, metrics: list[Family]) -> None:
         self._metrics = metrics
@@ -106,7 +110,7 @@ def _family(name: str, values: Mapping[Key, float]) -> Family:
 
 
 def _from_zero(keys: Iterable[Key], values: Mapping[Key, float]) -> Mapping[Key, float]:
-    """Return ``values``, with a 0 for each of ``keys`` that is missing there."""
+    """Return ``values``, with a 0 added for each of ``keys`` that is missing."""
     return {**dict.fromkeys(keys, 0.0), **values}
 
 
@@ -172,10 +176,10 @@ def state_of(node: NodeFigures, now: int = FOREVER, interval: int = 0) -> str:
 
 
 def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]], now: int) -> Iterator[Family]:
-    """Yield the gauges of whole clusters. ``clusters`` has each cluster with its label.
+    """Yield the cluster-wide gauges. ``clusters`` pairs each cluster's label with its figures.
 
-    If clusters share a label, their members, observers and missing versions are added up. For all other gauges, such as
-    the largest phi, the worst value of these clusters counts.
+    If clusters share a label, their members, observers and missing versions are added up. The other gauges, such as
+    the largest phi, show the worst value among them.
     """
     by_label: defaultdict[str, list[ClusterFigures]] = defaultdict(list)
     for name, cluster in clusters:
@@ -211,9 +215,9 @@ def _by_cluster(name: str, values: Mapping[str, float | None]) -> Family:
 
 
 def _per_node(clusters: list[tuple[str, ClusterFigures]], problems: list[tuple[str, Problem]]) -> list[Family]:
-    """Return the gauges of the first MOST_NODES nodes, and a gauge with the number of other nodes.
+    """Return the gauges for the first MOST_NODES nodes, and one that counts the nodes that were left out.
 
-    ``clusters`` has each cluster with its label, and ``problems`` each current problem with the label of its cluster.
+    Each cluster and each problem is paired with its cluster label.
     """
     nodes: dict[tuple[str, str], NodeFigures] = {}
     count = 0

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Serve the metrics over HTTP: /metrics, and a page at / that links to them.
 
-Each request has a thread. It waits for the metrics from the thread that reads messages, or sends a 503 after PATIENCE.
-Binding the address and serving it are two steps, because root's rights are given up in between.
+Each request gets a thread, which waits for the message-reading thread to calculate the metrics, or gives up with a 503.
+Binding the address and serving it are separate steps, because we drop root privileges in between.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ from scapy_chitchat import __version__
 from scapy_chitchat.metrics.families import written
 
 PATIENCE = 5.0
-"""The longest time in seconds for a request to arrive, and for the metrics to be ready."""
+"""The timeout in seconds, both for reading a request and for the metrics to be ready."""
 
 MAX_AT_ONCE = 16
-"""The largest number of open connections; further ones are closed."""
+"""The maximum number of open connections. Any more are closed immediately."""
 
 PATH = "/metrics"
 """The path that Prometheus asks for by default."""
@@ -52,7 +52,7 @@ _Request = socket.socket | tuple[bytes, socket.socket]
 
 
 class Questions:
-    """HTTP requests for metrics that wait for an answer. The thread that reads messages answers them."""
+    """The queue of scrapes that are waiting for metrics. The thread that reads messages answers them."""
 
     def __init__(self) -> None:
         self._waiting: SimpleQueue[Future[list[Family]]] = SimpleQueue()
@@ -64,7 +64,7 @@ class Questions:
         return answer.result(PATIENCE)
 
     def answer(self, prepare: Callable[[], list[Family]]) -> None:
-        """Answer all requests that wait, with the metrics that ``prepare`` returns. Call this between two messages."""
+        """Answer all waiting scrapes with the metrics that ``prepare`` returns. Call this between two messages."""
         if not self._waiting.empty():
             metrics = prepare()
             with suppress(Empty):
@@ -86,7 +86,7 @@ class _Handler(BaseHTTPRequestHandler):
         else:
             try:
                 families = cast(Server, self.server).questions.ask()
-            except futures.TimeoutError:  # another class than TimeoutError in Python 3.10
+            except futures.TimeoutError:  # not the same class as the built-in TimeoutError in Python 3.10
                 self._send(503, _PLAIN, _BLOCKED)
             else:
                 self._send(200, *written(families, self.headers.get("Accept", "")))
@@ -150,7 +150,7 @@ class Server(socketserver.ThreadingMixIn, HTTPServer):
             self.shutdown_request(request)
 
     def process_request_thread(self, request: _Request, client_address: object) -> None:
-        """Serve a connection until its end, in a thread of its own, and then make room for another connection."""
+        """Serve a connection in its own thread, and then free its slot."""
         try:
             super().process_request_thread(request, client_address)
         finally:

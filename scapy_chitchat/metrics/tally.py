@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Count messages by type, refused messages, and the events of the engine.
+"""Counts messages by type, invalid messages, and the engine's events.
 
-The tally also limits memory, because it may run for days, or be flooded with invented names, which anybody can send. It
-forgets generations that no message names any more, and starts over with an empty engine if more is known than any
-cluster can have. Labels are short and limited in number.
+The tally also has to bound its memory, because it may run for days, and anybody can flood it with made-up names. So it
+forgets generations that are no longer mentioned, and starts again with an empty engine if that holds more than a real
+cluster could need. It also limits the length and the number of labels.
 """
 
 from __future__ import annotations
@@ -38,32 +38,32 @@ HOUR = 3600 * 10**9
 """The time in nanoseconds after which a generation that no message names any more is forgotten."""
 
 _MESSAGES_BETWEEN_CHECKS = 1000
-"""The number of messages after which the memory of the engine is checked again."""
+"""Check the engine's size once per this many messages."""
 
 MOST_HELD = 500_000
-"""The largest number of replicas, versions and waiting messages in the engine: as many as 700 nodes need that observe
-each other. A replica takes 5 kB once its window of heartbeats is full."""
+"""The limit on replicas, versions and waiting messages in the engine. It is enough for 700 nodes that all observe each
+other. A replica takes 5 kB once its window of heartbeats is full."""
 
 MOST_KNOWN = 50_000
-"""The largest number of generations, addresses and clusters in the engine."""
+"""The limit on generations, addresses and clusters in the engine."""
 
 MOST_CLUSTERS = 16
-"""The largest number of clusters with a label of their own."""
+"""The maximum number of clusters that get their own label."""
 
 OTHER = "other"
-"""The label of all further clusters."""
+"""The label that all remaining clusters share."""
 
 _LONGEST_LABEL = 64
 
 
 def label(text: str) -> str:
-    """Turn ``text``, such as a node_id, into the label of a metric: printable, and cut if it is long."""
+    """Turn ``text``, such as a node_id, into a label value: printable, and truncated if it is long."""
     shown = printable(text[: _LONGEST_LABEL + 1])
     return shown if len(shown) <= _LONGEST_LABEL else f"{shown[: _LONGEST_LABEL - 1]}…"
 
 
 class ClusterLabels:
-    """The labels of clusters in metrics. The first MOST_CLUSTERS clusters have their own, all others share one."""
+    """Assigns label values to clusters. The first MOST_CLUSTERS get their own, and the rest share OTHER."""
 
     def __init__(self) -> None:
         self.known: dict[str, str] = {}
@@ -95,7 +95,7 @@ class TypeTraffic:
 
 
 class DurationHistogram:
-    """Counts changes of keys by the seconds that they took to reach all nodes. BUCKETS has the limits of the counts."""
+    """Counts key changes by how long they took to reach all nodes: one count per bound in BUCKETS, and one for more."""
 
     def __init__(self) -> None:
         self.counts = [0] * (len(BUCKETS) + 1)
@@ -172,7 +172,7 @@ class Tally:
             self.troubles[cluster, kind] += 1
 
     def _limit_memory(self) -> None:
-        """Forget generations that no message has named for an hour. If too much remains, start a new engine."""
+        """Forget generations that haven't been mentioned for an hour. If too much remains, start a new engine."""
         self._until_check = _MESSAGES_BETWEEN_CHECKS
         last = self.last
         if last - self._forgot > HOUR // 60:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Figures in bounded memory, however long the capture turns out to be, and however many names it has."""
+"""Keeps statistics in bounded memory, however long the capture is and however many names it contains."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 Bin = TypeVar("Bin")
-"""The figures of one stretch of time."""
+"""The statistics for one interval."""
 
 MAX_BINS = 240
-"""The most bins of a series, and so the most points of a curve."""
+"""The maximum number of bins in a series, and therefore of points on a curve."""
 
 FIRST_WIDTH = 1_000_000_000
-"""The width of a bin at first, in nanoseconds: the default gossip interval."""
+"""The initial bin width in nanoseconds, which is the default gossip interval."""
 
 Item = TypeVar("Item")
 
@@ -26,7 +26,7 @@ def count_bounded(counter: Counter[Item], item: Item, most: int) -> None:
 
 
 class Bins(Generic[Bin]):
-    """Figures over time, in bins of equal width. If there are too many, each two neighbours become one wider bin."""
+    """A time series in bins of equal width. When there are too many, neighbours are merged into bins twice as wide."""
 
     def __init__(self, start: int, new: Callable[[], Bin], merged: Callable[[Bin, Bin], Bin]) -> None:
         """Begin at a time in nanoseconds since 1970. ``new()`` makes a bin, ``merged(earlier, later)`` joins two."""

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The data of the charts, as the page's script takes it: lists of numbers, in which generations are numbers too.
+"""Builds the data for the charts. The structs here are embedded in the page as JSON, and page.js draws them.
 
-Everything is bounded: curves by bins.py, matrices to 300 by 300, lists by the numbers below.
+page.js reads their field names and tuple positions, so change both files together. To keep the JSON small, a generation
+is referred to by its index in ``Charts.names``. An *observer* is a node whose view we show, and a *subject* is the node
+that it is looking at.
+
+The page's size is bounded: bins.py limits the points on a curve, and the constants below limit everything else.
 """
 
 from __future__ import annotations
@@ -29,13 +33,13 @@ from scapy_chitchat.util.text import short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 MAX_SIDE = 300
-"""The most observers, and the most subjects, of a matrix."""
+"""The maximum number of observers, and of subjects, in the matrix."""
 
 MAX_ROWS = 80
-"""The most generations that are drawn over time. Generations without a problem are left out first."""
+"""The maximum number of rows in the members chart. Generations without a problem are left out first."""
 
 MAX_LADDERS = 80
-"""The most versions whose propagation can be chosen."""
+"""The maximum number of versions that get their own propagation chart (a *ladder*, with one *rung* per observer)."""
 
 _MAX_MARKS = 400
 _MAX_RUNGS = 30_000
@@ -43,7 +47,7 @@ _MAX_ADDRESSES = 100
 _MAX_PREFIXES = 20
 
 ALIVE_FOR_ALL, ALIVE_FOR_SOME, ALIVE_FOR_NONE, NOT_JUDGED = range(4)
-"""The verdict on a generation of the observers that judged it."""
+"""The combined verdict of all the observers that judged a generation."""
 
 
 class Axis(msgspec.Struct):
@@ -58,9 +62,9 @@ class MembersChart(msgspec.Struct):
 
     rows: list[int]
     segments: list[tuple[int, Place, Place, float, int, int, int]]
-    """Row, beginning, end, length in seconds, then verdict, alive and judged of a Stretch."""
+    """One bar per Stretch: row, start, end, length in seconds, verdict, alive, judged."""
     marks: list[tuple[int, Place, Place, ProblemKind, str]]
-    """Row, beginning, end and kind of a problem, and in words when there was one."""
+    """One marker per problem: row, start, end, kind, and its time as text."""
     left_out: int
     marks_left_out: int
 
@@ -79,7 +83,7 @@ class PhiChart(msgspec.Struct):
 
 
 class MatrixChart(msgspec.Struct):
-    """The chart of missing versions: how many versions of each subject (column) each observer (row) lacks."""
+    """The matrix of how many versions each observer (row) is missing from each subject (column)."""
 
     observers: list[int]
     subjects: list[int]
@@ -95,7 +99,7 @@ class LadderChart(msgspec.Struct):
     there: list[tuple[int, int]]
     """The observers that have the version, and after how many milliseconds they received it."""
     lacking: list[tuple[int, str]]
-    """The observers that lack the version, and the reason."""
+    """The observers that don't have the version, each with the reason."""
 
 
 class SpreadingChart(msgspec.Struct):
@@ -134,7 +138,7 @@ class Charts(msgspec.Struct):
     """The data of all charts of one cluster, and the names that they show."""
 
     names: list[str]
-    """By the numbers of the generations."""
+    """The name of each generation. The other charts refer to generations by their index in this list."""
     short: dict[str, str]
     """Short forms of names and keys, for narrow charts."""
     members: MembersChart
@@ -148,10 +152,10 @@ class Charts(msgspec.Struct):
 def charts(
     state: ClusterState, collected: Collected, steps: list[Step], problems: list[Problem], names: Names, clock: Clock
 ) -> Charts:
-    """Return the data of all charts of one cluster. ``state``: the cluster at the end of the capture.
+    """Return the data for all of one cluster's charts.
 
-    ``collected``: its figures over time. ``steps``: versions of keys, and when observers received them. ``names`` has
-    the numbers of the generations. ``problems`` are marked in the chart of members. ``clock`` turns times into text.
+    ``state`` is the cluster at the end of the capture, and ``collected`` has its statistics over time. ``steps`` are
+    key versions, with the time when each observer received them. ``problems`` are marked in the members chart.
     """
     load = _traffic(collected, names, clock)
     return Charts(
@@ -185,7 +189,7 @@ class Stretch(NamedTuple):
     end: int
     """The number of the first bin after the period."""
     verdict: int
-    """One of ALIVE_FOR_ALL, …"""
+    """ALIVE_FOR_ALL, ALIVE_FOR_SOME, ALIVE_FOR_NONE or NOT_JUDGED."""
     alive: int
     """The smallest number of observers that considered the generation alive."""
     judged: int
@@ -222,7 +226,7 @@ def _members(
 
 
 def _stretches(samples: Bins[Sample]) -> defaultdict[ChitchatId, list[Stretch]]:
-    """Return for each generation the periods in which the observers' verdict on it stays the same, in order of time."""
+    """Split each generation's history into periods with the same verdict, in chronological order."""
     stretches: defaultdict[ChitchatId, list[Stretch]] = defaultdict(list)
     latest = Sample()
     for number, sample in enumerate(samples.all()):
@@ -251,7 +255,8 @@ def _is_notable(stretches: list[Stretch]) -> bool:
 def _affected_generations(state: ClusterState, problems: list[Problem]) -> list[tuple[ChitchatId, Problem]]:
     """Return pairs of a generation and a problem that affects it.
 
-    A problem only names nodes. Of a node's generations, the last that started before the problem ended is meant.
+    A problem only names nodes, so we pick the node's last generation to appear before the problem ended. If there is
+    none, we pick its first.
     """
     generations: defaultdict[str, list[NodeState]] = defaultdict(list)
     for node in sorted(state.nodes, key=lambda node: node.first_seen):

@@ -13,7 +13,7 @@ from scapy_chitchat.report.propagation import ChangeTimes
 from scapy_chitchat.report.traffic import Traffic, figures_of
 
 MAX_CLUSTERS = 8
-"""The most clusters of a capture that have figures. The page only names others."""
+"""The maximum number of clusters that get statistics. The page only lists the names of the others."""
 
 _MAX_LEFT_OUT = 256
 _MAX_COUNTED = 100_000
@@ -29,7 +29,7 @@ class Collected:
         self.unanswered: Counter[tuple[str | None, str]] = Counter()
         """By the sender's node_id and the receiver's address."""
         self.resets: Counter[str] = Counter()
-        """By the node_id of the owner: how often others dropped their copy of its state, and got it again."""
+        """By node_id: how often other nodes discarded their copy of this node's state and fetched it again."""
 
 
 class Collector:

@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The verdicts of observers, and their phi, as samples over time.
+"""Samples, over time, which nodes each observer considers alive, and its phi (level of suspicion) for them.
 
-A small cluster has the phi of all pairs of observer and subject. To keep the page small, a large one has it only for
-pairs with a large phi (above half of the threshold at which a node is considered dead), and for one subject of each
-observer.
+For each *subject* (the node being judged) we always keep the vote count and the largest phi. We also keep a phi curve
+per *pair* of observer and subject. But 100 nodes have 9,900 pairs, which would make the page huge. So once a cluster
+has more than MAX_PAIRS, a new pair only gets a curve if:
+
+- its phi is *notable*, meaning more than half the threshold at which a node is considered dead; or
+- it is the observer's one example of an ordinary pair, for comparison.
 """
 
 from __future__ import annotations
@@ -16,10 +19,10 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.report.bins import Bins
 
 MAX_PAIRS = 600
-"""The most pairs of observer and subject whose phi is kept over time: all pairs of 25 nodes."""
+"""The maximum number of pairs with a phi curve. This is enough for all pairs of 25 nodes."""
 
 _MAX_SAMPLED = 300
-"""In a large cluster, pairs with a small phi are added only up to this number, to leave room for others."""
+"""In a large cluster, ordinary pairs are only added up to this total, to leave room for notable ones."""
 
 
 @dataclass(slots=True)
@@ -54,7 +57,7 @@ class Sample:
         """By pair of observer and subject."""
 
     def merge(self, later: Sample) -> Sample:
-        """Merge a later sample into this one, and return this one. The worse of two verdicts on a subject remains."""
+        """Merge a later sample into this one, keeping the worse verdict on each subject. Return ``self``."""
         for subject, liveness in later.subjects.items():
             own = self.subjects.get(subject)
             self.subjects[subject] = liveness if own is None else own.worse(liveness)
@@ -69,9 +72,9 @@ class Liveness:
     def __init__(self, start: int, phi_threshold: float) -> None:
         self.samples: Bins[Sample] = Bins(start, Sample, Sample.merge)
         self.notable = phi_threshold / 2
-        """A phi above this is large: it is kept in a large cluster, too."""
+        """A phi above this is notable."""
         self.pairs: dict[ChitchatId, dict[ChitchatId, None]] = {}
-        """The pairs whose phi is kept: the subjects of each observer."""
+        """The pairs with a phi curve: for each observer, its subjects (a dict used as an ordered set)."""
         self.kept = 0
         """The number of these pairs."""
         self.all_kept = True
@@ -79,7 +82,7 @@ class Liveness:
         """By node_id and generation_id."""
 
     def look(self, time: int, glances: list[Glance]) -> None:
-        """Add a sample at ``time``, in nanoseconds since 1970. ``glances``: the verdicts and phi of each observer."""
+        """Add a sample at ``time``, in nanoseconds since 1970. Each glance has one observer's verdicts and phis."""
         if self.all_kept and sum(len(glance.judged) for glance in glances) > MAX_PAIRS:
             self.all_kept = False
             kept = [(observer, subject) for observer, subjects in self.pairs.items() for subject in subjects]
@@ -130,9 +133,9 @@ class Liveness:
         return True
 
     def dies(self, observer: ChitchatId, subject: tuple[str, int], phi: float, time: int) -> None:
-        """Add the phi at which an observer began to consider a generation dead, because samples can miss this moment.
+        """Record the phi at which an observer declared a generation dead, because the regular samples can miss it.
 
-        ``subject``: the node_id and generation_id of the generation.
+        ``subject``: the generation's node_id and generation_id.
         """
         generation = self._generations.get(subject)
         if generation is None:

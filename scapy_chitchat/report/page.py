@@ -37,11 +37,11 @@ class ClusterSection:
     steps: list[Step]
     """Versions of keys, each with the times at which observers received it."""
     coverage: str
-    """A sentence about the traffic that the capture lacks; empty if that does not matter."""
+    """A sentence about traffic that is missing from the capture, or "" if nothing important is."""
     problems: list[Problem]
     estimates: Estimates
     all_clear: str = ""
-    """What is proven and what is left open, if there is neither a problem nor a warning."""
+    """What the capture proves and what it doesn't, if there are no problems or warnings."""
 
 
 @dataclass
@@ -54,7 +54,7 @@ class CaptureFacts:
     """In nanoseconds since 1970."""
     last: int
     notes: list[str] = field(default_factory=list)
-    """Losses while the capture was read, a line each."""
+    """One line for each kind of data that was lost while reading the capture."""
     interrupted: bool = False
 
 

@@ -13,12 +13,12 @@ from scapy_chitchat.cluster import Event
 from scapy_chitchat.report.bins import count_bounded
 
 EDGES = (0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0)
-"""The upper ends, in seconds, of the bars that show how long changes took; the last bar is open."""
+"""The upper bounds, in seconds, of the bars in the histogram. One more bar counts everything slower."""
 
 _MAX_KEYS = 2000
 _MAX_OBSERVERS = 2000
 _MAX_VERSIONS = 64
-"""The most versions of a generation whose keys are remembered until all nodes have them."""
+"""How many recent versions of each generation we remember the key for, while waiting for them to propagate."""
 
 
 @dataclass(slots=True)

@@ -24,7 +24,7 @@ from scapy_chitchat.util.text import counted, short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 SHORT_NAME = 16
-"""Characters of a name beside a narrow chart."""
+"""The maximum length of a name next to a narrow chart."""
 
 MAX_PROBLEMS = 50
 """The most problems that the summary lists."""
@@ -44,7 +44,7 @@ SECTIONS: dict[ProblemKind, str] = {
 _MAX_ROWS = 20
 _MAX_NAMES = 30
 _SMALL_DIGEST = 1000
-"""Bytes of a Syn. Smaller ones compress so differently that larger ones cannot be estimated from them."""
+"""Syns below this many bytes compress so differently that they are a poor basis for estimating larger ones."""
 
 
 class Names:
@@ -54,7 +54,7 @@ class Names:
         self.labels: list[str] = []
         """The names, by the numbers of the generations."""
         self.current = {id_of(node) for node in state.nodes if node.run == "current"}
-        """The generations that no younger one has replaced."""
+        """The generations that haven't been replaced by a newer one."""
         self._numbers: dict[ChitchatId, int] = {}
         self._generation_counts = Counter(node.node_id for node in state.nodes)
         self._nodes_at: defaultdict[str, list[str]] = defaultdict(list)

@@ -22,10 +22,10 @@ TYPES = (*MessageType.__members__, "cut", "refused")
 """The types by which messages are counted: see ``CapturedMessage._kind``."""
 
 MAX_PREFIXES = 200
-"""The most prefixes of keys that are distinguished."""
+"""The maximum number of key prefixes that are counted separately."""
 
 _OTHER_KEYS = "other keys"
-"""The name of all further prefixes."""
+"""The name under which all remaining prefixes are counted."""
 
 _MAX_RECEIVERS = 1000
 
@@ -44,7 +44,7 @@ class MessageFigures(NamedTuple):
 
 def figures_of(message: CapturedMessage) -> MessageFigures:
     """Return what the report counts of a message: type, protocol version, sizes, and the errors and warnings in it."""
-    # a copy, because the engine keeps the message for a while, and records take much memory
+    # Decode a copy. The engine holds on to the original for a while, and decoded records take a lot of memory.
     message = CapturedMessage(message.datagram, message.limit)
     record, findings = message.message, message.findings
     if record is None:
@@ -121,6 +121,6 @@ class Traffic:
 
 @lru_cache(maxsize=4096)
 def key_prefix(key: str) -> str:
-    """Return a key up to its first colon or slash, and "…", as in ``index:…``. Cut other keys after 80 characters."""
+    """Return a key up to its first colon or slash, as in ``index:…``. Other keys are truncated to 80 characters."""
     ends = [end for end in (key.find(":"), key.find("/")) if end > 0]
     return printable(key[: min(ends) + 1] + "…" if ends else key[:80])

@@ -28,9 +28,9 @@ EVERY = 0.25
 SNAPSHOT_DELAY = 0.05
 """The seconds after a request in which the snapshot is usually ready."""
 PAUSE_FACTOR = 3
-"""The pause after drawing, as a multiple of the time that drawing took."""
+"""After drawing, pause for this many times as long as the drawing took, to leave CPU time for the engine."""
 LONGEST_PAUSE = 0.4
-"""The longest pause in seconds, so that events appear soon, also on a large screen and a busy machine."""
+"""The longest such pause in seconds, so that events appear promptly even on a large screen or a busy machine."""
 
 
 class WatchApp(App[None]):
@@ -70,7 +70,7 @@ class WatchApp(App[None]):
         self.cluster_id: str | None = None
         self.paused = False
         self.message = ""
-        """The text in the status line that answers the last key."""
+        """The response to the last key press, shown in the status line."""
         self._next_drawing = 0.0
 
     def on_mount(self) -> None:
@@ -108,7 +108,7 @@ class WatchApp(App[None]):
         self.call_after_refresh(self._pause_drawing, started)
 
     def _pause_drawing(self, started: float) -> None:
-        """Delay the next drawing, so that the engine gets most of the processor time.
+        """Delay the next redraw, so that the engine gets most of the CPU time.
 
         ``started``: when the last drawing started, by ``time.thread_time()``.
         """
@@ -161,7 +161,7 @@ class WatchApp(App[None]):
         return "live" if self.live else f"{self.watcher.speed:g}x"
 
     def say(self, message: str) -> None:
-        """Show a message in the status line. An empty text removes the last message."""
+        """Show a message in the status line. An empty string clears the last message."""
         self.message = message
         self.show()
 
@@ -175,7 +175,7 @@ class WatchApp(App[None]):
         screen = self.screen
         if isinstance(screen, TableScreen) and screen.question:
             screen.close_line()
-        elif len(self.screen_stack) > 2:
+        elif len(self.screen_stack) > 2:  # the bottom two are Textual's default screen and the overview
             self.pop_screen()
         elif quits:
             self.exit()
@@ -204,7 +204,7 @@ class WatchApp(App[None]):
         self.say("")
 
     def action_problems(self) -> None:
-        """Show all problems, also past ones."""
+        """Show all problems, including past ones."""
         if not isinstance(self.screen, Problems):
             self.push_screen(Problems())
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What the messages so far have shown. It has no thread and no clock."""
+"""Everything that ``watch`` has learned from the messages so far. It uses no threads and reads no clock."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.watch.snapshot import Snapshot
 
 RECENT_MESSAGES = 5000
-"""The number of the latest messages that a snapshot has."""
+"""The maximum number of recent messages in a snapshot."""
 RECENT_BYTES = 8 << 20
-"""The most bytes of these messages."""
+"""The maximum total size of those messages."""
 KEPT_BYTES = 64 << 20
 """The memory for the latest frames, which the user can save."""
 FRAME_BYTES = 400
-"""The memory that a frame takes besides its data."""
+"""The memory overhead of a frame, in addition to its data."""
 
 _Item = TypeVar("_Item")
 
@@ -40,7 +40,7 @@ class RingBuffer(Generic[_Item]):
         self._bytes = 0
 
     def add(self, item: _Item, size: int) -> None:
-        """Add an item of ``size`` bytes, and drop the oldest ones that have no room any more."""
+        """Add an item of ``size`` bytes, and drop the oldest ones if they no longer fit."""
         self._items.append(item)
         self._sizes.append(size)
         self._bytes += size
@@ -57,7 +57,7 @@ class WatchModel:
     """An engine and its diagnosis, with the latest events, messages and frames. Times are nanoseconds since 1970."""
 
     def __init__(self, settings: Settings, capture_names: Sequence[str], poll: Poll | None = None) -> None:
-        # a single capture has no differences between clocks, so its first messages need not wait
+        # A single capture has no clock offsets to measure, so its first messages don't have to be held back.
         self._sightings = Sightings(capture_names, live=len(capture_names) == 1)
         cluster = Cluster(settings)
         self._diagnosis = Diagnosis(cluster)
@@ -68,7 +68,7 @@ class WatchModel:
 
     @property
     def messages(self) -> int:
-        """The number of messages that the engine has got."""
+        """The number of messages passed to the engine so far."""
         return self._feed.messages
 
     def message_captured(self, message: CapturedMessage) -> None:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 
 class _Anchor(NamedTuple):
-    """A time of the monotonic clock, and the position that was played then."""
+    """A reading of the monotonic clock, and the playback position at that moment."""
 
     clock: float
     position: int
@@ -26,7 +26,7 @@ class Playback:
         """The time up to which the capture has been played."""
         self.is_playing = True
         self.must_rewind = False
-        """True if the files are to be read again from the start."""
+        """True if the files have to be read again from the start."""
         self._goal: int | None = None
         self._anchor: _Anchor | None = None
 
@@ -43,7 +43,7 @@ class Playback:
         self._anchor = None
 
     def seek(self, time: int) -> None:
-        """Go to a time without pauses, or as near to it as the source allows."""
+        """Jump to a time, or as close to it as the source allows."""
         earliest = self.first if self._can_rewind else self.position
         goal = max(time, earliest)
         self._goal = goal
@@ -53,7 +53,7 @@ class Playback:
     # --- called by the engine's thread ---
 
     def advance_towards(self, frame_time: int, clock: float) -> bool:
-        """Return True if the next frame is due. Otherwise move on as far as the monotonic ``clock`` allows."""
+        """Return True if the next frame is due. Otherwise advance the position to match the monotonic ``clock``."""
         self.first = self.first or frame_time
         if self.speed is None:
             return True
@@ -79,11 +79,11 @@ class Playback:
             self.position = time
 
     def capture_ended(self) -> None:
-        """Give up a goal that lies beyond the end."""
+        """Abandon any seek to a time beyond the end."""
         self._goal = None
 
     def rewound(self) -> None:
-        """Begin again at the start of the files. The goal stays."""
+        """Restart from the beginning of the files. A seek in progress continues from there."""
         self.first = self.position = 0
         self._anchor = None
         self.must_rewind = False

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Make rows of tables from a snapshot: problems, members, events, keys, and messages.
+"""Builds the table rows for a snapshot: problems, members, events, keys and messages.
 
-Text from messages goes through ``printable`` and becomes a ``Text`` of Rich, so that markup in it has no effect.
+Anybody can put text into a message. So all of it goes through ``printable``, and is wrapped in Rich's ``Text`` so that
+markup in it has no effect.
 """
 
 from __future__ import annotations
@@ -39,22 +40,22 @@ COLUMNS = {
     "peers": ("node", "messages", *MessageType.__members__, "bytes", "last"),
     "messages": ("time", "frame", "", "content"),
 }
-"""The columns of each table, the most important first, because a narrow terminal shows only these."""
+"""The columns of each table. The most important come first, because a narrow terminal cuts off the rest."""
 
 SHORT_NAME = 20
-"""The length to which names of nodes are cut on a terminal of 80 columns."""
+"""The maximum length of a node name on an 80-column terminal."""
 
 
 class Row(NamedTuple):
     """A row of a table."""
 
     key: tuple[object, ...]
-    """Identifies what the row is about, also when its cells change."""
+    """Identifies what the row is about, even when its cells change."""
     cells: tuple[Text, ...]
     order: tuple[str | float, ...]
     """A sort key for each cell: the table can be sorted by any column."""
     name: str = ""
-    """The full name of the node if a cell has the short one."""
+    """The node's full name, so that searches find it even if the cell shows a short one."""
 
     @property
     def plain(self) -> tuple[str, ...]:
@@ -82,7 +83,7 @@ def row(
 # --- long names ---
 
 ShortNames = Mapping[str, str]
-"""A dict from long names of nodes to short ones. It lacks names that are short already."""
+"""Maps long node names to short ones. Names that are already short are left out."""
 
 
 def short_names_for(state: ClusterState, width: int) -> ShortNames:
@@ -94,7 +95,7 @@ def short_names_for(state: ClusterState, width: int) -> ShortNames:
 
 
 def shorten(text: str, names: ShortNames) -> str:
-    """Return a text with short names of nodes in place of the full ones."""
+    """Replace the full node names in ``text`` with short ones."""
     for name, short in names.items():
         text = text.replace(name, short)
     return text
@@ -143,9 +144,9 @@ def first_lines(lacking: str, current: Sequence[Problem], width: int, most: int,
 
 
 def members(state: ClusterState, current: Iterable[Problem], names: ShortNames) -> list[Row]:
-    """Return a row for each generation: first the nodes with problems, the worst first, and last the earlier ones.
+    """Return a row per generation: nodes with problems (worst first), then healthy ones, then earlier generations.
 
-    ``current``: the current problems, the worst first. ``names``: short names for nodes with long ones.
+    ``current``: the current problems, worst first.
     """
     affecting: dict[str, list[Problem]] = {}
     for problem in current:
@@ -201,7 +202,7 @@ def _number(text: str) -> float:
 # --- events ---
 
 LONGEST_KEY = 24
-"""The length to which keys are cut on a terminal of 80 columns."""
+"""The maximum length of a key on an 80-column terminal. A wider terminal gives all its extra columns to the key."""
 
 
 class EventRows:
@@ -209,8 +210,9 @@ class EventRows:
 
     def __init__(self) -> None:
         self._rows: dict[int, tuple[Entry, Row]] = {}
-        """The entries of the last call with their rows, by the ``id()`` of the entry."""
+        """The rows from the last call, by the entry's ``id()``. Keeping the entry stops its id from being reused."""
         self._made_for: tuple[object, ...] = ()
+        """The arguments that those rows were made with. If they change, the rows are stale."""
 
     def rows(
         self, entries: Iterable[Entry], clock: Clock, width: int, names: ShortNames, nodes_by_address: Mapping[str, str]
@@ -247,7 +249,7 @@ def _event_row(entry: Entry, clock: Clock, width: int, names: ShortNames, nodes_
 
 
 def keys(node: NodeState, clock: Clock) -> list[Row]:
-    """Return a row for each key of a node. "?" after a version: the capture may lack a newer value of the key."""
+    """Return a row per key of a node. A "?" after the version means that the capture may have missed a newer value."""
     rows = []
     for key, value in sorted(node.key_values.items()):
         since = "-" if value.since is None else clock.text(value.since)
@@ -264,7 +266,7 @@ _LONGEST_BAR = 30
 def propagation(steps: Iterable[Step], owner: ChitchatId, key: str, clock: Clock, names: ShortNames) -> list[Row]:
     """Return rows that show when each observer received the versions of one key, the latest version first.
 
-    ``steps``: versions of all keys, each with these times. ``owner``: the generation that has the key.
+    ``steps``: the versions of all keys, with their arrival times. ``owner``: the generation that the key belongs to.
     """
     rows: list[Row] = []
     for step in reversed([step for step in steps if step.subject == owner and step.key == key]):
@@ -312,7 +314,7 @@ def peers(
 
 
 def nodes_by_address(state: ClusterState) -> dict[str, str]:
-    """Return the node_id at each address: that of the current generation, if several generations had the address."""
+    """Return the node_id at each address. If several generations have used an address, prefer the current one."""
     ordered = sorted(state.nodes, key=lambda node: node.run == "current")
     return {as_in_packets(node.gossip_advertise_addr): node.node_id for node in ordered}
 

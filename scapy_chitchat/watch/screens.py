@@ -31,7 +31,7 @@ PROMPTS = {
     "time": "seconds from the start, such as 12.5",
     "save": "file to write the frames to, such as seen.pcapng",
 }
-"""The text of the empty input line, by what it asks for."""
+"""The placeholder text of the input line, for each thing that it can ask for."""
 
 
 class TextLine(Static):
@@ -75,7 +75,7 @@ class TableScreen(Screen[None]):
         self._line = Input(id="line", classes="hidden")
         self._title, self._status = TextLine("title"), TextLine("status")
         self._above, self._below = TextLine("problems"), TextLine("evidence")
-        """Texts above and below the tables, which not all screens have."""
+        """The text above and below the tables. Not all screens use them."""
         self.tables = {name: RowView(rows.COLUMNS[name], id=name) for name in self.TABLES}
 
     def compose(self) -> ComposeResult:
@@ -152,7 +152,7 @@ class TableScreen(Screen[None]):
         self.watch_app.say(f"not found: {printable(table.search_text)}")
 
     def filter_rows(self, text: str) -> None:
-        """Filter the focused table: show only rows that contain ``text``. An empty text shows all rows."""
+        """Only show the rows of the focused table that contain ``text``. An empty string shows all rows."""
         self.active.filter = text
         self.watch_app.say(f"only rows with {printable(text)}; Esc clears the filter" if text else "")
 
@@ -185,7 +185,7 @@ class TableScreen(Screen[None]):
 
 
 MIN_EVENTS = 4
-"""The number of lines that the table of events has at least, with its heading."""
+"""The minimum height of the events table, including its heading."""
 
 
 class Overview(TableScreen):
@@ -220,6 +220,7 @@ class Overview(TableScreen):
         entries = [entry for entry in snapshot.events if entry.events[0].cluster_id == state.cluster_id]
         app = self.watch_app
         yield "events", app.event_rows.rows(entries, app.clock, width, self.short_names, self.nodes_by_address)
+        # The members get whatever height the title, status line, problems and a few events leave over.
         other_lines = 2 + len(first_lines.plain.splitlines()) + max(MIN_EVENTS, height // 6)
         self.tables["members"].styles.max_height = max(height - other_lines, MIN_EVENTS)
 
@@ -236,7 +237,7 @@ def _current_problems(snapshot: Snapshot, state: ClusterState) -> list[Problem]:
 
 
 class Problems(TableScreen):
-    """The screen with all problems of the cluster, also past ones, and the evidence for the selected problem."""
+    """The screen with all the cluster's problems, including past ones, and the evidence for the selected one."""
 
     TABLES = ("all-problems",)
 

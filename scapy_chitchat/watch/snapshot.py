@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What the engine's thread hands to the view, and how often.
 
-Snapshots take a tenth of the thread's time: the larger the cluster, the fewer there are, but at least one per second.
+Snapshots take about a tenth of that thread's time. A larger cluster gets fewer, but the pause is never over a second.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from scapy_chitchat.cluster import ClusterState, Step
 from scapy_chitchat.diagnosis import Problem
 
 PAUSE_FACTOR = 9
-"""The time from one snapshot to the next, as a multiple of the time that the first one took."""
+"""After making a snapshot, pause for this many times as long as it took."""
 LONGEST_PAUSE = 1.0
-"""The longest time from one snapshot to the next, in seconds."""
+"""The longest such pause, in seconds."""
 
 
 class Snapshot(NamedTuple):
@@ -27,13 +27,13 @@ class Snapshot(NamedTuple):
 
     states: tuple[ClusterState, ...] = ()
     problems: tuple[Problem, ...] = ()
-    """Also past ones, the worst first."""
+    """All problems, including past ones, worst first."""
     lacking: Mapping[str | None, str] = MappingProxyType({})
-    """The parts of the traffic that the capture lacks, by cluster_id."""
+    """A sentence about the traffic that is missing from the capture, by cluster_id."""
     caveats: Mapping[str | None, str] = MappingProxyType({})
-    """What an all-clear leaves open, by cluster_id."""
+    """What an all-clear doesn't cover, by cluster_id."""
     events: tuple[Entry, ...] = ()
-    """The latest ones, the oldest first."""
+    """The most recent events, oldest first."""
     recent: tuple[CapturedMessage, ...] = ()
     """The latest messages, the oldest first."""
     steps: tuple[Step, ...] = ()
@@ -44,12 +44,12 @@ class Snapshot(NamedTuple):
     now: int = 0
     """The time that the snapshot shows."""
     losses: tuple[str, ...] = ()
-    """Losses and corrections before the engine got the messages, a line each."""
+    """One line for each thing that was lost or corrected before the engine got the messages."""
     dropped: int = 0
     """The number of frames that the kernel dropped."""
     playing: bool = True
     seeking: bool = False
-    """True while the engine reads on to the time that the user chose."""
+    """True while the engine is catching up to the time that the user chose."""
     ended: bool = False
     """True at the end of the files."""
     failure: str = ""

@@ -22,7 +22,7 @@ class WatchedSource(ABC):
     """Nanoseconds that a live frame may take to arrive."""
 
     def __init__(self, reading: Callable[[], ReadingSettings]) -> None:
-        """Take a function for the settings, so that the view can show its CaptureError, as for ``--unwrap``."""
+        """Take the settings as a function, so that the view can show their errors, such as a bad ``--unwrap``."""
         self._reading = reading
 
     @abstractmethod
@@ -57,7 +57,7 @@ class WatchedFiles(WatchedSource):
 
 
 class WatchedInterfaces(WatchedSource):
-    """A live capture. ``last_said`` returns the latest line that it or a probe had for the user."""
+    """A live capture. ``last_said`` returns the latest status message from the capture or from a probe."""
 
     def __init__(self, live: LiveSource, reading: Callable[[], ReadingSettings], last_said: Callable[[], str]) -> None:
         super().__init__(reading)

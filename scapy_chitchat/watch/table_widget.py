@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A table that can be sorted, filtered and searched.
 
-It draws only lines that are on the screen and have changed, because the engine's thread needs the interpreter, too.
+It only redraws visible lines that have changed, because drawing holds the GIL and so takes time from the engine.
+Textual calls ``render_line`` for each line that we ask it to refresh, and expects a ``Strip``: one rendered line.
 """
 
 from __future__ import annotations
@@ -22,15 +23,15 @@ from textual.strip import Strip
 from scapy_chitchat.watch.rows import Row
 
 GAP = 2
-"""The blanks after each column."""
+"""The number of spaces after each column."""
 MAX_STRIPS = 1000
-"""The number of drawn rows that are kept."""
+"""The cache of rendered rows is cleared when it grows beyond this size."""
 
 
 class RowView(ScrollView, can_focus=True):
-    """A table with a cursor. If new rows move the row under the cursor, the cursor moves with it.
+    """A table with a cursor, which follows its row when new rows push it down.
 
-    But if the cursor is on the first line, it stays there, so that the user sees new rows.
+    The exception is a cursor on the first line. It stays there, so that the user keeps seeing the newest rows.
     """
 
     DEFAULT_CSS = """
@@ -66,17 +67,17 @@ class RowView(ScrollView, can_focus=True):
     def __init__(self, columns: Sequence[str], *, id: str) -> None:
         super().__init__(id=id)
         self.names = [name.split("\n") for name in columns]
-        """The name of each column, as lines."""
+        """The heading of each column, split into lines."""
         self.head = max(map(len, self.names))
-        """The number of lines with the names of the columns."""
+        """The height of the header, in lines."""
         self.sorted_by: int | None = None
-        """The number of a column; None for the usual order."""
+        """The index of the sort column, or None for the default order."""
         self.descending = False
         self.filter = ""
-        """The text that rows must have to be shown."""
+        """Only rows that contain this text are shown."""
         self.search_text = ""
         self.drawn = 0
-        """The number of lines that were drawn because they had changed."""
+        """How many lines have been redrawn because they changed."""
         self.shown: list[Row] = []
         """The rows that pass the filter, sorted."""
         self.cursor = 0
@@ -84,11 +85,11 @@ class RowView(ScrollView, can_focus=True):
         self._name_widths = [max(map(cell_len, lines)) for lines in self.names]
         self._widths = self._name_widths
         self._strips: dict[int, tuple[Row, Strip]] = {}
-        """Drawn rows, by the ``id()`` of the row: most rows only move."""
+        """Rendered rows, by the row's ``id()``. Most rows only move, so they don't need to be rendered again."""
         self._drawn_for: tuple[object, ...] = ()
-        """The widths, the position and the style for which ``_strips`` were drawn."""
+        """The column widths, scroll position, width and style that ``_strips`` is valid for."""
         self._style: Style | None = None
-        """The style of rows, kept because Textual takes as long to find it as to draw a row."""
+        """The cached row style. Textual takes as long to look it up as to draw a row."""
 
     # --- rows ---
 
@@ -120,7 +121,7 @@ class RowView(ScrollView, can_focus=True):
         return self.shown[self.cursor] if self.cursor < len(self.shown) else None
 
     def _find_cursor(self, old_row: Row | None) -> int:
-        """Return the number of the row for the cursor after the rows have changed. ``old_row`` was under the cursor."""
+        """Return where the cursor belongs now that the rows have changed. It was on ``old_row`` before."""
         nearest = min(self.cursor, max(len(self.shown) - 1, 0))
         if old_row is None or self.cursor == 0:
             return nearest
@@ -129,7 +130,7 @@ class RowView(ScrollView, can_focus=True):
     # --- drawing ---
 
     def _lines(self) -> list[tuple[object, ...]]:
-        """Return for each visible line whether the cursor is there, and the text and colour of each cell."""
+        """Return a comparable summary of each visible line: whether it has the cursor, and its text and colours."""
         top = round(self.scroll_y)
         lines = []
         for number in range(top, top + max(self.size.height - self.head, 0)):
@@ -163,7 +164,7 @@ class RowView(ScrollView, can_focus=True):
             return Strip.blank(self.size.width, self.rich_style)
         row = self.shown[number]
         if number == self.cursor:
-            # without the colours of the row, because red is hard to read on the cursor of the focused table
+            # Drop the row's colours while the table has the focus, because red is hard to read on that cursor.
             cells = tuple(map(Text, row.plain)) if self.has_focus else row.cells
             return self._strip(cells, self.get_component_rich_style("rows--cursor"))
         style = self._style = self._style or self.rich_style
@@ -176,7 +177,7 @@ class RowView(ScrollView, can_focus=True):
         return strip
 
     def _strip(self, cells: tuple[Text, ...], style: Style) -> Strip:
-        """Return a row as a drawn line in the given style, cut to the part that is on the screen."""
+        """Render a row in the given style, cropped to the part that is on the screen."""
         segments = [
             Segment(set_cell_size(cell.plain, width + GAP), style + Style.parse(str(cell.style)))
             for cell, width in zip(cells, self._widths, strict=True)

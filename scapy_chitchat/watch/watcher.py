@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A thread that runs the cluster engine for the live view, and never waits for the view.
 
-The view asks for a snapshot. The thread makes one between two messages, and publishes it as an object that never
-changes.
+The view asks for a snapshot. The thread makes one between two messages, and publishes it as an immutable object.
 
-To go back in time, the thread reads the files again from the start, so the view shows what was known at that time. Only
-the time of a verdict can differ, by less than a gossip round, because a snapshot makes the engine judge earlier.
+The engine can't run backwards. To go back in time, the thread reads the files again from the start, so the view shows
+what was known at that time. Only the time of a verdict can differ, by less than a gossip round, because taking a
+snapshot makes the engine judge earlier.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ from scapy_chitchat.watch.snapshot import Snapshot, SnapshotRequests
 from scapy_chitchat.watch.sources import WatchedSource
 
 FOLLOWED_VERSIONS = 2000
-"""The number of the latest versions of keys whose propagation is known."""
+"""How many recent key versions to track the propagation of."""
 FORGOTTEN_AFTER = 3600 * 10**9
-"""The nanoseconds after which a live view forgets ended generations and problems, so that its memory does not grow."""
+"""A live view forgets generations and problems this many nanoseconds after they end, to bound its memory."""
 SWITCH_INTERVAL = 0.0002
-"""The seconds after which the thread that draws lets the engine continue. Python's default is 0.005."""
+"""How many seconds the drawing thread may hold the GIL while the engine is waiting for it."""
 WAIT = 0.05
-"""The seconds for which the thread sleeps before it looks for new requests."""
+"""How many seconds the idle thread sleeps before checking for new requests."""
 PIPE_PATIENCE = 1.0
-"""The seconds for which ``join`` waits for a thread that reads a pipe."""
+"""How many seconds ``join`` waits for a thread that may be blocked on a pipe."""
 
 
 class Watcher:
@@ -72,12 +72,12 @@ class Watcher:
 
     def start(self) -> None:
         """Start the thread that reads frames."""
-        # reading a packet releases the interpreter; with Python's default, the view would then keep it for 5 ms
+        # Reading a packet releases the GIL. With Python's default interval, the view would then keep it for 5 ms.
         sys.setswitchinterval(SWITCH_INTERVAL)
         self._thread.start()
 
     def stop(self) -> None:
-        """Tell the thread to end."""
+        """Tell the thread to stop."""
         self._stopped = True
         self._wake.set()
 
@@ -157,7 +157,7 @@ class Watcher:
             self._sleep()
 
     def _idle(self, now: int) -> None:
-        """Let the time go on to ``now`` without a frame."""
+        """Advance the time to ``now`` while there are no frames."""
         self._model.time_passed(now)
         if self._requests.take():
             self._publish(now)
@@ -180,7 +180,7 @@ class Watcher:
     def _publish(self, now: int | None = None) -> None:
         """Make a snapshot. ``now``: the time to show, by default the last message's."""
         playback = self._playback
-        if playback.is_seeking:  # the snapshot of the goal follows when the engine is there
+        if playback.is_seeking:  # only report progress; the full snapshot follows when the seek is done
             self.latest = self.latest._replace(seeking=True, messages=self._model.messages, now=playback.position)
             return
         started = time.thread_time()

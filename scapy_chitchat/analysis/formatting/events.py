@@ -24,7 +24,7 @@ STYLES = {
     **dict.fromkeys(("alive", "joined"), "green"),
     **dict.fromkeys(("unanswered", "not-captured", "inapplicable", "collected", "propagated"), "dim"),
 }
-"""The colour of an event; others have none."""
+"""The colour for each kind of event. Kinds that aren't listed have no colour."""
 
 
 def _change(event: Event) -> str:
@@ -34,7 +34,7 @@ def _change(event: Event) -> str:
 
 
 def quoted(value: object) -> str:
-    """Return the value of a key in quotes, cut if it is long."""
+    """Return a key's value in quotes, truncated if it is long."""
     text = printable(value)
     return f'"{text}"' if len(text) <= LONGEST_VALUE else f'"{text[:LONGEST_VALUE]}…"'
 
@@ -112,13 +112,13 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
     "contradiction": lambda event: f"has contradictory state: {printable(event.what)}",
     "split": _split,
 }
-"""The sentence about each kind of event, without the name of its node at the beginning."""
+"""The sentence for each kind of event, without the node name that it starts with."""
 
 NOT_READ = "packet loss or a full receive buffer"
 """Why a node did not read a message."""
 
 LONGEST_VALUE = 80
-"""The most characters of a value that a line shows."""
+"""Values are truncated to this many characters."""
 
 
 def _addresses(event: Event) -> str:
@@ -162,7 +162,7 @@ _VERDICTS = {
     "gap": ("had an update rejected because of a version gap", "had their updates rejected because of a version gap"),
     "inapplicable": ("had nothing new in an update", "had nothing new in their updates"),
 }
-"""The verb for one generation that several observers saw, and for several generations that one observer saw."""
+"""The singular (one node, several observers) and the plural (several nodes, one observer) of each verdict."""
 
 
 def together(events: Sequence[Event]) -> str:
@@ -197,6 +197,6 @@ def together(events: Sequence[Event]) -> str:
 
 
 def _names(names: Iterable[object]) -> str:
-    """Return names as text, without repetitions: ``node-1``, or ``2 nodes: node-1, node-2``."""
+    """Return the distinct names as text: ``node-1``, or ``2 nodes: node-1, node-2``."""
     distinct = list(dict.fromkeys(map(printable, names)))
     return distinct[0] if len(distinct) == 1 else f"{len(distinct):,} nodes: {', '.join(distinct)}"

@@ -15,16 +15,16 @@ from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 EARLIER = " (earlier)"
-"""Follows the name of a generation that a younger one has replaced."""
+"""The suffix for a generation that a newer one has replaced."""
 
 
 def start_text(generation_id: int, *, is_earlier: bool = False) -> str:
-    """Return the start time that a generation_id states. ``is_earlier`` adds "(earlier)": the node has restarted."""
+    """Return the start time encoded in a generation_id. ``is_earlier`` adds "(earlier)": the node has restarted."""
     return f"{generation_text(generation_id)}{EARLIER if is_earlier else ''}"
 
 
 class ViewsInWords(Views):
-    """Texts for tables about how observers see each generation: alive or dead, phi, and missing versions."""
+    """Table cells that describe how observers see each generation: alive or dead, phi, and missing versions."""
 
     def alive(self, node: NodeState) -> tuple[str, str]:
         """Return how many observers consider a generation alive, such as ``3 of 4``, and who considers it dead."""
@@ -50,10 +50,9 @@ class ViewsInWords(Views):
         return f"{most:,}", _among(behind, len(seen))
 
     def differs(self, observer: ObserverState, replica: ReplicaState) -> bool:
-        """Return True if an observer lacks versions of a generation, or disagrees with most on whether it is alive.
+        """Return True if an observer is behind on a generation, or disagrees with the majority on whether it is alive.
 
-        ``replica`` is the observer's copy of the generation. If as many observers say "dead" as "alive", "dead" counts
-        as the verdict that differs.
+        ``replica`` is the observer's copy of the generation. In a tie, "dead" counts as the minority verdict.
         """
         own = self.nodes.get(id_of(observer))
         if id_of(replica) == id_of(observer) or own is None or own.run != "current":
@@ -76,7 +75,7 @@ def _among(node_ids: list[str], total: int) -> str:
 
 
 def key_count(part: NodeState | ReplicaState) -> str:
-    """Return how many keys ``part``, a node or a replica, has. Deleted keys do not count. ``8+``: maybe more than 8."""
+    """Return how many keys a node or replica has, not counting deleted ones. ``8+`` means at least 8."""
     keys = sum(not DeletionStatus[value.status].is_deleted for value in part.key_values.values())
     complete = part.complete if isinstance(part, NodeState) else not part.unknown_versions
     return f"{keys:,}{'' if complete else '+'}"
@@ -86,7 +85,7 @@ def key_count(part: NodeState | ReplicaState) -> str:
 
 
 def lacks(coverage: Iterable[Coverage], only: Container[str] = ()) -> Iterator[str]:
-    """Yield lines about the traffic that a capture lacks: of all clusters, or of the cluster_ids in ``only``."""
+    """Yield lines about traffic that is missing from a capture, for all clusters or for the cluster_ids in ``only``."""
     clusters: dict[str, list[str]] = {}
     for part in coverage:
         if not only or part.cluster_id in only:

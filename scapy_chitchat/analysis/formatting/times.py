@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Times: as a user names them on the command line, and as commands show them."""
+"""Parses the times that users type, and formats the times that commands show.
+
+A typed time is a ``Moment``. Some forms, such as ``+10m`` or ``15:04``, only get their meaning from the capture, so a
+``TimeRange`` resolves its two moments when it sees the first message. ``Clock`` goes the other way, from time to text.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ from typing import Literal
 from scapy_chitchat.util.text import parse_duration
 
 SECOND = 10**9
-"""Nanoseconds of a second."""
+"""The nanoseconds in a second. Importing cluster/base/units.py instead would load the engine and slow down ``read``."""
 _MINUTE, _HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND
 
 _YEAR_2015, _YEAR_2100 = 1_420_070_400, 4_102_444_800
@@ -41,8 +45,8 @@ class Moment:
     def since_epoch(self, first: int, files: Sequence[str] = ()) -> int:
         """Return the time in nanoseconds since 1970. ``first`` is the time of the first message.
 
-        A time of day is the first such time in the captures ``files``, or else the nearest one before or after them.
-        If their end cannot be known, as with a pipe, it is the one nearest to the first message.
+        A time of day means its first occurrence within the captures (``files``), or else the nearest one before or
+        after them. If their end is unknown, as with a pipe, it means the occurrence nearest to the first message.
         """
         if self.counts_from != "midnight":
             return first + self.nanoseconds if self.counts_from == "first message" else self.nanoseconds
@@ -55,7 +59,7 @@ class Moment:
 
 def _first_times(files: Sequence[str]) -> dict[str, int]:
     """Return the time of each capture's first frame, in nanoseconds. Pipes are skipped: they can be read only once."""
-    from scapy_chitchat.capture.files.reader import first_time  # help and completion do not wait for this import
+    from scapy_chitchat.capture.files.reader import first_time  # imported late, to keep help and completion fast
     from scapy_chitchat.capture.files.sources import FramesInMemory
 
     times = {file: first_time(file) for file in files if isinstance(file, FramesInMemory) or os.path.isfile(file)}
@@ -106,7 +110,7 @@ def parse_moment(text: str) -> Moment:
 
 
 def _parse_date(text: str, *, is_utc: bool) -> Moment:
-    """Return the time of a date in ISO 8601. ``is_utc``: ``Z`` or ``UTC`` followed it."""
+    """Parse an ISO 8601 date. ``is_utc``: it was followed by ``Z`` or ``UTC``."""
     decimals = _DECIMALS.search(text)  # datetime would drop nanoseconds
     date = datetime.fromisoformat(_DECIMALS.sub("", text, count=1))
     zone = ""
@@ -126,14 +130,15 @@ def _fraction(decimals: str | None) -> int:
 
 
 class TimeRange:
-    """The period between two times that a user typed, with both ends. It is false if neither time is given."""
+    """The period between two times that a user typed, including both ends. It is falsy if neither time is given."""
 
     def __init__(
         self, since: str = "", until: str = "", files: Sequence[str] = (), *, until_option: str = "--until"
     ) -> None:
         """Parse the times; an empty one leaves that end open. Raises ValueError as ``parse_moment`` does.
 
-        ``files``: the paths of the captures, which decide the date of a time of day. ``until_option``: for ``note``.
+        ``files``: the capture paths, which decide the date of a time of day. ``until_option``: the option's name, for
+        ``note``.
         """
         self._since, self._until = (parse_moment(text) if text else None for text in (since, until))
         self._typed = f"--since {since}", f"{until_option} {until}"
@@ -144,7 +149,7 @@ class TimeRange:
         self.inside = self.outside = 0
         """The number of messages for which ``holds`` has returned True, and False."""
         self.latest = 0
-        """The time of the latest message that ``holds`` has got, or else the start of a later file."""
+        """The latest time passed to ``holds``, or the start of the newest file if that is later."""
         self._first = 0
         self._has_begun = False
 
@@ -165,7 +170,7 @@ class TimeRange:
 
     @property
     def is_dated(self) -> bool:
-        """True if a time was typed that does not count from the first message."""
+        """True if either end is an absolute time, rather than an offset from the first message."""
         return any(moment and moment.counts_from != "first message" for moment in (self._since, self._until))
 
     def implied_end(self) -> int:
@@ -173,7 +178,7 @@ class TimeRange:
         return time_ns() if self._since and self._since.counts_back and not self._until else 0
 
     def begin(self, first: int) -> None:
-        """Calculate the ends from the time of the ``first`` message. Otherwise the first call of ``holds`` does so."""
+        """Resolve both ends, given the time of the ``first`` message. If you don't call this, ``holds`` does."""
         self._first, self._has_begun = first, True
         if self and len(self._files) > 1:
             self.latest = max(_first_times(self._files).values(), default=0)
@@ -182,7 +187,8 @@ class TimeRange:
         if not self._until:
             return
         if self._since and self._until.counts_from == "midnight":
-            # 22:00 to 06:00 is a night, but 16:55 to 16:50 is a slip and no period of nearly a day
+            # Take the next such time after the start, so that 22:00 to 06:00 is a night. But look back an hour first,
+            # because 16:55 to 16:50 is probably a mistake, not a period of almost a day.
             earliest = self.start - _HOUR
             self.end = earliest + (self._until.nanoseconds - earliest) % DAY
             if self.end >= first:
@@ -222,7 +228,7 @@ class TimeRange:
 
 
 Zone = Literal["start", "utc", "local"]
-"""The form of times: seconds from the first message, or dates in UTC or in local time."""
+"""How to show times: as seconds from the first message, or as dates in UTC or local time."""
 
 Place = float | str
 """A time on the axis of a chart: seconds from the first message, or a date."""
@@ -239,7 +245,7 @@ class Clock:
         self.zone = zone
         self.first = first
         self.beginning = self.text(part_began) if part_began > first else "the capture"
-        """The words for the start of what was judged."""
+        """What to call the start of the analysed messages, as in "before the capture"."""
 
     def text(self, nanoseconds: int) -> str:
         """Return a time in nanoseconds since 1970 as text: ``+12.345`` (seconds) or ``2026-11-25 16:30:00.123``."""
@@ -267,8 +273,8 @@ def date_text(nanoseconds: int, zone: Zone = "utc") -> str:
 
 
 def generation_text(generation_id: int) -> str:
-    """Return a generation_id as text: the date of the node's start, or the number if it is no plausible time."""
-    for unit in (SECOND, 10**6, 1000, 1):  # Quickwit takes nanoseconds, chitchat's test server seconds
+    """Return a generation_id as the date when the node started, or as a number if it isn't a plausible time."""
+    for unit in (SECOND, 10**6, 1000, 1):  # Quickwit uses nanoseconds, and chitchat's test server uses seconds
         seconds = generation_id // unit
         if _YEAR_2015 <= seconds < _YEAR_2100:
             return f"{datetime.fromtimestamp(seconds, timezone.utc):{_DATE}}Z"

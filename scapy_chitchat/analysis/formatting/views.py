@@ -18,7 +18,7 @@ WHY_BEHIND: dict[Why | None, str] = {
     "silent": "it has stopped sending",
     None: "not yet",
 }
-"""The reasons why an observer lacks a version, in words."""
+"""The wording for each reason why an observer is missing a version."""
 
 
 class Views:
@@ -28,7 +28,7 @@ class Views:
         self._time = state.time
         self.nodes = {id_of(node): node for node in state.nodes}
         self.current = [node for node in state.nodes if node.run == "current"]
-        """The generations without those that a younger generation has replaced."""
+        """The generations that haven't been replaced by a newer one."""
         current = {id_of(node) for node in self.current}
         self.observers = {id_of(observer): observer for observer in state.observers if id_of(observer) in current}
         self.of = self._replicas()
@@ -60,12 +60,12 @@ class Views:
         return sum(known), len(known)
 
     def lacks(self, replica: ReplicaState) -> int:
-        """Return how many versions of a node an observer's copy of it (``replica``) lacks; 0 if that is unknown."""
+        """Return how many versions an observer's copy of a node (``replica``) is missing, or 0 if that is unknown."""
         node = self.nodes.get(id_of(replica))
         return max(0, node.max_version - replica.max_version) if node else 0
 
     def most_lacking(self, node: NodeState) -> int | None:
-        """Return how many versions of a node the observer furthest behind lacks; None if there is no observer."""
+        """Return how many of a node's versions the furthest-behind observer is missing, or None without observers."""
         return max((self.lacks(replica) for _, replica in self.of[id_of(node)]), default=None)
 
     def largest_phi(self, node: NodeState) -> float | None:

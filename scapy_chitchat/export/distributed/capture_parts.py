@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads captures in parts that follow each other.
+"""Splits captures into consecutive parts that different processes can read.
 
-A part ends with the captures that were open when it began: one file of a ring, or one file of each ring if several were
-captured side by side. A ``CapturePlace`` has all that the next part must know: the fragments that wait, the clusters
-between addresses, the number of the last message. The messages are therefore the same as if one process read all.
+A part ends when all the files that were open at its start have ended. For rotated captures that means one file per
+part, or about one file from each host if several were captured side by side. A ``CapturePlace`` carries everything the
+next part needs: incomplete IP fragments, which cluster each pair of addresses belongs to, and the message count. So
+the messages come out exactly as if one process had read them all.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from scapy_chitchat.capture.files.reader import merged
 from scapy_chitchat.capture.messages import read_datagrams
 from scapy_chitchat.cluster import Exchanges
 
-# a place and the engine remember how to read messages they have met, and pickle refuses a Struct otherwise
+# Places and the engine cache Struct objects for messages they have seen, and a Struct can't be pickled by default.
 copyreg.pickle(struct.Struct, lambda layout: (struct.Struct, (layout.format,)))
 
 
@@ -37,13 +38,13 @@ class Captures:
 
     files: tuple[str, ...]
     begins: tuple[float, ...]
-    """When each capture begins, in seconds since the epoch; empty if they are read one after the other."""
+    """When each capture starts, in seconds since 1970, for merging them. Empty to read them one after another."""
     ports: tuple[int, ...] = ()
     dedup: bool = False
     skip_bytes: int = 0
     stream_limit: int = 0
     unwrap: Unwrap | None = field(default=None, repr=False)
-    """Not in the text by which an earlier version notes what it exports."""
+    """Left out of the repr, which must still match the one that earlier versions saved to identify an export."""
 
 
 @dataclass
@@ -53,13 +54,13 @@ class CapturePlace:
     reader: DatagramReader
     exchanges: Exchanges = field(default_factory=Exchanges)
     read: dict[int, int] = field(default_factory=dict)
-    """The number of frames that were read of each open capture."""
+    """How many frames have been read from each open capture, by the capture's index."""
     ended: set[int] = field(default_factory=set)
     """The captures that were read to their end."""
     messages: int = 0
     """The number of messages so far."""
     troubles: list[str] = field(default_factory=list)
-    """What is wrong with the captures so far, a line each."""
+    """One line for each read error so far."""
     is_end: bool = False
     """True at the end of all captures."""
 
@@ -75,7 +76,7 @@ class CapturePart:
         self.captures = captures
         self.place = place
         self._begun = set(place.read)
-        """The captures that were open at the beginning. The part ends when all of them have ended."""
+        """The captures that were open when the part began. The part ends when all of them have ended."""
 
     def __iter__(self) -> Iterator[CapturedMessage]:
         captures, place = self.captures, self.place
@@ -108,7 +109,7 @@ class CapturePart:
         """Yield the frames of one capture, without the frames of earlier parts. ``number``: the capture's index."""
         place = self.place
         already_read = place.read.get(number, 0)
-        if not self._begun:
+        if not self._begun:  # no file was open, so this part lasts as long as the first one that it opens
             self._begun = {number}
         try:
             with CaptureFile(self.captures.files[number]) as frames:

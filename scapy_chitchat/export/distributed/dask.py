@@ -16,10 +16,10 @@ from distributed.comm.core import CommClosedError
 from scapy_chitchat.util.signals import without_interrupts
 
 LOCAL = "local"
-"""The address that means: start a cluster on this machine, and end it with the export."""
+"""The address that starts a cluster on this machine, just for this export."""
 
 SPARE = 1
-"""The number of steps beyond the number of workers, so that no worker waits for its next one."""
+"""How many extra steps to queue, so that a worker doesn't have to wait for its next one."""
 
 PATIENCE = 60
 """Seconds to wait for a worker when there is none."""
@@ -37,7 +37,7 @@ def dask(address: str, workers: int) -> Iterator[tuple[Executor, Callable[[], in
     """Connect to a Dask cluster for the length of a ``with`` block. Raises NoCluster.
 
     Yields an executor for the steps of an export, and a function that returns how many steps it can take at once.
-    ``address``: that of the cluster's scheduler, or LOCAL to start a cluster with so many ``workers`` on this machine.
+    ``address``: the scheduler's address, or LOCAL to start a cluster with that many ``workers`` on this machine.
     """
     for name in ("distributed", "distributed.client", "tornado.application"):  # the command reports what matters
         logging.getLogger(name).setLevel(logging.CRITICAL)

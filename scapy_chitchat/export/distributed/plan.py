@@ -1,9 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Plans a shared export: which step can be done next, by any worker.
+"""Schedules the steps of a distributed export.
 
-One step after the other walks through the captures, and only finds out where each part ends and which cluster each
-address speaks of. After that, any worker can make the tables of a part's messages. The events need one engine, which
-goes from part to part.
+The captures are split into numbered parts (capture_parts.py), and each part goes through three steps (tasks.py)::
+
+    walk 0 ----> walk 1 ----> walk 2         in order: finds where each part ends, and learns the clusters
+      |            |            |
+      +- rows 0    +- rows 1    +- rows 2    in parallel: writes every table except events
+      |            |            |
+    events 0 --> events 1 --> events 2       in order, because the engine is handed from part to part
+
+Steps communicate only through small files in the output folder, called *notes*. A finished step leaves one, such as
+``_parts/rows-000002``, so an interrupted export resumes by skipping the steps that already have theirs. The ``work``
+note identifies the export with three lines: the format version, the options, and a hash of our source code.
 """
 
 from __future__ import annotations
@@ -37,11 +45,12 @@ from scapy_chitchat.util.file_formats import Format
 from scapy_chitchat.util.output_files import UNFINISHED
 
 ACTIONS = (export_events, walk, export_messages)
-"""The functions that do steps. Those that others wait for come first."""
+"""The function for each kind of step, in order of priority. The ones that other steps wait for come first."""
 
 _EVENTS, _WALK, _MESSAGES = range(3)
 _NOTES = ("events", "walk", "rows")
-"""The names of the notes that these functions leave."""
+"""The name of the note that each of the ACTIONS leaves when it is done."""
+# "place" and "engine" notes hold the pickled state that a part starts from. Half-written notes start with "_".
 _ANY_NOTE = rf"(work|{CORRECTIONS}|({'|'.join(_NOTES)}|place|engine)-\d{{6,}})"
 _NOTE_NAME = re.compile(rf"{_ANY_NOTE}|_{_ANY_NOTE}-\w+{re.escape(UNFINISHED)}")
 
@@ -49,15 +58,16 @@ Step: TypeAlias = "tuple[int, int]"
 """The number of one of ACTIONS, and the number of the part."""
 
 POLL_AFTER = 5
-"""Seconds after which the number of workers is looked up again, even if no step is done."""
+"""Check the number of workers again after this many seconds, even if no step has finished."""
 
 FORMAT = Format("scapy-chitchat.unfinished-export", 3)
-"""The format of the notes. The tables of messages are kept from version 2 on."""
+"""The format of the notes."""
 _FIRST_KEPT = 2
+"""The oldest format whose message tables can be reused."""
 
 
 def source_hash() -> str:
-    """Return a hash of this package's source. An export that was begun with another hash is not continued in full.
+    """Return a hash of this package's source. An export that was started with a different hash is only partly reused.
 
     Its pickles are deleted unread, so pickled classes may move and change. Only ``repr(Work)`` must stay the same.
     """
@@ -67,23 +77,23 @@ def source_hash() -> str:
 
 
 class NotOurs(Exception):
-    """The folder for the tables contains something other than this export. The error's text is one line."""
+    """The output folder contains something other than this export. The error message is one line."""
 
 
 class ExportOutcome(NamedTuple):
     """The result of an export: how many messages were read, and how many files and rows were written."""
 
     place: CapturePlace
-    """The end of the captures."""
+    """The reading position at the end of the captures, which has the message count and any read errors."""
     files: Counter[str]
     rows: Counter[str]
     """The numbers of files and of rows, by table."""
     corrections: list[str]
-    """What was corrected in the captures to find events, such as a wrong clock, a line each."""
+    """One line for each flaw in the captures that was corrected to find events, such as a wrong clock."""
 
 
 class InlineExecutor(Executor):
-    """Does each step in this thread, so that Ctrl-C ends it."""
+    """Runs each step in the calling thread, so that Ctrl-C interrupts it."""
 
     def submit(self, step: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Do a step now, and return a future that has its result."""
@@ -93,15 +103,14 @@ class InlineExecutor(Executor):
 
 
 class ExportPlan:
-    """Plans and runs the steps of an export that several processes share. It also continues an interrupted export."""
+    """Runs the steps of a distributed export in the right order, or resumes an interrupted one."""
 
     def __init__(self, work: Work, *, anew: bool = False, on_deleting: Callable[[], None] = lambda: None) -> None:
-        """Begin or continue the export ``work``. ``anew``: first delete the tables of any export in the folder.
+        """Start or resume an export.
 
-        ``on_deleting``: is called before the first of them is deleted.
-
-        Without ``anew``, raises NotOurs if the folder contains anything but this unfinished export, and NewerFormat if
-        a newer version of this package has begun it.
+        With ``anew``, first delete the tables of any export in the folder, calling ``on_deleting`` before each file.
+        Otherwise, raise NotOurs if the folder holds anything but this unfinished export, and NewerFormat if a newer
+        version of this package started it.
         """
         self._work = work
         self._store = Store(work.folder)
@@ -130,7 +139,7 @@ class ExportPlan:
             raise NotOurs("the folder is not empty")
         self._store.write(f"{NOTES}/work", own.encode())
         self._notes = self._store.names(NOTES)
-        """The notes of the steps that were done before."""
+        """The notes left by an earlier, interrupted run."""
         self._walked = 0
         """The number of parts whose end is known."""
         self._with_events = 0
@@ -193,7 +202,7 @@ class ExportPlan:
         return ExportOutcome(place, files, rows, corrections)
 
     def _remove_notes(self, *, keep_rows: bool = False) -> None:
-        """Delete the notes, and no other file in their folder. ``keep_rows``: keep those about tables of messages."""
+        """Delete the notes, but no other files in their folder. ``keep_rows``: keep those for the message tables."""
         for name in filter(_NOTE_NAME.fullmatch, self._store.names(NOTES)):
             if not (keep_rows and name.startswith("rows-")):
                 self._store.remove(f"{NOTES}/{name}")

@@ -21,9 +21,9 @@ from scapy_chitchat.util.output_files import whole_file
 
 
 class Store:
-    """The folder that all processes of an export share. The methods name its files by their path below the folder.
+    """The folder that all processes of an export share. File names are relative to it.
 
-    Every error of the storage becomes an OSError whose ``filename`` is the URL, and whose ``strerror`` is the cause.
+    Every storage error becomes an OSError whose ``filename`` is the URL, and whose ``strerror`` is the cause.
     """
 
     def __init__(self, folder: str) -> None:
@@ -49,14 +49,14 @@ class Store:
 
     def read(self, name: str) -> bytes:
         """Return the bytes of the file ``name`` in the shared folder. Raises FileNotFoundError if it does not exist."""
-        self._files.invalidate_cache()  # a listing from before says that files of other processes are missing
+        self._files.invalidate_cache()  # a cached listing wouldn't include files that other processes have written
         with self._errors(name):
             data: bytes = self._files.cat_file(self._path(name))
         return data
 
     def write(self, name: str, data: bytes) -> None:
         """Write ``data`` to the file ``name`` in the shared folder. An earlier file is replaced."""
-        # a folder, because not every system reads a temporary file that is still open
+        # Use a folder, because some systems can't read a temporary file while it is still open.
         with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
             file = Path(folder, "file")
             file.write_bytes(data)

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The steps of a shared export. Any process that sees the folder can do one, and do it again.
+"""The steps of a distributed export. Any process that can see the folder can run one, and it is safe to repeat.
 
-A step writes files whose names follow from its part, and at last a note that it is done. An interrupted step therefore
-leaves nothing that counts, and a repeated one writes the same files.
+A step's file names depend only on its part number, and the last thing it writes is the note saying that it is done. So
+an interrupted step doesn't count as done, and running it again overwrites the same files.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ NOTES = "_parts"
 """The folder of the notes that steps leave for others. Readers of tables skip it."""
 
 CORRECTIONS = "corrections"
-"""The note of what was corrected in the captures to find events."""
+"""The name of the note that lists the corrections made to the captures while finding events."""
 
 _ONE_AT_A_TIME = Lock()
-"""A worker of Dask may have several threads, but the caches of messages are made for one."""
+"""A Dask worker may have several threads, but the message caches aren't thread-safe."""
 
 TableSizes: TypeAlias = dict[str, tuple[int, int]]
 """The number of files and of rows, by table."""
@@ -46,13 +46,13 @@ class Work:
     captures: Captures
     folder: str
     kind: str
-    """The format of the files, by their ending."""
+    """The file format, given as its extension."""
     tables: tuple[str, ...]
     settings: Settings
 
     @property
     def tables_of_messages(self) -> tuple[str, ...]:
-        """The names of all tables to write, except the table of events."""
+        """The names of all tables to write, except events."""
         return tuple(table for table in self.tables if table != "events")
 
 
@@ -65,7 +65,7 @@ def place_before(work: Work, number: int) -> CapturePlace:
 
 
 class ReadOtherwise(Exception):
-    """The captures were changed during the export, or cannot be reached any more. The error's text is one line."""
+    """The captures changed during the export, or can no longer be read. The error message is one line."""
 
 
 def _check(work: Work, part: CapturePart, number: int) -> None:
@@ -85,7 +85,7 @@ def walk(work: Work, number: int) -> None:
         part = CapturePart(work.captures, place_before(work, number))
         exchanges = part.place.exchanges
         for message in part:
-            exchanges.cluster_of(message)
+            exchanges.cluster_of(message)  # called for its side effect: it learns which cluster each address is in
         store = Store(work.folder)
         store.write(f"{NOTES}/place-{number + 1:06}", pickle.dumps(part.place))
         store.write(f"{NOTES}/walk-{number:06}", b"")
