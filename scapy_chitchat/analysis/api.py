@@ -68,13 +68,14 @@ def analyze_captures(
 
     Raises TypeError or ValueError for an invalid argument, and CaptureError if a capture can't be opened.
     """
-    paths, end = capture_names("captures", captures, by_capture=True), _time_text(until)
+    paths = capture_names("captures", captures, by_capture=True)
+    end = _time_text(until)
     check_type("cluster_id", cluster_id, str | None, "a string")
     check_type("settings", settings, Settings | None, "a Settings object")
     reading = ReadingSettings(ports, unwrap=unwrap, skip_bytes=skip_bytes)
     reading.check()
-    unread: list[str] = []
-    sources = CaptureSet(paths, report=unread.append)
+    read_errors: list[str] = []
+    sources = CaptureSet(paths, report=read_errors.append)
     sources.check_each()
 
     cluster_ids = [] if cluster_id is None else [cluster_id]
@@ -91,8 +92,8 @@ def analyze_captures(
     verdict = part.verdict(part.problems(), cluster_ids, "start")
     if sources.failed and verdict.all_clear:
         verdict = verdict._replace(all_clear="", why_not_judged="a capture could not be read completely")
-    lacking = [*lacks(reader.cluster.coverage(), cluster_ids), part.shortfall("start")]
-    warnings = [*unread, *lacking, *verdict.caveats, *reader.warnings(), *reader.corrections, reader.undecoded()]
+    missing = [*lacks(reader.cluster.coverage(), cluster_ids), part.shortfall("start")]
+    warnings = [*read_errors, *missing, *verdict.caveats, *reader.warnings(), *reader.corrections, reader.undecoded()]
     return Analysis(
         states=states,
         problems=verdict.problems,

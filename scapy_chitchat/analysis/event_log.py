@@ -59,42 +59,57 @@ class Log:
         return tuple(self._entries.values())
 
     def add(self, event: Event) -> Entry:
-        """Add an event to the log: to an entry with similar events, or to a new entry. Return this entry."""
+        """Add an event to an entry with similar events, or else to a new one. Return that entry."""
         topics = _topics(event)
         for topic in topics:
             entry = self._entries.get(self._latest.get(topic, 0))
             if entry is None or event.time - entry.until > MERGED_WITHIN[event.event]:
                 continue
-            # all events of an entry share what the first two share
-            is_common = all(topic in _topics(other) for other in entry.events[:2])
-            if is_common and (extended := self._extended(entry, event)):
+            # The first two events decide which topic an entry is about.
+            if not all(topic in _topics(other) for other in entry.events[:2]):
+                continue
+            extended = self._extend(entry, event)
+            if extended is not None:
                 self._entries[entry.number] = extended
                 return extended
         self._count += 1
         entry = self._entries[self._count] = Entry(self._count, (event,), 1, event.time)
         self._latest.update(dict.fromkeys(topics, self._count))
         if len(self._entries) > MAX_ENTRIES:
-            _, oldest = self._entries.popitem(last=False)
-            for topic in {topic for event in oldest.events for topic in _topics(event)}:
-                if self._latest.get(topic) == oldest.number:
-                    del self._latest[topic]
+            self._drop_oldest()
         return entry
 
-    def _extended(self, entry: Entry, event: Event) -> Entry | None:
-        """Return a copy of an entry that also has the event, or None if the event needs a new entry."""
-        events, identity = entry.events, _identity(event)
-        repeats = any(_identity(other) == identity for other in events)
-        if (repeats and event.event not in REPEATING) or (not repeats and len(events) >= MAX_EVENTS):
+    def _drop_oldest(self) -> None:
+        _, oldest = self._entries.popitem(last=False)
+        for topic in {topic for event in oldest.events for topic in _topics(event)}:
+            if self._latest.get(topic) == oldest.number:
+                del self._latest[topic]
+
+    def _extend(self, entry: Entry, event: Event) -> Entry | None:
+        """Return a copy of ``entry`` that includes the event, or None if the event needs a new entry.
+
+        If the event brings something new, this also moves the entry to the end of the log.
+        """
+        events = entry.events
+        identity = _identity(event)
+        is_repeat = any(_identity(other) == identity for other in events)
+        if not is_repeat:
+            if len(events) >= MAX_EVENTS:
+                return None
+            events = (*events, event)
+            self._entries.move_to_end(entry.number)
+        elif event.event not in REPEATING:
             return None
-        if not repeats or event.event == "changed":
-            events = (event,) if repeats else (*events, event)
+        elif event.event == "changed":
+            events = (event,)  # only show the key's latest value
             self._entries.move_to_end(entry.number)
         return Entry(entry.number, events, entry.times + 1, event.time)
 
 
 def _topics(event: Event) -> tuple[Topic, ...]:
     """Return an event's topics, such as (cluster_id, kind, generation). Only events that share one are merged."""
-    kind, generation = event.event, (event.node_id, event.generation_id)
+    kind = event.event
+    generation = (event.node_id, event.generation_id)
     if kind not in MERGED_WITHIN:
         return ()
     if kind == "unanswered":

@@ -69,11 +69,14 @@ class Selection:
         """
         self.criteria = criteria
         self.period = period or TimeRange(criteria.since, criteria.until)
-        self.learned = learned = learned or Learned()
-        self.sender, self.receiver = End(criteria.sender, learned.senders), End(criteria.receiver, learned.receivers)
+        self.learned = learned or Learned()
+        self.sender = End(criteria.sender, self.learned.senders)
+        self.receiver = End(criteria.receiver, self.learned.receivers)
         self.learns = bool(criteria.sender or criteria.receiver)
         """True if the digest of a message can decide whether later messages pass."""
-        self._cluster_of = cluster_of or (cluster_finder() if criteria.cluster else None)
+        self._cluster_of = cluster_of
+        if cluster_of is None and criteria.cluster:
+            self._cluster_of = cluster_finder()
         self.filters = filters_of(criteria)
         self.cluster_id: str | None = None
         """The cluster of the message that ``keeps`` is testing; only known with ``--cluster``."""
@@ -85,7 +88,7 @@ class Selection:
         self._values = None
         if self.learns:
             self.learn(captured)
-        return all(each.passes(self, captured) for each in self.filters)
+        return all(message_filter.passes(self, captured) for message_filter in self.filters)
 
     def values(self, captured: CapturedMessage) -> JsonObject:
         """Return the message that ``keeps`` is testing as JSON. It is converted once for all filters."""
@@ -201,7 +204,7 @@ FILTERS = (
 
 def filters_of(criteria: Criteria) -> list[Filter]:
     """Return the filters that the criteria ask for."""
-    return [each for each in FILTERS if any(getattr(criteria, name) for name in each.fields)]
+    return [candidate for candidate in FILTERS if any(getattr(criteria, name) for name in candidate.fields)]
 
 
 def cluster_finder() -> Callable[[CapturedMessage], str | None]:
@@ -229,11 +232,13 @@ def selected_entries(criteria: Criteria, name: str, values: JsonObject) -> Itera
 
 def selected_key_values(criteria: Criteria, values: JsonObject) -> Iterator[JsonObject]:
     """Yield the key-values that the criteria select. ``values`` is a message as JSON."""
-    return (
-        entry
-        for entry in values.get("delta", ())
-        if "key" in entry
-        and (not criteria.key or matches(criteria.key, entry["key"]))
-        and (not criteria.statuses or entry.get("status") in criteria.statuses)
-        and (not criteria.node or matches(criteria.node, entry.get("node_id")))
-    )
+    for entry in values.get("delta", ()):
+        if "key" not in entry:
+            continue
+        if criteria.key and not matches(criteria.key, entry["key"]):
+            continue
+        if criteria.statuses and entry.get("status") not in criteria.statuses:
+            continue
+        if criteria.node and not matches(criteria.node, entry.get("node_id")):
+            continue
+        yield entry

@@ -99,7 +99,9 @@ class EngineReader:
 
     def states(self, cluster_ids: Sequence[str], at_end_of: TimeRange | None = None) -> list[ClusterState]:
         """Return the state of each cluster, or only of ``cluster_ids``, at the last message or at a period's end."""
-        time = max(int(at_end_of.end), self.last_time) if at_end_of and at_end_of.inside else None
+        time = None
+        if at_end_of and at_end_of.inside:
+            time = max(int(at_end_of.end), self.last_time)
         return [state for state in self.cluster.states(time) if not cluster_ids or state.cluster_id in cluster_ids]
 
     def warnings(self) -> list[str]:
@@ -119,12 +121,11 @@ class EngineReader:
     def undecoded(self) -> str:
         """Return a line about the messages that could not be decoded; empty if there are none."""
         refused = self.cluster.refused
-        advice = f"chitchat 0.13 would drop {'it' if refused == 1 else 'them'}; run read --findings to see why"
-        return (
-            f"{refused:,} of {counted(self._feed.messages, 'message')} could not be decoded: {advice}"
-            if refused
-            else ""
-        )
+        if not refused:
+            return ""
+        pronoun = "it" if refused == 1 else "them"
+        advice = f"chitchat 0.13 would drop {pronoun}; run read --findings to see why"
+        return f"{refused:,} of {counted(self._feed.messages, 'message')} could not be decoded: {advice}"
 
     def why_no_digests(self) -> str:
         """Return the reason why the captures have no digests, so that no node is known; empty if they have some."""

@@ -43,28 +43,35 @@ class StartProbe:
         if self._is_over:
             return []
         if self._asking is None:
-            untried = [name for name in cluster.runs() if name not in self._tried]
-            if untried:
-                self._tried.append(untried[0])
-                self._asking = Future()
-                Thread(target=self._ask, args=(untried[0], self._asking), name="probe", daemon=True).start()
+            self._try_next_cluster(cluster)
         if self._asking is None or not self._asking.done():
             return []
         asked, self._asking = self._asking, None
         try:
             answer = asked.result()
         except (ProbeError, TargetError) as error:
-            self._is_over = not isinstance(error, BadClusterError) or len(self._tried) == _MAX_CLUSTERS
-            why = f"{error}; keys set before the capture will remain unknown"
-            if not self._is_over:
-                why = f"not in cluster {self._tried[-1]}; will try again if another cluster appears in the capture"
-            self._say(printable(f"--probe {self._target}: {why}"))
+            self._handle_failure(error)
             return []
         self._is_over = self.has_answer = True
-        whole = [member for member in answer.members if member.complete]
-        some = f"{len(whole):,} of " if len(whole) < len(answer.members) else ""
+        complete = [member for member in answer.members if member.complete]
+        some = f"{len(complete):,} of " if len(complete) < len(answer.members) else ""
         self._say(f"{answer.address} sent the keys of {some}{counted(len(answer.members), 'node')}")
-        return cluster.learn(self._tried[-1], (_section(member) for member in whole if member.max_version))
+        return cluster.learn(self._tried[-1], (_section(member) for member in complete if member.max_version))
+
+    def _try_next_cluster(self, cluster: Cluster) -> None:
+        untried = [name for name in cluster.runs() if name not in self._tried]
+        if untried:
+            self._tried.append(untried[0])
+            self._asking = Future()
+            Thread(target=self._ask, args=(untried[0], self._asking), name="probe", daemon=True).start()
+
+    def _handle_failure(self, error: Exception) -> None:
+        if isinstance(error, BadClusterError) and len(self._tried) < _MAX_CLUSTERS:
+            why = f"not in cluster {self._tried[-1]}; will try again if another cluster appears in the capture"
+        else:
+            self._is_over = True
+            why = f"{error}; keys set before the capture will remain unknown"
+        self._say(printable(f"--probe {self._target}: {why}"))
 
     def _ask(self, cluster_id: str, result: Future[Answer]) -> None:
         try:
@@ -75,6 +82,6 @@ class StartProbe:
 
 def _section(member: Member) -> ReadSection:
     """Return all keys of a member as the section of a delta."""
-    keys = sorted(member.keys, key=lambda each: each.version)
-    operations = [KeyValueOp(each.key, each.value, each.version, each.status) for each in keys]
+    keys = sorted(member.keys, key=lambda entry: entry.version)
+    operations = [KeyValueOp(entry.key, entry.value, entry.version, entry.status) for entry in keys]
     return ReadSection(member.chitchat_id, member.last_gc_version, 0, operations, member.max_version)

@@ -30,16 +30,16 @@ from scapy_chitchat.util.text import counted, either
 
 NEAR = 120 * SECOND
 """Rotated files are read if they have messages within this time of the part."""
-READS_ON = 600 * SECOND
-"""How long after the part an episode may end. Kubernetes replaces a pod within this time."""
-_UNTIL_VERDICT = 30 * SECOND
-"""The time after which all that began in the part has a verdict."""
+MAX_READ_AHEAD = 600 * SECOND
+"""Stop waiting for problems to end this long after the part. Kubernetes replaces a pod within this time."""
+_MIN_READ_AHEAD = 30 * SECOND
+"""Always read this far past the part, so that a problem that began just before its end has time to be detected."""
 _CHECK_EVERY = 10 * SECOND
-"""The time between two checks whether the episodes have ended."""
+"""How often, in capture time, to check whether the problems have ended. Each check runs the whole diagnosis."""
 _ONE_REFUSED_IN = 10
-"""There is no verdict if one in so many messages cannot be decoded."""
+"""There is no all-clear if at least one in this many messages can't be decoded."""
 _TOLERANCE = 10 * SECOND
-"""The time without messages at either end of the part that is not worth a word."""
+"""A gap this short at either end of the part isn't worth mentioning."""
 
 
 class PartVerdict(NamedTuple):
@@ -77,14 +77,15 @@ class Part:
         """
         self.period = period
         self._implied_end = period.implied_end()
-        self._is_rotated = is_rotated or source.captures.files != source.captures.arguments[:1]
+        is_one_named_file = source.captures.files == source.captures.arguments[:1]
+        self._is_rotated = is_rotated or not is_one_named_file
         self._at_end = at_end
         self._reach: dict[str, Reach] | None = None
         self._next_check = 0
         self._diagnosis = Diagnosis(cluster, capture)
         self._feed = EngineFeed(cluster, self._diagnosis, poll)
         origin = source.skip_far_files(period, NEAR)
-        window = WindowWithContext(period, self._reads_on)
+        window = WindowWithContext(period, self._keep_reading)
         self.reader = EngineReader(source, self._feed, window, origin=origin, on_message=on_message)
 
     def events(self) -> Iterator[Event]:
@@ -92,32 +93,35 @@ class Part:
         try:
             yield from self.reader.events()
         finally:
-            self._reach_at_end()
+            self._mark_end()
 
     def read(self) -> None:
         """Read the captures as ``events`` does, for a caller that only wants the verdict."""
         for _ in self.events():
             pass
 
-    def _reach_at_end(self) -> dict[str, Reach]:
+    def _mark_end(self) -> dict[str, Reach]:
+        """Return each cluster's reach at the end of the part. The first call records it, and calls ``at_end``."""
         if self._reach is None:
             self._reach = self.reader.cluster.facts()
             self._at_end(self.reader)
         return self._reach
 
-    def _reads_on(self, time: int) -> bool:
-        """Return whether the engine needs a message that came at this ``time``, after the part."""
-        self._reach_at_end()
-        if time < max(self._next_check, self.period.end + _UNTIL_VERDICT):
+    def _keep_reading(self, time: int) -> bool:
+        """Handle a message from after the part: mark the part's end, and return whether the engine still needs it."""
+        self._mark_end()
+        if time < max(self._next_check, self.period.end + _MIN_READ_AHEAD):
             return True
         self._next_check = time + _CHECK_EVERY
-        return time < self.period.end + READS_ON and any(
-            each.until is None or each.severity == "note" for each in self.problems()
-        )
+        if time >= self.period.end + MAX_READ_AHEAD:
+            return False
+        # A note isn't settled even if it has ended, because a short episode is more serious if it repeats.
+        return any(problem.until is None or problem.severity == "note" for problem in self.problems())
 
     def problems(self) -> list[Problem]:
-        """Return the problems that overlap the part, the worst first."""
-        reader, period = self.reader, (self.period.start, self.period.end)
+        """Return the problems that overlap the part, worst first."""
+        reader = self.reader
+        period = (self.period.start, self.period.end)
         if not reader.messages:
             return []
         return self._diagnosis.problems(reader.last_time, origin=reader.origin, period=period, dates=self._is_rotated)
@@ -125,15 +129,17 @@ class Part:
     def clock(self, zone: Zone) -> Clock:
         """Return the clock for times. Seconds become dates if the user typed a date, or if the captures span days."""
         reader = self.reader
-        is_dated = self.period.is_dated or max(self.period.latest, reader.last_time) - reader.origin > DAY
-        return reader.clock("utc" if zone == "start" and is_dated else zone)
+        spans_days = max(self.period.latest, reader.last_time) - reader.origin > DAY
+        if zone == "start" and (self.period.is_dated or spans_days):
+            zone = "utc"
+        return reader.clock(zone)
 
     # --- the all-clear ---
 
     def verdict(self, problems: Sequence[Problem], cluster_ids: Sequence[str], zone: Zone) -> PartVerdict:
         """Return the verdict on the named clusters, or on all if none is named. ``problems`` may include any others."""
-        own = [each for each in problems if each.cluster_id in cluster_ids or not cluster_ids]
-        if any(each.severity != "note" for each in own):
+        own = [problem for problem in problems if _is_selected(problem.cluster_id, cluster_ids)]
+        if any(problem.severity != "note" for problem in own):
             return PartVerdict(own)
         if why := self._why_not_judged(cluster_ids):
             return PartVerdict(own, why_not_judged=why)
@@ -141,17 +147,19 @@ class Part:
         return PartVerdict(own, all_clear=all_clear, caveats=doubts)
 
     def shortfall(self, zone: Zone, asked_end: int = 0) -> str:
-        """Return a sentence if the messages cover less than was asked for; otherwise an empty text.
+        """Return a sentence if the messages don't cover the whole requested period, or else "".
 
         ``asked_end``: when a live capture ended.
         """
-        reader, clock = self.reader, self.clock(zone)
-        start, end = self.period.start, asked_end or self._implied_end or self.period.end
+        reader = self.reader
         if not reader.messages:
             return ""
-        if -inf < start < reader.first_time - _TOLERANCE or reader.last_time + _TOLERANCE < end < inf:
-            covered = f"{clock.text(reader.first_time)} to {clock.text(reader.last_time)}"
-            return f"The messages only cover part of the requested period: {covered}."
+        requested_end = asked_end or self._implied_end or self.period.end
+        # An end that the user left open is infinite, and never counts as uncovered.
+        starts_late = -inf < self.period.start < reader.first_time - _TOLERANCE
+        ends_early = reader.last_time + _TOLERANCE < requested_end < inf
+        if starts_late or ends_early:
+            return f"The messages only cover part of the requested period: {self._span(zone)}."
         return ""
 
     def _why_not_judged(self, cluster_ids: Sequence[str]) -> str:
@@ -159,7 +167,8 @@ class Part:
 
         ``cluster_ids``: the clusters that the user asked about, or empty for all.
         """
-        reader, seen = self.reader, self._reach_at_end()
+        reader = self.reader
+        seen = self._mark_end()
         if not reader.messages:
             return reader.why_no_messages()
         if not reader.last_time:
@@ -177,36 +186,51 @@ class Part:
 
     def _all_clear(self, cluster_ids: Sequence[str], zone: Zone, *, has_notes: bool) -> tuple[str, list[str]]:
         """Return the all-clear for clusters without a problem or a warning, and a sentence for each of its caveats."""
-        reader, clock, final = self.reader, self.clock(zone), self.reader.cluster.facts()
         judged = self._judged(cluster_ids)
-        doubts = [
-            doubt
-            for reach in judged
-            for doubt in caveats.doubts(final[reach.cluster_id], reader.messages, self.period.start, self.period.end)
-        ]
-        line = (
-            f"No problem found in {self._extent()} ({clock.text(reader.first_time)} to {clock.text(reader.last_time)})"
-        )
+        final = self.reader.cluster.facts()
+        doubts: list[str] = []
+        for reach in judged:
+            doubts += caveats.doubts(final[reach.cluster_id], self.reader.messages, self.period.start, self.period.end)
+
+        line = f"No problem found in {self._extent()} ({self._span(zone)})"
         if not doubts:
-            line += f": {'apart from the notes, ' if has_notes else ''}{caveats.proof(judged, self.period.start)}"
-        asked = [reach for name, reach in self._reach_at_end().items() if name in cluster_ids or not cluster_ids]
-        if unjudged := [reach.cluster_id for reach in asked if reach not in judged and reach.living]:
+            qualifier = "apart from the notes, " if has_notes else ""
+            line += f": {qualifier}{caveats.proof(judged, self.period.start)}"
+
+        # The remaining caveats limit the scope of that proof, but don't cast doubt on it.
+        selected = [reach for name, reach in self._mark_end().items() if _is_selected(name, cluster_ids)]
+        unjudged = [reach.cluster_id for reach in selected if reach not in judged and reach.living]
+        if unjudged:
             doubts.append(f"Cluster {names(unjudged)} has too few messages for a verdict.")
-        if self._feed.first_time - reader.origin > NEAR:
+        if self._feed.first_time - self.reader.origin > NEAR:
             doubts.append("Earlier files were not read, so nodes that had already left the digests are not counted.")
-        return f"{line}.", [*doubts, *filter(None, [caveats.unknown_readiness(judged)])]
+        if readiness := caveats.unknown_readiness(judged):
+            doubts.append(readiness)
+        return f"{line}.", doubts
 
     def _judged(self, cluster_ids: Sequence[str]) -> list[Reach]:
-        """Return each cluster that was asked for as it was at the end of the part, if its messages allow a verdict."""
+        """Return the reach, at the end of the part, of each selected cluster that has enough messages for a verdict."""
         final = self.reader.cluster.facts()
-        return [
-            reach
-            for name, reach in self._reach_at_end().items()
-            if (name in cluster_ids or not cluster_ids)
-            and reach.ended >= self.period.start
-            and caveats.is_judged(reach._replace(ended=final[name].ended))
-        ]
+        judged = []
+        for name, reach in self._mark_end().items():
+            if not _is_selected(name, cluster_ids) or reach.ended < self.period.start:
+                continue
+            # The time that we read past the part counts towards how long the cluster was observed.
+            if caveats.is_judged(reach._replace(ended=final[name].ended)):
+                judged.append(reach)
+        return judged
 
     def _extent(self) -> str:
+        """Return how many messages the part has, and how long they last."""
         reader = self.reader
         return f"{counted(reader.messages, 'message')} over {duration(reader.last_time - reader.first_time)}"
+
+    def _span(self, zone: Zone) -> str:
+        """Return the times of the part's first and last messages, such as ``+60.012 to +89.950``."""
+        clock = self.clock(zone)
+        return f"{clock.text(self.reader.first_time)} to {clock.text(self.reader.last_time)}"
+
+
+def _is_selected(cluster_id: str | None, cluster_ids: Sequence[str]) -> bool:
+    """Return True if the user asked about this cluster. An empty list selects all clusters."""
+    return not cluster_ids or cluster_id in cluster_ids

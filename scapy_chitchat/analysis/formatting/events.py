@@ -47,11 +47,10 @@ def _split(event: Event) -> str:
     if event.sides is UNSET or event.since is UNSET:
         return "is partitioned"
     sides = " and ".join(map(side, reversed(event.sides)))
-    is_older = event.from_start is True
     if event.until is not UNSET:
-        after = "" if is_older else f" after {duration(event.until - event.since)}"
+        after = "" if event.from_start is True else f" after {duration(event.until - event.since)}"
         return f"has reconnected{after}: it was partitioned into {sides}"
-    length = "since before the capture" if is_older else f"for {duration(event.time - event.since)}"
+    length = "since before the capture" if event.from_start is True else f"for {duration(event.time - event.since)}"
     return f"has been partitioned {length}: messages between {sides} are lost"
 
 
@@ -60,6 +59,16 @@ def _section(event: Event) -> str:
         f"section from version {event.from_version_excluded}, max_version {event.max_version}, "
         f"last_gc_version {event.last_gc_version}"
     )
+
+
+def _collected(event: Event) -> str:
+    reason = "expired, set" if event.status == "DeleteAfterTtl" else "was deleted"
+    return f"{printable(event.key)} garbage-collected; it {reason} at version {event.version}"
+
+
+def _silent(event: Event) -> str:
+    result = "so others consider it dead" if event.silent == "subject" else "and now considers others dead"
+    return f"sent nothing for {event.seconds:.1f} s, {result}"
 
 
 SENTENCES: dict[str, Callable[[Event], str]] = {
@@ -73,10 +82,7 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
     "forgotten": lambda event: "was forgotten",
     "changed": _change,
     "deleted": lambda event: f"{printable(event.key)} deleted at version {event.version}",
-    "collected": lambda event: (
-        f"{printable(event.key)} garbage-collected; it "
-        f"{'expired, set' if event.status == 'DeleteAfterTtl' else 'was deleted'} at version {event.version}"
-    ),
+    "collected": _collected,
     "propagated": lambda event: (
         f"version {event.version} reached all nodes after {event.seconds:.3f} s: first {printable(event.first)}, "
         f"last {printable(event.last)}"
@@ -94,10 +100,7 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
     "oversized-answer": lambda event: (
         f"was not seen answering a Syn from {printable(event.to)}: the answer was too large for a datagram, or was lost"
     ),
-    "silent": lambda event: (
-        f"sent nothing for {event.seconds:.1f} s, "
-        f"{'so others consider it dead' if event.silent == 'subject' else 'and now considers others dead'}"
-    ),
+    "silent": _silent,
     "bad-cluster": lambda event: (
         f"contacted {_observer(event) or printable(event.to)}, which is in another cluster{_other(event)}"
     ),
@@ -146,7 +149,9 @@ def sentence(event: Event) -> str:
     if event.event in ("alive", "dead") and event.observer is not None:
         return f"{_observer(event)} considers {subject} {event.event}{_phi(event)}"
     text = f"{subject} {SENTENCES[event.event](event)}"
-    return text if event.observer is None or event.event == "bad-cluster" else f"{text} [seen by {_observer(event)}]"
+    if event.observer is None or event.event == "bad-cluster":  # a bad-cluster sentence already names the observer
+        return text
+    return f"{text} [seen by {_observer(event)}]"
 
 
 def _observer(event: Event) -> str:
@@ -170,7 +175,8 @@ def together(events: Sequence[Event]) -> str:
     if len(events) == 1:
         return sentence(events[0])
     first = events[0]
-    subject, observers = printable(first.node_id), _names(map(_observer, events))
+    subject = printable(first.node_id)
+    observers = _names(map(_observer, events))
     if first.event == "unanswered":
         return f"{printable(first.to)} did not answer {_names(event.node_id for event in events)}"
     if first.event == "not-read":
@@ -184,14 +190,14 @@ def together(events: Sequence[Event]) -> str:
             versions_of.setdefault(printable(event.node_id), []).append(str(event.version))
         versions = ", ".join(f"{name} {' '.join(numbers)}" for name, numbers in versions_of.items())
         return f"{len(events):,} versions reached all nodes, last {printable(first.last)}: {versions}"
-    is_about_one = any(event.observer != first.observer for event in events)
+    is_about_one_node = any(event.observer != first.observer for event in events)
     subjects = ", ".join(printable(event.node_id) for event in events)
     if first.event in ("alive", "dead"):
-        if is_about_one:
+        if is_about_one_node:
             return f"{subject} is considered {first.event} by {observers}"
         return f"{_observer(first)} considers {len(events):,} nodes {first.event}: {subjects}"
     one, many = _VERDICTS[first.event]
-    if is_about_one:
+    if is_about_one_node:
         return f"{subject} {one} [seen by {observers}]"
     return f"{len(events):,} nodes {many} [seen by {_observer(first)}]: {subjects}"
 

@@ -33,7 +33,9 @@ class ViewsInWords(Views):
         against = [observer.node_id for observer, replica in seen if replica.alive is False]
         unknown = len(seen) - judged
         text = f"{alive} of {judged}" if judged else "unknown"
-        return f"{text}, {unknown} unknown" if judged and unknown else text, _among(against, judged)
+        if judged and unknown:
+            text += f", {unknown} unknown"
+        return text, _among(against, judged)
 
     def phi(self, node: NodeState) -> str:
         """Return the largest phi that an observer has for a generation, as text; ``-`` if none is known."""
@@ -41,13 +43,15 @@ class ViewsInWords(Views):
         return "-" if phi is None else f"{phi:.2f}"
 
     def lag(self, node: NodeState) -> tuple[str, str]:
-        """Return two texts: how many versions the observers furthest behind lack (``-``: unknown), and their names."""
-        most = self.most_lacking(node)
-        if not most:
-            return "-" if most is None else "0", ""
+        """Return how many versions the furthest-behind observers are missing (``-`` if unknown), and their names."""
+        max_lag = self.most_lacking(node)
+        if max_lag is None:
+            return "-", ""
+        if max_lag == 0:
+            return "0", ""
         seen = self.of[id_of(node)]
-        behind = [observer.node_id for observer, replica in seen if self.lacks(replica) == most]
-        return f"{most:,}", _among(behind, len(seen))
+        behind = [observer.node_id for observer, replica in seen if self.lacks(replica) == max_lag]
+        return f"{max_lag:,}", _among(behind, len(seen))
 
     def differs(self, observer: ObserverState, replica: ReplicaState) -> bool:
         """Return True if an observer is behind on a generation, or disagrees with the majority on whether it is alive.
@@ -61,7 +65,10 @@ class ViewsInWords(Views):
             return True
         verdicts = [other.alive for _, other in self.of[id_of(replica)]]
         alive, dead = verdicts.count(True), verdicts.count(False)
-        return bool(alive and dead) and replica.alive is (alive < dead)
+        if not alive or not dead:
+            return False
+        minority_verdict = alive < dead
+        return replica.alive is minority_verdict
 
     def without(self, node: NodeState) -> Iterator[ObserverState]:
         """Yield the observers that have no replica of a generation. Yield nothing if the node has a later one."""

@@ -48,13 +48,20 @@ class Moment:
         A time of day means its first occurrence within the captures (``files``), or else the nearest one before or
         after them. If their end is unknown, as with a pipe, it means the occurrence nearest to the first message.
         """
-        if self.counts_from != "midnight":
-            return first + self.nanoseconds if self.counts_from == "first message" else self.nanoseconds
+        if self.counts_from == "epoch":
+            return self.nanoseconds
+        if self.counts_from == "first message":
+            return first + self.nanoseconds
+        # The two candidates: the last occurrence up to the first message, and the one a day later.
         earlier = first - (first - self.nanoseconds) % DAY
-        later, distance = earlier + DAY, first - earlier
+        later = earlier + DAY
+        distance = first - earlier
         if distance < _MINUTE:  # 16:50 is the start of a capture that begins at 16:50:20, however long it lasts
             return earlier
-        return later if later - first <= distance or _has_frame_from(files, later - distance) else earlier
+        if later - first <= distance:
+            return later
+        # The later one still wins if the capture runs on until it is the closer of the two.
+        return later if _has_frame_from(files, later - distance) else earlier
 
 
 def _first_times(files: Sequence[str]) -> dict[str, int]:
@@ -84,24 +91,24 @@ def parse_moment(text: str) -> Moment:
     """
     if text.startswith("-") and (_SECONDS.fullmatch(text[1:]) or _DURATION.fullmatch(text[1:])):
         return Moment(time_ns() - round(parse_duration(text[1:]) * SECOND), counts_back=True)
-    bare = text.removeprefix("+")
-    if found := _SECONDS.fullmatch(bare):
-        return Moment(int(found[1]) * SECOND + _fraction(found[2]), "epoch" if bare == text else "first message")
-    if _DURATION.fullmatch(bare):
-        if bare != text:
-            return Moment(round(parse_duration(bare) * SECOND), "first message")
+    unsigned = text.removeprefix("+")
+    has_plus = unsigned != text
+    if found := _SECONDS.fullmatch(unsigned):
+        return Moment(int(found[1]) * SECOND + _fraction(found[2]), "first message" if has_plus else "epoch")
+    if _DURATION.fullmatch(unsigned):
+        if has_plus:
+            return Moment(round(parse_duration(unsigned) * SECOND), "first message")
         raise ValueError(
             f"{text!r} is a duration, not a time: write +{text} for {text} after the first message, or -{text} for "
             f"{text} ago"
         )
-    bare = _UTC.sub("", text)
-    if found := _TIME_OF_DAY.fullmatch(bare):
+    without_zone = _UTC.sub("", text)
+    if found := _TIME_OF_DAY.fullmatch(without_zone):
         hours, minutes, seconds, decimals = found.groups("0")
-        return Moment(
-            int(hours) * _HOUR + int(minutes) * _MINUTE + int(seconds) * SECOND + _fraction(decimals), "midnight"
-        )
+        since_midnight = int(hours) * _HOUR + int(minutes) * _MINUTE + int(seconds) * SECOND + _fraction(decimals)
+        return Moment(since_midnight, "midnight")
     try:
-        return _parse_date(bare, is_utc=bare != text)
+        return _parse_date(without_zone, is_utc=without_zone != text)
     except (ValueError, OverflowError, OSError):
         raise ValueError(
             f"{text!r} is not a valid time: use 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, +12.5 or "
@@ -126,7 +133,8 @@ def _parse_date(text: str, *, is_utc: bool) -> Moment:
 
 def _fraction(decimals: str | None) -> int:
     """Return the nanoseconds that the digits after a decimal point stand for."""
-    return int(f"{decimals or '':0<9.9}")
+    nine_digits = (decimals or "")[:9].ljust(9, "0")
+    return int(nine_digits)
 
 
 class TimeRange:
@@ -174,8 +182,10 @@ class TimeRange:
         return any(moment and moment.counts_from != "first message" for moment in (self._since, self._until))
 
     def implied_end(self) -> int:
-        """Return the present time if the period is the last so many minutes; otherwise 0."""
-        return time_ns() if self._since and self._since.counts_back and not self._until else 0
+        """Return the current time if the period is "the last N minutes", and 0 otherwise."""
+        if self._since and self._since.counts_back and not self._until:
+            return time_ns()
+        return 0
 
     def begin(self, first: int) -> None:
         """Resolve both ends, given the time of the ``first`` message. If you don't call this, ``holds`` does."""
@@ -196,29 +206,40 @@ class TimeRange:
         self.end = self._until.since_epoch(first, self._files)
 
     def note(self) -> str:
-        """Return the line to print at the end if a guessed zone or date may have misled the user; otherwise "".
+        """Return a line to print at the end if a guessed time zone or date may have misled the user, or else "".
 
-        That is so if a local date selects all messages or none, if a time of day or one before now selects none, and if
-        the capture has a time of day on a later day, too.
+        That is the case if:
+
+        - a date in local time selects all messages, or none;
+        - a time of day, or a time counted back from now, selects none;
+        - a time of day occurs again on a later day of the capture.
         """
-        is_empty, is_whole = bool(self.outside and not self.inside), bool(self.inside and not self.outside)
-        meanings, advice = [], ""
-        for typed, moment, end in zip(self._typed, (self._since, self._until), (self.start, self.end), strict=True):
-            if moment is None or not (self.inside or self.outside):
+        if not self.inside and not self.outside:
+            return ""
+        selects_none = not self.inside
+        selects_all = not self.outside
+        meanings = []
+        advice = ""
+        for typed, moment, time in zip(self._typed, (self._since, self._until), (self.start, self.end), strict=True):
+            if moment is None:
                 continue
-            meaning = f"{typed} means {date_text(int(end))}"
-            if moment.local_zone and (is_empty or is_whole):
+            meaning = f"{typed} means {date_text(int(time))}"
+            if moment.local_zone and (selects_none or selects_all):
                 meanings.append(f"{meaning}, because it is local time ({moment.local_zone})")
                 advice = "; add Z for UTC"
-            elif moment.counts_back and is_empty:
+            elif moment.counts_back and selects_none:
                 meanings.append(f"{meaning}, because it counts back from now")
-            elif moment.counts_from == "midnight" and (is_empty or end + DAY <= self.latest):
+            elif moment.counts_from == "midnight" and (selects_none or time + DAY <= self.latest):
                 meanings.append(meaning)
                 advice = advice or "; include the date to choose another day"
         if not meanings:
             return ""
-        result = f"no messages are selected{self._nearest_message()}: " if is_empty else ""
-        return f"{'all messages are selected: ' if is_whole else result}{'; '.join(meanings)}{advice}"
+        explanation = "; ".join(meanings) + advice
+        if selects_all:
+            return f"all messages are selected: {explanation}"
+        if selects_none:
+            return f"no messages are selected{self._nearest_message()}: {explanation}"
+        return explanation
 
     def _nearest_message(self) -> str:
         """Return the time of the first or last message in brackets if the period lies before or after the capture."""
@@ -268,8 +289,10 @@ def date_text(nanoseconds: int, zone: Zone = "utc") -> str:
         date = datetime.fromtimestamp(nanoseconds // SECOND, timezone.utc)
     except (OverflowError, ValueError, OSError):
         return f"{nanoseconds / SECOND:.3f}"
-    shown = date.astimezone() if zone == "local" else date
-    return f"{shown:{_DATE}}.{nanoseconds % SECOND // 10**6:03d}{'' if zone == 'local' else 'Z'}"
+    milliseconds = nanoseconds % SECOND // 10**6
+    if zone == "local":
+        return f"{date.astimezone():{_DATE}}.{milliseconds:03d}"
+    return f"{date:{_DATE}}.{milliseconds:03d}Z"
 
 
 def generation_text(generation_id: int) -> str:

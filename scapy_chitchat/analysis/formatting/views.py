@@ -34,8 +34,8 @@ class Views:
         self.of = self._replicas()
         """The replicas of each generation, with their observers. The generation itself is left out."""
         dead = {generation for generation in current if self.is_dead(self.nodes[generation])}
-        if dead:
-            self.observers = {each: observer for each, observer in self.observers.items() if each not in dead}
+        if dead:  # we needed the replicas to tell who is dead; now collect them again without the dead observers
+            self.observers = {own: observer for own, observer in self.observers.items() if own not in dead}
             self.of = self._replicas()
 
     def _replicas(self) -> defaultdict[ChitchatId, list[tuple[ObserverState, ReplicaState]]]:
