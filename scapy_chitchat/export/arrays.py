@@ -72,16 +72,17 @@ class DistinctRows(dict[Hashable, int]):
         """``kinds``: a dict with the name of each column and the type of its values, such as "text" or "u64"."""
         super().__init__()
         self._kinds = kinds
-        self.numbers = array("i")
+        self.indices = array("i")
 
     def __missing__(self, row: Hashable) -> int:
-        number = self[row] = len(self)
-        return number
+        index = self[row] = len(self)
+        return index
 
     def columns(self) -> dict[str, pa.Array]:
         """Return the columns of the table by their names."""
-        rows = numbers(self.numbers)
+        indices = numbers(self.indices)
+        distinct_columns = zip(*self, strict=True)
         return {
-            name: column(values, kind).take(rows)
-            for (name, kind), values in zip(self._kinds.items(), zip(*self, strict=True), strict=True)
+            name: column(values, kind).take(indices)
+            for (name, kind), values in zip(self._kinds.items(), distinct_columns, strict=True)
         }

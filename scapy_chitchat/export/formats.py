@@ -98,7 +98,7 @@ def _plain_column(values: pa.ChunkedArray, join: bool) -> pa.ChunkedArray:
         return pc.binary_join_element_wise(pc.replace_substring(naive.cast(pa.string()), " ", "T"), "Z", "")
     if pa.types.is_list(type_) and join:
         if pa.types.is_list(type_.value_type):
-            lists = [outer and [", ".join(inner) for inner in outer] for outer in values.to_pylist()]
+            lists = [None if outer is None else list(map(", ".join, outer)) for outer in values.to_pylist()]
             values = pa.chunked_array([lists], type_.value_type)
         return pc.binary_join(values, "; ")
     return values

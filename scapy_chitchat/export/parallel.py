@@ -25,8 +25,10 @@ from scapy_chitchat.export.writer import Writer
 from scapy_chitchat.util.output_files import UNFINISHED
 from scapy_chitchat.util.workers import Worker, Workers
 
-MAX_DATAGRAMS, MAX_BYTES = 2000, 1 << 20
-"""The most datagrams that a worker is given at once, and the most bytes."""
+MAX_DATAGRAMS = 2000
+"""Send a batch to the workers once it has this many datagrams."""
+MAX_BYTES = 1 << 20
+"""Send a batch to the workers once it is larger than this."""
 
 Written: TypeAlias = "tuple[Counter[str], Counter[str], list[str]]"
 """The numbers of files and of rows that a worker has written, by table, and what it corrected in the captures."""
@@ -138,7 +140,8 @@ class SharingExporter(TableExporter):
     def _hand_out(self) -> None:
         """Give the gathered messages to the worker that finds events, and to one of those that write messages."""
         if self._datagrams:
-            first, bundle = self.messages - len(self._datagrams) + 1, bundled(self._datagrams)
+            first = self.messages - len(self._datagrams) + 1
+            bundle = bundled(self._datagrams)
             _ask_next(self._message_workers, "add", first, bundle, self._cluster_ids)
             _ask_next(self._event_workers, "add", bundle)
         self._datagrams, self._cluster_ids, self._size = [], [], 0

@@ -41,8 +41,9 @@ def _kinds(table: str, first_name: str, last_name: str) -> dict[str, Kind]:
     return {column.name: column.kind for column in columns}
 
 
+# The groups of columns that are deduplicated together.
 _CONTENTS = {**_kinds("messages", "cluster_id", "cluster_id"), **_kinds("messages", "version", "error_detail")}
-_RUN = _kinds("digest_entries", "node_id", "gossip_advertise_addr")
+_GENERATION = _kinds("digest_entries", "node_id", "gossip_advertise_addr")
 _OPERATION = _kinds("operations", "op", "max_version")
 _FINDING = _kinds("findings", "code", "detail")
 
@@ -69,9 +70,9 @@ class MessageRows:
         self._frames = array("Q")
         self._times = array("q")
         self._lengths = array("Q")
-        self._ends = DistinctRows({"source": "text", "destination": "text", "tunnel": "texts"})
-        self._known_ends: dict[tuple[object, ...], int] = {}
-        """The number of a row in ``_ends``, by the fields of a datagram."""
+        self._endpoints = DistinctRows({"source": "text", "destination": "text", "tunnel": "texts"})
+        self._endpoint_indices: dict[tuple[object, ...], int] = {}
+        """Indices into ``_endpoints``, by a datagram's raw fields, so that addresses are only formatted once."""
         self._contents = DistinctRows(_CONTENTS)
 
     def __len__(self) -> int:
@@ -91,12 +92,12 @@ class MessageRows:
         self._times.append(time if time in TIMES else NO_TIME)
         self._lengths.append(len(data))
         fields = (source, source_port, destination, port, tunnel)
-        ends = self._known_ends.get(fields)
-        if ends is None:
-            texts = join_address(source, source_port), join_address(destination, port), tunnel or None
-            ends = self._known_ends[fields] = self._ends[texts]
-        self._ends.numbers.append(ends)
-        self._contents.numbers.append(self._contents[contents])
+        index = self._endpoint_indices.get(fields)
+        if index is None:
+            endpoints = join_address(source, source_port), join_address(destination, port), tunnel or None
+            index = self._endpoint_indices[fields] = self._endpoints[endpoints]
+        self._endpoints.indices.append(index)
+        self._contents.indices.append(self._contents[contents])
         return row
 
     def columns(self) -> dict[str, pa.Array]:
@@ -106,7 +107,7 @@ class MessageRows:
             "frame": numbers(self._frames),
             "time": times(self._times),
             "length": numbers(self._lengths),
-            **self._ends.columns(),
+            **self._endpoints.columns(),
             **self._contents.columns(),
         }
 
@@ -126,59 +127,68 @@ class _ListRows:
         """For each of those messages, the position of its first row in this table."""
 
     def __len__(self) -> int:
-        return len(self.rows.numbers)
+        return len(self.rows.indices)
 
     def add_rows(self, message_index: int, rows: Iterable[int]) -> None:
-        """Take these rows (indices in ``self.rows``) into the table, about message ``message_index`` of its table."""
+        """Append a message's rows, given as indices into ``self.rows``."""
         start = len(self)
-        self.rows.numbers.extend(rows)
-        if count := len(self) - start:
+        self.rows.indices.extend(rows)
+        count = len(self) - start
+        if count:
             self._messages.append(message_index)
             self._starts.append(start)
             self.size.rows += count
 
     def columns(self, message_columns: dict[str, pa.Array]) -> dict[str, pa.Array]:
-        """Return all columns by name. Some are copied from ``message_columns``, those of the table of messages."""
+        """Return all columns by name. Some are copied from ``message_columns``, the columns of the messages table."""
         ends = numbers(array("i", [*self._starts[1:], len(self)]))
-        parents, starts = (  # the message of each row, and the first row of this message
-            pc.run_end_decode(pa.RunEndEncodedArray.from_arrays(ends, numbers(values)))
-            for values in (self._messages, self._starts)
-        )
-        positions = pc.subtract(numbers(array("i", range(len(self)))), starts).cast(pa.uint64())
-        of_message = {name: message_columns[name].take(parents) for name in _OF_MESSAGE}
-        return {**of_message, "position": positions, **self.rows.columns()}
+
+        def per_row(per_message: array[int]) -> pa.Array:
+            """Repeat each message's value for all of its rows: [7, 9] becomes [7, 7, 9] if ``ends`` is [2, 3]."""
+            return pc.run_end_decode(pa.RunEndEncodedArray.from_arrays(ends, numbers(per_message)))
+
+        message_indices = per_row(self._messages)
+        copied = {name: message_columns[name].take(message_indices) for name in _OF_MESSAGE}
+        row_numbers = numbers(array("i", range(len(self))))
+        positions = pc.subtract(row_numbers, per_row(self._starts)).cast(pa.uint64())
+        return {**copied, "position": positions, **self.rows.columns()}
 
 
 class EntryRows(_ListRows):
     """Collects the rows of the digest_entries table, one per node in a message's digest."""
 
     def __init__(self, size: GatheredSize) -> None:
-        super().__init__(size, _RUN)
+        super().__init__(size, _GENERATION)
         self._layouts: dict[object, array[int]] = {}
-        """The indices of the runs in a digest, by its layout."""
-        self._numbers = tuple(array("Q") for _ in NUMBERS)
+        """The row indices for each digest layout."""
+        self._number_columns = tuple(array("Q") for _ in NUMBERS)
+        """The heartbeats and versions. They keep changing, so they aren't deduplicated."""
 
     def add(self, message_index: int, digest: Digest) -> None:
-        """Add the digest of the message in row ``message_index`` of the messages table."""
+        """Add a digest from a message's outline. This is the fast path."""
         layout, values = digest
-        runs = self._layouts.get(layout)
-        if runs is None:
-            runs = self._layouts[layout] = array("i", map(self.rows.__getitem__, layout.heads))
+        indices = self._layouts.get(layout)
+        if indices is None:
+            indices = self._layouts[layout] = array("i", [self.rows[head] for head in layout.heads])
             self.size.bytes += sum(len(head.node_id) for head in layout.heads)
-        self.add_rows(message_index, runs)
-        for places, gathered in zip(layout.slices, self._numbers, strict=True):
-            gathered.extend(values[places])
+        self.add_rows(message_index, indices)
+        for column_slice, number_column in zip(layout.slices, self._number_columns, strict=True):
+            number_column.extend(values[column_slice])
 
     def add_values(self, message_index: int, entries: Sequence[JsonObject]) -> None:
-        """Add the digest of the message in row ``message_index`` of the messages table. ``entries``: JSON objects."""
-        self.add_rows(message_index, [self.rows[tuple(map(entry.get, _RUN))] for entry in entries])
+        """Add a digest from a message's JSON form."""
+        generations = [tuple(map(entry.get, _GENERATION)) for entry in entries]
+        self.add_rows(message_index, [self.rows[generation] for generation in generations])
         self.size.bytes += sum(len(entry["node_id"]) for entry in entries)
-        for name, gathered in zip(NUMBERS, self._numbers, strict=True):
-            gathered.extend(entry[name] for entry in entries)
+        for name, number_column in zip(NUMBERS, self._number_columns, strict=True):
+            number_column.extend(entry[name] for entry in entries)
 
     def columns(self, message_columns: dict[str, pa.Array]) -> dict[str, pa.Array]:
-        """Return all columns by name. Some are copied from ``message_columns``, those of the table of messages."""
-        return {**super().columns(message_columns), **dict(zip(NUMBERS, map(numbers, self._numbers), strict=True))}
+        """Return all columns by name, including the heartbeats and versions."""
+        columns = super().columns(message_columns)
+        for name, number_column in zip(NUMBERS, self._number_columns, strict=True):
+            columns[name] = numbers(number_column)
+        return columns
 
 
 class OperationRows(_ListRows):
@@ -190,50 +200,52 @@ class OperationRows(_ListRows):
         """A section's generation and row indices, by its bytes and protocol version."""
 
     def find(self, delta: Iterable[bytes], protocol: int) -> list[array[int]]:
-        """Return the indices in ``self.rows`` of a delta's operations, an array for each section. Store new operations.
+        """Return the row indices for each section of a delta, to pass to ``add_rows``. This is the fast path.
 
-        ``delta``: the bytes of each section. Raises ValueError if nodes refuse the delta.
+        ``delta``: the bytes of each section. Raises ValueError if a node would drop the delta.
         """
-        sections = [self._sections.get((piece, protocol)) or self._read(piece, protocol) for piece in delta]
-        if len(sections) > 1 and len({run for run, _ in sections}) < len(sections):
-            raise ValueError("a run has two sections")
-        return [numbers for _, numbers in sections]
+        sections = [self._sections.get((data, protocol)) or self._decode(data, protocol) for data in delta]
+        if len(sections) > 1:
+            generations = {generation for generation, _ in sections}
+            if len(generations) < len(sections):
+                raise ValueError("a run has two sections")
+        return [indices for _, indices in sections]
 
-    def _read(self, piece: bytes, protocol: int) -> tuple[object, array[int]]:
-        items = [item.as_dict() for item in operations(piece, protocol)]
-        run = items[0]["node_id"], items[0]["generation_id"], items[0]["gossip_advertise_addr"]
-        section = self._sections[piece, protocol] = run, array("i", self._numbers_of(items))
+    def _decode(self, data: bytes, protocol: int) -> tuple[object, array[int]]:
+        """Decode and cache a section that we haven't seen before. Return its generation and row indices."""
+        items = [item.as_dict() for item in operations(data, protocol)]
+        node_op = items[0]
+        generation = node_op["node_id"], node_op["generation_id"], node_op["gossip_advertise_addr"]
+        section = generation, array("i", self._store(items))
+        self._sections[data, protocol] = section
         return section
 
-    def _numbers_of(self, items: Iterable[JsonObject]) -> Iterator[int]:
-        """Store a row for each operation, and yield its index in ``self.rows``.
-
-        ``items``: a dict for each operation, with the names of the table's columns as keys.
-        """
+    def _store(self, items: Iterable[JsonObject]) -> Iterator[int]:
+        """Store a row for each operation, and yield its index. The keys of ``items`` are the table's column names."""
         address = None  # in a section, only the Node operation has it; in the table, all operations do
         for item in items:
             address = item.get("gossip_advertise_addr", address)
             self.size.bytes += len(item.get("key", "")) + len(item.get("value", ""))
-            yield self.rows[tuple(map({**item, "gossip_advertise_addr": address}.get, _OPERATION))]
+            values = {**item, "gossip_advertise_addr": address}
+            row = tuple(map(values.get, _OPERATION))
+            yield self.rows[row]
 
     def add_values(self, message_index: int, delta: Sequence[JsonObject]) -> None:
-        """Add the delta of the message in row ``message_index`` of the messages table. ``delta``: JSON objects."""
-        self.add_rows(message_index, self._numbers_of(delta))
+        """Add a delta from a message's JSON form."""
+        self.add_rows(message_index, self._store(delta))
 
 
 class FindingRows(_ListRows):
     """Collects the rows of the findings table, one per error, warning or note about a message."""
 
     def add(self, message_index: int, findings: Sequence[Finding]) -> None:
-        """Add the findings about the message in row ``message_index`` of the messages table."""
-        self.size.bytes += sum(len(finding.detail) for finding in findings)
-        self.add_rows(
-            message_index,
-            [
-                self.rows[each.code, each.severity, each.offset, each.stream, each.text, each.detail or None]
-                for each in findings
-            ],
-        )
+        """Add a message's findings."""
+        indices = []
+        for finding in findings:
+            self.size.bytes += len(finding.detail)
+            row = finding.code, finding.severity, finding.offset, finding.stream, finding.text, finding.detail or None
+            indices.append(self.rows[row])
+        self.add_rows(message_index, indices)
 
 
 # Each column is the Event attribute of the same name, except that ``observer`` is split into two columns.
@@ -251,19 +263,21 @@ class EventColumns:
     def add(self, event: Event) -> None:
         """Add the row of an event."""
         observer = event.observer
-        run = (observer.node_id, observer.generation_id) if observer else (None, None)
-        self._rows.append((*run, *_event_values(event)))
+        observer_values = (observer.node_id, observer.generation_id) if observer else (None, None)
+        self._rows.append((*observer_values, *_event_values(event)))
 
     def __len__(self) -> int:
         return len(self._rows)
 
     def columns(self) -> dict[str, pa.Array]:
-        """Return all columns of the table of events, by their names."""
+        """Return all columns of the events table, by name."""
         kinds = {**_OBSERVER, **_EVENT}
-        return {
-            name: column([None if value is UNSET else value for value in values], kind)
-            for (name, kind), values in zip(kinds.items(), zip(*self._rows, strict=True), strict=True)
-        }
+        values_by_column = zip(*self._rows, strict=True)
+        columns = {}
+        for (name, kind), values in zip(kinds.items(), values_by_column, strict=True):
+            with_nulls = [None if value is UNSET else value for value in values]
+            columns[name] = column(with_nulls, kind)
+        return columns
 
 
 class PartRows:

@@ -86,20 +86,20 @@ class CapturePart:
                 place.messages += 1
                 yield CapturedMessage(datagram, captures.stream_limit)
         except _PartEnds:
-            # one frame too many was read of each open capture
-            place.read = {number: count - 1 for number, count in place.read.items() if count > 1}
+            # We have read one frame ahead in each open capture, so leave that frame for the next part.
+            place.read = {index: count - 1 for index, count in place.read.items() if count > 1}
         else:
             place.is_end = True
 
     def _frames(self) -> Iterator[Frame]:
         """Yield the frames of this part. Raises _PartEnds after the last frame, unless all captures end there."""
-        left = [number for number in range(len(self.captures.files)) if number not in self.place.ended]
+        remaining = [index for index in range(len(self.captures.files)) if index not in self.place.ended]
         begins = self.captures.begins
-        frames = (
-            merged({number: begins[number] for number in left}, self._read)
-            if begins
-            else chain.from_iterable(map(self._read, left))
-        )
+        frames: Iterator[Frame]
+        if begins:
+            frames = merged({index: begins[index] for index in remaining}, self._read)
+        else:
+            frames = chain.from_iterable(map(self._read, remaining))
         for frame in frames:
             if self._begun <= self.place.ended:
                 raise _PartEnds

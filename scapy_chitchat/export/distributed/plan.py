@@ -20,11 +20,10 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
-from contextlib import suppress
 from hashlib import sha256
 from importlib import resources
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -54,8 +53,14 @@ _NOTES = ("events", "walk", "rows")
 _ANY_NOTE = rf"(work|{CORRECTIONS}|({'|'.join(_NOTES)}|place|engine)-\d{{6,}})"
 _NOTE_NAME = re.compile(rf"{_ANY_NOTE}|_{_ANY_NOTE}-\w+{re.escape(UNFINISHED)}")
 
-Step: TypeAlias = "tuple[int, int]"
-"""The number of one of ACTIONS, and the number of the part."""
+
+class Step(NamedTuple):
+    """One action on one part. Steps sort by priority."""
+
+    action: int
+    """An index into ACTIONS."""
+    part: int
+
 
 POLL_AFTER = 5
 """Check the number of workers again after this many seconds, even if no step has finished."""
@@ -115,29 +120,29 @@ class ExportPlan:
         self._work = work
         self._store = Store(work.folder)
         options = f"{work!r}{work.captures.unwrap or ''}"
-        own = f"{FORMAT}\n{options}\n{source_hash()}"
-        noted = ""
-        if not anew:
-            with suppress(FileNotFoundError):
-                noted = self._store.read(f"{NOTES}/work").decode()
-        format_line, noted_options, *_ = *noted.split("\n"), ""
+        identity = f"{FORMAT}\n{options}\n{source_hash()}"
+        saved = "" if anew else self._saved_identity()
+        format_line, _, other_lines = saved.partition("\n")
+        saved_options, _, _ = other_lines.partition("\n")
         version = FORMAT.version_in(format_line) or 0
-        self.is_carried_over = version >= _FIRST_KEPT and noted_options == options and noted != own
-        """True if another version of this package began this export. Only its tables of messages are kept."""
-        is_earlier = version < FORMAT.version and repr(work.captures.files) in noted
-        self.is_started_over = is_earlier and not self.is_carried_over
-        """True if an earlier version began this export, and nothing of it can be kept."""
+
+        self.is_carried_over = version >= _FIRST_KEPT and saved_options == options and saved != identity
+        """True if another version of this package started this export. Only its message tables are kept."""
+        is_older_format = version < FORMAT.version and repr(work.captures.files) in saved
+        self.is_started_over = is_older_format and not self.is_carried_over
+        """True if an earlier version started this export, and none of it can be kept."""
+
         if anew or self.is_started_over:
             self._store.clear(on_deleting=on_deleting)
             self._remove_notes()
         elif self.is_carried_over:
-            self._store.clear(["events"])
+            self._store.clear(["events"])  # they can't be continued without the other version's pickled engine
             self._remove_notes(keep_rows=True)
-        elif noted and noted != own:
+        elif saved and saved != identity:
             raise NotOurs("the folder holds an unfinished export with different captures or options")
-        elif not noted and self._store.names(""):
+        elif not saved and self._store.names(""):
             raise NotOurs("the folder is not empty")
-        self._store.write(f"{NOTES}/work", own.encode())
+        self._store.write(f"{NOTES}/work", identity.encode())
         self._notes = self._store.names(NOTES)
         """The notes left by an earlier, interrupted run."""
         self._walked = 0
@@ -145,40 +150,47 @@ class ExportPlan:
         self._with_events = 0
         """The number of parts whose events are written."""
 
+    def _saved_identity(self) -> str:
+        """Return the ``work`` note of the unfinished export in the folder, or "" if there is none."""
+        try:
+            return self._store.read(f"{NOTES}/work").decode()
+        except FileNotFoundError:
+            return ""
+
     def run(self, executor: Executor, capacity: Callable[[], int]) -> ExportOutcome:
-        """Have ``executor`` do all steps of the export. ``capacity`` returns how many it can take at once."""
-        ready: list[Step] = [(_WALK, 0)]
+        """Run all steps of the export on ``executor``. ``capacity`` returns how many it can take at once."""
+        ready = [Step(_WALK, 0)]
         running: dict[Future[None], Step] = {}
         while ready or running:
-            most = capacity()
-            while ready and len(running) < most:
+            max_running = capacity()
+            while ready and len(running) < max_running:
                 step = min(ready)
                 ready.remove(step)
-                action, number = step
-                if f"{_NOTES[action]}-{number:06}" in self._notes:
-                    ready += self._next_steps(step)
+                if f"{_NOTES[step.action]}-{step.part:06}" in self._notes:
+                    ready += self._complete(step)
                 else:
-                    running[executor.submit(ACTIONS[action], self._work, number)] = step
-            for future in wait(running, POLL_AFTER, FIRST_COMPLETED).done if running else ():
-                future.result()
-                ready += self._next_steps(running.pop(future))
+                    running[executor.submit(ACTIONS[step.action], self._work, step.part)] = step
+            if running:
+                for future in wait(running, POLL_AFTER, FIRST_COMPLETED).done:
+                    future.result()  # raises the step's exception, if any
+                    ready += self._complete(running.pop(future))
         return self._finish()
 
-    def _next_steps(self, done: Step) -> Iterator[Step]:
-        """Yield the steps that can begin after the step ``done``. A step is an index in ACTIONS and a part's number."""
-        action, number = done
-        if action == _WALK:
+    def _complete(self, step: Step) -> Iterator[Step]:
+        """Record that a step is done, and yield the steps that were waiting for it."""
+        # A part's events need both its walk and the previous part's events. Whichever finishes last starts them.
+        if step.action == _WALK:
             self._walked += 1
             if self._work.tables_of_messages:
-                yield _MESSAGES, number
-            if "events" in self._work.tables and self._with_events == number:
-                yield _EVENTS, number
-            if not place_before(self._work, number + 1).is_end:
-                yield _WALK, number + 1
-        elif action == _EVENTS:
+                yield Step(_MESSAGES, step.part)
+            if "events" in self._work.tables and self._with_events == step.part:
+                yield Step(_EVENTS, step.part)
+            if not place_before(self._work, step.part + 1).is_end:
+                yield Step(_WALK, step.part + 1)
+        elif step.action == _EVENTS:
             self._with_events += 1
             if self._with_events < self._walked:
-                yield _EVENTS, number + 1
+                yield Step(_EVENTS, step.part + 1)
 
     def _finish(self) -> ExportOutcome:
         """Return the result of the export, and delete the notes that its steps have left."""

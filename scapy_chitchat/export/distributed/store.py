@@ -90,9 +90,10 @@ class Store:
         It lists folder by folder, because fsspec's ``glob`` would take the shared folder's own name as a pattern.
         """
         folders = list(tables)
-        for start in ("cluster=", "hour="):
-            folders = [f"{each}/{name}" for each in folders for name in self.names(each) if name.startswith(start)]
-        for file in [f"{each}/{name}" for each in folders for name in self.names(each) if is_export_file(name)]:
+        for prefix in ("cluster=", "hour="):
+            folders = [f"{path}/{name}" for path in folders for name in self.names(path) if name.startswith(prefix)]
+        files = [f"{path}/{name}" for path in folders for name in self.names(path) if is_export_file(name)]
+        for file in files:
             on_deleting()
             self.remove(file)
 

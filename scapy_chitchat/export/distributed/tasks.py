@@ -73,10 +73,11 @@ def _check(work: Work, part: CapturePart, number: int) -> None:
 
     ``part``: the part as it was read now, to its end. ``number``: its index, from 0.
     """
-    expected, place = place_before(work, number + 1), part.place
+    expected = place_before(work, number + 1)
+    place = part.place
     if (expected.messages, expected.troubles) != (place.messages, place.troubles):
-        new = (trouble for trouble in place.troubles if trouble not in expected.troubles)
-        raise ReadOtherwise(next(new, "the captures changed during the export"))
+        new_errors = (error for error in place.troubles if error not in expected.troubles)
+        raise ReadOtherwise(next(new_errors, "the captures changed during the export"))
 
 
 def walk(work: Work, number: int) -> None:
@@ -95,7 +96,8 @@ def export_messages(work: Work, number: int) -> None:
     """Write the tables for part ``number`` of the captures, except the table of events."""
     with _ONE_AT_A_TIME, _writer(work, number, "rows") as writer:
         part = CapturePart(work.captures, place_before(work, number))
-        place, columns = part.place, Columns(work.tables_of_messages)
+        place = part.place
+        columns = Columns(work.tables_of_messages)
         for message in part:
             columns.add(place.messages, message, place.exchanges.cluster_of(message))
             if columns.is_full:
@@ -109,14 +111,15 @@ def export_events(work: Work, number: int) -> None:
     store = Store(work.folder)
     with suppress(FileNotFoundError):
         store.read(f"{NOTES}/events-{number:06}")
-        return  # a worker died at the end of this step, and may have removed the engine that it began with
+        return  # a worker died just after finishing this step, and may already have deleted the engine it started with
     with _ONE_AT_A_TIME, _writer(work, number, "events") as writer:
-        finder: EventFinder = (
-            pickle.loads(store.read(f"{NOTES}/engine-{number:06}"))
-            if number
-            else EventFinder(Cluster(work.settings), work.captures.files)
-        )
-        part, columns = CapturePart(work.captures, place_before(work, number)), Columns(("events",))
+        finder: EventFinder
+        if number == 0:
+            finder = EventFinder(Cluster(work.settings), work.captures.files)
+        else:
+            finder = pickle.loads(store.read(f"{NOTES}/engine-{number:06}"))
+        part = CapturePart(work.captures, place_before(work, number))
+        columns = Columns(("events",))
         for message in part:
             for event in finder.take(message):
                 columns.event(event)
