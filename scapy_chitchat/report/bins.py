@@ -19,9 +19,9 @@ FIRST_WIDTH = 1_000_000_000
 Item = TypeVar("Item")
 
 
-def count_bounded(counter: Counter[Item], item: Item, most: int) -> None:
-    """Add 1 to the count of an item. New items are ignored once the counter has ``most`` items."""
-    if item in counter or len(counter) < most:
+def count_bounded(counter: Counter[Item], item: Item, limit: int) -> None:
+    """Add 1 to the count of an item. New items are ignored once the counter has ``limit`` items."""
+    if item in counter or len(counter) < limit:
         counter[item] += 1
 
 
@@ -40,15 +40,19 @@ class Bins(Generic[Bin]):
         """Return the bin for a time in nanoseconds since 1970. Times before the start belong to the first bin."""
         since = max(0, time - self.start)
         while since // self.width >= MAX_BINS:
-            self.width *= 2
-            narrow, self._bins = self._bins, {}
-            for number, part in sorted(narrow.items()):
-                other = self._bins.get(number // 2)
-                self._bins[number // 2] = part if other is None else self._merged(other, part)
+            self._double_width()
         number = since // self.width
         if number not in self._bins:
             self._bins[number] = self._new()
         return self._bins[number]
+
+    def _double_width(self) -> None:
+        self.width *= 2
+        narrow_bins = sorted(self._bins.items())
+        self._bins = {}
+        for number, narrow in narrow_bins:
+            earlier = self._bins.get(number // 2)
+            self._bins[number // 2] = narrow if earlier is None else self._merged(earlier, narrow)
 
     def __len__(self) -> int:
         return max(self._bins, default=-1) + 1

@@ -41,10 +41,10 @@ MAX_ROWS = 80
 MAX_LADDERS = 80
 """The maximum number of versions that get their own propagation chart (a *ladder*, with one *rung* per observer)."""
 
-_MAX_MARKS = 400
-_MAX_RUNGS = 30_000
-_MAX_ADDRESSES = 100
-_MAX_PREFIXES = 20
+_MAX_MARKS = 400  # problem markers in the members chart
+_MAX_RUNGS = 30_000  # in all ladders together
+_MAX_ADDRESSES = 100  # senders, and receivers, in the chart of unanswered messages
+_MAX_PREFIXES = 20  # bars in the chart of bytes by key prefix
 
 ALIVE_FOR_ALL, ALIVE_FOR_SOME, ALIVE_FOR_NONE, NOT_JUDGED = range(4)
 """The combined verdict of all the observers that judged a generation."""
@@ -203,8 +203,11 @@ def _members(
     affected = _affected_generations(state, problems)
     generations = [id_of(node) for node in state.nodes]
     with_problems = {generation for generation, _ in affected}
-    notable = [each for each in generations if each in with_problems or _is_notable(stretches[each])]
-    drawn = sorted({*notable[:MAX_ROWS], *generations[: max(0, MAX_ROWS - len(notable))]})
+    notable = [subject for subject in generations if subject in with_problems or _is_notable(stretches[subject])]
+    # Notable generations get rows first, and the spare rows go to those at the top of the list.
+    spare_rows = max(0, MAX_ROWS - len(notable))
+    drawn = sorted({*notable[:MAX_ROWS], *generations[:spare_rows]})
+
     edges = [clock.place(samples.start + number * samples.width) for number in range(len(samples) + 1)]
     segments = []
     for row, generation in enumerate(drawn):
@@ -214,7 +217,8 @@ def _members(
     marks = []
     for generation, problem in affected:
         if generation in drawn:
-            since, until = clock.place(problem.since), clock.place(problem.until or state.time)
+            since = clock.place(problem.since)
+            until = clock.place(problem.until or state.time)
             marks.append((drawn.index(generation), since, until, problem.kind, when(problem, clock)))
     return MembersChart(
         rows=[names.number(generation) for generation in drawn],
@@ -232,24 +236,35 @@ def _stretches(samples: Bins[Sample]) -> defaultdict[ChitchatId, list[Stretch]]:
     for number, sample in enumerate(samples.all()):
         latest = sample or latest  # without messages, no observer changed its verdict
         for subject, liveness in latest.subjects.items():
-            alive, judged = liveness.alive, liveness.judged
-            verdict = ALIVE_FOR_SOME
-            if alive in (0, judged):
-                verdict = NOT_JUDGED if not judged else ALIVE_FOR_ALL if alive else ALIVE_FOR_NONE
-            parts = stretches[subject]
-            before = parts[-1] if parts else None
-            if before and (before.end, before.verdict) == (number, verdict):
-                alive, judged = min(before.alive, alive), max(before.judged, judged)
-                parts[-1] = Stretch(before.first, number + 1, verdict, alive, judged)
-            else:
-                parts.append(Stretch(number, number + 1, verdict, alive, judged))
+            verdict = _verdict(liveness)
+            history = stretches[subject]
+            stretch = Stretch(number, number + 1, verdict, liveness.alive, liveness.judged)
+            if history and history[-1].end == number and history[-1].verdict == verdict:
+                previous = history.pop()
+                stretch = stretch._replace(
+                    first=previous.first,
+                    alive=min(previous.alive, stretch.alive),
+                    judged=max(previous.judged, stretch.judged),
+                )
+            history.append(stretch)
     return stretches
 
 
+def _verdict(liveness: SubjectLiveness) -> int:
+    if liveness.judged == 0:
+        return NOT_JUDGED
+    if liveness.alive == 0:
+        return ALIVE_FOR_NONE
+    if liveness.alive == liveness.judged:
+        return ALIVE_FOR_ALL
+    return ALIVE_FOR_SOME
+
+
 def _is_notable(stretches: list[Stretch]) -> bool:
-    """Return False in the usual case: once all observers consider the generation alive, this stays so until the end."""
-    verdicts = [part.verdict for part in stretches if part.verdict != NOT_JUDGED]
-    return ALIVE_FOR_ALL not in verdicts or verdicts[-1] != ALIVE_FOR_ALL or verdicts.count(ALIVE_FOR_ALL) > 1
+    """Return False for a healthy generation: one that becomes alive for all observers, and stays so until the end."""
+    verdicts = [stretch.verdict for stretch in stretches if stretch.verdict != NOT_JUDGED]
+    is_healthy = verdicts.count(ALIVE_FOR_ALL) == 1 and verdicts[-1] == ALIVE_FOR_ALL
+    return not is_healthy
 
 
 def _affected_generations(state: ClusterState, problems: list[Problem]) -> list[tuple[ChitchatId, Problem]]:
@@ -263,10 +278,14 @@ def _affected_generations(state: ClusterState, problems: list[Problem]) -> list[
         generations[node.node_id].append(node)
     affected = []
     for problem in problems:
+        end = problem.until or state.time
         for node_id in problem.affected:
-            known = generations.get(node_id, [])
-            begun = [node for node in known if node.first_seen <= (problem.until or state.time)]
-            affected += [(id_of(node), problem) for node in (begun[-1:] or known[:1])]
+            known = generations.get(node_id)
+            if not known:
+                continue
+            started = [node for node in known if node.first_seen <= end]
+            chosen = started[-1] if started else known[0]
+            affected.append((id_of(chosen), problem))
     return affected
 
 
@@ -277,16 +296,17 @@ def _phi(liveness: Liveness, names: Names, clock: Clock) -> PhiChart:
     samples = [sample or Sample() for sample in liveness.samples.all()]
     subjects = sorted({subject for sample in samples for subject in sample.subjects})[:MAX_SIDE]
     not_judged = SubjectLiveness()
-    worst = {
-        names.number(subject): _tenths(sample.subjects.get(subject, not_judged).phi for sample in samples)
-        for subject in subjects
-    }
+    worst = {}
+    for subject in subjects:
+        curve = _tenths(sample.subjects.get(subject, not_judged).phi for sample in samples)
+        worst[names.number(subject)] = curve
     pairs = []
     for observer, kept in liveness.pairs.items():
         for subject in kept:
             phis = _tenths(sample.phi_of.get((observer, subject)) for sample in samples)
             pairs.append((names.number(observer), names.number(subject), phis))
-    return PhiChart(_axis(liveness.samples, clock), liveness.notable * 2, worst, pairs, liveness.all_kept)
+    threshold = liveness.notable * 2
+    return PhiChart(_axis(liveness.samples, clock), threshold, worst, pairs, liveness.all_kept)
 
 
 def _tenths(phis: Iterable[float | None]) -> list[int | None]:
@@ -297,11 +317,11 @@ def _tenths(phis: Iterable[float | None]) -> list[int | None]:
 
 
 def _matrix(views: Views, names: Names) -> MatrixChart:
-    behind = {
-        (id_of(observer), subject): views.lacks(replica)
-        for subject, replicas in views.of.items()
-        for observer, replica in replicas
-    }
+    behind = {}
+    for subject, replicas in views.of.items():
+        for observer_state, replica in replicas:
+            behind[id_of(observer_state), subject] = views.lacks(replica)
+    # If the matrix is too large, keep the nodes that are involved in the most lag, on either side.
     totals: Counter[ChitchatId] = Counter()
     for (observer, subject), versions in behind.items():
         totals[subject] += versions
@@ -319,9 +339,10 @@ def _matrix(views: Views, names: Names) -> MatrixChart:
 _Name = TypeVar("_Name", ChitchatId, str)
 
 
-def _largest(names: Iterable[_Name], totals: Mapping[_Name, int], most: int) -> list[_Name]:
-    """Return up to ``most`` names, in alphabetical order: those with the largest numbers in ``totals``."""
-    return sorted(sorted(names, key=lambda name: -totals[name])[:most])
+def _largest(names: Iterable[_Name], totals: Mapping[_Name, int], limit: int) -> list[_Name]:
+    """Return the ``limit`` names with the largest ``totals``, in alphabetical order."""
+    largest_first = sorted(names, key=lambda name: -totals[name])
+    return sorted(largest_first[:limit])
 
 
 # --- propagation ---
@@ -329,8 +350,9 @@ def _largest(names: Iterable[_Name], totals: Mapping[_Name, int], most: int) -> 
 
 def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> SpreadingChart:
     def urgency(step: Step) -> tuple[int, int]:
-        lacking = sum(rung.time is None and rung.observer in names.current for rung in step.rungs)
-        return -lacking, -_taken(step)
+        """Sort by how many current nodes are still missing the version, and then by how slowly it spread."""
+        missing = sum(rung.time is None and rung.observer in names.current for rung in step.rungs)
+        return -missing, -_longest_delay(step)
 
     ladders: list[LadderChart] = []
     rungs = 0
@@ -343,23 +365,21 @@ def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> Sprea
     return SpreadingChart(list(EDGES), spreading.counts, ladders, len(ordered) - len(ladders))
 
 
-def _taken(step: Step) -> int:
+def _longest_delay(step: Step) -> int:
     """Return how many nanoseconds the version in ``step`` took to reach the last observer that has received it."""
     return max((rung.time - step.owner_time for rung in step.rungs if rung.time is not None), default=0)
 
 
 def _ladder(step: Step, names: Names) -> LadderChart:
-    lacking = [(names.number(rung.observer), WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None]
-    result = f"{len(lacking)} behind" if lacking else f"{_taken(step) / 1e9:.2f} s"
-    return LadderChart(
-        title=f"{names.label(step.subject)}: {short(step.key)}, version {step.version}, {result}",
-        there=[
-            (names.number(rung.observer), (rung.time - step.owner_time) // 10**6)
-            for rung in step.rungs
-            if rung.time is not None
-        ],
-        lacking=lacking,
-    )
+    missing = [(names.number(rung.observer), WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None]
+    result = f"{len(missing)} behind" if missing else f"{_longest_delay(step) / 1e9:.2f} s"
+    title = f"{names.label(step.subject)}: {short(step.key)}, version {step.version}, {result}"
+    received = []
+    for rung in step.rungs:
+        if rung.time is not None:
+            milliseconds = (rung.time - step.owner_time) // 10**6
+            received.append((names.number(rung.observer), milliseconds))
+    return LadderChart(title, there=received, lacking=missing)
 
 
 # --- traffic ---
@@ -374,7 +394,8 @@ def _traffic(collected: Collected, names: Names, clock: Clock) -> TrafficChart:
     by_sender: Counter[str] = Counter()
     by_receiver: Counter[str] = Counter()
     for (node_id, address), count in collected.unanswered.items():
-        sender, receiver = "?" if node_id is None else short(node_id), names.at(address)
+        sender = "?" if node_id is None else short(node_id)
+        receiver = names.at(address)
         unanswered[sender, receiver] += count
         by_sender[sender] += count
         by_receiver[receiver] += count

@@ -15,8 +15,8 @@ from scapy_chitchat.report.traffic import Traffic, figures_of
 MAX_CLUSTERS = 8
 """The maximum number of clusters that get statistics. The page only lists the names of the others."""
 
-_MAX_LEFT_OUT = 256
-_MAX_COUNTED = 100_000
+_MAX_LEFT_OUT = 256  # names of those other clusters
+_MAX_COUNTED = 100_000  # distinct keys in each counter of ``Collected``
 
 
 class Collected:
@@ -81,11 +81,14 @@ class Collector:
             if collected is not None:
                 collected.liveness.look(time, glances)
                 width = max(width, collected.liveness.samples.width)
-        self._next_look = time + width - (time - self._start) % width
+        self._next_look = time + width - (time - self._start) % width  # the start of the next bin
 
     def event(self, event: Event) -> None:
         """Add an event of the engine to the figures of its cluster."""
-        if event.cluster_id is None or (collected := self._collected(event.cluster_id)) is None:
+        if event.cluster_id is None:
+            return
+        collected = self._collected(event.cluster_id)
+        if collected is None:
             return
         if event.event in ("changed", "deleted"):
             collected.spreading.changed(event)

@@ -41,9 +41,13 @@ class SubjectLiveness:
         if phi is not None and (self.phi is None or phi > self.phi):
             self.phi = phi
 
+    def alive_fraction(self) -> float:
+        """Return the fraction of verdicts that are "alive". Without any, return infinity, so it is never the worst."""
+        return self.alive / self.judged if self.judged else math.inf
+
     def worse(self, other: SubjectLiveness) -> SubjectLiveness:
-        """Combine the worse parts of two verdicts: the smaller share of observers for "alive", and the larger phi."""
-        worst = min(other, self, key=lambda verdict: verdict.alive / verdict.judged if verdict.judged else math.inf)
+        """Combine the worst of two samples: the smaller fraction of "alive" verdicts, and the larger phi."""
+        worst = min(other, self, key=SubjectLiveness.alive_fraction)
         phis = [phi for phi in (self.phi, other.phi) if phi is not None]
         return SubjectLiveness(worst.alive, worst.judged, max(phis, default=None))
 
@@ -78,31 +82,36 @@ class Liveness:
         self.kept = 0
         """The number of these pairs."""
         self.all_kept = True
+        """True while the cluster is small enough for every pair to have a curve."""
         self._generations: dict[tuple[str, int], ChitchatId] = {}
         """By node_id and generation_id."""
 
     def look(self, time: int, glances: list[Glance]) -> None:
         """Add a sample at ``time``, in nanoseconds since 1970. Each glance has one observer's verdicts and phis."""
         if self.all_kept and sum(len(glance.judged) for glance in glances) > MAX_PAIRS:
-            self.all_kept = False
-            kept = [(observer, subject) for observer, subjects in self.pairs.items() for subject in subjects]
-            self.pairs, self.kept = {}, 0
-            for observer, subject in kept[:: 1 + len(kept) // _MAX_SAMPLED]:  # leaves room for a large phi
-                self._keep_pair(observer, subject, self.notable)
+            self._thin_out_pairs()
         sample = Sample()
         for number, glance in enumerate(glances):
             self._add_glance(sample, glance, number)
         self.samples.at(time).merge(sample)
 
-    def _add_glance(self, sample: Sample, glance: Glance, observer_index: int) -> None:
-        """Add the verdicts of one observer to a sample. ``observer_index``: 0 for the first observer of the sample.
+    def _thin_out_pairs(self) -> None:
+        """Switch to the rules for a large cluster. Keep an even spread of the pairs, leaving room for notable ones."""
+        self.all_kept = False
+        pairs = [(observer, subject) for observer, subjects in self.pairs.items() for subject in subjects]
+        self.pairs = {}
+        self.kept = 0
+        stride = 1 + len(pairs) // _MAX_SAMPLED
+        for observer, subject in pairs[::stride]:
+            self._keep_pair(observer, subject, self.notable)  # not above ``notable``, so it counts as ordinary
 
-        In a large cluster, an observer's small phi is kept for one subject only, which depends on this index.
-        """
+    def _add_glance(self, sample: Sample, glance: Glance, observer_index: int) -> None:
+        """Add one observer's verdicts to a sample. ``observer_index`` is its position among the observers."""
         observer, judged = glance
         kept = self.pairs.get(observer, {})
+        # Local variables, because the loop below runs for every pair in the cluster.
         subjects, notable, all_kept = sample.subjects, self.notable, self.all_kept
-        chosen = observer_index % len(judged) if judged else 0  # each observer has another example of a small phi
+        example = observer_index % len(judged) if judged else 0  # a different subject for each observer
         for position, (subject, alive, phi) in enumerate(judged):
             liveness = subjects.get(subject)
             if liveness is None:
@@ -111,22 +120,22 @@ class Liveness:
             if alive is None:
                 continue
             liveness.judged += 1
-            liveness.alive += alive
+            if alive:
+                liveness.alive += 1
             if phi is None:
                 continue
             liveness.add_phi(phi)
-            if subject in kept or (
-                (all_kept or phi > notable or position == chosen) and self._keep_pair(observer, subject, phi)
-            ):
+            has_curve = subject in kept
+            deserves_curve = all_kept or phi > notable or position == example
+            if deserves_curve and not has_curve:
+                has_curve = self._keep_pair(observer, subject, phi)
+            if has_curve:
                 sample.phi_of[observer, subject] = phi
 
     def _keep_pair(self, observer: ChitchatId, subject: ChitchatId, phi: float) -> bool:
-        """Add a pair to those whose phi the report shows over time. Return False if there are too many pairs already.
-
-        In a large cluster, some places are reserved for pairs with a large ``phi``.
-        """
-        most = MAX_PAIRS if self.all_kept or phi > self.notable else _MAX_SAMPLED
-        if self.kept >= most:
+        """Give a pair a phi curve. Return False if there is no room for a pair with this ``phi``."""
+        limit = MAX_PAIRS if self.all_kept or phi > self.notable else _MAX_SAMPLED
+        if self.kept >= limit:
             return False
         self.pairs.setdefault(observer, {})[subject] = None
         self.kept += 1
@@ -142,5 +151,9 @@ class Liveness:
             return
         sample = self.samples.at(time)
         sample.subjects.setdefault(generation, SubjectLiveness()).add_phi(phi)
-        if generation in self.pairs.get(observer, ()) or self._keep_pair(observer, generation, phi):
-            sample.phi_of[observer, generation] = max(phi, sample.phi_of.get((observer, generation), 0.0))
+        has_curve = generation in self.pairs.get(observer, ())
+        if not has_curve:
+            has_curve = self._keep_pair(observer, generation, phi)
+        if has_curve:
+            pair = observer, generation
+            sample.phi_of[pair] = max(phi, sample.phi_of.get(pair, 0.0))

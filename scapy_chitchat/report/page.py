@@ -133,8 +133,9 @@ def _empty_charts(cluster_charts: Charts) -> set[str]:
 
 def _unknown(state: ClusterState) -> str:
     replicas = [replica for observer in state.observers for replica in observer.replicas]
-    lacking = sum(bool(replica.unknown_versions) for replica in replicas)
-    return f"{lacking:,} of {counted(len(replicas), 'replica')} may have keys or values that the capture does not show"
+    incomplete = sum(bool(replica.unknown_versions) for replica in replicas)
+    total = counted(len(replicas), "replica")
+    return f"{incomplete:,} of {total} may have keys or values that the capture does not show"
 
 
 def embedded(value: object) -> Markup:

@@ -68,10 +68,10 @@ class Names:
         """Return the number by which the charts refer to a generation. A new generation gets the next number."""
         if generation not in self._numbers:
             self._numbers[generation] = len(self.labels)
-            started = (
-                f" ({start_text(generation.generation_id)})" if self._generation_counts[generation.node_id] > 1 else ""
-            )
-            self.labels.append(f"{short(generation.node_id)}{started}")
+            label = short(generation.node_id)
+            if self._generation_counts[generation.node_id] > 1:
+                label += f" ({start_text(generation.generation_id)})"
+            self.labels.append(label)
         return self._numbers[generation]
 
     def label(self, generation: ChitchatId) -> str:
@@ -79,8 +79,8 @@ class Names:
         return self.labels[self.number(generation)]
 
     def short_labels(self) -> dict[str, str]:
-        """Return short names of generations, by full name, for narrow charts. Those of one node are numbered by age."""
-        generations = sorted(self._numbers, key=lambda each: each.generation_id)
+        """Return a short label for each full one, for narrow charts. A node's generations are numbered by age."""
+        generations = sorted(self._numbers, key=lambda generation: generation.generation_id)
         node_ids = short_names({short(generation.node_id) for generation in generations}, SHORT_NAME)
         count: Counter[str] = Counter()
         labels = {}
@@ -177,7 +177,8 @@ def finding_rows(findings: dict[str, FindingCount], names: Names | None) -> list
             if CODES[code].severity == severity:
                 receivers = [names.at(to) if names else short(to) for to, _ in count.receivers.most_common(3)]
                 more = f" and {len(count.receivers) - 3} more" if len(count.receivers) > 3 else ""
-                messages, frame = f"{count.messages:,}", f"{count.first_frame:,}"
+                messages = f"{count.messages:,}"
+                frame = f"{count.first_frame:,}"
                 rows.append([severity, code, CODES[code].text, messages, ", ".join(receivers) + more, frame])
     return rows
 
@@ -192,13 +193,14 @@ def digest_text(traffic: Traffic) -> str:
         size = f" Its largest Syn is {largest.size:,} bytes." if largest.size else ""
         return f"The capture does not show the size of a digest entry.{size}"
     entry_size = largest.size / largest.entries
-    most_nodes = int(DIGEST_PANICS_ABOVE / entry_size)
-    is_rough = largest.protocol_version and largest.size < _SMALL_DIGEST
+    max_nodes = int(DIGEST_PANICS_ABOVE / entry_size)
+    is_compressed = largest.protocol_version > 0
+    is_rough = is_compressed and largest.size < _SMALL_DIGEST
     rough = " This is a rough estimate: small digests compress differently." if is_rough else ""
     return (
         f"The largest Syn is {largest.size:,} bytes and has {counted(largest.entries, 'entry', 'entries')}, "
         f"{entry_size:.0f} bytes each. "
-        f"Nodes can panic above {DIGEST_PANICS_ABOVE:,} bytes, which is about {most_nodes:,} nodes.{rough}"
+        f"Nodes can panic above {DIGEST_PANICS_ABOVE:,} bytes, which is about {max_nodes:,} nodes.{rough}"
     )
 
 

@@ -101,9 +101,12 @@ class Traffic:
             count = self.findings.setdefault(code, FindingCount(message.frame))
             count.messages += 1
             count_bounded(count.receivers, message.destination, _MAX_RECEIVERS)
-        if figures.type == "Syn" and size > (largest := self.digests.at(time)).size:
-            largest.size, largest.entries = size, figures.digest_entries
-            largest.protocol_version = figures.protocol_version
+        if figures.type == "Syn":
+            largest = self.digests.at(time)
+            if size > largest.size:
+                largest.size = size
+                largest.entries = figures.digest_entries
+                largest.protocol_version = figures.protocol_version
         for key, key_size in figures.key_sizes:
             prefix = key_prefix(key)
             if prefix not in self.prefixes:
