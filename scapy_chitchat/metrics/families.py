@@ -41,10 +41,12 @@ Key = TypeVar("Key", bound=tuple[str, ...])
 """The values of a metric's labels."""
 
 _REFUSALS = [(name,) for name, code in CODES.items() if code.severity == "error" and name not in ONLY_CRAFTED]
+"""The label values of ``chitchat_refused_total`` that are exported even while they are 0."""
 _SEVERITIES = ("problem", "warning")
 """The severities that are counted. Notes are not."""
 
-_ASKING = (MessageType.Syn.name, MessageType.SynAck.name)
+_REQUEST_TYPES = (MessageType.Syn.name, MessageType.SynAck.name)
+"""The message types that expect an answer."""
 
 
 def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_node: bool = False) -> list[Family]:
@@ -55,18 +57,12 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
     """
     label_of = tally.labels.of
     clusters = [(label_of(cluster.cluster_id), cluster) for cluster in tally.cluster.figures(now)]
-    problems = [
-        (label_of(problem.cluster_id or ""), problem)
-        for problem in tally.diagnosis.problems(now, with_dropped=False)
-        if problem.until is None and problem.severity in _SEVERITIES
-    ]
-    problem_counts = Counter((cluster, problem.kind, problem.severity) for cluster, problem in problems)
-    possible_problems = product((cluster for cluster, _ in clusters), KINDS, _SEVERITIES)
+    problems = [(label_of(problem.cluster_id or ""), problem) for problem in _current_problems(tally, now)]
     result = [
         *_traffic(tally, counters, dropped),
         *_event_counters(tally),
         *_cluster_gauges(clusters, now),
-        _family("chitchat_problems", _from_zero(possible_problems, problem_counts)),
+        _problem_gauge(clusters, problems),
         *_captured([(label_of(part.cluster_id), part) for part in tally.cluster.coverage()]),
         _family("chitchat_digest_limit_bytes", {(): MAX_DATAGRAM}),
         _family("chitchat_clusters", {(): len(clusters)}),
@@ -74,7 +70,9 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
         _family("chitchat_begun_anew_total", {(): tally.begun_anew}),
         _family("chitchat_exporter_info", {(__version__,): 1}),
     ]
-    return [*result, *_per_node(clusters, problems)] if per_node else result
+    if per_node:
+        result += _per_node(clusters, problems)
+    return result
 
 
 class _ReadyMetrics(Collector):
@@ -92,11 +90,12 @@ def written(given: list[Family], accept: str = "") -> tuple[str, bytes]:
 
     ``accept``: the Accept header of the request, which selects one of the formats that Prometheus reads.
     """
-    # asked for OpenMetrics 2, prometheus_client writes version 1 and says that it is 2
-    write, content = choose_encoder(re.sub(r'version=[" ]*2[^,;]*', "version=1.0.0", accept))
+    # If asked for OpenMetrics 2, prometheus_client writes version 1 but labels it as 2. So ask for version 1.
+    accept = re.sub(r'version=[" ]*2[^,;]*', "version=1.0.0", accept)
+    encode, content_type = choose_encoder(accept)
     registry = CollectorRegistry(auto_describe=False)
     registry.register(_ReadyMetrics(given))
-    return content, write(registry)
+    return content_type, encode(registry)
 
 
 def _family(name: str, values: Mapping[Key, float]) -> Family:
@@ -133,30 +132,46 @@ def _traffic(tally: Tally, counters: Counters, dropped: int) -> Iterator[Family]
         "oversized": counters.oversized,
     }
     yield _family("chitchat_lost_total", {(reason,): count for reason, count in lost.items()})
-    passed = {("no-message",): counters.other, ("doubled",): counters.duplicates + tally.copies}
-    yield _family("chitchat_passed_over_total", passed)
+    skipped = {("no-message",): counters.other, ("doubled",): counters.duplicates + tally.copies}
+    yield _family("chitchat_passed_over_total", skipped)
 
 
 def _event_counters(tally: Tally) -> Iterator[Family]:
     clusters = tally.labels.all()
     for name in EVENT_METRICS.values():
         yield _family(name, {(cluster,): tally.events[name, cluster] for cluster in clusters})
-    yield _family("chitchat_unanswered_total", _from_zero(product(clusters, _ASKING), tally.unanswered))
+    yield _family("chitchat_unanswered_total", _from_zero(product(clusters, _REQUEST_TYPES), tally.unanswered))
     yield _family("chitchat_troubles_total", _from_zero(product(clusters, TROUBLES), tally.troubles))
-    name = "chitchat_propagation_seconds"
-    histogram = HistogramMetricFamily(name, TABLE[name].meaning, labels=TABLE[name].labels)
-    for cluster in clusters:
+    yield _propagation_histogram(tally)
+
+
+def _propagation_histogram(tally: Tally) -> Family:
+    metric = TABLE["chitchat_propagation_seconds"]
+    histogram = HistogramMetricFamily(metric.name, metric.meaning, labels=metric.labels)
+    bounds = [*map(str, BUCKETS), "+Inf"]
+    for cluster in tally.labels.all():
         durations = tally.propagation.get(cluster, DurationHistogram())
-        bounds = [*map(str, BUCKETS), "+Inf"]
-        histogram.add_metric([cluster], list(zip(bounds, accumulate(durations.counts), strict=True)), durations.sum)
-    yield histogram
+        buckets = list(zip(bounds, accumulate(durations.counts), strict=True))  # Prometheus buckets are cumulative
+        histogram.add_metric([cluster], buckets, durations.sum)
+    return histogram
 
 
 # --- gauges ---
 
 
+def _current_problems(tally: Tally, now: int) -> list[Problem]:
+    problems = tally.diagnosis.problems(now, with_dropped=False)
+    return [problem for problem in problems if problem.until is None and problem.severity in _SEVERITIES]
+
+
+def _problem_gauge(clusters: list[tuple[str, ClusterFigures]], problems: list[tuple[str, Problem]]) -> Family:
+    labels = [cluster for cluster, _ in clusters]
+    counts = Counter((cluster, problem.kind, problem.severity) for cluster, problem in problems)
+    return _family("chitchat_problems", _from_zero(product(labels, KINDS, _SEVERITIES), counts))
+
+
 def _captured(coverage: list[tuple[str, Coverage]]) -> Iterator[Family]:
-    """Yield gauges by cluster: how many nodes have captured traffic, and the captured share of messages to them."""
+    """Yield two gauges per cluster: how many nodes are captured, and the fraction of their traffic that we see."""
     nodes: Counter[str] = Counter()
     shares: dict[str, float] = {}
     for cluster, covered in coverage:
@@ -182,31 +197,43 @@ def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]], now: int) -> Ite
     the largest phi, show the worst value among them.
     """
     by_label: defaultdict[str, list[ClusterFigures]] = defaultdict(list)
+    states: Counter[tuple[str, str]] = Counter()
     for name, cluster in clusters:
         by_label[name].append(cluster)
-    nodes = {name: [node for cluster in sharing for node in cluster.nodes] for name, sharing in by_label.items()}
-    states = Counter(
-        (name, state_of(node, now, round(cluster.interval * SECOND)))
-        for name, cluster in clusters
-        for node in cluster.nodes
-    )
-    yield _family("chitchat_members", _from_zero(product(nodes, ("alive", "dead", "unknown")), states))
+        interval = round(cluster.interval * SECOND)
+        for node in cluster.nodes:
+            states[name, state_of(node, now, interval)] += 1
+    yield _family("chitchat_members", _from_zero(product(by_label, ("alive", "dead", "unknown")), states))
     for metric, value_of in _CLUSTER_GAUGES.items():
-        yield _by_cluster(metric, {name: value_of(sharing, nodes[name]) for name, sharing in by_label.items()})
+        yield _by_cluster(metric, {name: value_of(group) for name, group in by_label.items()})
 
 
-_CLUSTER_GAUGES: dict[str, Callable[[list[ClusterFigures], list[NodeFigures]], float | None]] = {
-    "chitchat_observers": lambda clusters, nodes: sum(cluster.observers for cluster in clusters),
-    "chitchat_digest_bytes": lambda clusters, nodes: max(cluster.digest_bytes for cluster in clusters),
-    "chitchat_versions_behind": lambda clusters, nodes: sum(node.behind_in_all for node in nodes),
-    "chitchat_versions_behind_max": lambda clusters, nodes: max((node.behind for node in nodes), default=0),
-    "chitchat_phi_max": lambda clusters, nodes: max((node.phi for node in nodes if node.phi is not None), default=None),
-    "chitchat_gossip_interval_seconds": lambda clusters, nodes: max(cluster.interval for cluster in clusters) or None,
-    "chitchat_predicted_ratio": lambda clusters, nodes: min(
-        (cluster.predicted for cluster in clusters if cluster.predicted is not None), default=None
-    ),
+def _nodes(clusters: list[ClusterFigures]) -> list[NodeFigures]:
+    return [node for cluster in clusters for node in cluster.nodes]
+
+
+def _max_phi(clusters: list[ClusterFigures]) -> float | None:
+    return max((node.phi for node in _nodes(clusters) if node.phi is not None), default=None)
+
+
+def _max_interval(clusters: list[ClusterFigures]) -> float | None:
+    return max(cluster.interval for cluster in clusters) or None  # 0 means that it hasn't been measured yet
+
+
+def _min_predicted(clusters: list[ClusterFigures]) -> float | None:
+    return min((cluster.predicted for cluster in clusters if cluster.predicted is not None), default=None)
+
+
+_CLUSTER_GAUGES: dict[str, Callable[[list[ClusterFigures]], float | None]] = {
+    "chitchat_observers": lambda clusters: sum(cluster.observers for cluster in clusters),
+    "chitchat_digest_bytes": lambda clusters: max(cluster.digest_bytes for cluster in clusters),
+    "chitchat_versions_behind": lambda clusters: sum(node.behind_in_all for node in _nodes(clusters)),
+    "chitchat_versions_behind_max": lambda clusters: max((node.behind for node in _nodes(clusters)), default=0),
+    "chitchat_phi_max": _max_phi,
+    "chitchat_gossip_interval_seconds": _max_interval,
+    "chitchat_predicted_ratio": _min_predicted,
 }
-"""How to calculate the other gauges of a label from its clusters, and from all their members."""
+"""How to calculate each gauge from the clusters that share a label. None leaves the series out."""
 
 
 def _by_cluster(name: str, values: Mapping[str, float | None]) -> Family:
@@ -220,22 +247,28 @@ def _per_node(clusters: list[tuple[str, ClusterFigures]], problems: list[tuple[s
     Each cluster and each problem is paired with its cluster label.
     """
     nodes: dict[tuple[str, str], NodeFigures] = {}
-    count = 0
+    total = 0
     for cluster, figures in clusters:
         for node in figures.nodes:
-            count += 1
+            total += 1
             if len(nodes) < MOST_NODES:
                 nodes.setdefault((cluster, label(node.node_id)), node)
-    verdicts = {
-        (*key, verdict): observers
-        for key, node in nodes.items()
-        for verdict, observers in (("alive", node.alive), ("dead", node.dead))
-    }
-    troubled = Counter((cluster, label(name), problem.kind) for cluster, problem in problems for name in problem.nodes)
+
+    problem_counts: Counter[tuple[str, str, str]] = Counter()
+    for cluster, problem in problems:
+        for node_label in map(label, problem.nodes):
+            if (cluster, node_label) in nodes:
+                problem_counts[cluster, node_label, problem.kind] += 1
+
+    verdicts = {}
+    for (cluster, node_label), node in nodes.items():
+        verdicts[cluster, node_label, "alive"] = node.alive
+        verdicts[cluster, node_label, "dead"] = node.dead
+
     return [
-        _family("chitchat_node_problems", {key: count for key, count in troubled.items() if key[:2] in nodes}),
+        _family("chitchat_node_problems", problem_counts),
         _family("chitchat_node_observers", verdicts),
         _family("chitchat_node_versions_behind", {key: node.behind for key, node in nodes.items()}),
         _family("chitchat_node_phi", {key: node.phi for key, node in nodes.items() if node.phi is not None}),
-        _family("chitchat_nodes_left_out", {(): count - len(nodes)}),
+        _family("chitchat_nodes_left_out", {(): total - len(nodes)}),
     ]

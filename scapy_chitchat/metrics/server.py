@@ -136,7 +136,9 @@ class Server(socketserver.ThreadingMixIn, HTTPServer):
     def url(self) -> str:
         """Return the URL of the metrics."""
         host = str(self.server_address[0])
-        return f"http://{f'[{host}]' if ':' in host else host}:{self.server_port}{PATH}"
+        if ":" in host:
+            host = f"[{host}]"
+        return f"http://{host}:{self.server_port}{PATH}"
 
     def start(self) -> None:
         """Start a thread that accepts requests."""

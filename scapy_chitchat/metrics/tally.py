@@ -35,7 +35,10 @@ EVENT_METRICS = {
 """The events that have a metric of their own."""
 
 HOUR = 3600 * 10**9
-"""The time in nanoseconds after which a generation that no message names any more is forgotten."""
+"""A generation is forgotten when no message has mentioned it for this many nanoseconds."""
+
+_FORGET_EVERY = HOUR // 60
+"""How often to look for such generations."""
 
 _MESSAGES_BETWEEN_CHECKS = 1000
 """Check the engine's size once per this many messages."""
@@ -72,10 +75,12 @@ class ClusterLabels:
 
     def of(self, cluster_id: str) -> str:
         """Return the label of a cluster. If there are too many clusters, a new one gets the shared label."""
-        if (known := self.known.get(cluster_id)) is not None:
+        known = self.known.get(cluster_id)
+        if known is not None:
             return known
         new = label(cluster_id)
-        if len(self.known) >= MOST_CLUSTERS or new in self.known.values() or new == OTHER:
+        is_taken = new == OTHER or new in self.known.values()  # two long cluster_ids can truncate to the same label
+        if is_taken or len(self.known) >= MOST_CLUSTERS:
             self.overflowed = True
             return OTHER
         self.known[cluster_id] = new
@@ -83,7 +88,10 @@ class ClusterLabels:
 
     def all(self) -> list[str]:
         """Return all cluster labels in use, the shared one included."""
-        return [*self.known.values(), *([OTHER] if self.overflowed else [])]
+        labels = list(self.known.values())
+        if self.overflowed:
+            labels.append(OTHER)
+        return labels
 
 
 @dataclass(slots=True)
@@ -127,7 +135,7 @@ class Tally:
         """Gets the engine after each message, to tell it what a probe has learned."""
         self._last: CapturedMessage | None = None
         self._until_check = _MESSAGES_BETWEEN_CHECKS
-        self._forgot = 0
+        self._last_forget_time = 0
 
     def _start_engine(self) -> None:
         self.cluster = Cluster()
@@ -144,10 +152,12 @@ class Tally:
 
     def take(self, message: CapturedMessage) -> None:
         """Pass a message to the engine, and count the message and the events that follow from it."""
-        cluster, refused = self.cluster, self.cluster.refused
+        refused_before = self.cluster.refused
         for event in self._feed.take(message):
             self._count_event(event)
-        kind = type_of(message.data) if cluster.refused == refused else None  # message.error would decode it all
+        # Let the engine's counter tell us whether the message is valid. Asking message.error would decode all of it.
+        is_valid = self.cluster.refused == refused_before
+        kind = type_of(message.data) if is_valid else None
         traffic = self.traffic[UNREADABLE if kind is None else kind.name]
         traffic.messages += 1
         traffic.bytes += message.wire_length
@@ -159,9 +169,11 @@ class Tally:
             self._limit_memory()
 
     def _count_event(self, event: Event) -> None:
-        kind, cluster = event.event, self.labels.of(event.cluster_id or "")
-        if (name := EVENT_METRICS.get(kind)) is not None:
-            self.events[name, cluster] += event.count if isinstance(event.count, int) else 1
+        kind = event.event
+        cluster = self.labels.of(event.cluster_id or "")
+        if kind in EVENT_METRICS:
+            count = event.count if isinstance(event.count, int) else 1  # a not-captured event can cover many messages
+            self.events[EVENT_METRICS[kind], cluster] += count
         elif kind == "propagated" and isinstance(event.seconds, float):
             histogram = self.propagation.setdefault(cluster, DurationHistogram())
             histogram.counts[bisect_left(BUCKETS, event.seconds)] += 1
@@ -175,8 +187,8 @@ class Tally:
         """Forget generations that haven't been mentioned for an hour. If too much remains, start a new engine."""
         self._until_check = _MESSAGES_BETWEEN_CHECKS
         last = self.last
-        if last - self._forgot > HOUR // 60:
-            self._forgot = last
+        if last - self._last_forget_time > _FORGET_EVERY:
+            self._last_forget_time = last
             self._feed.forget(last - HOUR)
         if self.cluster.known() > MOST_KNOWN or self.cluster.held() > MOST_HELD:
             self._start_engine()
