@@ -64,7 +64,10 @@ class WatchApp(App[None]):
         ``zone``: "start" shows times as seconds from the first message, "utc" and "local" as dates.
         """
         super().__init__()
-        self.watcher, self.zone, self.source, self.live = watcher, zone, source, live
+        self.watcher = watcher
+        self.zone = zone
+        self.source = source
+        self.live = live
         self.event_rows = EventRows()
         self.snapshot = Snapshot()
         self.cluster_id: str | None = None

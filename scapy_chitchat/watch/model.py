@@ -30,11 +30,11 @@ _Item = TypeVar("_Item")
 
 
 class RingBuffer(Generic[_Item]):
-    """Keeps the latest items, within limits for their bytes and their number."""
+    """Keeps the most recent items, up to a total size and a maximum count."""
 
-    def __init__(self, most_bytes: int, most_items: float = inf) -> None:
-        self._most_bytes = most_bytes
-        self._most_items = most_items
+    def __init__(self, max_bytes: int, max_items: float = inf) -> None:
+        self._max_bytes = max_bytes
+        self._max_items = max_items
         self._items: deque[_Item] = deque()
         self._sizes: deque[int] = deque()
         self._bytes = 0
@@ -44,7 +44,7 @@ class RingBuffer(Generic[_Item]):
         self._items.append(item)
         self._sizes.append(size)
         self._bytes += size
-        while self._bytes > self._most_bytes or len(self._items) > self._most_items:
+        while self._bytes > self._max_bytes or len(self._items) > self._max_items:
             self._items.popleft()
             self._bytes -= self._sizes.popleft()
 
@@ -111,7 +111,7 @@ class WatchModel:
             states=tuple(cluster.states(states_at)),
             problems=tuple(self._diagnosis.problems(now)),
             lacking={coverage.cluster_id: coverage.text for coverage in cluster.coverage()},
-            caveats={name: unknown_readiness([each]) for name, each in cluster.facts().items()},
+            caveats={name: unknown_readiness([reach]) for name, reach in cluster.facts().items()},
             events=self._log.entries(),
             recent=self._recent.items(),
             steps=tuple(cluster.followed()) if with_steps else (),

@@ -71,13 +71,18 @@ class Row(NamedTuple):
 def row(
     key: tuple[object, ...], *values: object, style: str = "", order: tuple[str | float, ...] = (), name: str = ""
 ) -> Row:
-    """Return a row with a cell for each of ``values``. ``key`` identifies the row, also when its cells change.
+    """Return a row with one cell per value, coloured with ``style``. The other parameters are the fields of ``Row``.
 
-    ``style``: the colour of the cells. ``order``: a sort key for each cell, by default its text. ``name``: the node's
-    full name if a cell has a short one.
+    A value that is already a ``Text`` is used as it is. Without ``order``, each cell sorts by its text.
     """
-    cells = tuple(value if isinstance(value, Text) else Text(printable(value), style, no_wrap=True) for value in values)
-    return Row(key, cells, order or tuple(cell.plain for cell in cells), name)
+    cells = tuple(_cell(value, style) for value in values)
+    if not order:
+        order = tuple(cell.plain for cell in cells)
+    return Row(key, cells, order, name)
+
+
+def _cell(value: object, style: str) -> Text:
+    return value if isinstance(value, Text) else Text(printable(value), style, no_wrap=True)
 
 
 # --- long names ---
@@ -89,8 +94,10 @@ ShortNames = Mapping[str, str]
 def short_names_for(state: ClusterState, width: int) -> ShortNames:
     """Return short names for the nodes of a cluster, on a terminal with ``width`` columns."""
     names = {printable(node.node_id) for node in state.nodes}
-    short = short_names(names, max(SHORT_NAME, min(width // 4, 2 * SHORT_NAME)))
-    longest_first = sorted(short, key=len, reverse=True)  # a name may be the beginning of another one
+    max_length = max(SHORT_NAME, min(width // 4, 2 * SHORT_NAME))
+    short = short_names(names, max_length)
+    # ``shorten`` replaces names in this order, and one name may be a prefix of another.
+    longest_first = sorted(short, key=len, reverse=True)
     return {name: short[name] for name in longest_first if short[name] != name}
 
 
@@ -116,27 +123,30 @@ def problems(found: Iterable[Problem], clock: Clock, names: ShortNames) -> list[
     """Return a row for each problem in ``found``. ``names``: short names for nodes with long ones."""
     rows = []
     for problem in found:
-        kind, text = problem.kind, shorten(problem.text, names)
-        cells = problem.severity, when(problem, clock), kind, f"{text} {problem.check}".rstrip()
-        order = SEVERITIES.index(problem.severity), problem.since, kind, text
+        text = shorten(problem.text, names)
+        cells = problem.severity, when(problem, clock), problem.kind, f"{text} {problem.check}".rstrip()
+        order = SEVERITIES.index(problem.severity), problem.since, problem.kind, text
         rows.append(row(key_of(problem), *cells, style=SEVERITY_STYLES[problem.severity], order=order))
     return rows
 
 
-def first_lines(lacking: str, current: Sequence[Problem], width: int, most: int, names: ShortNames) -> Text:
-    """Return the text above the tables: ``lacking``, a sentence about missing traffic, and the ``current`` problems.
+def first_lines(coverage: str, current: Sequence[Problem], width: int, max_lines: int, names: ShortNames) -> Text:
+    """Return the text above the tables: the ``coverage`` sentence about missing traffic, and the ``current`` problems.
 
-    ``width`` limits the length of lines, and ``most`` their number, but the worst problem is always whole. ``names``:
-    short names for nodes with long ones.
+    The worst problem is always shown in full, even if that takes more than ``max_lines``.
     """
-    lines = [Text(line, "dim") for line in wrap(lacking, width, break_on_hyphens=False)]
-    for number, problem in enumerate(current):
-        text, style = f"{problem.severity:<9}{shorten(problem.text, names)}", SEVERITY_STYLES[problem.severity]
-        more = wrap(text, max(width, 20), subsequent_indent=" " * 9, break_on_hyphens=False)
-        if number and len(lines) + len(more) + (number + 1 < len(current)) > most:
-            lines.append(Text(f"{len(current) - number:,} more: press p to see all problems"))
+    lines = [Text(line, "dim") for line in wrap(coverage, width, break_on_hyphens=False)]
+    for index, problem in enumerate(current):
+        text = f"{problem.severity:<9}{shorten(problem.text, names)}"
+        wrapped = wrap(text, max(width, 20), subsequent_indent=" " * 9, break_on_hyphens=False)
+        remaining = len(current) - index
+        needed = len(wrapped)
+        if remaining > 1:
+            needed += 1  # leave room to say how many more there are
+        if index > 0 and len(lines) + needed > max_lines:
+            lines.append(Text(f"{remaining:,} more: press p to see all problems"))
             break
-        lines += [Text(line, style) for line in more]
+        lines += [Text(line, SEVERITY_STYLES[problem.severity]) for line in wrapped]
     return Text("\n").join(lines)
 
 
@@ -152,50 +162,60 @@ def members(state: ClusterState, current: Iterable[Problem], names: ShortNames) 
     for problem in current:
         for node_id in problem.affected:
             affecting.setdefault(node_id, []).append(problem)
-    places = {node_id: place for place, node_id in enumerate(affecting)}
+    ranks = {node_id: rank for rank, node_id in enumerate(affecting)}
+    healthy_rank = len(ranks)
 
-    def place(node: NodeState) -> int:
-        return len(places) + 1 if node.run == "earlier" else places.get(node.node_id, len(places))
+    def rank_of(node: NodeState) -> int:
+        if node.run == "earlier":
+            return healthy_rank + 1
+        return ranks.get(node.node_id, healthy_rank)
 
     views = ViewsInWords(state)
-    return [_member(node, affecting.get(node.node_id, []), views, names) for node in sorted(state.nodes, key=place)]
+    return [_member(node, affecting.get(node.node_id, []), views, names) for node in sorted(state.nodes, key=rank_of)]
 
 
 def _member(node: NodeState, problems: list[Problem], views: ViewsInWords, names: ShortNames) -> Row:
-    """Return the row of a generation. ``problems``: the current ones of its node, the worst first.
-
-    ``views`` has texts about how the observers see each generation, such as who considers it dead.
-    """
-    if node.run == "earlier":
-        conditions, style = ["earlier generation"], "dim"
-    else:
-        conditions = [*dict.fromkeys(problem.kind for problem in problems)]
-        conditions += ["not captured"] if node.last_spoke is None else []
-        style = SEVERITY_STYLES[problems[0].severity] if problems else ""
-    (alive, dead), (lag, behind) = views.alive(node), views.lag(node)
-    phi, keys, rate = views.phi(node), key_count(node), node.heartbeat_rate
-    name, state, generation = printable(node.node_id), ", ".join(conditions), start_text(node.generation_id)
-    cells = (
-        Text(names.get(name, name), style, no_wrap=True),
-        alive,
-        lag,
-        state,
-        phi,
-        f"{node.max_version:,}",
-        keys,
-        "-" if rate is None else f"{rate:.1f}",
-        Text(shorten(dead, names), style, no_wrap=True),
-        Text(shorten(behind, names), style, no_wrap=True),
-        generation,
-        node.gossip_advertise_addr,
-    )
-    numbers = (_number(phi), node.max_version, _number(keys.rstrip("+")), rate or 0.0)
-    order = (node.node_id, alive, _number(lag), state, *numbers, dead, behind, generation, node.gossip_advertise_addr)
+    """Return the row for a generation. ``problems``: its node's current problems, worst first."""
+    state, style = _state_and_style(node, problems)
+    alive_by, dead_by = views.alive(node)
+    lag, who_is_behind = views.lag(node)
+    phi = views.phi(node)
+    keys = key_count(node)
+    rate = node.heartbeat_rate
+    name = printable(node.node_id)
+    generation = start_text(node.generation_id)
+    # The cell and the sort key for each column in COLUMNS["members"].
+    columns: list[tuple[Text | str, str | float]] = [
+        (Text(names.get(name, name), style, no_wrap=True), node.node_id),
+        (alive_by, alive_by),
+        (lag, _number(lag)),
+        (state, state),
+        (phi, _number(phi)),
+        (f"{node.max_version:,}", node.max_version),
+        (keys, _number(keys.rstrip("+"))),
+        ("-" if rate is None else f"{rate:.1f}", rate or 0.0),
+        (Text(shorten(dead_by, names), style, no_wrap=True), dead_by),
+        (Text(shorten(who_is_behind, names), style, no_wrap=True), who_is_behind),
+        (generation, generation),
+        (node.gossip_advertise_addr, node.gossip_advertise_addr),
+    ]
+    cells, order = zip(*columns, strict=True)
     return row(id_of(node), *cells, style=style, order=order, name=name)
 
 
+def _state_and_style(node: NodeState, problems: list[Problem]) -> tuple[str, str]:
+    """Return the text for a member's "state" column, and the colour of its row."""
+    if node.run == "earlier":
+        return "earlier generation", "dim"
+    conditions: list[str] = list(dict.fromkeys(problem.kind for problem in problems))
+    if node.last_spoke is None:
+        conditions.append("not captured")
+    style = SEVERITY_STYLES[problems[0].severity] if problems else ""
+    return ", ".join(conditions), style
+
+
 def _number(text: str) -> float:
-    """Return a number that was printed for a table, or -1 for "-"."""
+    """Turn a formatted number back into a sort key. "-" (unknown) sorts below all real values."""
     return -1.0 if text == "-" else float(text.replace(",", ""))
 
 
@@ -220,10 +240,15 @@ class EventRows:
         """Return a row for each entry of the event log, the latest first, for a terminal with ``width`` columns."""
         made_for = width, names, nodes_by_address
         if made_for != self._made_for:
-            self._made_for, self._rows = made_for, {}
-        self._rows = {
-            id(entry): self._rows.get(id(entry)) or (entry, _event_row(entry, clock, *made_for)) for entry in entries
-        }
+            self._made_for = made_for
+            self._rows = {}
+        previous = self._rows
+        self._rows = {}
+        for entry in entries:
+            cached = previous.get(id(entry))
+            if cached is None:
+                cached = entry, _event_row(entry, clock, width, names, nodes_by_address)
+            self._rows[id(entry)] = cached
         return [row for _, row in reversed(self._rows.values())]
 
 
@@ -231,13 +256,15 @@ def _event_row(entry: Entry, clock: Clock, width: int, names: ShortNames, nodes_
     event = entry.events[-1]
     style = STYLES.get(event.event, "")
     text = together(entry.events)
-    if event.event in ("unanswered", "not-read"):
-        ends = {end for event in entry.events for end in (event.to, event.source) if isinstance(end, str)}
-        text = shorten(text, {printable(end): printable(nodes_by_address.get(end, end)) for end in ends})
+    if event.event in ("unanswered", "not-read"):  # these identify the other node by address, so show its name instead
+        addresses = {end for merged in entry.events for end in (merged.to, merged.source) if isinstance(end, str)}
+        node_names = {printable(address): printable(nodes_by_address.get(address, address)) for address in addresses}
+        text = shorten(text, node_names)
     text = shorten(text, names)
     if isinstance(event.key, str):
         key = printable(event.key)
-        text = text.replace(key, without_middle(key, max(LONGEST_KEY, width - 80 + LONGEST_KEY)))
+        max_length = LONGEST_KEY + max(0, width - 80)
+        text = text.replace(key, without_middle(key, max_length))
     if entry.times > len(entry.events):
         text = f"{entry.times:,} times: {text} (until {clock.text(entry.until)})"
     frame = "" if event.frame is None else f"#{event.frame}"
@@ -269,9 +296,10 @@ def propagation(steps: Iterable[Step], owner: ChitchatId, key: str, clock: Clock
     ``steps``: the versions of all keys, with their arrival times. ``owner``: the generation that the key belongs to.
     """
     rows: list[Row] = []
-    for step in reversed([step for step in steps if step.subject == owner and step.key == key]):
+    versions = [step for step in steps if step.subject == owner and step.key == key]
+    for step in reversed(versions):
         delays = [rung.time - step.owner_time for rung in step.rungs if rung.time is not None]
-        longest = max([*delays, 1])
+        longest = max([*delays, 1])  # at least 1, because we divide by it
         name = names.get(owner.node_id, owner.node_id)
         cells = f"{step.version:,}", step.value, name, clock.text(step.owner_time), "changed it"
         rows.append(row((step.version, ""), *cells, style="bold"))
@@ -315,11 +343,12 @@ def peers(
 
 def nodes_by_address(state: ClusterState) -> dict[str, str]:
     """Return the node_id at each address. If several generations have used an address, prefer the current one."""
-    ordered = sorted(state.nodes, key=lambda node: node.run == "current")
+    ordered = sorted(state.nodes, key=lambda node: node.run == "current")  # current ones come last, so they win
     return {as_in_packets(node.gossip_advertise_addr): node.node_id for node in ordered}
 
 
 _ARROW_LENGTH = 36
+_MESSAGE_STYLES = {"Syn": "bold", "BadCluster": "red", "refused": "red"}  # bold marks the start of each handshake
 
 
 def messages(recent: Iterable[CapturedMessage], left: str, right: str, clock: Clock) -> list[Row]:
@@ -331,8 +360,7 @@ def messages(recent: Iterable[CapturedMessage], left: str, right: str, clock: Cl
         kind = message._kind
         line = f" {kind} ".center(_ARROW_LENGTH - 2, "─")
         arrow = f"{line}─▶" if message.source == left else f"◀─{line}"
-        # a Syn begins an exchange
-        style = "bold" if kind == "Syn" else "red" if kind in ("refused", "BadCluster") else ""
+        style = _MESSAGE_STYLES.get(kind, "")
         time = clock.text(message.datagram.nanoseconds)
         key = ("message", message.frame, message.datagram.time, kind)
         rows.append(row(key, time, f"#{message.frame}", arrow, _contents(message), style=style))

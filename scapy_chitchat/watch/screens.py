@@ -128,7 +128,7 @@ class TableScreen(Screen[None]):
         column = 0 if table.sorted_by is None else table.sorted_by + 1
         if column < len(table.names):
             table.sorted_by = column
-            name = " ".join(table.names[column]) or "type"
+            name = " ".join(table.names[column]) or "type"  # the column of message arrows has no heading
             self.watch_app.say(f"sorted by {name}")
         else:
             table.sorted_by = None
@@ -143,7 +143,8 @@ class TableScreen(Screen[None]):
     def action_next(self, step: int) -> None:
         """Go to the next (1) or previous (-1) row with the searched text."""
         table = self.active
-        text, count = table.search_text.casefold(), len(table.shown)
+        text = table.search_text.casefold()
+        count = len(table.shown)
         for distance in range(1, count + 1):
             number = (table.cursor + step * distance) % count
             if text and text in table.shown[number].text.casefold():
@@ -200,21 +201,18 @@ class Overview(TableScreen):
         more = f" ({number} of {len(snapshot.states)}, c for the next)" if len(snapshot.states) > 1 else ""
         members = sum(node.run == "current" for node in state.nodes)
         name = printable(state.cluster_id) if state.cluster_id is not None else "(unknown ID)"
-        healthy = "" if _current_problems(snapshot, state) else ", no problems"
-        if healthy and any(
-            each.cluster_id == state.cluster_id and each.severity != "note" for each in snapshot.problems
-        ):
-            healthy += " now (p shows past ones)"
+        healthy = _health_suffix(snapshot, state)
         size = f"{counted(members, 'member')}, {counted(state.messages, 'message')}"
         return Text(f"cluster {name}{more}: {size}{healthy}", no_wrap=True)
 
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
         problems = _current_problems(snapshot, state)
-        lacking = snapshot.lacking.get(state.cluster_id, "")
+        coverage = snapshot.lacking.get(state.cluster_id, "")
         if all(problem.severity == "note" for problem in problems):
-            lacking = f"{lacking} {snapshot.caveats.get(state.cluster_id, '')}".strip()
+            caveats = snapshot.caveats.get(state.cluster_id, "")
+            coverage = f"{coverage} {caveats}".strip()
         width, height = self.size
-        first_lines = rows.first_lines(lacking, problems, width, max(3, height // 4), self.short_names)
+        first_lines = rows.first_lines(coverage, problems, width, max(3, height // 4), self.short_names)
         self._above.show(first_lines)
         yield "members", rows.members(state, problems, self.short_names)
         entries = [entry for entry in snapshot.events if entry.events[0].cluster_id == state.cluster_id]
@@ -228,6 +226,15 @@ class Overview(TableScreen):
         """Show the keys of the member under the cursor."""
         if self.active.current and isinstance(self.active.current.key, ChitchatId):
             self.app.push_screen(OneNode(self.active.current.key))
+
+
+def _health_suffix(snapshot: Snapshot, state: ClusterState) -> str:
+    """Return the end of the overview's title, which says so if the cluster has no problems."""
+    if _current_problems(snapshot, state):
+        return ""
+    if any(problem.cluster_id == state.cluster_id and problem.severity != "note" for problem in snapshot.problems):
+        return ", no problems now (p shows past ones)"
+    return ", no problems"
 
 
 def _current_problems(snapshot: Snapshot, state: ClusterState) -> list[Problem]:
@@ -253,8 +260,11 @@ class Problems(TableScreen):
         """Show the evidence for the problem under the cursor."""
         current = self.tables["all-problems"].current
         problems = self.watch_app.snapshot.problems
-        chosen = [problem for problem in problems if current and rows.key_of(problem) == current.key]
-        self._below.show(Text("\n".join(line for problem in chosen for line in (problem.text, *problem.evidence))))
+        lines: list[str] = []
+        for problem in problems:
+            if current and rows.key_of(problem) == current.key:
+                lines += [problem.text, *problem.evidence]
+        self._below.show(Text("\n".join(lines)))
 
 
 class OneNode(TableScreen):
@@ -267,7 +277,9 @@ class OneNode(TableScreen):
         self.generation = generation
 
     def _node(self, state: ClusterState | None) -> NodeState | None:
-        return next((node for node in state.nodes if id_of(node) == self.generation), None) if state else None
+        if state is None:
+            return None
+        return next((node for node in state.nodes if id_of(node) == self.generation), None)
 
     def _title_text(self, snapshot: Snapshot, state: ClusterState | None) -> Text:
         node = self._node(state)
@@ -277,9 +289,8 @@ class OneNode(TableScreen):
             return Text(f"{title}: not in the cluster at this time", no_wrap=True)
         more = "" if node.complete else "; others may be missing from the capture"
         keys = key_count(node)
-        return Text(
-            f"{title}: {keys} {'key' if keys == '1' else 'keys'} at version {node.max_version:,}{more}", no_wrap=True
-        )
+        noun = "key" if keys == "1" else "keys"
+        return Text(f"{title}: {keys} {noun} at version {node.max_version:,}{more}", no_wrap=True)
 
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
         node = self._node(state)

@@ -28,6 +28,10 @@ MAX_STRIPS = 1000
 """The cache of rendered rows is cleared when it grows beyond this size."""
 
 
+def _key_of(row: Row | None) -> tuple[object, ...] | None:
+    return None if row is None else row.key
+
+
 class RowView(ScrollView, can_focus=True):
     """A table with a cursor, which follows its row when new rows push it down.
 
@@ -100,20 +104,27 @@ class RowView(ScrollView, can_focus=True):
         if self.sorted_by is not None:
             column = self.sorted_by
             shown.sort(key=lambda row: row.order[column], reverse=self.descending)
-        old_lines, old_current = self._lines(), self.current
+        old_lines = self._lines()
+        old_row = self.current
         self.shown = shown
-        self.cursor = self._find_cursor(old_current)
-        columns = zip(*(row.plain for row in shown), strict=True) if shown else [()] * len(self.names)
-        widths = [max([width, *map(cell_len, cells)]) for width, cells in zip(self._name_widths, columns, strict=True)]
+        self.cursor = self._find_cursor(old_row)
+        self._fit_to_rows()
+        self._draw_changed(old_lines)
+        if _key_of(self.current) != _key_of(old_row):
+            self.post_message(self.Moved())
+
+    def _fit_to_rows(self) -> None:
+        """Adjust the column widths and the scrollable area to the rows that are shown."""
+        widths = list(self._name_widths)
+        columns = zip(*(row.plain for row in self.shown), strict=True)
+        for index, cells in enumerate(columns):
+            widths[index] = max(widths[index], *map(cell_len, cells))
         if widths != self._widths:
             self._widths = widths
             self.refresh()
-        size = Size(sum(widths) + GAP * len(widths), len(shown) + self.head)
+        size = Size(sum(widths) + GAP * len(widths), len(self.shown) + self.head)
         if size != self.virtual_size:
             self.virtual_size = size
-        self._draw_changed(old_lines)
-        if (self.current and self.current.key) != (old_current and old_current.key):
-            self.post_message(self.Moved())
 
     @property
     def current(self) -> Row | None:
@@ -155,11 +166,10 @@ class RowView(ScrollView, can_focus=True):
         self._style = None
 
     def render_line(self, y: int) -> Strip:
-        """Return line ``y`` of the table, as Textual draws it. The first lines have the names of the columns."""
-        number = round(self.scroll_y) + y - self.head
+        """Render line ``y`` of the widget for Textual. The first lines are the header."""
         if y < self.head:
-            names = tuple(Text(lines[y - self.head] if len(lines) >= self.head - y else "") for lines in self.names)
-            return self._strip(names, self.get_component_rich_style("rows--head"))
+            return self._header_strip(y)
+        number = round(self.scroll_y) + y - self.head
         if number >= len(self.shown):
             return Strip.blank(self.size.width, self.rich_style)
         row = self.shown[number]
@@ -167,12 +177,24 @@ class RowView(ScrollView, can_focus=True):
             # Drop the row's colours while the table has the focus, because red is hard to read on that cursor.
             cells = tuple(map(Text, row.plain)) if self.has_focus else row.cells
             return self._strip(cells, self.get_component_rich_style("rows--cursor"))
-        style = self._style = self._style or self.rich_style
+        return self._cached_strip(row)
+
+    def _header_strip(self, y: int) -> Strip:
+        """Render one line of the header. Shorter headings are aligned at the bottom."""
+        from_bottom = self.head - y
+        cells = [lines[-from_bottom] if len(lines) >= from_bottom else "" for lines in self.names]
+        return self._strip(tuple(map(Text, cells)), self.get_component_rich_style("rows--head"))
+
+    def _cached_strip(self, row: Row) -> Strip:
+        if not self._style:
+            self._style = self.rich_style
+        style = self._style
         drawn_for = (tuple(self._widths), round(self.scroll_x), self.size.width, style)
         if drawn_for != self._drawn_for or len(self._strips) > MAX_STRIPS:
-            self._drawn_for, self._strips = drawn_for, {}
+            self._drawn_for = drawn_for
+            self._strips = {}
         if id(row) not in self._strips:
-            self._strips[id(row)] = row, self._strip(row.cells, style)
+            self._strips[id(row)] = row, self._strip(row.cells, style)  # keep the row, so that its id isn't reused
         _, strip = self._strips[id(row)]
         return strip
 
@@ -198,8 +220,10 @@ class RowView(ScrollView, can_focus=True):
 
     def _scroll_to_cursor(self) -> None:
         """Scroll until the cursor is visible."""
-        height, top = max(self.size.height - self.head, 1), round(self.scroll_y)
-        wanted = min(max(top, self.cursor - height + 1), self.cursor)
+        height = max(self.size.height - self.head, 1)
+        top = round(self.scroll_y)
+        min_top = self.cursor - height + 1  # with the cursor on the last visible line
+        wanted = min(max(top, min_top), self.cursor)
         if wanted != top:
             self.scroll_to(y=wanted, animate=False, force=True, immediate=True)
 

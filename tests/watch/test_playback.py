@@ -44,7 +44,7 @@ def test_a_pipe_is_not_rewound() -> None:
 
 
 def test_a_ring_buffer_keeps_both_limits() -> None:
-    ring: RingBuffer[str] = RingBuffer(most_bytes=10, most_items=2)
+    ring: RingBuffer[str] = RingBuffer(max_bytes=10, max_items=2)
     for item in "abc":
         ring.add(item, 1)
     assert ring.items() == ("b", "c")
