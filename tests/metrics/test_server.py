@@ -150,3 +150,15 @@ def test_whether_others_can_read_it_is_known(host: str, loopback: bool) -> None:
 def test_ipv6_is_served_too() -> None:
     with Server("::1", 0) as made:
         assert made.url.startswith("http://[::1]:")
+
+
+def test_a_mistake_of_ours_is_shown(capsys: pytest.CaptureFixture[str]) -> None:
+    with Server("127.0.0.1", 0) as server:
+        for error in (ConnectionResetError("gone"), ValueError("a mistake")):
+            try:
+                raise error
+            except (OSError, ValueError):
+                server.handle_error(None, ("127.0.0.1", 1))
+    shown = capsys.readouterr().err
+    assert "ValueError: a mistake" in shown
+    assert "gone" not in shown
