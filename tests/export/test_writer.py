@@ -48,7 +48,7 @@ def test_an_export_that_ends_early_says_what_was_corrected() -> None:
 
 
 def test_long_texts_make_a_batch_full(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(columns, "MAX_BYTES", 500)
+    monkeypatch.setattr(columns, "MOST_BYTES", 500)
     for length, full in ((300, False), (600, True)):
         gathered = columns.Columns()
         told = Telling()
