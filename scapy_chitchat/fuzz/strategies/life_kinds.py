@@ -65,7 +65,7 @@ class LifeKind:
     is_plain: bool = False
     """Nothing about it should surprise an application, so findings may say that it is just like a real member."""
 
-    # How findings describe it. These strings are stored in findings and matched by --known files, so don't reword them.
+    # How findings describe it. These strings are stored, and the subject is part of a SARIF ID, so don't reword them.
     description: str = ""
     """The cause of a finding, which can mention ``{key}`` and ``{value}``. If empty, it is based on the deviation."""
     death_suffix: str = ", and dies"

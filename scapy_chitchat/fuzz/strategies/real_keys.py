@@ -41,7 +41,7 @@ MAX_SHAPES = 4
 limit we would never finish. With too low a limit, we would miss the value that a node settles on after starting."""
 
 MAX_REAL_VALUES = 4
-"""How many of a key's most recent real values we keep. Each earlier one is tried as a deviation from the latest."""
+"""How many of the values that one call to ``learn`` sees for a key are used. They are tried as deviations."""
 
 VARIANT_BYTES = 32 * 2**20
 """Roughly how much memory the wrong values of one key may take. Beyond that, the least likely ones are left out."""
