@@ -10,7 +10,21 @@ at the time, and ``to_send`` decides what to do:
 - If only the items have changed, it has new blocks made from them.
 - If both have changed, it raises UnbuildableError, because one of the edits would be lost.
 - It also raises if the items have changed but the stream was only partly dissected, because new blocks would drop the
-  rest of it. The user can agree to that by removing the Malformed or NotDissected packet.
+  rest of it.
+
+Partly dissected streams
+------------------------
+
+A Malformed or NotDissected packet marks where dissection stopped. In the items, it is a *gap*: it stands in for items
+that we don't have. In the blocks, it is the *unread rest*: it has the remaining bytes of the message. For example::
+
+    what is wrong                      ack.delta_blocks         ack.delta
+    a block can't be decompressed      [Block, Block, Block]    [..., Malformed]     a gap
+    the message ends after a block     [Block, Malformed]       [..., KeyValueOp]    an unread rest
+    the same, but inside an item       [Block, Malformed]       [..., Malformed]     both
+
+To send edited items anyway, the user removes the Malformed packet from the items, or from the blocks if that is the
+only place that has one.
 """
 
 from __future__ import annotations
@@ -19,7 +33,7 @@ import random
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from scapy.fields import Field
 from scapy.packet import Packet
@@ -53,6 +67,9 @@ if TYPE_CHECKING:
 DISSECTION_LIMIT = 1024 * 1024
 """The number of decompressed bytes that are dissected per stream. Without a limit, a message of 65,507 bytes could grow
 to 180 MB. Whatever is beyond it becomes a NotDissected packet, even if it is valid."""
+
+Basis: TypeAlias = bytes | tuple[bytes, str]
+"""The state of the items that some blocks were read with or made from. See ``blocks_basis`` for the two forms."""
 
 
 @dataclass
@@ -98,34 +115,39 @@ class BlocksField(Field[Any, bytes]):
     # --- dissecting ---
 
     def getfield(self, pkt: WirePacket, s: bytes) -> tuple[bytes, list[Packet]]:  # type: ignore[override]
-        """Read and decompress the blocks. Return the bytes after them, and the blocks."""
+        """Read and decompress the blocks. Return the bytes after them, and the blocks.
+
+        Scapy has no way to pass data from one field to the next, so the decompressed bytes travel in ``blocks.stream``.
+        ``ItemsField._read_from_blocks`` takes them from there, and completes our entry in ``as_read`` with the basis.
+        """
         stream = DecompressedStream(bytearray())
         blocks = KeptBlocks()
         blocks.stream = stream
-        # Store everything up front, for the case that a block raises BreakOff. The list then gets a last element with
-        # the leftover bytes, so that it covers all of `s`.
+        # Store everything up front, in case a block raises BreakOff. dissecting.py then appends the unread rest to the
+        # list, so that it covers all of `s`.
         blocks.wire = s
         pkt.fields[self.name] = blocks
-        pkt.as_read[self.name] = (blocks, None)  # type: ignore[index]  # the ItemsField fills in the basis
+        pkt.as_read[self.name] = (blocks, None)  # type: ignore[index]
 
-        rest = s
+        remaining = s
         while True:
-            left = len(rest)
+            left = len(remaining)
             reserved = 0 if stream.gap is None else 1  # the gap will count as an item
             if room_left(pkt) <= reserved:
                 raise too_many_items_error(self.name, left)
-            rest = read_element(pkt, self.block, rest, pkt.read_context, blocks)
+            remaining = read_element(pkt, self.block, remaining, pkt.read_context, blocks)
             block = blocks[-1]
             if self.last.holds(block.type):
                 break
-            if stream.gap is None:
-                error = self._decompress(block, stream.data, left)
-                if error:
-                    pkt.note(error)
-                    stream.gap = pkt._wrap_unread(error_to_report(pkt, error), b"")
+            if stream.gap is not None:
+                continue  # items can't be read after a gap, so there is no point in decompressing
+            error = self._decompress(block, stream.data, left)
+            if error:
+                pkt.note(error)
+                stream.gap = pkt._wrap_unread(error_to_report(pkt, error), b"")
 
-        blocks.wire = s[: len(s) - len(rest)]
-        return rest, blocks
+        blocks.wire = s[: len(s) - len(remaining)]
+        return remaining, blocks
 
     def _decompress(self, block: Packet, output: bytearray, left: int) -> BreakOff | None:
         """Append a block's data to ``output``, and return the error if that isn't fully possible.
@@ -173,7 +195,7 @@ class BlocksField(Field[Any, bytes]):
         items_field: ItemsField = pkt.fieldtype[self.holds]  # type: ignore[assignment]
         return items_field.bytes_of(pkt, pkt.getfieldval(self.holds))
 
-    def _current_basis(self, pkt: Packet) -> object:
+    def _current_basis(self, pkt: Packet) -> Basis:
         return blocks_basis(self._items_bytes(pkt), pkt.getfieldval(self.holds))
 
     # --- choosing between the saved blocks and new ones ---
@@ -192,35 +214,41 @@ class BlocksField(Field[Any, bytes]):
             raise conflicting_edits_error(pkt, self.name, self.holds)
         return None
 
-    def kept(self, pkt: WirePacket) -> list[Packet] | None:
-        """Return the blocks to show to the user, or None if the items are random and have no blocks until drawn.
+    def blocks_to_show(self, pkt: WirePacket) -> list[Packet] | None:
+        """Return the value of ``pkt.<name>``, first bringing the saved blocks up to date if the items have changed.
 
-        If the items have changed, this makes new blocks and saves them, so that the user can go on to edit those.
+        This follows the same rules as ``to_send``, but doesn't report conflicts. It returns None if new blocks are
+        needed but the items are random, because those have no bytes until they are drawn.
         """
         blocks: KeptBlocks | None
         blocks, saved_basis = saved_entry(pkt, self.name)
-        is_random = has_random_values(pkt.getfieldval(self.holds))
-        basis = None if is_random else self._current_basis(pkt)
+        basis = None
+        if not has_random_values(pkt.getfieldval(self.holds)):
+            basis = self._current_basis(pkt)
 
+        # A clone may still have blocks that its original has retired. They can be sent, but the user can't edit them.
         if blocks is not None and not blocks.is_retired:
             if basis == saved_basis:
                 return blocks
             if self.unread_rest(pkt) or _is_edited(blocks):
                 return blocks  # replacing them would lose something, so leave the conflict for to_send to report
-        if is_random:
+        if basis is None:
             return None
+        return self._replace_saved_blocks(pkt, blocks, basis)
 
+    def _replace_saved_blocks(self, pkt: WirePacket, old_blocks: KeptBlocks | None, basis: Basis) -> KeptBlocks:
+        """Make new blocks from the items and return them. They are saved, so that the user can go on to edit them."""
         new_blocks = KeptBlocks(adopt(pkt, self.make(self._stream_to_send(pkt))))
         new_blocks.wire = items_bytes(new_blocks)
-        if blocks is not None:
-            blocks.retire(pkt)
+        if old_blocks is not None:
+            old_blocks.retire(pkt)
         save_entry(pkt, self.name, new_blocks, basis)
         return new_blocks
 
     def reset(self, pkt: WirePacket) -> None:
         """Discard the user's edits to the blocks, so that they are made from the items again.
 
-        Blocks that weren't fully dissected can't be made from the items, so they get their captured bytes back.
+        Blocks with an unread rest can't be made from the items, so they get their captured bytes back.
         """
         blocks, saved_basis = saved_entry(pkt, self.name)
         if blocks is None:
@@ -232,19 +260,14 @@ class BlocksField(Field[Any, bytes]):
         blocks.retire(pkt)
         forget_entry(pkt, self.name)
         if rest:
-            # The blocks were edited in place, so only their original bytes are left. One packet gets all of those.
-            all_bytes = rest.copy()
-            all_bytes.load = blocks.wire
-            restored = KeptBlocks(adopt(pkt, [all_bytes]))
-            restored.wire = blocks.wire
-            save_entry(pkt, self.name, restored, saved_basis)
+            save_entry(pkt, self.name, _as_captured(pkt, blocks, rest), saved_basis)
 
     # --- streams that were only partly dissected ---
 
     def check_fully_dissected(self, pkt: Packet) -> None:
         """Raise UnbuildableError if sending only the items would drop a part of the message that wasn't dissected."""
         items = pkt.getfieldval(self.holds)
-        if pkt.trouble:  # searching the stacks is too slow to do for every packet
+        if pkt.trouble:  # a gap may be inside a stack of items, but searching those is too slow to do for every packet
             items = unstacked(items)
         gap = gap_in(items)
         if gap:
@@ -259,28 +282,27 @@ class BlocksField(Field[Any, bytes]):
             )
 
     def unread_rest(self, pkt: Packet) -> UnreadBytes | None:
-        """Return the Malformed or NotDissected packet in the captured blocks, unless the user chose to drop it.
-
-        The user can remove it from the blocks. If the items ended in such a packet too, removing that one also counts.
-        Any other edit to the items doesn't count, because nothing in them showed that the message continues.
-        """
+        """Return the unread rest of the blocks, or None if there never was one or the user has chosen to drop it."""
         if pkt.trouble is None:
-            return None
+            return None  # a shortcut: dissection ran into no errors
         saved_blocks, saved_basis = saved_entry(pkt, self.name)
         if not unread_in(saved_blocks):
             return None
 
+        # Removing a gap from the items drops the rest too. No other edit to them does, because without a gap, nothing
+        # in the items showed the user that the message continues.
         if _had_gap(saved_basis):
             items = unstacked(pkt.getfieldval(self.holds))
             if not unread_in(items):
                 return None
 
+        # The user may also have assigned blocks that leave it out.
         current_blocks = pkt.fields.get(self.name, saved_blocks)
         unread = unread_in(current_blocks)
         return unread[0] if unread else None
 
     def pass_on_rest(self, old: WirePacket, new: WirePacket) -> None:
-        """Add a gap to the items of ``new`` if they were taken from ``old``, whose blocks weren't fully dissected.
+        """Add a gap to the items of ``new`` if they were taken from ``old``, whose blocks have an unread rest.
 
         This keeps ``header.payload = ChitchatAck(delta=header.delta)`` from silently dropping the rest of a message.
         """
@@ -324,22 +346,36 @@ class BlocksField(Field[Any, bytes]):
         return [self.block(type=block_type, **values), self.block(type=self.last.equals)]
 
 
-def blocks_basis(stream: bytes, items: object) -> object:
+def blocks_basis(stream: bytes, items: object) -> Basis:
     """Return the basis to save with blocks: a value that changes with every edit to ``items``.
 
     That is normally ``stream``, their bytes. But a gap may have no bytes, and removing it has to count as an edit too.
+    So if the items have a gap, the basis is a tuple of their bytes and a marker.
     """
     if gap_in(items):
         return (stream, "and more")  # existing pickles contain this exact tuple
     return stream
 
 
-def _had_gap(basis: object) -> bool:
-    """Return whether a result of ``blocks_basis`` describes items with a gap."""
+def _had_gap(basis: Basis) -> bool:
+    """Return whether the items had a gap when ``basis`` was saved."""
     return isinstance(basis, tuple)
 
 
+def _as_captured(pkt: WirePacket, edited: KeptBlocks, rest: UnreadBytes) -> KeptBlocks:
+    """Return a list that builds to the bytes that ``edited`` had before it was edited in place.
+
+    Those bytes are all that is left of the original blocks, so they all go into one copy of the unread ``rest``.
+    """
+    all_bytes = rest.copy()
+    all_bytes.load = edited.wire
+    restored = KeptBlocks(adopt(pkt, [all_bytes]))
+    restored.wire = edited.wire
+    return restored
+
+
 def _is_edited(blocks: KeptBlocks) -> bool:
+    """Return whether the user has changed the blocks in place. Blocks that can no longer be built count as changed."""
     try:
         return has_random_values(blocks) or items_bytes(blocks) != blocks.wire
     except ENCODING_ERRORS:

@@ -41,7 +41,7 @@ def computed_value(pkt: WirePacket, field: AnyField) -> Any:
 
     try:
         if pkt.as_read is not None and holds_blocks(bare):
-            return bare.kept(pkt)
+            return bare.blocks_to_show(pkt)
         if pkt.as_read and field.name in pkt.as_read:
             saved_value, saved_basis = pkt.as_read[field.name]
             if basis_of(pkt, bare) == saved_basis:

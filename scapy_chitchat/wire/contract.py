@@ -59,7 +59,7 @@ class HoldsBlocks(Protocol):
     block: type[WirePacket]
     """The layer of a block."""
 
-    def kept(self, pkt: WirePacket) -> list[Packet] | None:
+    def blocks_to_show(self, pkt: WirePacket) -> list[Packet] | None:
         """Return the blocks to show to the user of a dissected packet."""
 
     def to_send(self, pkt: WirePacket) -> list[Packet] | None:

@@ -90,11 +90,7 @@ def read_fields(pkt: WirePacket, data: bytes) -> bytes:
         except (BreakOff, struct.error) as error:
             stop = _as_break_off(error, bare, data)
             pkt.note(stop)
-            # A list field stores its list before filling it, so the elements read so far survive the error.
-            partial_value = values.setdefault(name, ABSENT)
-            is_leftover_kept = isinstance(partial_value, list)
-            if is_leftover_kept:
-                partial_value.append(_end_of_list(pkt, stop, data))
+            is_leftover_kept = _end_broken_field(pkt, name, stop, data)
 
     _drop_computed_values(pkt, as_read)
     if not stop:
@@ -119,6 +115,18 @@ def _as_break_off(error: Exception, field: BareField, data: bytes) -> BreakOff:
         return error
     reason = f"{field.name} needs {counted(field.sz, 'byte')}, found {len(data)}"
     return BreakOff(truncation_code(field), len(data), reason)
+
+
+def _end_broken_field(pkt: WirePacket, name: str, stop: BreakOff, data: bytes) -> bool:
+    """Give a value to the field that ``stop`` occurred in. Return whether that value has the leftover bytes.
+
+    A list field stores its list before filling it, so the elements read so far survive. Any other field is ABSENT.
+    """
+    partial_value = pkt.fields.setdefault(name, ABSENT)
+    if not isinstance(partial_value, list):
+        return False
+    partial_value.append(_end_of_list(pkt, stop, data))
+    return True
 
 
 def _end_of_list(pkt: WirePacket, stop: BreakOff, data: bytes) -> WirePacket:

@@ -54,7 +54,7 @@ def test_added_items_do_not_discard_broken_blocks():
 def test_the_field_of_blocks_also_takes_a_packet_that_was_not_dissected():
     ack = ChitchatAck()
     field = ack.get_field("delta_blocks")
-    assert (field.to_send(ack), field.kept(ack)) == (None, [Block(type=0)])
+    assert (field.to_send(ack), field.blocks_to_show(ack)) == (None, [Block(type=0)])
 
 
 def test_unusual_blocks_stay_if_the_same_items_are_assigned():
