@@ -11,7 +11,9 @@ functions are static. Each file can use whatever comes before it, in this order:
 
 - compat.h, protocol.c and types.h have the declarations.
 - text.c, runtime.c, lists.c, stream.c, zstd.c and layers.c read one message.
-- names.c, checks.c, computed.c, summary.c, pairing.c and conversation.c interpret it.
+- speakers.c, names.c and restarts.c work out who sent it.
+- checks.c, computed.c and summary.c check and describe it.
+- flows.c, pairing.c, verdicts.c and conversation.c relate it to other messages.
 - older.c, fragments.c and dissector.c are what Wireshark calls. Read ``dissect()`` in dissector.c first.
 
 How it runs

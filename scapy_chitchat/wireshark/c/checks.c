@@ -32,25 +32,27 @@ struct checks {
 
     /* The delta. */
     wmem_array_t *sections; /* of text_t: each section's node ID */
-    wmem_map_t *nodes; /* the set of the sections' identities */
+    wmem_map_t *section_identities; /* a set, for finding duplicate sections */
     wmem_map_t *receiver_entries; /* the receiver's last digest, by generation; only needed for resets */
     unsigned keys; /* the number of key-values in all sections */
     changes_t changes; /* the first few, not counting deletions */
     changes_t highlighted; /* the first few for TELLING_KEY */
     bool has_deletion; /* in the current section */
-    uint64_t version; /* the latest in the current section */
+    uint64_t latest_version; /* in the current section */
 
     /* The first error in the order of the operations. See defer_error(). */
-    code_t error;
-    proto_item *item;
-    const char *detail;
+    struct {
+        code_t code; /* NO_FINDING if there is none */
+        proto_item *item;
+        const char *detail;
+    } deferred;
 };
 
 static struct checks *checks_of(message_t *message)
 {
     if (!message->checks) {
         message->checks = wmem_new0(message->pinfo->pool, struct checks);
-        message->checks->error = NO_FINDING;
+        message->checks->deferred.code = NO_FINDING;
     }
     return message->checks;
 }
@@ -192,10 +194,10 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
  * at their order, so a parse error further on takes precedence. */
 static void defer_error(struct checks *checks, code_t code, proto_item *item, const char *detail)
 {
-    if (checks->error == NO_FINDING) {
-        checks->error = code;
-        checks->item = item;
-        checks->detail = detail;
+    if (checks->deferred.code == NO_FINDING) {
+        checks->deferred.code = code;
+        checks->deferred.item = item;
+        checks->deferred.detail = detail;
     }
 }
 
@@ -217,7 +219,7 @@ static bool classify_reset(const message_t *message, const identity_t *identity,
         speaker_t *receiver = speaker_of(&pinfo->dst, pinfo->destport);
         if (!checks->receiver_entries)
             checks->receiver_entries = entries_by_generation(message, &receiver->digest);
-        if (note_reset(receiver, checks->receiver_entries, identity, gc_version))
+        if (note_reset(receiver, checks->receiver_entries, identity, gc_version) == RESET_IS_IDLE)
             wmem_map_insert(idle, section, section);
     }
     return wmem_map_contains(idle, section);
@@ -243,13 +245,13 @@ static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
     const identity_t identity = { op->node_id, op->generation_id, op->ip, op->port };
-    const bool is_duplicate = add_identity(message, &checks->nodes, &identity);
-    if (is_duplicate && checks->error == NO_FINDING) {
+    const bool is_duplicate = add_identity(message, &checks->section_identities, &identity);
+    if (is_duplicate && checks->deferred.code == NO_FINDING) {
         const char *detail = wmem_strdup_printf(message->pinfo->pool, "a second section for node '%s'%s",
                                                 printable(message, op->node_id), stream_position(reader, start));
         defer_error(checks, CODE_DUPLICATE_NODE, reader->tree, detail);
     }
-    checks->version = 0;
+    checks->latest_version = 0;
     checks->has_deletion = false;
     if (!checks->sections)
         checks->sections = wmem_array_new(message->pinfo->pool, sizeof(text_t));
@@ -265,7 +267,7 @@ static const text_t *require_section(reader_t *reader, struct checks *checks, un
 {
     if (checks->sections)
         return (text_t *)wmem_array_index(checks->sections, wmem_array_get_count(checks->sections) - 1);
-    if (checks->error == NO_FINDING) {
+    if (checks->deferred.code == NO_FINDING) {
         const char *detail = wmem_strdup_printf(reader->message->pinfo->pool,
                                                 "there is no Node operation before this one%s",
                                                 stream_position(reader, start));
@@ -308,7 +310,7 @@ static void check_key_value_op(reader_t *reader, unsigned start, const key_value
     const text_t *node_id = require_section(reader, checks, start);
     if (node_id) {
         note_change(reader, checks, *node_id, op);
-        if (op->version <= checks->version && checks->error == NO_FINDING) {
+        if (op->version <= checks->latest_version && checks->deferred.code == NO_FINDING) {
             const char *detail = wmem_strdup_printf(
                 message->pinfo->pool, "version %" PRIu64 " of key '%s' is not higher than the previous version%s",
                 op->version, printable(message, op->key), stream_position(reader, start));
@@ -318,17 +320,17 @@ static void check_key_value_op(reader_t *reader, unsigned start, const key_value
     if (op->key.size > 0 && op->key.bytes[0] >= 0x80)
         remark(message, CODE_NON_ASCII_KEY, reader->tree, "the key is '%s'%s", printable(message, op->key),
                stream_position(reader, start));
-    checks->version = op->version;
+    checks->latest_version = op->version;
 }
 
 static void check_set_max_version_op(reader_t *reader, unsigned start, const set_max_version_op_t *op)
 {
     struct checks *checks = checks_of(reader->message);
     const text_t *node_id = require_section(reader, checks, start);
-    if (node_id && op->max_version < checks->version)
+    if (node_id && op->max_version < checks->latest_version)
         remark(reader->message, CODE_LOWERED_MAX_VERSION, reader->tree, "max version set to %" PRIu64 "%s",
                op->max_version, stream_position(reader, start));
-    checks->version = op->max_version;
+    checks->latest_version = op->max_version;
 }
 
 static void check_item(reader_t *reader, unsigned start, kind_id_t kind, const item_t *item)
@@ -355,8 +357,8 @@ static void check_item(reader_t *reader, unsigned start, kind_id_t kind, const i
 static void check_message(message_t *message)
 {
     const struct checks *checks = message->checks;
-    if (checks && checks->error != NO_FINDING) {
-        report_error(message, checks->error, checks->item, "%s", checks->detail);
+    if (checks && checks->deferred.code != NO_FINDING) {
+        report_error(message, checks->deferred.code, checks->deferred.item, "%s", checks->deferred.detail);
         return;
     }
     const unsigned size = MAX(message->ends[LIST_DIGEST], HEADER_SIZE) - HEADER_SIZE;

@@ -28,7 +28,7 @@ static const text_t *cluster_of(const sighting_t *sighting)
 static void note_repeated_heartbeat(sighting_t *answer, const digest_t *digest)
 {
     for (unsigned index = 0; index < digest->count; index++) {
-        if (digest->entries[index].generation == answer->to->generation) {
+        if (digest->entries[index].generation == answer->to->owner) {
             answer->repeats_heartbeat = true;
             answer->repeated_heartbeat = digest->entries[index].heartbeat;
             return;
@@ -49,7 +49,7 @@ static void learn_from_digest(
     }
     const text_t *cluster = cluster_of(sighting);
     if (cluster && message->error == NO_FINDING)
-        sighting->restarts = note_restarts(digest, cluster, sighting->frame, sighting->from->generation);
+        sighting->restarts = note_restarts(digest, cluster, sighting->frame, sighting->from->owner);
     if (own)
         sighting->namesake = note_sender(own->generation, sighting->frame);
 }
@@ -239,7 +239,7 @@ static void report_late_response(message_t *message, const speaker_t *responder,
 /* Whether a request went to a generation that has stopped sending, and has a successor at another address. */
 static bool went_to_old_generation(const sighting_t *request)
 {
-    const generation_t *generation = value_at(request->to->generations, request->frame);
+    const generation_t *generation = value_at(request->to->owner_history, request->frame);
     if (!generation || !generation->succeeded_in || generation->succeeded_in > request->frame)
         return false;
     const uint32_t unanswered_since = request->silent_since ? request->silent_since : request->frame;

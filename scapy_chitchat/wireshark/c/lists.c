@@ -12,6 +12,8 @@
  * still read and checked.
  */
 
+#define NO_KIND KIND_COUNT /* how the generated tables say "none", as for a tag that isn't in use */
+
 static unsigned tree_items = @TREE_ITEMS@; /* a preference */
 
 static const char *describe_digest(const message_t *message); /* checks.c */
@@ -54,10 +56,11 @@ static const char *describe_counts(const message_t *message, list_id_t id, const
 {
     const list_t *list = &LISTS[id];
     const kind_id_t *kinds = list->tags ? list->by_tag : &list->only;
+    const unsigned kind_count = list->tags ? list->tags : 1;
     wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");
-    for (unsigned index = 0; index < MAX(list->tags, 1); index++) {
+    for (unsigned index = 0; index < kind_count; index++) {
         const kind_id_t kind = kinds[index];
-        if (kind == KIND_COUNT || !KINDS[kind].noun)
+        if (kind == NO_KIND || !KINDS[kind].noun)
             continue;
         unsigned count = message->counts[id][kind];
         if (before) {
@@ -72,6 +75,7 @@ static const char *describe_counts(const message_t *message, list_id_t id, const
     return wmem_strbuf_get_str(line);
 }
 
+/* Completes the current section's label and length, if there is one, and goes back to the list's `tree`. */
 static void close_section(reader_t *reader, proto_tree *tree, list_id_t list)
 {
     section_t *section = &reader->message->section;
@@ -81,6 +85,14 @@ static void close_section(reader_t *reader, proto_tree *tree, list_id_t list)
                                section->flag ? section->flag : "");
     close_branch(reader, section->tree, section->start);
     *section = (section_t){ 0 };
+}
+
+/* Nests the following items under the section that has just been opened, and starts counting them. */
+static void enter_section(reader_t *reader, list_id_t list)
+{
+    message_t *message = reader->message;
+    reader->tree = message->section.tree;
+    memcpy(message->section.before, message->counts[list], sizeof message->section.before);
 }
 
 /* Shows the bytes that couldn't be parsed, and skips them. */
@@ -105,7 +117,7 @@ static bool read_item(reader_t *reader, kind_id_t id, item_t *item)
     reader->message->last_item = branch;
     close_branch(reader, branch, start);
     if (reader->at == start && branch != tree)
-        proto_item_set_hidden(branch);
+        proto_item_set_hidden(branch); /* not even its first field could be read */
     if (!succeeded)
         show_rest(reader);
     return succeeded;
@@ -116,7 +128,7 @@ static void report_unknown_tag(reader_t *reader, const list_t *list, unsigned ta
     wmem_strbuf_t *expected = wmem_strbuf_new(reader->message->pinfo->pool, "");
     for (unsigned valid_tag = 0; valid_tag < list->tags; valid_tag++) {
         const kind_id_t kind = list->by_tag[valid_tag];
-        if (kind == KIND_COUNT)
+        if (kind == NO_KIND)
             continue;
         if (wmem_strbuf_get_len(expected) > 0)
             wmem_strbuf_append(expected, ", ");
@@ -126,25 +138,25 @@ static void report_unknown_tag(reader_t *reader, const list_t *list, unsigned ta
                  wmem_strbuf_get_str(expected), stream_position(reader, reader->at));
 }
 
-/* Returns the kind of the next item without consuming its tag. On failure, reports an error and returns KIND_COUNT. */
+/* Returns the kind of the next item without consuming its tag. On failure, reports an error and returns NO_KIND. */
 static kind_id_t peek_kind(reader_t *reader, const list_t *list)
 {
-    if (list->only != KIND_COUNT)
+    if (list->only != NO_KIND)
         return list->only;
     if (reader->at == reader->stop) {
         report_too_short(reader, CODE_FIELD_SHORT, "tag", 1);
-        return KIND_COUNT;
+        return NO_KIND;
     }
     const unsigned tag = reader->bytes[reader->at];
-    if (tag >= list->tags || list->by_tag[tag] == KIND_COUNT) {
+    if (tag >= list->tags || list->by_tag[tag] == NO_KIND) {
         report_unknown_tag(reader, list, tag);
-        return KIND_COUNT;
+        return NO_KIND;
     }
     const kind_id_t kind = list->by_tag[tag];
     if (reader->message->values.version < KINDS[kind].since) {
         report_error(reader->message, list->refused_as, reader->tree, "tag %u needs version %u%s", tag,
                      KINDS[kind].since, stream_position(reader, reader->at));
-        return KIND_COUNT;
+        return NO_KIND;
     }
     return kind;
 }
@@ -182,17 +194,15 @@ static bool read_each_item(reader_t *reader, list_id_t list, uint64_t count)
     item_t item;
     for (uint64_t items_read = 0; has_more_items(reader, items_read, count); items_read++) {
         const kind_id_t kind = peek_kind(reader, &LISTS[list]);
-        if (kind == KIND_COUNT) {
+        if (kind == NO_KIND) {
             show_rest(reader);
             return false;
         }
         if (reader->tree && KINDS[kind].opens)
             close_section(reader, branch, list);
         TRY(read_item(reader, kind, &item));
-        if (reader->tree && KINDS[kind].opens) {
-            reader->tree = message->section.tree;
-            memcpy(message->section.before, message->counts[list], sizeof message->section.before);
-        }
+        if (reader->tree && KINDS[kind].opens)
+            enter_section(reader, list);
         message->counts[list][kind]++;
         message->budget -= KINDS[kind].leaves;
         if (message->budget < 0)
