@@ -260,17 +260,22 @@ def locate_bit_fields(fields: Sequence[_BitField[int]]) -> tuple[int, list[Bits]
             fetched += 1
         pending[:reversed_size] = reversed(pending[:reversed_size])
 
-        offsets = pending[:size]
-        first = min(offsets)
-        adjacent = list(range(first, first + size))
-        if field.size < 1 or offsets not in (adjacent, adjacent[::-1]):
-            raise UnreadableError("is spread over bytes that are not adjacent")
-        shift = size * 8 - bits_used - field.size
-        little_endian = offsets[0] > offsets[-1]
-        locations.append(Bits(first, size, little_endian, shift, field.size))
+        locations.append(_bits_in(pending[:size], bits_used, field.size))
 
         bytes_used, bits_used = divmod(bits_used + field.size, 8)
         del pending[:bytes_used]
         if bits_used == 0 and not pending:
             return fetched, locations
     raise UnreadableError("is in a group of bit fields that does not end on a byte boundary")
+
+
+def _bits_in(offsets: list[int], skipped: int, width: int) -> Bits:
+    """Locate ``width`` bits after the first ``skipped`` ones in the bytes at ``offsets``, most significant first."""
+    size = len(offsets)
+    first = min(offsets)
+    adjacent = list(range(first, first + size))
+    if width < 1 or offsets not in (adjacent, adjacent[::-1]):
+        raise UnreadableError("is spread over bytes that are not adjacent")
+    shift = size * 8 - skipped - width
+    little_endian = offsets[0] > offsets[-1]
+    return Bits(first, size, little_endian, shift, width)

@@ -17,7 +17,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import takewhile
-from typing import Any
+from typing import Any, NamedTuple
 
 from scapy.fields import (
     AnyField,
@@ -65,12 +65,21 @@ class Note:
     """Whether the rest of the layer is shown as bytes."""
 
 
+class _Traced(NamedTuple):
+    """The result of tracing one of a layer's functions."""
+
+    outcome: Outcome
+    defaults_used: set[str]
+    """The fields that the function asked for before they were read, and for which it got their default values."""
+
+
 class FieldsWriter:
     """Writes the Lua that reads the fields of one layer to ``out``.
 
-    The Lua only stores the values of the fields in ``used``. Tracing adds to that set, but by then that field
-    has already been written, so callers write each layer twice with the same set. ``used_by_inner`` collects the
-    fields that this layer reads from its enclosing packet. ``target`` returns the Lua expression for a layer.
+    - ``used`` names the fields whose values the Lua has to store, and tracing adds to it. A length is written before
+      the field that turns out to need it, so ``StockDissector.write_layer`` does a dry run first to fill this set.
+    - ``used_by_inner`` collects the fields that this layer reads from its enclosing packet.
+    - ``target`` returns the Lua expression for a layer.
     """
 
     def __init__(
@@ -90,33 +99,39 @@ class FieldsWriter:
         self.notes: list[Note] = []
         self.known: dict[str, FieldValue] = {}
         """The fields that have been written so far, by name."""
-        self._defaults_used: set[str] = set()
-        """The fields that a function used before they were read. Like Scapy, we give it their default values."""
 
     # --- tracing the layer's functions ---
 
-    def _stand_in_for(self, trace: Trace, name: str, or_default: bool) -> Any:
+    def _stand_in_for(self, trace: Trace, defaults_used: set[str], name: str, or_default: bool) -> Any:
         """Return what a traced function gets for ``pkt.<name>``, or for ``pkt.getfieldval(name)`` if ``or_default``."""
-        known = self.known.get(name)
-        if known is None and name in ENCLOSING_VALUES:
+        if name in self.known:
+            return self._number_for(trace, name, or_default)
+        if name in ENCLOSING_VALUES:
             return self._enclosing_packet(trace, name)
-        default = self._integer_default(name)
-        if known is None:
-            if default is None:
-                raise UnreadableError(f"depends on {name}, which has not been read yet")
-            self._defaults_used.add(name)
-            return default
-        if known.reason:
-            raise UnreadableError(f"depends on {name}, which {known.reason}")
-        if known.is_optional and caller_uses_is():
-            raise UnreadableError(f"checks whether {name} is present")
 
+        # The field comes later in the layer. Like Scapy, we give the function its default value.
+        default = self._integer_default(name)
+        if default is None:
+            raise UnreadableError(f"depends on {name}, which has not been read yet")
+        defaults_used.add(name)
+        return default
+
+    def _number_for(self, trace: Trace, name: str, or_default: bool) -> Number:
+        """Return the symbolic value of a field that has been written, and add that field to ``used``."""
+        value = self.known[name]
+        if value.reason:
+            raise UnreadableError(f"depends on {name}, which {value.reason}")
+        if value.is_optional and caller_uses_is():
+            raise UnreadableError(f"checks whether {name} is present")
         self.used.add(name)
-        if not known.is_optional:
-            return Number(known.lua, trace, known.flags)
+        if not value.is_optional:
+            return Number(value.lua, trace, value.flags)
+
+        # The variable is nil if the field's condition was false.
+        default = self._integer_default(name)
         if or_default and default is not None:
-            return Number(f"({known.lua} or {default})", trace, known.flags)
-        return Number(f"require_value(r, {known.lua}, {quoted(name)})", trace, known.flags, variable=known.lua)
+            return Number(f"({value.lua} or {default})", trace, value.flags)
+        return Number(f"require_value(r, {value.lua}, {quoted(name)})", trace, value.flags, variable=value.lua)
 
     def _integer_default(self, name: str) -> int | None:
         """Return a field's default value, or None if that isn't an integer."""
@@ -130,27 +145,32 @@ class FieldsWriter:
         values = ENCLOSING_VALUES[name]
         if caller_uses_is():
             # We only see the path on which `pkt.parent is None` is false, so the Lua has to give up on the other one.
-            guard = f"require_value(r, {values}, {quoted(name)})"
-            is_guarded_already = self.out.lines[-1:] == ["  " * self.out.depth + guard]
-            if not is_guarded_already:
-                self.out.add(guard)
+            self._add_once(f"require_value(r, {values}, {quoted(name)})")
         return EnclosingPacket(values, trace, self.used_by_inner)
+
+    def _add_once(self, line: str) -> None:
+        """Add a line of Lua unless it was just added. Tracing calls a function once per path, so it repeats itself."""
+        self.out.add(line)
+        lines = self.out.lines
+        if len(lines) > 1 and lines[-1] == lines[-2]:
+            lines.pop()
 
     def result_of(self, function: Callable[..., Any], *arguments: object) -> Outcome:
         """Trace ``function(pkt, *arguments)`` for a packet that has the fields that were written so far."""
+        return self._trace(function, *arguments).outcome
+
+    def _trace(self, function: Callable[..., Any], *arguments: object) -> _Traced:
+        defaults_used: set[str] = set()
 
         def call(trace: Trace) -> Outcome:
-            packet = RecordedPacket(self.layer, partial(self._stand_in_for, trace))
+            packet = RecordedPacket(self.layer, partial(self._stand_in_for, trace, defaults_used))
             return function(packet, *arguments)
 
-        return outcomes(call)
+        return _Traced(outcomes(call), defaults_used)
 
     def condition(self, field: AnyField) -> str:
         """Return the Lua condition under which a ConditionalField is in the message."""
-        exists = unwrapped(field).cond
-        if isinstance(exists, OnlyIf):
-            return as_condition(self.result_of(lambda packet: exists.holds(packet.getfieldval(exists.field))))
-        return as_condition(self.result_of(exists))
+        return as_condition(self.result_of(_condition_function(field)))
 
     def variable(self, name: str) -> str:
         """Return the Lua variable that stores a field's value."""
@@ -220,14 +240,15 @@ class FieldsWriter:
         """Return whether ``field`` can go in the same ``if`` as a group of fields that have this ``condition``."""
         if not isinstance(field, ConditionalField) or _may_end(group[-1]):
             return False
-        self._defaults_used.clear()
         try:
-            if self.condition(field) != condition:
+            traced = self._trace(_condition_function(field))
+            if as_condition(traced.outcome) != condition:
                 return False
         except UnreadableError:
             return False
-        # The group hasn't been written yet, so tracing saw its defaults. If it used one, the match is a coincidence.
-        return self._defaults_used.isdisjoint(member.name for member in group)
+        # The group hasn't been written yet, so tracing saw its defaults. If `size` is in the group and defaults to 1,
+        # `pkt.kind == 1 and pkt.size > 0` looks just like `pkt.kind == 1`, but only by coincidence.
+        return traced.defaults_used.isdisjoint(member.name for member in group)
 
     def _write_bits(self, fields: Sequence[AnyField]) -> int:
         """Write the Lua for the leading bit fields, up to a byte boundary. Return the number of those fields."""
@@ -242,12 +263,8 @@ class FieldsWriter:
     def _write_bit_field(self, field: BareField, bits: Bits) -> None:
         """Write the Lua that shows one bit field, without advancing the reader."""
         shape = shape_of_bits(field, bits)
-        options = self._display_options(field, shape, bits.width)
-        if shape.base and not bits.is_whole():
-            if len(options) == 1:
-                options.append("nil")  # the mask is the third argument, after the base and the value names
-            options.append(hex(bits.mask()))
-        key = self.names.field(self.layer, field.name, shape.form, *options)
+        mask = None if bits.is_whole() else bits.mask()
+        key = self._declare_field(field, shape, bits.width, mask)
 
         add = "add_le" if shape.little_endian else "add"
         byte_range = f"r.tvb(r.at + {bits.at}, {bits.size})"
@@ -275,20 +292,28 @@ class FieldsWriter:
                 flags.append(f"F.{flag_key}")
         return flags
 
-    def _display_options(self, field: BareField, shape: Shape, width: int) -> list[str]:
-        """Return the optional ProtoField arguments: an integer's base, followed by its value names if it has any.
-
-        This also records the shape's note, and declares the table of value names.
-        """
+    def _declare_field(self, field: BareField, shape: Shape, width: int, mask: int | None = None) -> str:
+        """Declare the ProtoField for a field of ``width`` bits, and add any note about it. Return its key in F."""
         if shape.note:
             self.note(field.name, shape.note)
+        if not shape.base:  # only integers have a base, value names and a mask
+            return self.names.field(self.layer, field.name, shape.form)
+
+        table = self._declare_value_names(field, width)
+        options = [shape.base]
+        if mask is not None:
+            options += [table or "nil", hex(mask)]
+        elif table:
+            options.append(table)
+        return self.names.field(self.layer, field.name, shape.form, *options)
+
+    def _declare_value_names(self, field: BareField, width: int) -> str | None:
+        """Declare the table that names a field's values. Return its Lua expression, or None if there are no names."""
         key = f"{self.names.layer(self.layer)}_{plain(field.name)}"
-        if not shape.base:
-            return []
         names = value_names(field, width)
         if not names:
-            return [shape.base]
-        return [shape.base, self.names.value_table(key, names)]
+            return None
+        return self.names.value_table(key, names)
 
     def _register_value(self, field: BareField, shape: Shape) -> str | None:
         """Add a field to ``known``. Return the Lua variable to store its value in, or None if nothing needs it."""
@@ -323,8 +348,7 @@ class FieldsWriter:
 
     def _write_fixed(self, field: BareField, shape: Shape) -> None:
         """Write the Lua for a fixed-size field that Wireshark can decode by itself."""
-        options = self._display_options(field, shape, shape.size * 8)
-        key = self.names.field(self.layer, field.name, shape.form, *options)
+        key = self._declare_field(field, shape, shape.size * 8)
         function = "fixed_le" if shape.little_endian else "fixed"
         read = f"{function}(r, F.{key}, {shape.size})"  # shows the field, and returns its offset
         variable = self._register_value(field, shape)
@@ -332,6 +356,14 @@ class FieldsWriter:
             self.out.add(f"{variable} = {shape.value}(r, {read}, {shape.size})")
         else:
             self.out.add(read)
+
+
+def _condition_function(field: AnyField) -> Callable[[Any], Any]:
+    """Return a traceable function that takes a packet and returns whether it has this ConditionalField."""
+    exists: Callable[[Any], Any] = unwrapped(field).cond
+    if isinstance(exists, OnlyIf):
+        return lambda packet: exists.holds(packet.getfieldval(exists.field))
+    return exists
 
 
 def _is_bit_field(field: AnyField) -> bool:

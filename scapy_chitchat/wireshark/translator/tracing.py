@@ -35,8 +35,6 @@ class UnreadableError(BaseException):
     It isn't an Exception, because the functions that we trace often catch those and carry on with a fallback.
     """
 
-    # no Exception: functions of layers catch those, and would then continue with a guess
-
 
 Outcome: TypeAlias = Any
 """What a traced function returned (an int, a Number, a layer and so on), or a Conditional if it branched."""
