@@ -152,7 +152,7 @@ class LossAccounting:
         loopback address.
         """
         inbox = observer.inbox
-        unexplained = result.read_uncaptured
+        unexplained = result.unexplained
         if unexplained >= HANDSHAKE_MESSAGES and self._gossips_with_itself(observer, loopback):
             unexplained %= HANDSHAKE_MESSAGES
         if unexplained:
@@ -160,7 +160,7 @@ class LossAccounting:
         for message in result.skipped:
             self._count_not_read(observer, message)
         for message in result.read:
-            if message.kind == "Syn" and not message.read_at:
+            if message.kind == "Syn" and not message.answered_at:
                 self._check_answer_size(observer, message)
         inbox.add_captured(len(result.read))
         self.read += len(result.read)
@@ -235,21 +235,21 @@ class LossAccounting:
         got_no_answer = not has_gap_at_sender and self._has_spoken_after(request.sender, deadline)
         is_unread = not has_gap_at_receiver and self._has_spoken_after(receiver, deadline)
         if not (got_no_answer or is_unread):
-            pair.settle(request)
+            pair.record_outcome(request)
             return
         had_unmatched_answer = pair.take_unmatched_answer(request)
         if had_unmatched_answer or pair.may_be_refused(request):
-            pair.settle(request)
+            pair.record_outcome(request)
             return
 
         if got_no_answer and self.is_whole(pair.source.inbox):
             self._clock.move_to(now, frame, self._clock.decimals)
             self._emit("unanswered", request.sender, to=request.to, type=request.kind)
         if receiver is not None and self._was_alive(receiver, request.time, interval):
-            pair.settle(request, is_lost=True, is_unread=is_unread)
+            pair.record_outcome(request, is_lost=True, is_unread=is_unread)
             self.lost_requests.append(LostRequest(request.time, request.sender, receiver))
         else:
-            pair.settle(request)
+            pair.record_outcome(request)
 
     def _has_spoken_after(self, generation: int | None, time: int) -> bool:
         """Return whether a generation has sent a digest after this time, which shows what it had read by then."""

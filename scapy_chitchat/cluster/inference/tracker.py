@@ -328,8 +328,8 @@ class Tracker:
         """Decide the outcome of a request that has waited long enough. ``now`` and ``frame`` are the current
         message's."""
         self.recent_pairs.request_settled(pair, now)
-        if request.read_at:
-            pair.settle(request)
+        if request.answered_at:
+            pair.record_outcome(request)
         else:
             self.losses.request_timed_out(request, pair, now, frame, self.interval)
 

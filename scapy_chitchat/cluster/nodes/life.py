@@ -25,7 +25,7 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT, longest_pause, longest_silence
 from scapy_chitchat.cluster.traffic.digests import Numbers
 from scapy_chitchat.cluster.traffic.inbox import Inbox
-from scapy_chitchat.cluster.traffic.requests import LATEST
+from scapy_chitchat.cluster.traffic.requests import MAX_DATAGRAM_DELAY
 
 _MIN_PAUSE = 3 * SECOND
 """The shortest stall that is recorded as an absence. A lower limit would report harmless hiccups, and a higher one
@@ -93,7 +93,7 @@ class StatedVersions:
             self._note_early(version, now)
 
     def _note_early(self, version: int, now: int) -> None:
-        if now - self.first_seen < LATEST:
+        if now - self.first_seen < MAX_DATAGRAM_DELAY:
             self.early = max(self.early, version)
 
     def restarted(self) -> None:
@@ -110,7 +110,7 @@ class StatedVersions:
             return None
         if self._is_claim_reported or not is_conclusive:
             return None
-        if now - self.claimed_at <= LATEST:
+        if now - self.claimed_at <= MAX_DATAGRAM_DELAY:
             return None  # the generation's digest may be older than the claim
         self._is_claim_reported = True
         claim = f"another node had its version {self.claimed} (frame {self.claimed_frame})"
@@ -276,7 +276,7 @@ class Life:
                 return False
             delay = silence + (heartbeat_before - heartbeat) * uptime // increase
 
-        if delay <= LATEST:
+        if delay <= MAX_DATAGRAM_DELAY:
             # The message could be late. It's only a restart if the heartbeat keeps counting up from the low value.
             low = self._low_statement or _Statement(now, heartbeat)
             keeps_counting = heartbeat > low.heartbeat and now - low.time >= SECOND

@@ -100,7 +100,7 @@ class Observer:
     def read_message(self, message: Delivered, settings: DetectorSettings) -> list[SectionEffect]:
         """Predict what the observer knows after it has read a message. Return the effects of its sections."""
         if message.digest is not None:
-            now = message.read_at or message.time
+            now = message.answered_at or message.time
             risen = self.model.read_digest(message.digest, now)
             self.detector.heartbeats_rose(risen, now, settings)
         return self.model.read_delta(message) if message.sections else []

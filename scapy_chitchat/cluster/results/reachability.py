@@ -234,7 +234,7 @@ def _stuck(tracker: Tracker, observers: list[Observer]) -> dict[str, int]:
 def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int]) -> list[Link]:
     """Return the links between live generations, where the capture has the traffic of at least one end."""
     earliest = tracker.time - RECENT
-    has_trouble = any(pair.troubled_at > earliest and destination in living for _, destination, pair in pairs)
+    has_trouble = any(pair.last_slow_or_unanswered_at > earliest and destination in living for _, destination, pair in pairs)
     if not has_trouble:
         return []
     captured = {generation for generation in living if tracker.losses.has_traffic_of(generation)}
@@ -253,7 +253,7 @@ def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int
             source=tracker.ids[source].node_id,
             destination=tracker.ids[destination].node_id,
             outcomes=pair.outcomes[first:],
-            is_troubled=pair.troubled_at >= since,
+            is_troubled=pair.last_slow_or_unanswered_at >= since,
             response_time=pair.response_time,
         )
         links.append(link)

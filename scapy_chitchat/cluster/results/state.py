@@ -172,7 +172,7 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
     """Return the replicas that an observer has if it has read the messages in its inbox. Do not change the observer."""
     since = observer.last_digest_at
     until = since + _ROUNDS_PRESUMED_READ * tracker.interval if tracker.interval else tracker.time
-    waiting = [message for message in observer.inbox.waiting if message.read_at or since <= message.time <= until]
+    waiting = [message for message in observer.inbox.waiting if message.answered_at or since <= message.time <= until]
     if not waiting:
         return PresumedReplicas(observer, observer.replicas, observer.model.gaps, set())
     trial = observer.model.trial()
@@ -183,10 +183,10 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
         changed: list[int] = []
         if message.digest is not None:
             changed += trial.replicas.missing_subjects(message.digest)
-            trial.read_digest(message.digest, message.read_at or message.time)
+            trial.read_digest(message.digest, message.answered_at or message.time)
         effects = trial.read_delta(message)
         changed += (effect.subject for effect in effects if effect.kind in ("apply", "reset"))
-        if not message.read_at:
+        if not message.answered_at:
             unproven.update(changed)
     return PresumedReplicas(observer, trial.replicas, trial.gaps, unproven)
 

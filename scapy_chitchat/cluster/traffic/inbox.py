@@ -58,7 +58,7 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
     """The sections of the delta, as (subject, section) pairs."""
     sender_versions: tuple[int, ...] = ()
     """For each section, the sender's own max_version for that subject. The section may stop short of it."""
-    read_at: int = 0
+    answered_at: int = 0
     """The time of the answer, which proves that the message was read. It is 0 if we haven't seen one."""
     arrives: int = 0
     """The earliest time at which we could capture a digest that the receiver sent after reading the message."""
@@ -74,7 +74,7 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
     version: int = 0
     """The protocol version."""
     is_timed: bool = False
-    """Whether the answer certainly belongs to this message, so that ``read_at`` gives a reliable response time."""
+    """Whether the answer certainly belongs to this message, so that ``answered_at`` gives a reliable response time."""
     may_be_ignored: bool = False
     """Whether its type is one that not every node knows, so that it isn't an error if it was never read."""
 
@@ -97,13 +97,13 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
 
     def answered(self, now: int, *, is_certain: bool) -> None:
         """Record that an answer was captured. ``is_certain``: it cannot belong to another request."""
-        self.read_at = now or 1  # 0 means unanswered, but is also the time in a capture without timestamps
+        self.answered_at = now or 1  # 0 means unanswered, but is also the time in a capture without timestamps
         self.is_timed = is_certain
 
     def settle_as_read(self) -> None:
         """Record that the receiver has read the message. Free its contents, unless an answer must still be matched."""
         self.settled = True
-        if self.read_at or not self.wants_answer:
+        if self.answered_at or not self.wants_answer:
             self.digest, self.sections = None, ()
 
     def settle_as_skipped(self) -> None:
@@ -128,7 +128,7 @@ class InboxResult(NamedTuple):
     """The messages that it has read, in this order."""
     skipped: list[Delivered]
     """The messages that it will never read."""
-    read_uncaptured: int
+    unexplained: int
     """The number of messages that it has read but that are missing from the capture."""
 
 
@@ -211,7 +211,7 @@ class Inbox:
 
         messages = list(self.waiting)
         end = _end_of_proven(messages)
-        candidates = [message for message in messages[:end] if not message.read_at]
+        candidates = [message for message in messages[:end] if not message.answered_at]
         proven_reads = end - len(candidates)
         # A node answers at once, so it can't have read anything that came after the Syn that it is answering.
         stopped_at_syn = is_answer and has_answered_syn
@@ -234,7 +234,7 @@ class Inbox:
         lost = []
         still_waiting = []
         for index, message in enumerate(self.waiting):
-            if message.read_at or id(message) in guessed_ids:
+            if message.answered_at or id(message) in guessed_ids:
                 read.append(message)
             elif index >= end:
                 still_waiting.append(message)
@@ -263,7 +263,7 @@ class Inbox:
 def _end_of_proven(messages: list[Delivered]) -> int:
     """Return the index just past the last answered message, or 0 if there is none."""
     end = len(messages)
-    while end and not messages[end - 1].read_at:
+    while end and not messages[end - 1].answered_at:
         end -= 1
     return end
 

@@ -10,7 +10,7 @@ Messages have no IDs, so we match them by their contents:
 - A BadCluster has no contents, so it answers the oldest Syn from a different cluster.
 
 A request is open from ``Pair.deliver`` until it is matched. A few rounds after it was sent (timeouts.py), the tracker
-calls ``Pair.settle`` to record its ``Outcome``. The diagnosis uses those outcomes to find slow and lossy links.
+calls ``Pair.record_outcome`` to record its ``Outcome``. The diagnosis uses those outcomes to find slow and lossy links.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster.traffic.decoding import ReadSection
     from scapy_chitchat.cluster.traffic.peers import Peer
 
-LATEST = 10 * SECOND
+MAX_DATAGRAM_DELAY = 10 * SECOND
 """The longest that we assume a datagram can be delayed."""
 RECENT = 120 * SECOND
 """Losses and late answers older than this belong to an earlier incident."""
@@ -112,7 +112,7 @@ class Pair:
     """The times of the answers that we couldn't match with a request."""
     outcomes: list[Outcome] = field(default_factory=list)
     """What became of the latest requests, oldest first."""
-    troubled_at: int = 0
+    last_slow_or_unanswered_at: int = 0
     """The time of the last request that was answered slowly or not at all."""
     answered_at: int = 0
     """The time of the last request that was answered."""
@@ -267,7 +267,7 @@ class Pair:
             del self.unmatched_answers[:-_MAX_UNMATCHED]
             return None
         waiting = self.open_requests
-        while waiting[0].time < request.time - LATEST:  # requests that much older will never be answered
+        while waiting[0].time < request.time - MAX_DATAGRAM_DELAY:  # requests that much older will never be answered
             del waiting[0]
         waiting.remove(request)
         request.answered(now, is_certain=is_certain)
@@ -288,10 +288,10 @@ class Pair:
         is_distant = has_enough_samples and _MIN_DELAY < fastest < _MAX_DELAY
         self.delay = fastest if is_distant else 0
 
-    def settle(self, request: Delivered, *, is_lost: bool = False, is_unread: bool = False) -> None:
+    def record_outcome(self, request: Delivered, *, is_lost: bool = False, is_unread: bool = False) -> None:
         """Record the ``Outcome`` of a request that was answered, or that has waited too long for an answer."""
         is_syn = request.kind == "Syn"
-        response_time = request.read_at - request.time if request.read_at else None
+        response_time = request.answered_at - request.time if request.answered_at else None
         # With timestamps in whole seconds, even an instant answer sometimes appears to take exactly one second.
         is_timed = request.is_timed and response_time != SECOND
         outcome = Outcome(
@@ -309,7 +309,7 @@ class Pair:
             del self.outcomes[0]
 
         if response_time is None or response_time >= SLOW:
-            self.troubled_at = request.time
+            self.last_slow_or_unanswered_at = request.time
         if response_time is not None:
             self.answered_at = request.time
             if is_syn:

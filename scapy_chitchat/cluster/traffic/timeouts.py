@@ -43,6 +43,6 @@ class RequestTimeouts:
         while self._queue and self.next_due < now:
             _, request, pair = self._queue.popleft()
             self.next_due = self._queue[0][0] if self._queue else inf
-            if not request.read_at:
+            if not request.answered_at:
                 pair.request_timed_out(request)
             yield request, pair
