@@ -46,7 +46,7 @@ Read reorder_buffer.py first. It takes each sighting through these steps:
 2. heartbeats.py reads the heartbeats from the digest.
 3. clocks.py corrects the timestamp. clock_offsets.py measures the offset between two captures, and clock_jumps.py
    notices when a clock is set in the middle of a capture.
-4. The sighting waits in the buffer.
+4. The sighting waits in the buffer, for as long as hold_time.py decides.
 5. ordering.py releases it, after any message that must have been sent before it. copies.py drops the copies, and
    explains how it relates to the project's two other duplicate filters.
 

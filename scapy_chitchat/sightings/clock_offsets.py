@@ -9,6 +9,9 @@ Two captures may have no datagram in common, for example if each only has its ho
 time from a Syn in one capture to its SynAck in the other. That is the response time plus or minus the offset, so the
 same trick works.
 
+A clock may also be set in the middle of a capture. The differences then *step* to a new level, and we only use the
+datagrams after the step.
+
 Everything here uses the captures' own, uncorrected timestamps.
 """
 
@@ -158,15 +161,14 @@ class OffsetMeter:
 def _offset_from_shared(pair: CapturePair, shared: list[_SharedDatagram], previous: int | None) -> Offset | None:
     """Return the offset that the shared datagrams show, or None to keep the ``previous`` one and wait for more."""
     differences = [datagram.time_in_second - datagram.time_in_first for datagram in shared]
-    start = _first_after_step(differences)
-    by_direction: dict[Direction, list[int]] = defaultdict(list)
-    for datagram, difference in zip(shared[start:], differences[start:], strict=True):
-        by_direction[datagram.direction].append(difference)
-    medians = [median(values) for values in by_direction.values()]
-    lowest, highest = min(medians), max(medians)
+    step = _first_after_step(differences)
+    medians = _median_by_direction(shared[step:], differences[step:])
+    # The travel time adds to the offset in one direction, and subtracts from it in the other.
+    lowest = min(medians.values())
+    highest = max(medians.values())
 
     if previous is not None:
-        has_both_directions = any(direction.back in by_direction for direction in by_direction)
+        has_both_directions = any(direction.back in medians for direction in medians)
         if not has_both_directions and len(shared) < _MIN_ONE_WAY_DATAGRAMS:
             return None
         # On a slow link the midpoint is unreliable, because the delay may be all in one direction. So we keep the
@@ -175,14 +177,25 @@ def _offset_from_shared(pair: CapturePair, shared: list[_SharedDatagram], previo
         if is_slow_link and lowest - TOLERANCE <= previous <= highest + TOLERANCE:
             return Offset(previous, since={})
 
-    since = {}
-    if start:
-        # All we know is that the clock was set between these two datagrams.
-        before, after = shared[start - 1], shared[start]
-        first, second = pair
-        since[first] = (before.time_in_first + after.time_in_first) // 2
-        since[second] = (before.time_in_second + after.time_in_second) // 2
+    since = _time_of_step(pair, shared[step - 1], shared[step]) if step else {}
     return Offset((lowest + highest) / 2, since)
+
+
+def _median_by_direction(shared: list[_SharedDatagram], differences: list[int]) -> dict[Direction, float]:
+    """Return the median time difference in each direction. ``differences`` has one item per shared datagram."""
+    by_direction: dict[Direction, list[int]] = defaultdict(list)
+    for datagram, difference in zip(shared, differences, strict=True):
+        by_direction[datagram.direction].append(difference)
+    return {direction: median(values) for direction, values in by_direction.items()}
+
+
+def _time_of_step(pair: CapturePair, before: _SharedDatagram, after: _SharedDatagram) -> dict[int, int]:
+    """Estimate when a clock was set, according to each capture. All we know is that it was between these datagrams."""
+    first, second = pair
+    return {
+        first: (before.time_in_first + after.time_in_first) // 2,
+        second: (before.time_in_second + after.time_in_second) // 2,
+    }
 
 
 def _first_after_step(differences: Sequence[int]) -> int:
@@ -194,8 +207,13 @@ def _first_after_step(differences: Sequence[int]) -> int:
     if height < MAX_DRIFT:
         return 0
     for index, difference in enumerate(differences):
-        if abs(difference - differences[0]) > height / 2:
-            sides = differences[:index], differences[index:]
-            both_level = all(max(side) - min(side) <= height / 4 for side in sides)
-            return index if both_level else 0
+        is_nearer_other_level = abs(difference - differences[0]) > height / 2
+        if is_nearer_other_level:
+            is_step = _is_level(differences[:index], height) and _is_level(differences[index:], height)
+            return index if is_step else 0
     return 0
+
+
+def _is_level(differences: Sequence[int], step_height: int) -> bool:
+    """Return whether the differences on one side of a step vary much less than the step itself."""
+    return max(differences) - min(differences) <= step_height / 4

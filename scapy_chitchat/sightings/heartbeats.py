@@ -62,7 +62,9 @@ class HeartbeatReader:
             index = self._build_index(digest)
         sender, receiver = direction.sender, direction.receiver
         sender_entry = sender.entry_as_sender(index.get(sender.address, ()), digest)
-        receiver_entry = receiver.likeliest_entry(index.get(receiver.address, ()), digest)
+        receiver_entry = None
+        if parsed.type == "SynAck":
+            receiver_entry = receiver.likeliest_entry(index.get(receiver.address, ()), digest)
 
         heartbeat = answered_heartbeat = 0
         generations = []
@@ -70,7 +72,7 @@ class HeartbeatReader:
             generation = layout.heads[sender_entry]
             heartbeat = heartbeat_of(digest, sender_entry) + sender.activate(generation)
             generations.append(generation)
-        if parsed.type == "SynAck" and receiver_entry is not None:
+        if receiver_entry is not None:
             generation = layout.heads[receiver_entry]
             answered_heartbeat = heartbeat_of(digest, receiver_entry) + receiver.heartbeat_offsets.get(generation, 0)
             if answered_heartbeat:

@@ -45,8 +45,17 @@ class Releaser:
         """The number of early releases in progress."""
         self.released_early: set[int] = set()
         """The numbers of the sightings that the buffer must skip when their turn comes."""
-        self.has_corrections = False
+        self._has_corrections = False
         """Whether any time or address has been corrected. Until then, we save the work of rewriting each message."""
+
+    def start_rewriting(self) -> None:
+        """Write the corrected time and addresses into each message from now on."""
+        self._has_corrections = True
+
+    def buffer_rebuilt(self) -> None:
+        """Record that the buffer has corrected its sightings, and removed those that were released early."""
+        self.released_early.clear()
+        self.start_rewriting()
 
     def release(self, sighting: Sighting, sent_at: int, output: list[CapturedMessage]) -> None:
         """Append a sighting's message to ``output`` with the time ``sent_at``, after any that must precede it."""
@@ -78,7 +87,7 @@ class Releaser:
         elif sighting.kind == BAD_CLUSTER:
             self._order_bad_cluster(sighting, sent_at, output)
 
-        if self.has_corrections:
+        if self._has_corrections:
             message = _rewrite(message, sighting.direction, sent_at)
         output.append(message)
 
@@ -137,7 +146,7 @@ class Releaser:
         if sighting.time > latest + MAX_REORDERING or self._depth == MAX_NESTED:
             return False
         self.released_early.add(sighting.number)
-        self.has_corrections = True
+        self._has_corrections = True
         self._depth += 1
         self.release(sighting, min(latest, sighting.time), output)
         self._depth -= 1

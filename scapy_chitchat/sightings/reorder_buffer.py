@@ -1,18 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Holds sightings back, sorted by time, until it is safe to release them.
 
-A sighting is released once the newest one is more than the *hold time* ahead of it. A longer hold time lets us correct
-more, so it depends on how much is still unknown::
+``Sightings.take`` corrects the time of each new sighting and holds it. A sighting is released once the newest one is
+more than the *hold time* ahead of it (hold_time.py). On the way out, ordering.py drops copies and restores the order.
 
-    situation                                        hold time
-    live capture                                     HOLD_TIME
-    a file has just begun                            unlimited, for the first WARM_UP
-    a file hasn't begun, or its clock is unknown     WAIT_FOR_CAPTURES + 2 * spread
-    one file                                         HOLD_TIME
-    several files                                    TRAVEL_TIME + 2 * (REVIEW_INTERVAL + spread)
+A held sighting is in up to two lists. ``Sightings._by_time`` has all of them, and decides when each is released. A Syn
+or SynAck is also in its sender's ``Endpoint.held``, which is sorted by heartbeat, for the rules in ordering.py.
 
-The *spread* is the largest offset between any two clocks. A periodic *review* compares the clocks and chooses the hold
-time. Whenever we learn something new about clocks or addresses, we also apply it to the sightings that are still held.
+Whenever we learn something new about clocks or addresses, we *rebuild* both lists, so that the correction also applies
+to the sightings that are still held.
 """
 
 from __future__ import annotations
@@ -29,33 +25,18 @@ from scapy_chitchat.sightings.clocks import ClockChange, Clocks
 from scapy_chitchat.sightings.copies import Copies
 from scapy_chitchat.sightings.endpoints import SYN, SYN_ACK, Sighting
 from scapy_chitchat.sightings.heartbeats import HeartbeatReader
+from scapy_chitchat.sightings.hold_time import HoldPolicy
 from scapy_chitchat.sightings.ordering import Releaser
-from scapy_chitchat.sightings.units import MILLISECOND, SECOND
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.headers import stated_type
 
-HOLD_TIME = 20 * MILLISECOND
-"""The normal hold time. A frame that is captured later than this stays out of order, but a longer time would delay all
-live output."""
-TRAVEL_TIME = 150 * MILLISECOND
-"""How long we allow for a datagram to get from one capturing host to another."""
-WARM_UP = 3 * SECOND
-"""How much of a new file we read before releasing anything. It takes some traffic to discover copies, NAT and clock
-offsets, and the first messages need those corrections too."""
-WAIT_FOR_CAPTURES = 10 * SECOND
-"""How long we wait for another file to begin. If its clock is further ahead than this, its first messages arrive too
-late and are skipped. Waiting longer takes more memory."""
-REVIEW_INTERVAL = SECOND
-"""The time between reviews. More frequent ones would follow a drifting clock more closely, but from fewer samples."""
 MAX_HELD = 20_000
-"""Limits memory use: with more sightings than this, the oldest are released early."""
+"""Limits memory use: with more sightings than this, the oldest are released before their hold time is up."""
 MAX_BYTES = 32 << 20
 """The same limit for the total size of the held messages."""
-NEVER = 1 << 64
-"""A time or duration that is never reached."""
 
 _TYPES_WITH_DIGEST = (SYN, SYN_ACK)
-_BY_TIME = attrgetter("time", "number")
+_TIME_ORDER = attrgetter("time", "number")
 
 
 class Sightings:
@@ -72,7 +53,6 @@ class Sightings:
     """
 
     def __init__(self, captures: Sequence[str] = (), *, live: bool = False) -> None:
-        self._expected_captures = len(captures)
         # Without any names, there may turn out to be several captures.
         may_have_several = not live and len(captures) != 1
 
@@ -82,19 +62,15 @@ class Sightings:
         self._jumps = JumpDetector(self._clocks)
         self._copies = Copies()
         self._releaser = Releaser(self._clocks, self._copies)
+        self._policy = HoldPolicy(self._clocks, len(captures), is_live=live)
 
-        self._held: deque[Sighting] = deque()
-        """Sorted by time. A sighting that was released early stays in here until its turn comes."""
+        self._by_time: deque[Sighting] = deque()
+        """The held sightings. One that ordering.py has released early stays in here until its turn comes."""
         self._held_bytes = 0
         self._sighting_count = 0
         self._newest_time = 0
         self._last_times: dict[int, int] = {}
         """The corrected time of the last message in each capture that has begun."""
-
-        self._hold_time = HOLD_TIME if live else NEVER
-        self._next_review = NEVER if live else 0
-        self._comparison_deadline = 0
-        """When to stop waiting for the newest capture's clock to be compared with another."""
 
     def __setstate__(self, state: dict[str, object]) -> None:
         """Restore a pickled instance, and refill ``Endpoint.held``, which isn't pickled."""
@@ -112,14 +88,17 @@ class Sightings:
         self._held_bytes += len(message.datagram.data)
         self._hold(sighting)
 
-        if sighting.time >= self._next_review:
-            self._review(sighting.time)
-        elif self._heartbeats.found_alias and self._hold_time != NEVER:  # a warm-up ends with a review anyway
+        policy = self._policy
+        if sighting.time >= policy.next_review:
+            clock_changes = self._clocks.compare()
+            policy.review(sighting.time, self._last_times.keys())
+            self._apply_corrections(clock_changes)
+        elif self._heartbeats.found_alias and not policy.is_warming_up:  # a warm-up ends with a review anyway
             self._rebuild({})
 
-        until = self._newest_time - self._hold_time
-        is_full = self._held_bytes > MAX_BYTES or len(self._held) > MAX_HELD
-        if is_full or self._held[0].time < until:
+        until = self._newest_time - policy.hold_time
+        is_full = self._held_bytes > MAX_BYTES or len(self._by_time) > MAX_HELD
+        if is_full or self._by_time[0].time < until:
             return self._release_until(until)
         return []
 
@@ -128,13 +107,11 @@ class Sightings:
 
         Call this when a live capture goes quiet. Otherwise the last messages wait for the next call to ``take``.
         """
-        return self._release_until(now - self._hold_time)
+        return self._release_until(now - self._policy.hold_time)
 
     def finish(self) -> list[CapturedMessage]:
         """Return all the messages that are still being held back. Call this at the end of the captures."""
-        clock_changes = self._clocks.compare()
-        if clock_changes or self._heartbeats.found_alias:
-            self._rebuild(clock_changes)
+        self._apply_corrections(self._clocks.compare())
         return self._release_until(self._newest_time + 1)
 
     def copies(self) -> int:
@@ -163,7 +140,7 @@ class Sightings:
             # A node sends the same Syn to several peers, so we only need to parse it once.
             heartbeat = direction.sender.syn_heartbeat
         elif kind in _TYPES_WITH_DIGEST:
-            heartbeat, answered_heartbeat = self._heartbeats.read(message, direction, len(self._held))
+            heartbeat, answered_heartbeat = self._heartbeats.read(message, direction, len(self._by_time))
 
         self._sighting_count += 1
         number = self._sighting_count
@@ -179,11 +156,11 @@ class Sightings:
             sighting.time -= self._clocks.ahead.get(capture, 0)
 
         if previous_time is None:
-            self._start_warm_up(sighting.time)
+            self._policy.capture_began(sighting.time, is_first=not self._last_times)
         elif not -MAX_BACKWARD_STEP < sighting.time - previous_time < MAX_FORWARD_STEP:
             sighting.time = self._jumps.time_after_gap(sighting, previous_time)
-            if self._clocks.ahead:
-                self._releaser.has_corrections = True
+            if self._clocks.ahead:  # the gap may have been a jump of the clock, which is now being corrected
+                self._releaser.start_rewriting()
 
         self._last_times[capture] = sighting.time
         if sighting.heartbeat:
@@ -192,7 +169,7 @@ class Sightings:
             sender.heartbeat_at = sighting.time
 
     def _hold(self, sighting: Sighting) -> None:
-        """Add a sighting to the buffer, and to its sender's list if it has a heartbeat."""
+        """Add a sighting to both lists, and note whether it begins a round or reveals that the capture has copies."""
         sender = sighting.direction.sender
         heartbeat = sighting.heartbeat
         if sighting.kind == SYN and (heartbeat > sender.syn_heartbeat or not heartbeat):
@@ -210,70 +187,37 @@ class Sightings:
 
         if sighting.time >= self._newest_time:
             self._newest_time = sighting.time
-            self._held.append(sighting)
+            self._by_time.append(sighting)
         else:
-            insort(self._held, sighting, key=_BY_TIME)
-
-    # --- choosing the hold time ---
-
-    def _start_warm_up(self, now: int) -> None:
-        """Hold everything back for a while, because a capture begins at ``now``."""
-        is_first_capture = not self._last_times
-        if is_first_capture:
-            is_live = self._next_review == NEVER
-            if not is_live:
-                self._next_review = now + WARM_UP
-            return
-        self._next_review = now + WARM_UP
-        self._hold_time = NEVER
-        self._clocks.is_comparing = True
-        self._comparison_deadline = now + WAIT_FOR_CAPTURES + 2 * self._clocks.spread()
-
-    def _review(self, now: int) -> None:
-        """Compare the clocks, and choose the hold time according to the table in the module's docstring."""
-        clock_changes = self._clocks.compare()
-        # Files are merged by their own timestamps, so two sightings of a datagram can reach us this far apart.
-        spread = self._clocks.spread()
-        all_begun = len(self._last_times) >= self._expected_captures
-        all_compared = self._clocks.compared.issuperset(self._last_times)
-        awaits_comparison = not all_compared and now <= self._comparison_deadline
-
-        self._next_review = now + REVIEW_INTERVAL
-        if not all_begun or awaits_comparison:
-            self._hold_time = WAIT_FOR_CAPTURES + 2 * spread
-        elif len(self._last_times) > 1:
-            self._hold_time = TRAVEL_TIME + 2 * (REVIEW_INTERVAL + spread)
-            self._clocks.is_comparing = True
-        else:
-            self._hold_time = HOLD_TIME
-            self._clocks.is_comparing = False
-            self._next_review = NEVER
-
-        if clock_changes or self._heartbeats.found_alias:
-            self._rebuild(clock_changes)
+            insort(self._by_time, sighting, key=_TIME_ORDER)
 
     # --- applying new corrections to held sightings ---
+
+    def _apply_corrections(self, clock_changes: Mapping[int, ClockChange]) -> None:
+        """Rebuild the buffer if a clock's offset has changed, or if two addresses have turned out to be one node."""
+        if clock_changes or self._heartbeats.found_alias:
+            self._rebuild(clock_changes)
 
     def _rebuild(self, clock_changes: Mapping[int, ClockChange]) -> None:
         """Empty the buffer and add each sighting again, with its time and its endpoints brought up to date."""
         sightings = self._unreleased()
-        self._held.clear()
+        self._by_time.clear()
         self._held_bytes = sum(len(sighting.message.datagram.data) for sighting in sightings)
         self._newest_time = 0
         for sighting in sightings:
             sighting.direction.sender.held.clear()
-        self._releaser.released_early.clear()
-        self._releaser.has_corrections = True
+        self._releaser.buffer_rebuilt()
         self._heartbeats.found_alias = False
 
         for capture, change in clock_changes.items():
             if capture in self._last_times:
                 self._last_times[capture] -= change.by
         for sighting in sightings:
-            self._update(sighting, clock_changes)
+            self._correct_again(sighting, clock_changes)
             self._hold(sighting)
 
-    def _update(self, sighting: Sighting, clock_changes: Mapping[int, ClockChange]) -> None:
+    def _correct_again(self, sighting: Sighting, clock_changes: Mapping[int, ClockChange]) -> None:
+        """Apply the latest clock offsets and address aliases to a held sighting."""
         datagram = sighting.message.datagram
         change = clock_changes.get(datagram.capture)
         if change is not None and datagram.nanoseconds >= change.since:
@@ -282,25 +226,26 @@ class Sightings:
         direction = self._endpoints.direction(datagram)
         if direction is not sighting.direction and sighting.kind in _TYPES_WITH_DIGEST:
             # With different endpoints, different entries of the digest apply.
-            heartbeats = self._heartbeats.read(sighting.message, direction, len(self._held))
+            heartbeats = self._heartbeats.read(sighting.message, direction, len(self._by_time))
             sighting.heartbeat, sighting.answered_heartbeat = heartbeats
         sighting.direction = direction
 
     def _unreleased(self) -> list[Sighting]:
         released_early = self._releaser.released_early
-        return [sighting for sighting in self._held if sighting.number not in released_early]
+        return [sighting for sighting in self._by_time if sighting.number not in released_early]
 
     # --- releasing ---
 
     def _release_until(self, until: int) -> list[CapturedMessage]:
         """Release the sightings from before ``until``, and as many more as it takes to get within the memory limits."""
-        held = self._held
+        held = self._by_time
         released_early = self._releaser.released_early
         output: list[CapturedMessage] = []
         while held:
-            is_full = self._held_bytes > MAX_BYTES or len(held) > MAX_HELD
-            if held[0].time >= until and not is_full:
-                break
+            if held[0].time >= until:
+                is_full = self._held_bytes > MAX_BYTES or len(held) > MAX_HELD
+                if not is_full:
+                    break
             sighting = held.popleft()
             self._held_bytes -= len(sighting.message.datagram.data)
             if sighting.number in released_early:
