@@ -17,7 +17,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 _ENTRY_BYTES = 50
-"""The size of a digest entry with an IPv4 address, not counting its node_id."""
+"""The rough size of a digest entry, not counting its node_id. A V0 entry with an IPv4 address takes 41 bytes."""
 _TIDY_GROWTH = 2
 """The factor by which a history may grow before we remove the versions that no replica holds. A lower one saves memory,
 and a higher one saves CPU time."""

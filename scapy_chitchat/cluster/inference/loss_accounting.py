@@ -20,6 +20,9 @@ When a node sends a digest:
    fit in a datagram.
 6. The unexplained steps are ``not-captured`` messages, except for those that may have been rounds without a Syn.
 
+So the unexplained steps are counted twice. ``Inbox.read_uncaptured_or_rounds`` has all that remain after rule 3, and
+is used where any doubt matters (rule 7). ``Inbox.read_uncaptured`` and ``not_captured`` have those left after rule 6.
+
 When a request still has no answer after a few rounds (see traffic/timeouts.py):
 
 7. It has *failed* if we captured everything that its sender or its receiver has read since, and no truncated or
@@ -72,6 +75,15 @@ class LostRequest(NamedTuple):
     receiver: int
 
 
+class _Proof(NamedTuple):
+    """Which ends of a request show that it has failed (rule 7). At least one does."""
+
+    by_sender: bool
+    """We captured everything that the sender has read since, so it got no answer."""
+    by_receiver: bool
+    """We captured everything that the receiver has read since, so we would expect to have its answer too."""
+
+
 class LossAccounting:
     """Counts one cluster's messages that were read, not read, not captured or lost.
 
@@ -121,8 +133,7 @@ class LossAccounting:
         return rounds > ROUNDS_UNTIL_SILENT and inbox.read_uncaptured * ROUNDS_PER_STRAY_READ <= rounds
 
     def is_whole(self, inbox: Inbox) -> bool:
-        """Return whether the capture has everything that a node reads, so it can prove what the node didn't (rule
-        2)."""
+        """Return whether the capture has every message that a node reads (rule 2)."""
         if not inbox.read_uncaptured:
             return True
         return inbox.captured_in_a_row >= WHOLE_AFTER and self.not_captured < MISSING_SHARE * self.read
@@ -153,18 +164,22 @@ class LossAccounting:
         """
         inbox = observer.inbox
         unexplained = result.unexplained
-        if unexplained >= HANDSHAKE_MESSAGES and self._gossips_with_itself(observer, loopback):
+        if unexplained >= HANDSHAKE_MESSAGES and self._gossips_with_itself(observer, loopback):  # rule 3
             unexplained %= HANDSHAKE_MESSAGES
         if unexplained:
-            inbox.heartbeat_rose_unexplained(unexplained)
+            inbox.heartbeat_rose_unexplained(unexplained)  # before rule 4, which can use up these steps
+
+        # Rules 4 and 5 ask whether the capture was whole before this digest, so the counts are updated after them.
         for message in result.skipped:
             self._count_not_read(observer, message)
         for message in result.read:
             if message.kind == "Syn" and not message.answered_at:
                 self._check_answer_size(observer, message)
-        inbox.add_captured(len(result.read))
-        self.read += len(result.read)
-        if unexplained:
+
+        read_count = len(result.read)
+        inbox.add_captured(read_count)
+        self.read += read_count
+        if unexplained:  # rule 6 comes last, so that a gap leaves ``captured_in_a_row`` at 0
             self._count_not_captured(observer, unexplained, begins_round, interval)
 
     def _gossips_with_itself(self, observer: Observer, loopback: Iterable[int]) -> bool:
@@ -176,6 +191,7 @@ class LossAccounting:
         if _knows_another(observer, loopback):
             return True
         sharing = self._peers.sharing_address(observer.generation)
+        # An address can have many generations, and the latest are the likeliest to be in the digest.
         knows_earlier = len(sharing) > 1 and _knows_another(observer, reversed(sharing))
         return knows_earlier and not self._peers.reaches_itself(observer.generation)
 
@@ -183,8 +199,9 @@ class LossAccounting:
         """Count and report a message that an observer has skipped, if that is proven (rule 4)."""
         if observer.inbox.take_unexplained_read():
             return  # the frames are out of order, and the node had read the message before we saw it
-        first_spoke, _ = self._lives[observer.generation].first_statement or (0, 0)
-        if message.time < first_spoke:
+        first_digest = self._lives[observer.generation].first_statement
+        started_at = first_digest.time if first_digest else 0
+        if message.time < started_at:
             return  # it went to an earlier generation
         if self.is_whole(observer.inbox):
             self.not_read += 1
@@ -196,8 +213,7 @@ class LossAccounting:
             self._emit("oversized-answer", observer.generation, to=syn.source)
 
     def _count_not_captured(self, observer: Observer, unexplained: int, begins_round: bool, interval: int) -> None:
-        """Count the messages that an observer read but the capture missed (rule 6). Only report the first of a
-        series."""
+        """Count the messages that an observer read but the capture missed (rule 6). Report only a new gap."""
         count = unexplained
         if interval and observer.rounds.start:
             # A node without peers sends no Syns, so some of the steps may be rounds that we couldn't see.
@@ -223,33 +239,44 @@ class LossAccounting:
         ``now`` and ``frame`` are those of the current message, which may belong to another cluster.
         """
         if pair.destination.cut_at >= request.time:
-            return  # the answer may be one of the messages that the capture truncated
+            return  # the answer may be one of the messages that the capture truncated, so there is no outcome
         receiver = self._peers.generation_at(pair.destination)
-        has_gap_at_sender = pair.source.inbox.read_uncaptured_or_rounds > request.uncaptured_at_sender
-        has_gap_at_receiver = pair.destination.inbox.read_uncaptured_or_rounds > request.uncaptured_at_receiver
-        if has_gap_at_sender:
-            pair.back.message_missed()
-
-        # Either end can prove the failure, once it has had a round to read the message and has sent another digest.
-        deadline = request.time + interval
-        got_no_answer = not has_gap_at_sender and self._has_spoken_after(request.sender, deadline)
-        is_unread = not has_gap_at_receiver and self._has_spoken_after(receiver, deadline)
-        if not (got_no_answer or is_unread):
-            pair.record_outcome(request)
-            return
-        had_unmatched_answer = pair.take_unmatched_answer(request)
-        if had_unmatched_answer or pair.may_be_refused(request):
+        proof = self._prove_failure(request, pair, receiver, interval)
+        if proof is None:
             pair.record_outcome(request)
             return
 
-        if got_no_answer and self.is_whole(pair.source.inbox):
-            self._clock.move_to(now, frame, self._clock.decimals)
+        if proof.by_sender and self.is_whole(pair.source.inbox):
+            self._clock.move_to(now, frame, self._clock.decimals)  # the event takes its time from the clock
             self._emit("unanswered", request.sender, to=request.to, type=request.kind)
         if receiver is not None and self._was_alive(receiver, request.time, interval):
-            pair.record_outcome(request, is_lost=True, is_unread=is_unread)
+            pair.record_outcome(request, is_lost=True, is_unread=proof.by_receiver)
             self.lost_requests.append(LostRequest(request.time, request.sender, receiver))
         else:
             pair.record_outcome(request)
+
+    def _prove_failure(self, request: Delivered, pair: Pair, receiver: int | None, interval: int) -> _Proof | None:
+        """Return the proof that a request has failed, or None if it may have been answered after all (rule 7).
+
+        This also updates the counts of missing messages in both directions of ``pair``.
+        """
+        has_gap_at_sender = pair.source.inbox.read_uncaptured_or_rounds > request.uncaptured_at_sender
+        has_gap_at_receiver = pair.destination.inbox.read_uncaptured_or_rounds > request.uncaptured_at_receiver
+        if has_gap_at_sender:
+            pair.back.message_missed()  # assume that what we missed was the answer
+
+        # Either end can prove the failure, once it has had a round to read the message and has sent another digest.
+        deadline = request.time + interval
+        by_sender = not has_gap_at_sender and self._has_spoken_after(request.sender, deadline)
+        by_receiver = not has_gap_at_receiver and self._has_spoken_after(receiver, deadline)
+        if not (by_sender or by_receiver):
+            return None
+
+        # We may have captured the answer without recognizing it.
+        had_unmatched_answer = pair.take_unmatched_answer(request)
+        if had_unmatched_answer or pair.may_be_refused(request):
+            return None
+        return _Proof(by_sender, by_receiver)
 
     def _has_spoken_after(self, generation: int | None, time: int) -> bool:
         """Return whether a generation has sent a digest after this time, which shows what it had read by then."""
@@ -259,7 +286,7 @@ class LossAccounting:
     def _was_alive(self, generation: int, time: int, interval: int) -> bool:
         """Return whether a generation was running by this time, and still was over a round later (rule 8)."""
         life = self._lives.get(generation)
-        if life is None or life.lives_since <= 0:
+        if life is None or life.lives_since <= 0:  # it has never shown a sign of life
             return False
         return life.lives_since <= time and life.last_rise > time + interval
 

@@ -47,11 +47,12 @@ that gets no ARP replies sends nothing at all. Until then, the split is checked 
 class Split(msgspec.Struct, eq=False):
     """A period in which groups of running nodes don't hear each other."""
 
-    groups: list[set[int]]
+    side_generations: list[set[int]]
     """The generations of each side, including those that have joined it since."""
     sides: list[list[str]]
     """The node_ids of each side at the start, the largest side first."""
     since: int
+    """When the sides last heard each other, or the start of the capture if they haven't since then."""
     frame: int | None
     """The frame at which the split was detected."""
     from_start: bool
@@ -69,37 +70,44 @@ class Split(msgspec.Struct, eq=False):
     answered_since: int = 0
     """When requests between the sides started being answered again, or 0 if they haven't."""
 
+    @property
+    def deaf_side(self) -> set[int]:
+        """In a one-way split, the generations that don't receive the other side's messages. Otherwise empty."""
+        if self.lost_from is None:
+            return set()
+        return self.side_generations[1 - self.lost_from]
+
     def sides_of(self, group: Collection[int]) -> tuple[int, ...]:
         """Return the indexes of the sides that contain any of these generations."""
-        return tuple(index for index, side in enumerate(self.groups) if not side.isdisjoint(group))
+        return tuple(index for index, side in enumerate(self.side_generations) if not side.isdisjoint(group))
 
-    def regrouped(self, groups: list[set[int]], sides: list[list[str]]) -> None:
+    def replace_sides(self, groups: list[set[int]], sides: list[list[str]]) -> None:
         """Replace the sides, because the split turns out to have had more of them from the start."""
-        self.groups = groups
+        self.side_generations = groups
         self.sides = sides
         self.lost_from = None
 
-    def continued(self, groups: list[set[int]]) -> None:
+    def extend_sides(self, groups: list[set[int]]) -> None:
         """Extend each side with the current ``groups`` that overlap it."""
         for group in groups:
             for index in self.sides_of(group):
-                self.groups[index] = self.groups[index] | group
+                self.side_generations[index] = self.side_generations[index] | group
 
-    def last_answered(self, time: int, recently: int) -> None:
+    def note_last_answer(self, time: int, recently: int) -> None:
         """Record the ``time`` of the last answer between the sides. It only counts if it is later than ``recently``."""
         if time <= max(self.since + SECOND, recently):
             self.answered_since = 0
         elif not self.answered_since:
             self.answered_since = time
 
-    def healed(self, now: int, active: set[str]) -> None:
+    def end_as_healed(self, now: int, active: set[str]) -> None:
         """End the split, because its sides hear each other again. ``active`` has the node_ids of all active nodes."""
         self.until = self.answered_since or now
         self.has_healed = True
         if self.are_strangers:
             self.joined_by = sorted(active.difference(*self.sides))
 
-    def lost_other_sides(self, time: int) -> None:
+    def end_with_one_side(self, time: int) -> None:
         """End the split, because only one side has shown any sign of life since ``time``."""
         self.until = time
 
@@ -151,24 +159,6 @@ class Splits:
         for separated in self._unexplained_separations(groups):
             self._begin_split(separated, groups, unheard)
 
-    def _current_groups(self, active: set[int], unheard: Unheard) -> list[set[int]]:
-        """Return the groups of nodes that hear each other, largest first."""
-        # In a one-way split, one side is deaf. The other side hears it all along, which doesn't mean that the split
-        # has healed. So a deaf node is left out unless we have a recent digest from it.
-        deaf_sides = [split.groups[1 - split.lost_from] for split in self._ongoing if split.lost_from is not None]
-        nodes = active.difference(*deaf_sides) | unheard.keys()
-        groups = connected_groups(nodes, unheard)
-        groups.sort(key=lambda group: (-len(group), _node_ids([group], self._ids)))
-        return groups
-
-    def _unexplained_separations(self, groups: list[set[int]]) -> list[list[set[int]]]:
-        """Return each list of groups that are apart, although they are on the same side of every ongoing split."""
-        by_sides: defaultdict[object, list[set[int]]] = defaultdict(list)
-        for group in groups:
-            sides = tuple(split.sides_of(group) for split in self._ongoing)
-            by_sides[sides].append(group)
-        return [separated for separated in by_sides.values() if len(separated) > 1]
-
     def since(self, time: int) -> Iterator[Split]:
         """Yield the ongoing splits, and then those that ended after ``time`` or shortly before it, latest first."""
         for split in self._ongoing:
@@ -189,15 +179,7 @@ class Splits:
         """Forget the splits that ended before this time."""
         self._ended = [split for split in self._ended if (split.until or 0) >= before]
 
-    def _last_with_two_sides(self, split: Split) -> int:
-        """Return the last time at which at least two of a split's sides showed signs of life."""
-        lives = self._owners.lives
-        last_sign_per_side = []
-        for side in split.groups:
-            signs = (lives[generation].last_rise for generation in side if generation in lives)
-            last_sign_per_side.append(max(signs, default=0))
-        second_latest = sorted(last_sign_per_side)[-2]
-        return max(second_latest, split.since)
+    # --- dividing the nodes into groups ---
 
     def _active_nodes(self, live: dict[int, Life], now: int) -> set[int]:
         """Return the generations that have been running for so long that every node ought to be hearing them."""
@@ -234,10 +216,28 @@ class Splits:
                 unheard[generation] = {other for other in active if heartbeat_of(other) < expected.get(other, 0)}
         return unheard
 
-    def _last_heard(self, observer: int, subject: int) -> int:
-        """Return roughly when an observer last had a subject's newest heartbeat, or 0 if that predates the capture."""
-        heartbeat = self._observers[observer].last_digest.heartbeat_of(subject)
-        return self._heartbeats.last_up_to_date(subject, heartbeat)
+    def _current_groups(self, active: set[int], unheard: Unheard) -> list[set[int]]:
+        """Return the groups of nodes that hear each other, largest first."""
+        # In a one-way split, one side is deaf. The other side hears it all along, which doesn't mean that the split
+        # has healed. So a deaf node is left out unless we have a recent digest from it.
+        deaf_sides = [split.deaf_side for split in self._ongoing if split.deaf_side]
+        nodes = active.difference(*deaf_sides) | unheard.keys()
+        groups = connected_groups(nodes, unheard)
+        groups.sort(key=lambda group: (-len(group), _node_ids([group], self._ids)))
+        return groups
+
+    # --- beginning a split ---
+
+    def _unexplained_separations(self, groups: list[set[int]]) -> list[list[set[int]]]:
+        """Return each list of groups that are apart, although they are on the same side of every ongoing split.
+
+        For example, if {a, b} is already split from {c} and the groups are now {a}, {b} and {c}, return [[{a}, {b}]].
+        """
+        by_sides: defaultdict[object, list[set[int]]] = defaultdict(list)
+        for group in groups:
+            sides = tuple(split.sides_of(group) for split in self._ongoing)
+            by_sides[sides].append(group)
+        return [separated for separated in by_sides.values() if len(separated) > 1]
 
     def _begin_split(self, groups: list[set[int]], all_groups: list[set[int]], unheard: Unheard) -> None:
         """Record and report a split between ``groups``, unless they turn out to be answering each other.
@@ -252,10 +252,10 @@ class Splits:
         since = last_contact or self._clock.began
         for split in self._ongoing:
             if abs(split.since - since) <= longest_pause(self._timing.interval):
-                split.regrouped(all_groups, _node_ids(all_groups, self._ids))
+                split.replace_sides(all_groups, _node_ids(all_groups, self._ids))
                 return
         split = Split(
-            groups=groups,
+            side_generations=groups,
             sides=_node_ids(groups, self._ids),
             since=since,
             frame=self._clock.frame,
@@ -268,7 +268,10 @@ class Splits:
             self._report(split)
 
     def _last_contacts(self, groups: list[set[int]], unheard: Unheard) -> list[int]:
-        """Return when nodes last heard the nodes in other groups that they know of, but no longer hear."""
+        """Return when nodes last heard the nodes in other groups that they know of, but no longer hear.
+
+        A time is 0 if that was before the capture. The list is empty if the groups have never known each other.
+        """
         side_of = _index_by_generation(groups)
         times = []
         for observer in side_of.keys() & unheard.keys():
@@ -293,6 +296,11 @@ class Splits:
             return None
         return 0 if first_hears else 1
 
+    def _last_heard(self, observer: int, subject: int) -> int:
+        """Return roughly when an observer last had a subject's newest heartbeat, or 0 if that predates the capture."""
+        heartbeat = self._observers[observer].last_digest.heartbeat_of(subject)
+        return self._heartbeats.last_up_to_date(subject, heartbeat)
+
     def _last_heard_all(self, observers: Iterable[int], subjects: Iterable[int]) -> int:
         """Return roughly when all these observers were last up to date with all these subjects, or 0 if unknown."""
         times = (self._last_heard(observer, subject) for observer, subject in product(observers, subjects))
@@ -309,27 +317,39 @@ class Splits:
                 latest = max(latest, answered_at)
         return latest
 
+    # --- following a split to its end ---
+
     def _continue_split(self, split: Split, groups: list[set[int]], active: Iterable[int], now: int) -> None:
         """Check whether a split has ended, given the current ``groups``. If it hasn't, add any new nodes to its sides.
 
         Heartbeats can take up to 13 rounds to prove that it has healed, so we date the end from the first answers
         between the sides.
         """
-        answered_at = self._last_answer_between(split.groups)
-        split.last_answered(answered_at, recently=now - longest_silence(self._timing.interval))
+        answered_at = self._last_answer_between(split.side_generations)
+        split.note_last_answer(answered_at, recently=now - longest_silence(self._timing.interval))
 
         have_sides_merged = any(len(split.sides_of(group)) > 1 for group in groups)
         if have_sides_merged:
-            split.healed(now, {self._ids[generation].node_id for generation in active})
+            split.end_as_healed(now, {self._ids[generation].node_id for generation in active})
             if not split.are_strangers:
                 self._report(split)
             return
 
         last_with_two_sides = self._last_with_two_sides(split)
         if now - last_with_two_sides > _GIVEN_UP_AFTER:
-            split.lost_other_sides(last_with_two_sides)
+            split.end_with_one_side(last_with_two_sides)
         else:
-            split.continued(groups)
+            split.extend_sides(groups)
+
+    def _last_with_two_sides(self, split: Split) -> int:
+        """Return the last time at which at least two of a split's sides showed signs of life."""
+        lives = self._owners.lives
+        last_sign_per_side = []
+        for side in split.side_generations:
+            signs = (lives[generation].last_rise for generation in side if generation in lives)
+            last_sign_per_side.append(max(signs, default=0))
+        second_latest = sorted(last_sign_per_side)[-2]
+        return max(second_latest, split.since)
 
     def _report(self, split: Split) -> None:
         fields: dict[str, object] = {"sides": split.sides, "since": split.since}

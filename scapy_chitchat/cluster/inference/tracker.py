@@ -162,8 +162,7 @@ class Tracker:
             self.splits.update(now)
 
     def repeat_digest(self, syn: Delivered, generation: int) -> bool:
-        """Take a shortcut for a Syn that repeats its round's digest. Return False if it needs ``take_digest``
-        instead."""
+        """Take a shortcut for a Syn that repeats its round's digest. Return False if it needs ``take_digest``."""
         observer = self.observers.get(generation)
         if observer is None or observer.last_digest is not syn.digest:
             return False
@@ -205,7 +204,7 @@ class Tracker:
         self, observer: Observer, sent: Delivered, answered: Delivered | None, begins_round: bool
     ) -> None:
         """Apply the messages that an observer has read before its message ``sent``, and account for the others."""
-        result = observer.stated_heartbeat(sent, answered, begins_round)
+        result = observer.settle_inbox(sent, answered, begins_round)
         self._apply_messages(observer, result.read)
         self.losses.inbox_settled(observer, result, begins_round, self.timing.interval, self.anomalies.loopback)
         for message in result.read:
@@ -297,8 +296,7 @@ class Tracker:
         return tuple(sender_versions)
 
     def add_held_delta(self, sent: Delivered, decimals: int) -> None:
-        """Add a delta that was held back because its cluster was unknown. Its events get the message's original
-        time."""
+        """Add a delta that was held back because its cluster was unknown. Its events get the time of the message."""
         self.clock.move_to(sent.time, sent.frame, decimals)
         self.add_delta(None, sent.sections, sent.digest)
 
@@ -311,8 +309,7 @@ class Tracker:
     # --- the outcomes of requests ---
 
     def syn_refused(self, pair: Pair, advertisers: Iterable[int]) -> None:
-        """Report a BadCluster from the pair's source. ``advertisers`` are the generations that advertise its
-        address."""
+        """Report a BadCluster from the pair's source. ``advertisers``: the generations that advertise its address."""
         refuser, asker = pair.source, pair.destination
         was_member = not self.lives.keys().isdisjoint(advertisers)
         self._emit(
@@ -325,8 +322,10 @@ class Tracker:
         )
 
     def settle_request(self, request: Delivered, pair: Pair, now: int, frame: int) -> None:
-        """Decide the outcome of a request that has waited long enough. ``now`` and ``frame`` are the current
-        message's."""
+        """Decide the outcome of a request that has waited long enough.
+
+        ``now`` and ``frame`` are those of the current message.
+        """
         self.recent_pairs.request_settled(pair, now)
         if request.answered_at:
             pair.record_outcome(request)

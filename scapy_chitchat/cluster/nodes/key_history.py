@@ -59,6 +59,15 @@ class Version(msgspec.Struct, gc=False):
     """Whether this version number has also been sent with different contents."""
 
 
+class CoveredRange(NamedTuple):
+    """The versions in (after, up_to], which sections have described completely."""
+
+    after: int
+    up_to: int
+    sender_version: int
+    """The range only holds for replicas that have reached this max_version."""
+
+
 class Gaps(NamedTuple):
     """The ways in which a replica may differ from what its numbers suggest. Most replicas have none."""
 
@@ -67,8 +76,12 @@ class Gaps(NamedTuple):
     lost_up_to: int = 0
     """The version up to which the replica lost all its key-values in a reset. Only chitchat 0.9 does this."""
     cuts: tuple[tuple[int, int], ...] = ()
-    """The start and the sender_version (NEVER if unknown) of each section that was cut short to fit in a datagram. Such
-    a section omits any key that its sender had already overwritten with a version beyond the cut."""
+    """The sections that were cut short to fit in a datagram, as (start, sender_version). The sender_version is NEVER if
+    we don't know it.
+
+    Suppose that a sender at 9 has overwritten version 2 with version 8, and its section is cut after version 5. The
+    receiver is then at 5, but has neither version of that key.
+    """
 
 
 NO_GAPS = Gaps()
@@ -84,14 +97,17 @@ class History:
         """The numbers of all versions, in ascending order."""
         self.keys: dict[str, list[int]] = {}
         """The numbers of the versions of each key, in ascending order."""
-        self.covered: list[tuple[int, int, int]] = []
-        """The ranges that sections have described completely, as (after, up_to, sender_version), in ascending order."""
+        self.covered: list[CoveredRange] = []
+        """In ascending order, without overlaps."""
         self.contested_up_to = 0
         """The highest version before the last restart with the same generation_id. The new run reuses these numbers."""
         self._last_sections: dict[int, tuple[ReadSection, int]] = {}
         """The last section for each from_version_excluded, with its sender_version. Gossip sends the same section to
         many nodes, and this lets us skip the repeats."""
         self.size_when_tidied = _MIN_TIDY_SIZE
+        """How many versions the last ``tidy`` left. The caller uses it to decide when to tidy again."""
+
+    # --- adding sections ---
 
     def has(self, section: ReadSection, sender_version: int) -> bool:
         """Return whether this section was already added, with this sender_version or a higher one."""
@@ -103,7 +119,8 @@ class History:
 
         Return the versions that are new, and the known ones that this section is the first to contradict.
         """
-        _, gc_version, start, key_values, end, _ = section
+        start, end = section.from_version_excluded, section.max_version
+        key_values = section.key_values
         new: list[Version] = []
         contested: list[Version] = []
         versions = self.versions
@@ -124,26 +141,17 @@ class History:
             self._last_sections.clear()
 
         in_range = self._numbers(start, end)
-        if len(in_range) != len(key_values):
+        if len(in_range) != len(key_values):  # the section skips versions that we know, which must be gone
             skipped = set(in_range).difference(op.version for op in key_values)
             for number in skipped:
                 versions[number].gone_at = min(versions[number].gone_at, sender_version)
 
         # A section that starts above 0 proves nothing up to its last_gc_version. A deletion may have been collected
         # there, and we can't tell which of the older keys it removed.
-        covered_after = max(start, gc_version) if start else 0
+        covered_after = max(start, section.last_gc_version) if start else 0
         self._cover(covered_after, end, sender_version)
         self._last_sections[start] = section, sender_version
         return new, contested
-
-    def _numbers(self, after: int, up_to: int) -> list[int]:
-        """Return the known version numbers in (after, up_to]."""
-        return self.order[bisect_right(self.order, after) : bisect_right(self.order, up_to)]
-
-    def has_all(self, after: int, up_to: int) -> bool:
-        """Return whether we have every version in (after, up_to]. An empty range doesn't count."""
-        count = len(self._numbers(after, up_to))
-        return count > 0 and count == up_to - after
 
     def _cover(self, after: int, up_to: int, sender_version: int) -> None:
         """Record in ``covered`` that a section has shown all versions in (after, up_to] that its sender had."""
@@ -160,8 +168,10 @@ class History:
                 # The merged range only holds for replicas that have caught up with both senders.
                 after, up_to = min(low, after), max(high, up_to)
                 sender_version = max(earlier_sender_version, sender_version)
-        insort(kept, (after, up_to, sender_version))
+        insort(kept, CoveredRange(after, up_to, sender_version))
         self.covered = kept[-MAX_RANGES:]
+
+    # --- what a replica holds ---
 
     def unknown(self, ranges: Ranges, max_version: int) -> Ranges:
         """Return a replica's unknown ``ranges``, minus the versions that we have learned about from other messages.
@@ -206,30 +216,41 @@ class History:
             if is_collected or held.gone_at <= max_version:
                 continue
 
-            sender_version = _sender_version_of_cut(gaps, held.version)
-            if sender_version > max_version:
-                # The replica has only part of what its sender had. If the sender had already replaced this version,
-                # the replica never got it, even though it doesn't have the replacement yet.
-                next_version = numbers[index + 1] if index + 1 < len(numbers) else NEVER
-                replaced_at = min(next_version, held.gone_at)
-                if replaced_at <= sender_version < NEVER:
+            cut_sender_version = _sender_version_of_cut(gaps, held.version) if gaps.cuts else 0
+            if cut_sender_version > max_version:  # the replica has only part of what its sender had (see Gaps.cuts)
+                if self._was_gone_at_sender(held, cut_sender_version):
                     continue
-                is_proven = held.alive_at >= sender_version
+                is_proven = held.alive_at >= cut_sender_version
             else:
+                # Only an unknown version after the last one at which we saw it alive could have replaced it.
                 is_proven = held.alive_at >= max_version or highest_unknown <= max(held.version, held.alive_at)
             is_contested = held.contested or held.version <= self.contested_up_to
             yield held, is_proven and not is_contested
 
-    def restart(self) -> None:
-        """Record that the subject restarted with the same generation_id, so it will reuse its version numbers."""
-        self.contested_up_to = self.order[-1] if self.order else 0
-        self.covered = []
-        self._last_sections.clear()
+    def _was_gone_at_sender(self, version: Version, sender_version: int) -> bool:
+        """Return whether a sender at ``sender_version`` had certainly replaced or collected this version."""
+        if sender_version >= NEVER:  # we don't know how far the sender was
+            return False
+        numbers = self.keys[version.key]
+        next_index = bisect_right(numbers, version.version)
+        next_version = numbers[next_index] if next_index < len(numbers) else NEVER
+        return min(next_version, version.gone_at) <= sender_version
+
+    # --- looking up versions ---
 
     def size_above(self, max_version: int) -> int:
         """Estimate how many bytes it takes to send the key-values above ``max_version``."""
         above = (self.versions[number] for number in self._numbers(max_version, NEVER))
         return sum(len(version.key) + len(version.value) + _KEY_VALUE_OVERHEAD for version in above)
+
+    def _numbers(self, after: int, up_to: int) -> list[int]:
+        """Return the known version numbers in (after, up_to]."""
+        return self.order[bisect_right(self.order, after) : bisect_right(self.order, up_to)]
+
+    def has_all(self, after: int, up_to: int) -> bool:
+        """Return whether we have every version in (after, up_to]. An empty range doesn't count."""
+        count = len(self._numbers(after, up_to))
+        return count > 0 and count == up_to - after
 
     def newest(self, key: str) -> Version | None:
         """Return the newest version of a key, or None if we haven't seen the key."""
@@ -242,8 +263,8 @@ class History:
         Pass None to ask whether a key that we haven't seen certainly doesn't exist.
         """
         unknown = add_range((), version.alive_at if version else 0, max_version)
-        for after, up_to, _ in self.covered:
-            unknown = subtract_range(unknown, after, up_to)
+        for covered in self.covered:
+            unknown = subtract_range(unknown, covered.after, covered.up_to)
         return not unknown
 
     def before(self, version: Version) -> Version | None:
@@ -256,6 +277,14 @@ class History:
         """Return the versions in (after, up_to] that delete their key, either immediately or after a TTL."""
         versions = [self.versions[number] for number in self._numbers(after, up_to)]
         return [version for version in versions if DeletionStatus[version.status].is_collectable]
+
+    # --- forgetting ---
+
+    def restart(self) -> None:
+        """Record that the subject restarted with the same generation_id, so it will reuse its version numbers."""
+        self.contested_up_to = self.order[-1] if self.order else 0
+        self.covered = []
+        self._last_sections.clear()
 
     def tidy(self, replicas: Sequence[tuple[int, int]]) -> None:
         """Discard the versions that no replica can hold, given each replica's max_version and last_gc_version.

@@ -14,6 +14,12 @@ second, and we hear nothing for 20 seconds after its heartbeat 500. If its next 
 
 A generation's max_version and last_gc_version never decrease either, and nobody can have a higher max_version for it
 than it has itself. Anything else is reported as a contradiction.
+
+``Life`` records periods without a higher heartbeat at three lengths (see liveness_rules.py for the thresholds)::
+
+    pause      a few missed rounds           only the last is kept, until we know whether it was a stall
+    silence    over ``longest_pause``        all are kept, whatever their cause
+    absence    at least ``longest_silence``  all are kept for the diagnosis, along with stalls and restarts
 """
 
 from __future__ import annotations
@@ -49,7 +55,7 @@ class Absence(NamedTuple):
     """Whether the node started again with the same generation_id."""
 
 
-class _Statement(NamedTuple):
+class _OwnHeartbeat(NamedTuple):
     """The heartbeat that a generation reported for itself at some time."""
 
     time: int
@@ -139,29 +145,32 @@ class Life:
     """A heartbeat from an earlier run with the same generation_id that other nodes still repeat, or 0."""
     lives_since: int = 0
     """When it first showed a sign of life, or 0 if it never has."""
+
+    # Periods without a sign of life
     absences: list[Absence] = field(default_factory=list)
     """The long outages, stalls and restarts, which a diagnosis reports."""
     silences: list[tuple[int, int]] = field(default_factory=list)
-    """The start and end of every period longer than ``longest_pause`` without a higher heartbeat, whatever the
-    cause."""
+    """The start and end of each period longer than ``longest_pause`` without a higher heartbeat, for any reason."""
     stalled: tuple[int, int] = (0, 0)
     """The start and end of the last stall."""
     pause: _Pause | None = None
     """The last pause, kept until the generation's own next digest shows whether it was a stall."""
-    first_statement: _Statement | None = None
+    _is_doubted: bool = False
+    """Whether an observer has declared it dead, and we are waiting for its next heartbeat to show if it stalled."""
+
+    # Restarts with the same generation_id
+    first_statement: _OwnHeartbeat | None = None
     """The generation's first digest since it last started."""
-    _low_statement: _Statement | None = None
+    _lower_heartbeat: _OwnHeartbeat | None = None
     """A digest whose heartbeat went backwards, kept until we know whether it was late or followed a restart."""
     starts: int = 1
     """How many times it has started. This is more than 1 if the node reuses its generation_id."""
 
+    # Competition for its node_id and address
     replaced_at: int = 0
     """When another generation took over its node_id, or 0 if none has."""
     rivals: dict[int, None] = field(default_factory=dict)
     """The generations that compete with it for its node_id or address (see owners.py). Used as an ordered set."""
-
-    _is_doubted: bool = False
-    """Whether an observer has declared it dead, and we are waiting for its next heartbeat to show if it stalled."""
 
     @classmethod
     def first_named(cls, now: int) -> Life:
@@ -182,13 +191,13 @@ class Life:
 
     def first_spoke(self, heartbeat: int, now: int) -> None:
         """Record the generation's first digest since its last start."""
-        self.first_statement = _Statement(now, heartbeat)
+        self.first_statement = _OwnHeartbeat(now, heartbeat)
 
     def spoke(self, now: int, frame: int | None) -> None:
         """Record that the generation itself has sent a digest."""
         self.last_spoke, self.last_frame = now, frame
 
-    def stated_heartbeat(self, heartbeat: int, inbox: Inbox, now: int) -> bool:
+    def take_routine_heartbeat(self, heartbeat: int, inbox: Inbox, now: int) -> bool:
         """Record a heartbeat that the generation sent from the address of ``inbox``, if it is routine.
 
         This is the fast path, which handles nearly all heartbeats. It returns False for one that might end a pause or
@@ -209,7 +218,7 @@ class Life:
 
         ``before`` is its entry in its previous digest, if there was one. Don't call this for a late digest.
         """
-        self._low_statement = None
+        self._lower_heartbeat = None
         heartbeat, gc_version, version = stated
         heartbeat_before, gc_version_before, version_before = before or (0, 0, 0)
         if version > version_before:
@@ -231,8 +240,7 @@ class Life:
     # --- its heartbeat ---
 
     def other_claimed(self, stated: Numbers, frame: int | None, now: int) -> bool:
-        """Record another node's digest entry for this generation. Return whether its heartbeat is a new sign of
-        life."""
+        """Record another node's digest entry for this generation. Return whether it is a new sign of life."""
         heartbeat, _, version = stated
         self.versions.other_claimed(version, frame, now)
         if not self.heartbeat:
@@ -264,33 +272,42 @@ class Life:
 
         Return True if the node has restarted. Return False if the message is late, or we can't tell yet.
         """
-        first = self.first_statement or _Statement(now, heartbeat_before)
-        delay = now - first.time  # how late the message would have to be, if there was no restart
-        increase = heartbeat_before - first.heartbeat
-        if increase > 0:
-            # So far, the heartbeat has grown at a rate of increase / uptime.
-            uptime = stated_at - first.time
-            silence = now - stated_at
-            is_too_high_for_restart = heartbeat * uptime > _RESTART_SPEEDUP * increase * (silence + SECOND)
-            if is_too_high_for_restart:
-                return False
-            delay = silence + (heartbeat_before - heartbeat) * uptime // increase
+        delay = self._delay_if_late(heartbeat, heartbeat_before, stated_at, now)
+        if delay is None:
+            return False
 
         if delay <= MAX_DATAGRAM_DELAY:
             # The message could be late. It's only a restart if the heartbeat keeps counting up from the low value.
-            low = self._low_statement or _Statement(now, heartbeat)
+            low = self._lower_heartbeat or _OwnHeartbeat(now, heartbeat)
             keeps_counting = heartbeat > low.heartbeat and now - low.time >= SECOND
             if not keeps_counting:
-                self._low_statement = low
+                self._lower_heartbeat = low
                 return False
 
         self._record_restart(heartbeat, stated_at, now)
         return True
 
+    def _delay_if_late(self, heartbeat: int, heartbeat_before: int, stated_at: int, now: int) -> int | None:
+        """Estimate how late a message with a lower heartbeat would have to be, if the node hasn't restarted.
+
+        Return None if it must be late, because a restarted node couldn't have reached this heartbeat yet.
+        """
+        first = self.first_statement or _OwnHeartbeat(now, heartbeat_before)
+        increase = heartbeat_before - first.heartbeat
+        if increase <= 0:
+            return now - first.time
+        # So far, the heartbeat has grown at a rate of increase / uptime.
+        uptime = stated_at - first.time
+        silence = now - stated_at
+        is_too_high_for_restart = heartbeat * uptime > _RESTART_SPEEDUP * increase * (silence + SECOND)
+        if is_too_high_for_restart:
+            return None
+        return silence + (heartbeat_before - heartbeat) * uptime // increase
+
     def _record_restart(self, heartbeat: int, silent_since: int, now: int) -> None:
         self.starts += 1
         self.versions.restarted()
-        self._low_statement = None
+        self._lower_heartbeat = None
         self.pause = None
         self.absences.append(Absence(silent_since, now, has_restarted=True))
         self.heartbeat, self.last_rise = heartbeat, now

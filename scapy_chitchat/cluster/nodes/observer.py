@@ -85,7 +85,7 @@ class Observer:
         arrived = self.inbox.flush(everything=False)
         return arrived[-increase:] if increase else []
 
-    def stated_heartbeat(self, sent: Delivered, answered: Delivered | None, begins_round: bool) -> InboxResult:
+    def settle_inbox(self, sent: Delivered, answered: Delivered | None, begins_round: bool) -> InboxResult:
         """Record the heartbeat in the observer's message ``sent``, and return what it has read since its last digest.
 
         The heartbeat increases by one for each message read, and by one more if the new digest begins a round. For a

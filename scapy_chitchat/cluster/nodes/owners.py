@@ -114,7 +114,7 @@ class Owners:
     def take_own_heartbeat(self, generation: int, heartbeat: int, inbox: Inbox, now: int, interval: int) -> None:
         """Record the heartbeat that a generation reports for itself. ``inbox`` belongs to the address it sent from."""
         life = self.lives[generation]
-        is_routine = life.stated_heartbeat(heartbeat, inbox, now)
+        is_routine = life.take_routine_heartbeat(heartbeat, inbox, now)
         if not is_routine:
             self._raise_heartbeat(generation, life, heartbeat, now, interval, is_own=True)
         if life.pause:

@@ -96,8 +96,10 @@ class ReplicaModel:
     # --- messages that the observer reads ---
 
     def read_digest(self, digest: Digest, now: int) -> list[int]:
-        """Add a digest's new subjects, and take its higher heartbeats. Return the places of the subjects that had
-        one."""
+        """Add a digest's new subjects, and take its higher heartbeats.
+
+        Return the places in ``replicas`` of the subjects whose heartbeat increased.
+        """
         for subject in self.replicas.missing_subjects(digest):
             heartbeat = digest.heartbeat_of(subject)
             if heartbeat > self.forgotten.get(subject, -1):
@@ -129,8 +131,9 @@ class ReplicaModel:
         # Nearly every section simply continues the replica. All rules agree about those, so take a shortcut.
         _, gc_version, start, key_values, end, _ = section
         version = replicas.max_versions[place]
-        continues_replica = start <= version and gc_version <= replicas.gc_versions[place] < end
-        if continues_replica and key_values and subject not in self.gaps:
+        leaves_no_gap = start <= version
+        is_gc_irrelevant = gc_version <= replicas.gc_versions[place] < end
+        if leaves_no_gap and is_gc_irrelevant and key_values and subject not in self.gaps:
             if end <= version:
                 return None
             is_cut_short = end < sender_version

@@ -234,7 +234,9 @@ def _stuck(tracker: Tracker, observers: list[Observer]) -> dict[str, int]:
 def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int]) -> list[Link]:
     """Return the links between live generations, where the capture has the traffic of at least one end."""
     earliest = tracker.time - RECENT
-    has_trouble = any(pair.last_slow_or_unanswered_at > earliest and destination in living for _, destination, pair in pairs)
+    has_trouble = any(
+        pair.last_slow_or_unanswered_at > earliest and destination in living for _, destination, pair in pairs
+    )
     if not has_trouble:
         return []
     captured = {generation for generation in living if tracker.losses.has_traffic_of(generation)}

@@ -274,9 +274,10 @@ def _best_informed(presumed: dict[int, PresumedReplicas]) -> dict[int, PresumedR
 def _node(
     tracker: Tracker, generation: int, best: PresumedReplicas | None, last_rise: int, *, is_current: bool
 ) -> NodeState:
-    """Return a generation's state, according to the ``best`` informed observer, or None if no observer knows it.
+    """Return a generation's state, according to the ``best`` informed observer.
 
-    ``last_rise`` is when any observer last read a higher heartbeat for it.
+    ``best`` is None if no observer knows the generation. ``last_rise`` is when any observer last read a higher
+    heartbeat for it.
     """
     life = tracker.lives[generation]
     observer = tracker.observers.get(generation)

@@ -129,7 +129,7 @@ class InboxResult(NamedTuple):
     skipped: list[Delivered]
     """The messages that it will never read."""
     unexplained: int
-    """The number of messages that it has read but that are missing from the capture."""
+    """The steps of its heartbeat that no captured message or round explains. Most are uncaptured messages."""
 
 
 class Inbox:

@@ -9,8 +9,9 @@ Messages have no IDs, so we match them by their contents:
   starts after version 12, or else at 0.
 - A BadCluster has no contents, so it answers the oldest Syn from a different cluster.
 
-A request is open from ``Pair.deliver`` until it is matched. A few rounds after it was sent (timeouts.py), the tracker
-calls ``Pair.record_outcome`` to record its ``Outcome``. The diagnosis uses those outcomes to find slow and lossy links.
+A request is *open* from ``Pair.deliver`` until it is matched, or until we give up on it. A few rounds after it was sent
+(timeouts.py), ``Pair.record_outcome`` records what became of it. The diagnosis uses those outcomes to find slow and
+lossy links. Separately, the receiver's inbox marks a request as *overtaken* or *settled* (inbox.py).
 """
 
 from __future__ import annotations
@@ -74,11 +75,11 @@ class Outcome(msgspec.Struct, gc=False):
     """Whether some networks would split or drop the request for its size."""
     is_v1_syn: bool
     returned: int
-    """How many messages had been captured in the opposite direction when the request was settled."""
+    """How many messages had been captured in the opposite direction when this outcome was recorded."""
     is_lost: bool = False
     """Whether we can prove that a live node didn't read the request, or that its answer was lost."""
     is_unread: bool = False
-    """Whether the heartbeat of the receiver proves that it has not read the request."""
+    """Whether we captured everything that the receiver has read since, and so assume that the request was lost."""
 
     def took(self, nanoseconds: int) -> bool:
         """Return whether the answer certainly took at least this long."""
@@ -100,6 +101,8 @@ class Pair:
     """The messages in the other direction."""
     cluster_id: str | None = None
     """The cluster of the last Syn."""
+
+    # How completely the pair is captured
     messages: int = 0
     """The number of captured messages."""
     missing: int = 0
@@ -108,8 +111,14 @@ class Pair:
     """The number of SynAcks that were captured once. duplicates.py compares this with the next count."""
     repeated_syn_acks: int = 0
     """The number of SynAcks that were captured more than once."""
+
+    # Matching answers
+    open_requests: list[Delivered] = field(default_factory=list)
+    """The requests that wait for an answer, oldest first."""
     unmatched_answers: list[int] = field(default_factory=list)
     """The times of the answers that we couldn't match with a request."""
+
+    # Outcomes
     outcomes: list[Outcome] = field(default_factory=list)
     """What became of the latest requests, oldest first."""
     last_slow_or_unanswered_at: int = 0
@@ -118,8 +127,8 @@ class Pair:
     """The time of the last request that was answered."""
     answered_syns: int = 0
     lost_syns: int = 0
-    open_requests: list[Delivered] = field(default_factory=list)
-    """The requests that wait for an answer, oldest first."""
+
+    # Timing
     response_times: list[int] = field(default_factory=list)
     """The last response times in nanoseconds, as captured."""
     next_sample: int = 0
@@ -219,7 +228,7 @@ class Pair:
 
         1. SynAcks for which this Ack is on time.
         2. SynAcks that have waited too long, so they were probably lost.
-        3. SynAcks that a nearby node has skipped, so they were almost certainly lost.
+        3. SynAcks that were overtaken on the way to a nearby node, so they were almost certainly lost.
         4. SynAcks to a nearby node that are already settled. If they were read, their Acks came earlier, uncaptured.
         """
         # A section that starts at 0 could answer any digest.
@@ -276,6 +285,8 @@ class Pair:
             self._add_response_time(now - request.time)
         return request
 
+    # --- timing ---
+
     def _add_response_time(self, response_time: int) -> None:
         """Record a response time, and update ``delay``."""
         self.response_times.append(response_time)
@@ -288,11 +299,14 @@ class Pair:
         is_distant = has_enough_samples and _MIN_DELAY < fastest < _MAX_DELAY
         self.delay = fastest if is_distant else 0
 
+    # --- outcomes ---
+
     def record_outcome(self, request: Delivered, *, is_lost: bool = False, is_unread: bool = False) -> None:
         """Record the ``Outcome`` of a request that was answered, or that has waited too long for an answer."""
         is_syn = request.kind == "Syn"
         response_time = request.answered_at - request.time if request.answered_at else None
-        # With timestamps in whole seconds, even an instant answer sometimes appears to take exactly one second.
+        # With timestamps in whole seconds, even an instant answer sometimes appears to take exactly one second. With
+        # finer timestamps that value hardly ever occurs, so we can distrust it in every capture.
         is_timed = request.is_timed and response_time != SECOND
         outcome = Outcome(
             time=request.time,
@@ -305,6 +319,7 @@ class Pair:
             is_unread=is_unread,
         )
         self.outcomes.append(outcome)
+        # Removing one per call is enough to limit the size. Some outdated outcomes may remain.
         if len(self.outcomes) > _MAX_OUTCOMES or self.outcomes[0].time < request.time - RECENT:
             del self.outcomes[0]
 
