@@ -1,9 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs a live capture for any command: opens it, drops privileges, filters and saves frames, and reports losses.
 
-Frames come from a backend (backends.py) until a deadline (deadline.py). When there is no frame to read, the backend
-yields None, so the loop in ``LiveSource._saved_frames`` keeps running on a quiet network. When idle, and after every
-few frames, the loop *ticks*: it tells the caller the time, and does the periodic *chores* if they are due.
+Typical use::
+
+    with LiveSource(settings, say=print) as source:
+        for message in source.messages(source.frames(), reading, counters):
+            ...
+
+Frames come from a backend (backends.py). When there is no frame to read, the backend yields None, so the main loop
+keeps running on a quiet network. When idle, and after every few frames, the loop *ticks*: it tells the caller the time,
+and does the periodic *chores* if they are due.
+
+A capture ends in three steps, because there may be a *backlog* of frames that we haven't read yet:
+
+1. The deadline (deadline.py) passes, because the time is up or ``stop`` was called.
+2. ``frames`` keeps yielding the backlog from before the deadline, but only for ``SHOW_AFTER_END`` seconds.
+3. ``__exit__`` saves whatever is left of the backlog, and counts it as ``unread``.
 
 Signal handlers only move the deadline or a timer (timers.py), and leave the work to that loop. This way, a signal never
 interrupts a message or a write.
@@ -32,7 +44,7 @@ from scapy_chitchat.capture.sniffing.dumpcap_tcpdump import CapturingProgram
 from scapy_chitchat.capture.sniffing.packet_socket import ANY, PacketSocket
 from scapy_chitchat.capture.sniffing.recording import Recording
 from scapy_chitchat.capture.sniffing.timers import ChoreTimer, LossReports
-from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter
+from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter, SkippedFrame
 from scapy_chitchat.capture.writing import WriteError
 from scapy_chitchat.net.interfaces import LinkWatch
 from scapy_chitchat.util.signals import end_at_once, on_ctrl_c, on_signals
@@ -63,7 +75,7 @@ class LiveSource:
         self.unread = 0
         """How many frames were captured before the deadline, but never yielded."""
         self._reader = DatagramReader()
-        """The reader that gets the frames. Its losses are reported."""
+        """The reader whose losses we report. ``messages`` replaces this empty one with the one that gets the frames."""
         self._timer = ChoreTimer()
         self._loss_reports = LossReports()
         self._is_over = False
@@ -91,7 +103,10 @@ class LiveSource:
         can_watch_links = ANY not in self.names and hasattr(socket, "AF_PACKET")
         self._links = LinkWatch(self.names if can_watch_links else [])
         self._filter = PortFilter(settings.ports, tunnels=settings.tunnels)
-        self._incoming = self._filter.select(self._backend) if settings.ports else iter(self._backend)
+        self._incoming: Iterator[Frame | SkippedFrame | None] = (
+            self._filter.select(self._backend) if settings.ports else iter(self._backend)
+        )
+        """The input of the main loop. If the caller abandons ``frames``, ``_save_backlog`` continues from here."""
 
     @property
     def delay(self) -> int:
@@ -126,78 +141,86 @@ class LiveSource:
         return map(CapturedMessage, without_oversized(datagrams, counters), repeat(reading.limit))
 
     def frames(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
-        """Save and yield each frame until the capture ends. Yield None whenever there is no frame to read.
+        """Save and yield each frame until the capture ends. Also yield None on each tick that comes without a frame.
 
         ``on_tick``: called on each tick with the time, in nanoseconds since 1970, up to which all frames were yielded.
         """
-        until = inf
-        for frame in self._saved_frames(on_tick):
+        give_up_at = inf  # by the monotonic clock
+        for frame in self._main_loop(on_tick):
             yield frame
             if self._is_over:
-                until = min(until, time.monotonic() + SHOW_AFTER_END)
-                if time.monotonic() >= until:
+                give_up_at = min(give_up_at, time.monotonic() + SHOW_AFTER_END)
+                if time.monotonic() >= give_up_at:
                     return
 
-    def _saved_frames(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
-        """Run the capture's main loop: like ``frames``, but without a limit on how long the backlog may take."""
-        backend, recording, deadline = self._backend, self._recording, self._deadline
-        countdown = _FRAMES_PER_TICK
+    def _main_loop(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
+        """Save and yield every frame from before the deadline, however long that takes, and tick along the way."""
+        recording, deadline = self._recording, self._deadline
+        frames_until_tick = _FRAMES_PER_TICK
         try:
-            for frame in self._incoming:
-                if frame is None:
-                    # Either there is nothing to read, or the filter skipped a frame and has left us its time.
-                    skipped_at = self._filter.skipped_at
-                    is_idle = not skipped_at
-                    now = (time.time_ns() if is_idle else skipped_at) - backend.delay
-                    has_caught_up = backend.is_drained or not is_idle
-                    if has_caught_up and deadline.is_late(now):
-                        break
-                else:
-                    is_idle = False
+            for item in self._incoming:
+                if isinstance(item, Frame):
                     # This runs for every frame, so it avoids calling ``nanoseconds`` and ``is_late`` where it can.
-                    now = frame.time if frame.decimals == _NANOSECOND_DECIMALS else frame.nanoseconds
-                    if now >= deadline.frame_time and deadline.has_passed:
-                        if now >= deadline.frame_time + backend.delay:
+                    now_ns = item.time if item.decimals == _NANOSECOND_DECIMALS else item.nanoseconds
+                    if now_ns >= deadline.frame_time and deadline.has_passed:
+                        if now_ns >= deadline.frame_time + self.delay:
                             break
                         continue  # dumpcap delivers each interface in batches, so earlier frames may still follow
                     if recording:
-                        recording.frame(frame)
-                    yield frame
+                        recording.frame(item)
+                    yield item
+                else:
+                    now_ns, has_caught_up = self._progress_without_frame(item)
+                    if has_caught_up and deadline.is_late(now_ns):
+                        break
 
-                countdown -= 1
-                if countdown and not is_idle:
-                    continue
-                countdown = _FRAMES_PER_TICK
-                if self._timer.start_if_due(time.monotonic()):
-                    yield from self._chores(now)
-                if on_tick:
-                    on_tick(now)
-                if frame is None:
-                    if recording:
-                        recording.flush()
-                    yield None
+                frames_until_tick -= 1
+                is_idle = item is None
+                if is_idle or frames_until_tick == 0:
+                    frames_until_tick = _FRAMES_PER_TICK
+                    yield from self._tick(now_ns, on_tick, after_frame=isinstance(item, Frame))
         except WriteError as error:
             self.failure = str(error)
         except CaptureError as error:
             if not self.is_interrupted:  # systemd signals dumpcap along with us, so its exit isn't a failure then
                 self.failure = str(error)
-        self._incoming = iter(())
+        self._incoming = iter(())  # the capture is complete or has failed, so there is no backlog to save
 
-    def _chores(self, now: int) -> Iterator[Frame]:
+    def _progress_without_frame(self, skipped: SkippedFrame | None) -> tuple[int, bool]:
+        """Return the time in nanoseconds up to which all frames should have arrived, and whether we have read them all.
+
+        ``skipped``: the frame that the filter has just skipped, or None if there was nothing to read.
+        """
+        if skipped is not None:
+            return skipped.nanoseconds - self.delay, True
+        return time.time_ns() - self.delay, self._backend.is_drained
+
+    def _tick(self, now_ns: int, on_tick: Callable[[int], None] | None, *, after_frame: bool) -> Iterator[Frame | None]:
+        """Do the chores if they are due, and tell the caller the time."""
+        if self._timer.start_if_due(time.monotonic()):
+            yield from self._chores(now_ns)
+        if on_tick:
+            on_tick(now_ns)
+        if not after_frame:
+            if self._recording:
+                self._recording.flush()
+            yield None  # give the caller a turn
+
+    def _chores(self, now_ns: int) -> Iterator[Frame]:
         """Report link changes and losses, flush the file, and yield the fragments that have been held for too long."""
-        clock = time.monotonic()
+        monotonic_now = time.monotonic()
         self._is_over = self._deadline.has_passed
         self._deadline.synchronize()
-        for frame in self._filter.overdue(now):
+        for frame in self._filter.overdue(now_ns):
             if self._recording:
                 self._recording.frame(frame)
             yield frame
-        self._reader.give_up_before(now / 10**9 - FRAGMENTS_WAIT)
+        self._reader.give_up_before(now_ns / 10**9 - FRAGMENTS_WAIT)
         self._check_links()
         if self._timer.take_counts_request():
             self._say(self._counts())
-        if self._loss_reports.is_due(clock) and not self._is_over:
-            self._report_losses(clock)
+        if self._loss_reports.is_due(monotonic_now) and not self._is_over:
+            self._report_losses(monotonic_now)
         if self._recording:
             self._recording.flush()
 
@@ -233,9 +256,9 @@ class LiveSource:
             )
         return lines
 
-    def _report_losses(self, clock: float) -> None:
+    def _report_losses(self, monotonic_now: float) -> None:
         lines = [*self.losses(), *notes(self.counters, duplicates=False)]
-        for line in self._loss_reports.update(lines, clock):
+        for line in self._loss_reports.update(lines, monotonic_now):
             self._say(f"so far, {line}")
         if self._recording:
             self._recording.note_dropped(self.dropped())
@@ -272,6 +295,10 @@ class LiveSource:
 
     # --- shutting down ---
 
+    def _save_backlog(self) -> int:
+        """Run the main loop to its end without passing the frames on, and return how many there were."""
+        return sum(frame is not None for frame in self._main_loop())
+
     def __enter__(self) -> LiveSource:
         return self
 
@@ -279,7 +306,7 @@ class LiveSource:
         """Save the frames from before the end that were not yielded, and close everything."""
         with self._opened:
             if self._deadline.has_passed:
-                self.unread = sum(frame is not None for frame in self._saved_frames())
+                self.unread = self._save_backlog()
             self._backend.close()
             for line in self._backend.news():
                 self._say(line)

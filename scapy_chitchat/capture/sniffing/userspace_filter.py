@@ -29,6 +29,12 @@ _UNFRAGMENTED = (b"\0\0", b"\x40\0")
 """The flags and offset of an IPv4 packet that is whole."""
 
 
+class SkippedFrame(NamedTuple):
+    """Takes the place of an unwanted frame, so that a flood of those doesn't stop the caller's clock."""
+
+    nanoseconds: int
+
+
 class _HeldFragment(NamedTuple):
     key: bytes
     """The addresses and the identification."""
@@ -58,11 +64,12 @@ class PortFilter:
         self._hosts: set[bytes] = set()
         """The address pairs that have exchanged fragmented datagrams which we wanted."""
         self._held: deque[_HeldFragment] = deque()
-        self.skipped_at = 0
-        """If the last None stands for a foreign frame, its time in nanoseconds since 1970. Otherwise 0."""
 
-    def select(self, frames: Iterable[Frame | None]) -> Iterator[Frame | None]:
-        """Yield the wanted frames, and each None. The frames must have passed the filter of bpf.py."""
+    def select(self, frames: Iterable[Frame | None]) -> Iterator[Frame | SkippedFrame | None]:
+        """Yield the wanted frames, a SkippedFrame for each of the others, and each None.
+
+        The frames must have passed the filter in bpf.py.
+        """
         for frame in frames:
             if frame is None:
                 yield None
@@ -77,10 +84,9 @@ class PortFilter:
             wanted = self._classify(frame)
             if wanted:
                 yield from wanted
-            else:  # a flood of unwanted frames must not stop the caller's clock
-                self.skipped_at = frame.nanoseconds
-                yield None
-                self.skipped_at = 0
+            else:
+                skipped_at = frame.nanoseconds
+                yield SkippedFrame(skipped_at) if skipped_at else None  # 0 means that it has no timestamp
 
     def overdue(self, now: int) -> list[Frame]:
         """Stop holding the fragments that have waited too long, and return those between hosts known to gossip."""
