@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads chitchat messages from capture files and network interfaces, and writes captures. It doesn't use Scapy.
+"""Reads chitchat messages from capture files and network interfaces, and writes captures.
+
+The package only imports Scapy if the caller passes in Scapy packets.
 
 A *frame* is one record in a capture. A *datagram* is the UDP payload and addresses found in one frame, or in several
 if IP fragmented it. A *message* is a datagram that looks like chitchat. Reading goes through them in that order:

@@ -6,7 +6,7 @@ message in plain IPv4, whose headers are all read with one ``struct`` call. Ever
 which would give the same datagram for the common case too::
 
     _skip_headers   skips link layers, VLAN tags and tunnel headers (see headers/ethertypes.py)
-    _ip             reads the IP header
+    _ip             reads the IP header (see headers/ip_udp.py for the formats)
     _fragment       waits until the packet is complete (see reassembly.py)
     _read_payload   skips extension headers; for a tunnel such as GRE, goes back to _skip_headers
     _udp            reads the UDP header; for a tunnel such as VXLAN, goes back to _skip_headers
@@ -22,15 +22,35 @@ from __future__ import annotations
 
 import marshal
 import struct
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from itertools import repeat
-from typing import Any, NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.duplicates import Duplicates, RawEnds, Sighting
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
 from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS, Opener, ip, unknown
+from scapy_chitchat.capture.headers.ip_udp import (
+    AUTHENTICATION,
+    EXTENSION_HEADERS,
+    FRAGMENT_BITS,
+    FRAGMENT_HEADER,
+    FRAGMENT_HEADER_SIZE,
+    FRAGMENT_OFFSET,
+    IP_ETHERTYPES,
+    IPV4_HEADER_SIZE,
+    IPV6_FRAGMENT_BITS,
+    IPV6_HEADER_SIZE,
+    MORE_FRAGMENTS,
+    PLAIN_LAYOUTS,
+    extension_header_size,
+    ipv4_fragment_field,
+    unpack_fragment_header,
+    unpack_ipv4,
+    unpack_ipv6,
+    unpack_udp,
+)
 from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
 from scapy_chitchat.capture.reassembly import LossHandler, Piece, Reassembler
@@ -44,6 +64,8 @@ MAX_TUNNELS = 8
 """The deepest nesting of tunnels that we follow. It limits the recursion that a crafted frame can cause."""
 
 
+# If you add a field, also add it in DatagramReader.read and DatagramReader._datagram. They build the tuple directly,
+# so a default value would not be filled in.
 class Datagram(NamedTuple):
     """A UDP datagram, reassembled if it was fragmented."""
 
@@ -107,47 +129,6 @@ _Packet: TypeAlias = "tuple[bytes, bytes, int, int, _Encapsulation]"
 It is a plain tuple because one is created for each frame on the general path, and a NamedTuple is slower to create.
 """
 
-_MORE_FRAGMENTS = 0x2000
-_FRAGMENT_OFFSET = 0x1FFF
-_FRAGMENT_BITS = _MORE_FRAGMENTS | _FRAGMENT_OFFSET
-"""The bits of IPv4's flags and offset field that are all 0 unless the packet is a fragment."""
-_IPV6_FRAGMENT_BITS = 0xFFF9
-"""The same for an IPv6 fragment header, where the offset is in the top 13 bits and the flag in the lowest."""
-_IPV4_HEADER_SIZE = 20
-_IPV6_HEADER_SIZE = 40
-
-_unpack_ipv4 = struct.Struct(">BxHHHxB2x4s4s").unpack_from
-_unpack_ipv6 = struct.Struct(">xxxxHBx16s16s").unpack_from
-_unpack_fragment_header = struct.Struct(">xxHI").unpack_from
-_unpack_udp = struct.Struct(">HHH").unpack_from
-
-
-class _PlainLayout(NamedTuple):
-    """Where the fast path finds the headers of a UDP datagram in IPv4 without options, VLANs or tunnels."""
-
-    unpack: Callable[[bytes], tuple[Any, ...]]
-    """Returns (signature, IP length, flags and offset, protocol, both addresses and ports as bytes, UDP length)."""
-    signature: bytes
-    """The expected EtherType and first IP byte."""
-    ip_at: int
-    data_at: int
-
-
-def _plain_layout(type_at: int, ethertype: bytes) -> _PlainLayout:
-    """Return the layout of IPv4 frames. ``type_at``: the offset of ``ethertype``, which is empty if there is none."""
-    signature = ethertype + b"\x45"  # version 4, with a 20-byte header
-    headers = struct.Struct(f">{type_at}x{len(signature)}sxHxxHxB2x12sHxx")
-    return _PlainLayout(headers.unpack_from, signature, type_at + len(ethertype), headers.size)
-
-
-_PLAIN_LAYOUTS = {
-    1: _plain_layout(12, b"\x08\x00"),  # Ethernet
-    113: _plain_layout(14, b"\x08\x00"),  # Linux cooked
-    101: _plain_layout(0, b""),  # raw IP
-    228: _plain_layout(0, b""),  # raw IPv4
-}
-"""The link types that have a fast path."""
-
 
 class _EndpointCache(dict[bytes, tuple[str, int, str, int]]):
     """Maps the 12 bytes with an IPv4 datagram's addresses and ports to (source, port, destination, port).
@@ -166,13 +147,10 @@ class _EndpointCache(dict[bytes, tuple[str, int, str, int]]):
 
 
 _ENDPOINTS = _EndpointCache()
-_FRAGMENT_HEADER = 44
-_AUTHENTICATION = 51
-_EXTENSION_HEADERS = frozenset({0, 43, 60, 135, 139, 140, _AUTHENTICATION, _FRAGMENT_HEADER})
-_IP_TYPES = frozenset({b"\x08\x00", b"\x86\xdd"})
 _MAGIC = MAGIC.to_bytes(2, "little")
-_FIRST_BYTE, _RARE_BYTE = _MAGIC[0], _MAGIC[1:]
-"""The two bytes of the magic number. The second is rare in messages, and one byte is faster to search for than two."""
+_MAGIC_FIRST_BYTE = _MAGIC[0]
+_MAGIC_SECOND_BYTE = _MAGIC[1:]
+"""This byte is rare in messages, and one byte is faster to search for than two."""
 _new = tuple.__new__
 """Creates a NamedTuple in half the time that calling its class takes. Every field must be given, in order."""
 
@@ -192,7 +170,7 @@ class DatagramReader:
         self._duplicates = Duplicates() if drop_duplicates else None
         self._previous_frame = NO_FRAME
         # Finding duplicates takes the IP identification, which the fast path doesn't read.
-        self._plain_layouts = {} if drop_duplicates else _PLAIN_LAYOUTS
+        self._plain_layouts = {} if drop_duplicates else PLAIN_LAYOUTS
         self._keep_frames = keep_frames
         self._packet_frames: tuple[Frame, ...] = ()
         """The frames that carried the current packet. Empty unless frames are kept."""
@@ -217,13 +195,13 @@ class DatagramReader:
             unpack, expected_signature, ip_at, data_at = layout
             signature, ip_length, fragment_field, protocol, raw_ends, udp_length = unpack(data)
             is_plain_udp = signature == expected_signature and protocol == PROTOCOL_UDP
-            is_complete = size >= ip_at + ip_length and not fragment_field & _FRAGMENT_BITS
-            if is_plain_udp and is_complete and ip_length == udp_length + _IPV4_HEADER_SIZE:
+            is_complete = size >= ip_at + ip_length and not fragment_field & FRAGMENT_BITS
+            if is_plain_udp and is_complete and ip_length == udp_length + IPV4_HEADER_SIZE:
                 payload = data[data_at : ip_at + ip_length]
-                # The magic number must be at the start and nowhere else, since a second one could mean GRO.
-                # Searching backwards checks both at once, and the one-byte search usually settles it.
-                has_single_magic = payload.rfind(_RARE_BYTE) == 1 or payload.rfind(_MAGIC) == 0
-                if has_single_magic and payload[0] == _FIRST_BYTE:
+                # The magic number must be at the start and nowhere else, since a second one could mean GRO. So we look
+                # for its last occurrence: first by its second byte alone, and then in full if that byte recurs.
+                has_single_magic = payload.rfind(_MAGIC_SECOND_BYTE) == 1 or payload.rfind(_MAGIC) == 0
+                if has_single_magic and payload[0] == _MAGIC_FIRST_BYTE:
                     counters.datagrams += 1
                     self._previous_frame = frame
                     # Using ``*ends`` below instead of these four names makes reading a message 5 % slower.
@@ -258,9 +236,9 @@ class DatagramReader:
             if opener is ip:
                 return self._ip(frame, data, 0, _NO_ENCAPSULATION)
             type_at, header_size = USUAL_HEADERS.get(linktype, (0, 0))
-            if header_size and data[type_at : type_at + 2] in _IP_TYPES:  # a shortcut: IP follows directly
+            if header_size and data[type_at : type_at + 2] in IP_ETHERTYPES:  # a shortcut: IP follows directly
                 return self._ip(frame, data, header_size, _NO_ENCAPSULATION)
-            return self._skip_headers(frame, opener, data, cut=is_cut)
+            return self._skip_headers(frame, opener, data, is_cut=is_cut)
         except (struct.error, IndexError):
             counters.short += 1
         except KeyError as error:  # from LINKS, either above or for the frame inside a wrapper such as PPI
@@ -300,12 +278,12 @@ class DatagramReader:
         return self._datagram(frame, ends, given.data, given.cut, 0, _Encapsulation(given.tunnel, given.network))
 
     def _skip_headers(
-        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, outer: _Packet | None = None, *, cut: bool
+        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, outer: _Packet | None = None, *, is_cut: bool
     ) -> Datagram | None:
         """Read one header after another up to an IP packet, and return the datagram in it, or None.
 
         ``opener``: reads the first header, at offset ``at`` of ``data``. ``data``: the frame, or a tunnel's payload.
-        ``outer``: the IP packet that carries that tunnel. ``cut``: whether ``data`` is truncated.
+        ``outer``: the IP packet that carries that tunnel. ``is_cut``: whether ``data`` is truncated.
         """
         if outer:
             outer_source, outer_destination, _, _, (tunnels, network) = outer
@@ -321,7 +299,7 @@ class DatagramReader:
             opener, at, tunnel, inner_network = next_header
             if tunnel:
                 self.counters.tunnels += 1
-                if at == len(data) and not cut:  # an acknowledgement or a keepalive has no payload
+                if at == len(data) and not is_cut:  # an acknowledgement or a keepalive has no payload
                     return None
             if opener is unknown:
                 self.counters.unknown_inside[tunnel] = self.counters.unknown_inside.get(tunnel, 0) + 1
@@ -343,14 +321,15 @@ class DatagramReader:
         version = data[at] >> 4
         # In both versions, the length is 0 if it was left for the network card to fill in.
         if version == 4:
-            first_byte, total_length, ident, fragment_field, protocol, source, destination = _unpack_ipv4(data, at)
-            if protocol != PROTOCOL_UDP and protocol not in OVER_IPV4 and protocol != _AUTHENTICATION:
+            first_byte, total_length, ident, fragment_field, protocol, source, destination = unpack_ipv4(data, at)
+            if protocol != PROTOCOL_UDP and protocol not in OVER_IPV4 and protocol != AUTHENTICATION:
                 return None
-            start = at + (first_byte & 15) * 4
+            header_size = (first_byte & 0x0F) * 4
+            start = at + header_size
             length = at + total_length - start if total_length else len(data) - start
         elif version == 6:
-            length, protocol, source, destination = _unpack_ipv6(data, at)
-            start = at + _IPV6_HEADER_SIZE
+            length, protocol, source, destination = unpack_ipv6(data, at)
+            start = at + IPV6_HEADER_SIZE
             if not length:
                 length = len(data) - start
             ident = fragment_field = 0  # IPv6 has these in an extension header
@@ -358,55 +337,50 @@ class DatagramReader:
             return None
 
         packet = (source, destination, ident, protocol, encapsulation)
-        if fragment_field & _FRAGMENT_BITS:
+        if fragment_field & FRAGMENT_BITS:
             return self._fragment(frame, packet, fragment_field, length, data[start : start + length])
         if protocol != PROTOCOL_UDP:
             return self._read_payload(frame, packet, data[start : start + length], length)
         if version == 4:
             # Npcap can see a whole datagram before the network card splits it, with the IP length of the first part.
-            _, _, udp_length = _unpack_udp(data, start)
+            _, _, udp_length = unpack_udp(data, start)
             if length < udp_length <= len(data) - start:
                 length = udp_length
         payload = data[start : start + length]
-        return self._udp(frame, packet, payload, cut=len(payload) < length)
+        return self._udp(frame, packet, payload, is_cut=len(payload) < length)
 
     def _read_payload(
-        self, frame: Frame, packet: _Packet, payload: bytes, length: int, *, reassembled: bool = False
+        self, frame: Frame, packet: _Packet, payload: bytes, length: int, *, had_fragment_header: bool = False
     ) -> Datagram | None:
         """Skip any extension headers in an IP payload, and return the datagram that it contains or completes.
 
-        ``length``: the size of the payload on the wire. ``reassembled``: whether it was reassembled from fragments.
+        ``length``: the size of the payload on the wire. ``had_fragment_header``: whether we have already read one.
         """
         source, destination, ident, protocol, encapsulation = packet
         is_cut = len(payload) < length
         at = 0
-        while protocol in _EXTENSION_HEADERS:
+        while protocol in EXTENSION_HEADERS:
             next_protocol = payload[at]
-            if protocol == _AUTHENTICATION:
-                at += (payload[at + 1] + 2) * 4
-            elif protocol != _FRAGMENT_HEADER:
-                at += (payload[at + 1] + 1) * 8
-            elif reassembled:  # a packet can only have one fragment header
-                return None
-            else:
-                ipv6_field, ident = _unpack_fragment_header(payload, at)
-                at += 8
+            if protocol == FRAGMENT_HEADER:
+                if had_fragment_header:  # a packet can only have one
+                    return None
+                had_fragment_header = True
+                ipv6_field, ident = unpack_fragment_header(payload, at)
+                at += FRAGMENT_HEADER_SIZE
                 packet = (source, destination, ident, next_protocol, encapsulation)
-                if ipv6_field & _IPV6_FRAGMENT_BITS:
-                    fragment_field = ipv6_field >> 3  # convert it to IPv4's layout
-                    if ipv6_field & 1:
-                        fragment_field |= _MORE_FRAGMENTS
-                    return self._fragment(frame, packet, fragment_field, length - at, payload[at:])
-                reassembled = True  # the packet has a fragment header, but is in one piece
+                if ipv6_field & IPV6_FRAGMENT_BITS:  # otherwise the packet is in one piece after all
+                    return self._fragment(frame, packet, ipv4_fragment_field(ipv6_field), length - at, payload[at:])
+            else:
+                at += extension_header_size(protocol, length_field=payload[at + 1])
             protocol = next_protocol
 
         if protocol == PROTOCOL_UDP:
-            return self._udp(frame, packet, payload[at:], cut=is_cut)
+            return self._udp(frame, packet, payload[at:], is_cut=is_cut)
         tunnel_openers = OVER_IPV4 if len(source) == 4 else OVER_IPV6
         opener = tunnel_openers.get(protocol)
         if opener is None:
             return None
-        return self._skip_headers(frame, opener, payload, at, packet, cut=is_cut)
+        return self._skip_headers(frame, opener, payload, at, packet, is_cut=is_cut)
 
     def _fragment(
         self, frame: Frame, packet: _Packet, fragment_field: int, length: int, payload: bytes
@@ -418,8 +392,8 @@ class DatagramReader:
         previous_time = previous.time / 10**previous.decimals if previous.number else now
         confirmed_time = previous_time if previous_time < now else now
 
-        offset = (fragment_field & _FRAGMENT_OFFSET) * 8
-        more = (fragment_field & _MORE_FRAGMENTS) != 0
+        offset = (fragment_field & FRAGMENT_OFFSET) * 8  # the field counts units of 8 bytes
+        more = (fragment_field & MORE_FRAGMENTS) != 0
         if length < 0:  # a corrupt header
             length = 0
         piece = Piece(offset, more, length, payload, self._packet_frames, now)
@@ -427,12 +401,12 @@ class DatagramReader:
         if whole is None:
             return None
         self._packet_frames = whole.frames
-        return self._read_payload(frame, packet, whole.data, whole.length, reassembled=True)
+        return self._read_payload(frame, packet, whole.data, whole.length, had_fragment_header=True)
 
-    def _udp(self, frame: Frame, packet: _Packet, payload: bytes, *, cut: bool) -> Datagram | None:
-        """Return the datagram in an IP payload, or the one tunnelled in it. ``cut``: the payload is truncated."""
+    def _udp(self, frame: Frame, packet: _Packet, payload: bytes, *, is_cut: bool) -> Datagram | None:
+        """Return the datagram in an IP payload, or the one tunnelled in it. ``is_cut``: the payload is truncated."""
         source, destination, ident, _, encapsulation = packet
-        source_port, destination_port, length = _unpack_udp(payload)
+        source_port, destination_port, length = unpack_udp(payload)
         end = length if length >= UDP_HEADER_SIZE else None  # a jumbogram has length 0
         data = payload[UDP_HEADER_SIZE:end]
 
@@ -441,18 +415,18 @@ class DatagramReader:
             if opener is None and data[:4] == VXLAN_START:
                 opener = vxlan_on_any_port
             if opener is not None and _is_tunnel(opener, data):
-                return self._skip_headers(frame, opener, data, 0, packet, cut=cut or len(payload) < length)
+                return self._skip_headers(frame, opener, data, 0, packet, is_cut=is_cut or len(payload) < length)
 
         ends = (source, source_port, destination, destination_port)
-        missing = max(length - UDP_HEADER_SIZE - len(data), 0) if cut else False
+        missing = max(length - UDP_HEADER_SIZE - len(data), 0) if is_cut else False
         # A second magic number suggests GRO, but only in a datagram that came in one frame.
         if data.find(_MAGIC, 2) > 0 and length <= frame.length:
             part_size = joined_size(source + destination, payload)
-            if part_size is None:
+            if part_size is None:  # it has several messages, but we can't tell whether GRO is the reason
                 self.counters.several_messages += 1
-            elif part_size:
+            elif part_size > 0:
                 self._split_joined(frame, packet, ends, data, missing, part_size)
-                return None
+                return None  # the caller gets the parts from ``take_joined``
         return self._datagram(frame, ends, data, missing, ident, encapsulation)
 
     def _split_joined(

@@ -6,8 +6,9 @@ drops the packet, as the receiving host would. The number and total size of inco
 
 Two things make this harder for a capture than for a kernel:
 
-- Timestamps can be wrong. So time alone never expires a packet: we only give up on one when a limit is reached, or
-  when a fragment with the same identification arrives much later. One frame with a bad timestamp does no harm.
+- Timestamps can be wrong. So in a file, time alone never expires a packet: we only give up on one when a limit is
+  reached, or when a fragment with the same identification arrives much later. One frame with a bad timestamp does no
+  harm. A live capture also calls ``give_up_before``, to report losses while it runs.
 - A copy of a fragment can arrive after its packet is complete. It would look like the start of a packet that never
   completes, and be reported as a loss. So we remember the checksums of recently completed packets.
 """
@@ -36,8 +37,14 @@ MAX_REMEMBERED = 256
 MAX_REMEMBERED_PIECES = 64
 """A completed packet with more fragments than this isn't remembered, which limits the memory used."""
 
-PIECE_COST, PACKET_COST, FRAME_COST = 256, 2048, 256
-"""The estimated memory overhead in bytes of a fragment, a packet and a kept frame, on top of their data."""
+PIECE_COST = 256
+"""The estimated memory overhead of a fragment in bytes, on top of its data."""
+PACKET_COST = 2048
+"""The same for an incomplete packet."""
+FRAME_COST = 256
+"""The same for a kept frame."""
+
+_UNKNOWN = -1
 
 
 class Payload(NamedTuple):
@@ -69,31 +76,31 @@ class Piece(Struct, gc=False):
 class _PartialPacket:
     """The fragments of an IP packet that is not complete yet."""
 
-    __slots__ = ("cost", "covered", "full", "is_repeat", "overlaps", "pieces", "since", "size")
+    __slots__ = ("bitmap", "complete_bitmap", "cost", "is_dropped", "is_repeat", "pieces", "since", "size")
 
-    def __init__(self, since: float, is_repeat: bool, overlaps: bool = False) -> None:
+    def __init__(self, since: float, is_repeat: bool, is_dropped: bool = False) -> None:
         self.since = since
         self.is_repeat = is_repeat
         """True if all fragments so far are copies from a packet that was already completed."""
-        self.overlaps = overlaps
+        self.is_dropped = is_dropped
         """True if the packet was dropped for overlapping fragments. It stays here to swallow the remaining ones."""
         self.pieces: dict[int, Piece] = {}
         """The fragments by offset."""
         self.cost = PACKET_COST
         """The estimated memory that the packet takes, in bytes."""
-        self.covered = 0
-        """A bitmap with one bit for each 8 bytes received. A 24-byte fragment at offset 16 sets 0b11100."""
-        self.full = -1
-        """The value that ``covered`` will have when the packet is complete, or -1 until the last fragment arrives."""
-        self.size = -1
-        """The size of the payload, or -1 until the last fragment arrives."""
+        self.bitmap = 0
+        """One bit for each 8 bytes received. A 24-byte fragment at offset 16 sets 0b11100."""
+        self.complete_bitmap = _UNKNOWN
+        """The value that ``bitmap`` will have when the packet is complete, unknown until the last fragment arrives."""
+        self.size = _UNKNOWN
+        """The size of the payload, which is also unknown until the last fragment arrives."""
 
     def add(self, piece: Piece) -> bool:
         """Add a fragment, or ignore it if all its bytes are known. Return False if it contradicts the others."""
         offset = piece.offset
         end = offset + piece.length
         is_last = not piece.more
-        if self.size >= 0:
+        if self.size != _UNKNOWN:
             if end > self.size:
                 return False
             if is_last and end != self.size:
@@ -103,7 +110,7 @@ class _PartialPacket:
         end_unit = (end + 7) // 8
         units = (piece.length + 7) // 8 if is_last else piece.length // 8
         bits = ((1 << units) - 1) << (offset // 8)
-        overlap = self.covered & bits
+        overlap = self.bitmap & bits
         if overlap == bits:  # a copy
             if offset in self.pieces:
                 self.pieces[offset] = structs.replace(self.pieces[offset], time=piece.time)
@@ -112,11 +119,11 @@ class _PartialPacket:
             return False
 
         if is_last:
-            if self.covered >> end_unit:  # we already have bytes beyond this end
+            if self.bitmap >> end_unit:  # we already have bytes beyond this end
                 return False
             self.size = end
-            self.full = (1 << end_unit) - 1
-        self.covered |= bits
+            self.complete_bitmap = (1 << end_unit) - 1
+        self.bitmap |= bits
         self.pieces[offset] = piece
         self.cost += len(piece.data) + PIECE_COST
         if piece.frames:
@@ -187,13 +194,13 @@ class Reassembler:
         elif now - packet.since > FRAGMENT_TIMEOUT:
             # Either the identification has been reused, or this timestamp is wrong. Look for more evidence.
             has_expired = confirmed_time - packet.since > FRAGMENT_TIMEOUT
-            if has_expired or packet.overlaps or packet.contradicts(piece):
+            if has_expired or packet.is_dropped or packet.contradicts(piece):
                 packet = self._restart(packet_id, now)
-        if packet.overlaps:
+        if packet.is_dropped:
             return None
 
         fits = self._add_piece(packet, piece)
-        is_final = not fits or packet.covered == packet.full
+        is_final = not fits or packet.bitmap == packet.complete_bitmap
         if is_final and now - packet.since > FRAGMENT_TIMEOUT:
             # We can't wait for a later frame to disprove the timestamp. Believe it, rather than mix two packets.
             packet = self._restart(packet_id, now)
@@ -201,7 +208,7 @@ class Reassembler:
 
         if not fits:
             self._drop(packet_id, now)
-        elif packet.covered == packet.full:
+        elif packet.bitmap == packet.complete_bitmap:
             self._forget(packet_id)
             self._remember(packet_id, now, packet)
             self.counters.reassembled += 1
@@ -250,7 +257,7 @@ class Reassembler:
         """Drop a packet because its fragments overlap. Later fragments of it are dropped, too (RFC 5722)."""
         self._report_loss(self._forget(packet_id))
         self.counters.overlapping += 1
-        packet = self._waiting[packet_id] = _PartialPacket(now, is_repeat=False, overlaps=True)
+        packet = self._waiting[packet_id] = _PartialPacket(now, is_repeat=False, is_dropped=True)
         self._cost += packet.cost
 
     def _repeats_complete_packet(self, packet_id: Hashable, now: float, piece: Piece) -> bool:
@@ -272,7 +279,7 @@ class Reassembler:
 
     def _give_up(self, packet_id: Hashable) -> None:
         packet = self._forget(packet_id)
-        if not packet.is_repeat and not packet.overlaps:
+        if not packet.is_repeat and not packet.is_dropped:
             self.counters.incomplete += 1
             if list(packet.pieces) == [0]:
                 self.counters.first_only += 1

@@ -51,7 +51,7 @@ def pcapng_capture() -> bytes:
 def test_pieces_of_every_size_give_the_same_frames(made: Callable[[], bytes], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pcap, "LARGEST_FRAME", 64)
     monkeypatch.setattr(pcapng, "LARGEST_FRAME", 64)
-    monkeypatch.setattr(pcapng, "_KEPT", 128)
+    monkeypatch.setattr(pcapng, "_MAX_READ_SIZE", 128)
     data = made()
     whole = list(CaptureFile(io.BytesIO(data)))
     assert [len(each.data) for each in whole] == [min(size, 64) for size in LENGTHS]
