@@ -63,7 +63,7 @@ _TRUNCATED_BY_LIBPCAP = (
     "On Linux, sniff without conf.use_pcap and without a filter. Otherwise, capture with tcpdump or dumpcap."
 )
 
-buffers.raise_default_size()
+buffers.raise_default_size()  # on import, since it only affects the sockets that Scapy opens afterwards
 
 
 @cache
@@ -106,7 +106,7 @@ class ChitchatSession(DefaultSession):
     ) -> None:
         super().__init__(*args, **kwargs)
         _register_links()  # Scapy makes the session before it opens a capture
-        keep_messages()  # Scapy may have loaded further link types since the binding
+        keep_messages()  # set up pickling for any link types that Scapy has loaded since the binding
         self.counters: Counters = Counters()
         """Counts of what the session has read and lost."""
         self._reader = DatagramReader(self.counters)
@@ -115,19 +115,21 @@ class ChitchatSession(DefaultSession):
         self._harmless_drops: WeakKeyDictionary[socket.socket, int] = WeakKeyDictionary()
         """For each live socket, the number of packets that were dropped before the capture began."""
         self._joined: list[Packet] = []
-        """Further messages in the last packet, if Linux joined several datagrams."""
+        """If Linux joined several datagrams, ``process`` can only return the first. It leaves the rest for ``recv``."""
 
     def recv(self, sock: SuperSocket) -> Iterator[Packet]:
         """Yield the messages in the next packet of a socket: several if Linux joined datagrams in one packet."""
-        is_live = self._check_socket(sock)
+        is_packet_socket = _is_packet_socket(sock)
+        self._warn_of_drops(sock, is_packet_socket=is_packet_socket)
+        needs_frame_size = is_packet_socket or isinstance(sock, RawPcapReader)
         try:
-            packet = sock.recv(_LONGEST_FRAME) if is_live or isinstance(sock, RawPcapReader) else sock.recv()
+            packet = sock.recv(_LONGEST_FRAME) if needs_frame_size else sock.recv()
         except EOFError:
             self._warn_of_missing_fragments(inf)
             raise
         message = self.process(packet) if packet else None
         if message:
-            self._warn_of_truncation(sock, is_packet_socket=is_live)
+            self._warn_of_truncation(sock, is_packet_socket=is_packet_socket)
             yield message
         joined, self._joined = self._joined, []
         yield from joined
@@ -138,24 +140,23 @@ class ChitchatSession(DefaultSession):
             return pkt
         data = pkt.original or bytes(pkt)
         datagrams = self._datagrams_in(type(pkt), data, float(pkt.time), pkt.wirelen or len(data))
-        packets = [_packet(pkt, datagram, self.payload) for datagram in datagrams]
+        packets = [_packet_for(pkt, datagram, self.payload) for datagram in datagrams]
         self._joined = packets[1:]
         return packets[0] if packets else None
 
-    def _check_socket(self, sock: SuperSocket) -> bool:
-        """Warn about dropped packets, and set up a Linux packet socket on first use. Return True if ``sock`` is one."""
+    def _warn_of_drops(self, sock: SuperSocket, *, is_packet_socket: bool) -> None:
+        """Warn once if a live capture has dropped packets. A packet socket is also set up here, on its first use."""
         if buffers.libpcap_drops(sock):
             self._warn_once(_DROPPED_BY_LIBPCAP)
-        receiver = getattr(sock, "ins", None)
-        if not isinstance(receiver, socket.socket) or receiver.family != getattr(socket, "AF_PACKET", None):
-            return False
+        if not is_packet_socket:
+            return
+        receiver = sock.ins
         if receiver not in self._harmless_drops:
             self._harmless_drops[receiver] = buffers.drops_while_opening(receiver)
             buffers.enlarge(receiver)
             _skip_outgoing_on_loopback(sock)
         if buffers.drops(receiver) > self._harmless_drops[receiver]:
             self._warn_once(_DROPPED)
-        return True
 
     def _warn_of_truncation(self, sock: SuperSocket, *, is_packet_socket: bool) -> None:
         """Warn once if a live capture has truncated a message. The advice wouldn't help with a capture file."""
@@ -186,7 +187,8 @@ class ChitchatSession(DefaultSession):
         ``layer``: the frame's first layer. ``data``: its bytes. ``seconds``: since 1970. ``length``: size on the wire.
         """
         linktype = link_type_of(layer)
-        frame = Frame(self.counters.frames + 1, round(seconds * 10**6), 6, linktype, data, length)
+        microseconds = round(seconds * 10**6)
+        frame = Frame(self.counters.frames + 1, microseconds, decimals=6, linktype=linktype, data=data, length=length)
         self._warn_of_missing_fragments(before=seconds - 1)  # give the other fragments a second to arrive
         whole = self._reader.read(frame)
         datagrams = [whole] if whole else self._reader.take_joined()
@@ -204,16 +206,23 @@ class BytesSession(ChitchatSession):
         if type(sock).recv is not SuperSocket.recv:  # this socket builds its own packets, so we can't bypass it
             yield from super().recv(sock)
             return
-        is_live = self._check_socket(sock)
-        layer, data, seconds = sock.recv_raw(_LONGEST_FRAME) if is_live else sock.recv_raw()
+        is_packet_socket = _is_packet_socket(sock)
+        self._warn_of_drops(sock, is_packet_socket=is_packet_socket)
+        layer, data, seconds = sock.recv_raw(_LONGEST_FRAME) if is_packet_socket else sock.recv_raw()
         if layer is None or not data:
             return
         seconds = time.time() if seconds is None else float(seconds)
         for datagram in self._datagrams_in(layer, data, seconds, len(data)):
             packet = _new_packet(datagram, Raw)
             packet.time = seconds
-            self._warn_of_truncation(sock, is_packet_socket=is_live)
+            self._warn_of_truncation(sock, is_packet_socket=is_packet_socket)
             yield packet
+
+
+def _is_packet_socket(sock: SuperSocket) -> bool:
+    """Return whether Scapy is reading from a Linux packet socket, rather than from libpcap or a file."""
+    receiver = getattr(sock, "ins", None)
+    return isinstance(receiver, socket.socket) and receiver.family == getattr(socket, "AF_PACKET", None)
 
 
 def _skip_outgoing_on_loopback(sock: SuperSocket) -> None:
@@ -223,15 +232,26 @@ def _skip_outgoing_on_loopback(sock: SuperSocket) -> None:
         sock.outs = sock.ins  # Scapy skips outgoing packets only if a socket has this
 
 
-def _packet(pkt: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:
-    """Return a packet for ``datagram``, with its data as ``data_layer``. ``pkt`` is the packet that completed it."""
+def _packet_for(pkt: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:
+    """Return a packet for ``datagram``, with its data as ``data_layer``. ``pkt`` is the packet that completed it.
+
+    We keep as much of ``pkt`` as we can, so that the user still sees its link layer and IP header.
+    """
     ip = pkt.getlayer(IP) or pkt.getlayer(IPv6)
-    if ip is not None and not datagram.tunnel and (ip.src, ip.dst) == (datagram.source, datagram.destination):
-        return _reassembled(pkt, ip, datagram, data_layer)
-    packet = _new_packet(datagram, data_layer)
-    packet.time, packet.sniffed_on = pkt.time, pkt.sniffed_on
-    packet.comments = packet.comments or pkt.comments
-    return packet
+    if ip is None or datagram.tunnel or (ip.src, ip.dst) != (datagram.source, datagram.destination):
+        # Scapy hasn't found the IP header that belongs to the datagram, so start from scratch.
+        packet = _new_packet(datagram, data_layer)
+        packet.time, packet.sniffed_on = pkt.time, pkt.sniffed_on
+        packet.comments = packet.comments or pkt.comments
+        return packet
+
+    udp = ip.getlayer(UDP)
+    if udp is None or udp.payload.original != datagram.data:  # ``pkt`` has only part of the datagram, or more
+        return _copy_with_datagram(pkt, ip, datagram, data_layer)
+    if not isinstance(udp.payload, (Chitchat, data_layer)):  # Scapy dissected the data as something else
+        udp.remove_payload()
+        udp.add_payload(data_layer(datagram.data))
+    return pkt
 
 
 def _new_packet(datagram: Datagram, data_layer: type[Packet]) -> Packet:
@@ -245,17 +265,8 @@ def _new_packet(datagram: Datagram, data_layer: type[Packet]) -> Packet:
     return packet
 
 
-def _reassembled(pkt: Packet, ip: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:
-    """Return ``pkt`` if it holds the whole datagram. If it is a fragment, return a copy with the whole datagram.
-
-    ``ip``: the IP header in ``pkt``. ``data_layer``: the layer for the datagram's data.
-    """
-    udp = ip.getlayer(UDP)
-    if udp is not None and udp.payload.original == datagram.data:
-        if not isinstance(udp.payload, (Chitchat, data_layer)):
-            udp.remove_payload()
-            udp.add_payload(data_layer(datagram.data))
-        return pkt
+def _copy_with_datagram(pkt: Packet, ip: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:
+    """Return an unfragmented copy of ``pkt``, in which everything after the header ``ip`` is the whole datagram."""
     whole: Any = pkt.copy()
     whole.wirelen = None
     header = whole.getlayer(type(ip))
