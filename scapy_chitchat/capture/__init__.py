@@ -18,7 +18,7 @@ is decoded when someone first asks for its contents.
 
 A bad frame never raises an error. It is counted (counters.py), so that the user can be told what was lost and why.
 
-Start with ``read_messages`` in messages.py. settings.py configures the steps above, and writing.py writes captures.
+Read ``read_messages`` in messages.py first. settings.py configures the steps above, and writing.py writes captures.
 """
 
 from scapy_chitchat.capture.capture_set import CaptureSet

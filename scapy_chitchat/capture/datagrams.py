@@ -27,7 +27,7 @@ from itertools import repeat
 from typing import NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.counters import Counters
-from scapy_chitchat.capture.duplicates import Duplicates, RawEnds, Sighting
+from scapy_chitchat.capture.duplicates import Duplicates, FrameSighting, RawEnds
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
 from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS, Opener, ip, unknown
@@ -454,7 +454,7 @@ class DatagramReader:
         if self._duplicates:
             _, header_size = USUAL_HEADERS.get(linktype, (0, 0))
             link = (interface, frame_data[:header_size])
-            sighting = Sighting(time / 10**decimals, number, link, ident, tunnel, capture)
+            sighting = FrameSighting(time / 10**decimals, number, link, ident, tunnel, capture)
             if self._duplicates.check_and_remember(ends, data, sighting):
                 self.counters.duplicates += 1
                 return None

@@ -43,7 +43,7 @@ RawEnds: TypeAlias = tuple[bytes, int, bytes, int]
 """A datagram's source, source port, destination and destination port, with the addresses as bytes."""
 
 
-class Sighting(NamedTuple):
+class FrameSighting(NamedTuple):
     """One capture of a datagram: when, where and in which tunnel it was seen."""
 
     time: float
@@ -60,13 +60,13 @@ class Duplicates:
     """Recognizes datagrams that were captured twice, and learns how this capture duplicates packets."""
 
     def __init__(self) -> None:
-        self._seen: OrderedDict[object, list[Sighting]] = OrderedDict()
+        self._seen: OrderedDict[object, list[FrameSighting]] = OrderedDict()
         self._start_times: dict[int, float] = {}  # by capture
         self._copies_across_links = False
         self._distances: dict[int, float] = {}
         """For each distance in frames at which a SynAck has been copied, the longest gap in seconds."""
 
-    def check_and_remember(self, ends: RawEnds, data: bytes, sighting: Sighting) -> bool:
+    def check_and_remember(self, ends: RawEnds, data: bytes, sighting: FrameSighting) -> bool:
         """Return True if a datagram is a copy of an earlier one. Otherwise, remember it."""
         self._start_times.setdefault(sighting.capture, sighting.time)
         # hash() differs between processes, and a distributed export passes this object from one to the next.
@@ -90,7 +90,7 @@ class Duplicates:
         self._seen.move_to_end(key)
         return False
 
-    def _match_and_learn(self, first: Sighting, second: Sighting, data: bytes) -> bool:
+    def _match_and_learn(self, first: FrameSighting, second: FrameSighting, data: bytes) -> bool:
         """Return True if ``second`` is a copy of ``first``, by the rules above. Learn from SynAcks."""
         if second.ident or first.tunnel != second.tunnel:  # the identification is part of the key, so it matches
             return True
@@ -104,7 +104,7 @@ class Duplicates:
         longest_gap = self._distances.get(second.frame - first.frame)
         return longest_gap is not None and second.time - first.time <= 2 * longest_gap
 
-    def _learn(self, first: Sighting, second: Sighting) -> None:
+    def _learn(self, first: FrameSighting, second: FrameSighting) -> None:
         if first.link != second.link:
             self._copies_across_links = True
             return

@@ -10,8 +10,8 @@ from scapy.packet import Packet, Raw
 
 from scapy_chitchat import Chitchat, ChitchatSynAck, NodeDigest
 from scapy_chitchat.capture import notes
-from tests.capture.reading import read
 from tests.support.capture_files import ACK, capture
+from tests.support.small_captures import read
 from tests.support.wrapped import SYN
 
 SYN_ACK = bytes(Chitchat() / ChitchatSynAck(digest=[NodeDigest(node_id="a", heartbeat=3)]))

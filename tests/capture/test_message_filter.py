@@ -12,8 +12,8 @@ from scapy.packet import Raw
 
 from scapy_chitchat.capture import notes
 from scapy_chitchat.net.addresses import address_text
-from tests.capture.reading import read
 from tests.support.capture_files import START, capture
+from tests.support.small_captures import read
 from tests.support.wrapped import FRAME4, SYN
 
 

@@ -13,8 +13,8 @@ from scapy.packet import Raw
 
 from scapy_chitchat.capture import Counters, notes
 from scapy_chitchat.capture.reassembly import MAX_REMEMBERED, MAX_WAITING_BYTES, Piece, Reassembler
-from tests.capture.reading import LARGE, pieces, read
 from tests.support.capture_files import capture
+from tests.support.small_captures import LARGE, pieces, read
 from tests.support.wrapped import IP4, SYN
 
 

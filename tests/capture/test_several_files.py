@@ -14,9 +14,9 @@ from scapy_chitchat.capture import CaptureError, CaptureFile, expand
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.reader import Source, in_time
 from scapy_chitchat.capture.writing import CaptureWriter
-from tests.capture.reading import LARGE, pieces
 from tests.support import PCAPS
 from tests.support.capture_files import START, capture
+from tests.support.small_captures import LARGE, pieces
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-large-fragmented.pcap.gz"])

@@ -15,8 +15,8 @@ import pytest
 import zstandard
 
 from scapy_chitchat.capture import CaptureError
-from tests.capture.reading import read
 from tests.support.capture_files import capture
+from tests.support.small_captures import read
 from tests.support.wrapped import FRAME4, IP4
 
 PACKINGS: list[Callable[[bytes], bytes]] = [
