@@ -26,12 +26,15 @@ class Endpoints(NamedTuple):
 
 def checksum(data: bytes) -> int:
     """Return the Internet checksum (RFC 1071) of bytes. It is never 0, which in UDP stands for no checksum."""
+    # The checksum adds up 16-bit words modulo 0xFFFF. Because 2**16 % 0xFFFF == 1, reading all the data as one big
+    # number gives the same remainder, without a Python loop.
     padded = data + b"\0" if len(data) % 2 else data
     return 0xFFFF - (int.from_bytes(padded, "big") % 0xFFFF)
 
 
 def pseudo_header(addresses: bytes, size: int) -> bytes:
     """Return the pseudo-header for a UDP checksum. ``addresses``: sender, receiver. ``size``: of the data alone."""
+    # This is the IPv6 layout. IPv4 orders and pads the fields differently, but they add up to the same checksum.
     return addresses + struct.pack(">II", UDP_HEADER_SIZE + size, PROTOCOL_UDP)
 
 
@@ -43,6 +46,7 @@ def udp_header(addresses: bytes, ports: bytes, data: bytes) -> bytes:
 
 def ip_packets(ends: Endpoints, data: bytes, ident: int, mtu: int = 65535 + 40) -> Iterator[bytes]:
     """Yield the IP packet of a datagram, or fragments of at most ``mtu`` bytes, all with the number ``ident``."""
+    # The default mtu is the size of the largest IPv6 packet, so nothing is fragmented.
     addresses = address_bytes(ends.source) + address_bytes(ends.destination)
     if ":" not in ends.source and _IPV4_AND_UDP.size + len(data) <= mtu:
         return iter([_whole_ipv4(addresses, ends, data, ident)])
@@ -52,13 +56,21 @@ def ip_packets(ends: Endpoints, data: bytes, ident: int, mtu: int = 65535 + 40) 
     return _ipv4_fragments(addresses, segment, ident, mtu)
 
 
-_IPV4_AND_UDP = struct.Struct(">HHHxxHH8sHHHH")
+_IPV4_AND_UDP = struct.Struct(
+    ">HHH"  # IPv4: version and header length, total length, identification
+    "xx"  # flags and fragment offset, which are 0
+    "HH8s"  # TTL and protocol, checksum, both addresses
+    "HHHH"  # UDP: source port, destination port, length, checksum
+)
+_IPV4_HEADER_SIZE = 20
+_IPV6_HEADER_SIZE = 40
+_FRAGMENT_HEADER_SIZE = 8  # only IPv6 has one
 _VERSION_AND_HEADER_LENGTH = 0x4500
 _HOP_LIMIT = 64
 _TTL_AND_PROTOCOL = _HOP_LIMIT << 8 | PROTOCOL_UDP
 _IPV4_MORE_FRAGMENTS = 0x2000
 _IPV6_MORE_FRAGMENTS = 1
-_IPV6_FRAGMENT_HEADER = 44
+_PROTOCOL_FRAGMENT = 44
 _IPV6_VERSION = 6 << 28
 
 
@@ -66,8 +78,8 @@ def _whole_ipv4(addresses: bytes, ends: Endpoints, data: bytes, ident: int) -> b
     """Return an unfragmented IPv4 packet. Nearly all packets are, so both headers are packed in one step for speed."""
     _, source_port, _, destination_port = ends
     udp_size = UDP_HEADER_SIZE + len(data)
-    ip_fields = _VERSION_AND_HEADER_LENGTH, 20 + udp_size, ident & 0xFFFF, _TTL_AND_PROTOCOL
-    # The checksum is a sum modulo 0xFFFF, so a long field can be added as one number instead of word by word.
+    ip_fields = _VERSION_AND_HEADER_LENGTH, _IPV4_HEADER_SIZE + udp_size, ident & 0xFFFF, _TTL_AND_PROTOCOL
+    # As in checksum(), a long field can be added as one number instead of word by word.
     address_sum = int.from_bytes(addresses, "big")
     data_sum = int.from_bytes(data, "big") % 0xFFFF
     if len(data) % 2:
@@ -82,28 +94,29 @@ def _whole_ipv4(addresses: bytes, ends: Endpoints, data: bytes, ident: int) -> b
 
 
 def _ipv4_fragments(addresses: bytes, segment: bytes, ident: int, mtu: int) -> Iterator[bytes]:
-    room = (mtu - 20) // 8 * 8  # fragment offsets count in units of 8 bytes
+    room = (mtu - _IPV4_HEADER_SIZE) // 8 * 8  # fragment offsets count in units of 8 bytes
     for start in range(0, len(segment), room):
         piece = segment[start : start + room]
         offset_and_flags = start // 8
         if start + room < len(segment):
             offset_and_flags |= _IPV4_MORE_FRAGMENTS
+        size = _IPV4_HEADER_SIZE + len(piece)
         head = struct.pack(
-            ">HHHHH", _VERSION_AND_HEADER_LENGTH, 20 + len(piece), ident & 0xFFFF, offset_and_flags, _TTL_AND_PROTOCOL
+            ">HHHHH", _VERSION_AND_HEADER_LENGTH, size, ident & 0xFFFF, offset_and_flags, _TTL_AND_PROTOCOL
         )
         yield head + struct.pack(">H", checksum(head + b"\0\0" + addresses)) + addresses + piece
 
 
 def _ipv6(addresses: bytes, segment: bytes, ident: int, mtu: int) -> Iterator[bytes]:
-    if len(segment) + 40 <= mtu:
+    if _IPV6_HEADER_SIZE + len(segment) <= mtu:
         yield struct.pack(">IHBB", _IPV6_VERSION, len(segment), PROTOCOL_UDP, _HOP_LIMIT) + addresses + segment
         return
-    room = (mtu - 48) // 8 * 8  # 40 bytes for the IPv6 header, and 8 for the fragment header
+    room = (mtu - _IPV6_HEADER_SIZE - _FRAGMENT_HEADER_SIZE) // 8 * 8
     for start in range(0, len(segment), room):
         piece = segment[start : start + room]
         offset_and_flags = start  # the offset in units of 8 bytes, shifted left by 3 bits
         if start + room < len(segment):
             offset_and_flags |= _IPV6_MORE_FRAGMENTS
-        head = struct.pack(">IHBB", _IPV6_VERSION, 8 + len(piece), _IPV6_FRAGMENT_HEADER, _HOP_LIMIT)
+        head = struct.pack(">IHBB", _IPV6_VERSION, _FRAGMENT_HEADER_SIZE + len(piece), _PROTOCOL_FRAGMENT, _HOP_LIMIT)
         fragment_header = struct.pack(">BBHI", PROTOCOL_UDP, 0, offset_and_flags, ident & 0xFFFFFFFF)
         yield head + addresses + fragment_header + piece

@@ -92,7 +92,8 @@ def connected_to(address: Address) -> socket.socket:
 def udp_socket(family: int) -> socket.socket:
     """Return a new UDP socket with large buffers. Without them, macOS sends no datagram of more than 9,216 bytes.
 
-    Use it for everything that sends or receives: it reports a closed port as ConnectionRefusedError on every system.
+    Use it for everything that sends or receives: whenever the system reports a closed port, this socket raises
+    ConnectionRefusedError. Linux only reports one to a connected socket, or to one with IP_RECVERR (see ``Line``).
     """
     opened = _UdpSocket(family, socket.SOCK_DGRAM)
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_SIZE)

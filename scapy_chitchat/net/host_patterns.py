@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The regular expressions with which hosts.py finds hosts. tests/net/test_hosts.py has many more examples.
+
+Keys and values are only searched if they contain one of the ``SIGNS``. So if you teach a pattern a new form of host,
+make sure that a sign matches it too.
+"""
+
+from __future__ import annotations
+
+import re
+
+# --- building blocks ---
+
+# A word starts at the start of the string or after one of these separators, and ends likewise. "Not next to anything
+# but a separator" covers both cases in one assertion.
+_WORD_START = r"(?<![^\s,;|=@\"'\[(])"
+_WORD_END = r"(?![^\s,;|=/\"'\])])"
+
+_HOST_KEY = r"(?i:host|hostname|addr|address|endpoint)"
+_PORT = r"(?:80|443|[1-9]\d{3,4})"
+_URL_USER = r"(?:[^\s/@\"']*@)?"  # the optional user:password@
+_IPV4 = r"(?<![\w.])\d{1,3}(?:\.\d{1,3}){3}(?!\.?\w)"  # 10.0.0.1, but not v1.2.3.4 or 1.2.3.4.5
+_IPV6 = rf"{_WORD_START}(?:[0-9a-fA-F]{{0,4}}:){{2,7}}[0-9a-fA-F.]+(?:%\w+)?{_WORD_END}"  # fd00::1 or fe80::1%eth0
+
+# An ordinary name needs a letter, or we would take port mappings and dates for hosts.
+_NAME_WITH_LETTER = r"(?=[\d_.-]{0,252}[A-Za-z])\w[\w.-]{0,252}"
+_POD_NAME = r"\d{1,3}(?:-\d{1,3}){3}"  # 10-42-2-11, as in Kubernetes
+_NUMERIC_CONTAINER_ID = r"\d{12}"  # a Docker container ID that happens to have only digits
+_NAME = f"(?:{_NAME_WITH_LETTER}|{_POD_NAME}|{_NUMERIC_CONTAINER_ID})"
+
+# --- patterns that find hosts anywhere in a string ---
+
+SIGNS = (
+    re.compile(rb"\.\d{1,3}\.\d{1,3}\.\d"),  # an IPv4 address
+    re.compile(rb":(?://|:[0-9a-fA-F]|(?:[0-9a-fA-F]{1,4}:){4}|80|443|[1-9]\d{3})"),  # a URL, IPv6 address or port
+    re.compile(rb'": ?"'),  # a JSON field
+)
+"""Traces that a host leaves in a string. Each starts with a fixed character, which makes searching for it fast."""
+
+IP = re.compile(f"{_IPV4}|{_IPV6}", re.ASCII)
+"""Matches anything in the shape of an IP address, even an invalid one."""
+
+NAME_WITH_PORT = re.compile(rf"{_WORD_START}(?P<name>{_NAME})(?=:(?P<port>{_PORT}){_WORD_END})", re.ASCII)
+"""Matches the db in ``db:5432``, but nothing in ``retries:3`` or ``8080:80``."""
+
+URL_HOST = re.compile(rf"(?P<before>://{_URL_USER})(?P<host>(?!\w+://)[\w.-]+)", re.ASCII)
+"""Matches the db in ``postgres://user@db/orders``, but nothing in ``file:///var/lib``."""
+
+GRPC_HOST = re.compile(
+    rf"""
+    (?P<before>
+        \b (?:dns|xds|passthrough|kubernetes) :// [^\s/"']* /       # dns:///db or dns://RESOLVER/db
+      | (?: :/// | \bdns: ) (?= {_NAME}:{_PORT}{_WORD_END} )        # these need a port: consul:///db:7281, dns:db:7281
+    )
+    (?P<host> [\w.-]+ )
+    """,
+    re.ASCII | re.VERBOSE,
+)
+"""Matches the host of a gRPC target, which is where other URLs have their path."""
+
+HOST_FIELD = re.compile(rf'(?P<start>{_HOST_KEY}": ?")(?P<value>[^"]*)')
+"""Matches the end of a JSON field such as ``"db_host": "db"``."""
+
+# --- patterns for the value of a key or JSON field such as "host" ---
+
+ENDS_IN_HOST_KEY = re.compile(f"{_HOST_KEY}$")
+"""Matches keys whose value is usually a host, such as ``api_addr`` and ``ldapHost``."""
+
+ONLY_A_HOST = re.compile(rf"(?:[\w.:-]+@|dns:)?{_NAME}(?::\d+)?")
+"""Matches all of ``db`` or ``admin@db:22``, but not of ``/api/v1`` or ``two words``."""
+
+# Outside of a URL, what comes before an "@" may be the host, as in db.example.com@zone-a. So a login has no dots.
+_LOGIN = rf"(?:[\w-]+(?::[^\s/@]*)?@(?={_NAME}|{_IPV4}))?"
+LEADING_HOST = re.compile(
+    rf"""
+    \A
+    (?! [\w+.-]+:// | unix:(?!\d+$) )           # not a URL or a Unix socket; unix:7280 is a host and a port
+    (?P<before> dns:(?=[A-Za-z]) | {_LOGIN} )
+    (?P<host> [A-Za-z0-9_.-][\w.-]* )
+    """,
+    re.VERBOSE,
+)
+"""Matches the db at the start of ``db:5432``, ``admin@db`` or ``dns:db``."""
+
+# --- patterns that tell hosts from things that only look like them ---
+
+QUANTITY = re.compile(r"(?i)\d+(?:\.\d+)?(?:[kmgtp]i?b?|b|[num]?s|min|h|d)")
+"""Matches a size or a duration, such as the value of ``mem_per_host=16GiB``."""
+
+ENDS_IN_ADDRESS = re.compile(r"(?i)addr(?:ess)?$")
+"""Matches keys such as ``pci_address``, whose value may be an ``OTHER_ADDRESS``."""
+
+OTHER_ADDRESS = re.compile(
+    r"""
+      (?i:(?:[0-9a-f]{4,8}:)?[0-9a-f]{2}:[0-9a-f]{2}\.[0-7])  # PCI
+    | (?i:[0-9a-f]{2}(?:[:-][0-9a-f]{2}){5,19})               # MAC
+    | (?i:[0-9a-f]{4}(?:\.[0-9a-f]{4}){2})                    # MAC in Cisco's notation
+    | (?:mailto:)?[\w.+%'-]+@(?:[\w-]+\.)+[A-Za-z]{2,}        # email
+    | 0x[0-9a-fA-F]{9,}                                       # wallet or memory; any shorter could be IPv4 in hex
+    | [a-z]{2,10}1[02-9ac-hj-np-z]{38,}                       # wallet in Bech32
+    | (?=.*\d)(?=.*[A-Z])[1-9A-HJ-NP-Za-km-z]{32,}            # wallet in Base58
+    | \d+[A-Za-z]?,?\ [A-Z0-9].*                              # street
+    """,
+    re.VERBOSE,
+)
+"""Addresses that aren't hosts. Some are valid host names too, so this only applies to keys that end in "address"."""
+
+MAC_OR_WALLET_KEY = re.compile(r"(?i)(?:mac|hw|hardware|wallet)[_. -]?addr(?:ess)?$")
+"""Matches keys such as ``hwaddr`` and ``wallet_address``, whose value may be an ``OPAQUE_ID``."""
+
+OPAQUE_ID = re.compile(r"(?=.*\d)[A-Za-z0-9]{12,}")
+"""Matches a long run of letters and digits, such as ``001a2b3c4d5e``, but not ``mac-mini.local``."""
+
+PLAIN_WORD = re.compile(r"(?![0-9a-f]{12}$)\d*[A-Za-z_]+|v[\d.]+")
+"""Matches ``cpu``, ``1080p`` and ``v1.2``, but not ``db-1`` or a Docker container ID."""
+
+ADDRESS_HINT = re.compile(r"(?i)host|addr|endpoint|ur[il]|peer|seed|server|broker|leader|listen|rpc|http|api|db")
+"""Matches the words which suggest that a nearby ``PLAIN_WORD`` with a port is a host."""
