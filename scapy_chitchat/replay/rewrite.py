@@ -46,8 +46,10 @@ class LoopbackAddresses:
     def __init__(self, taken: Iterable[str] = ()) -> None:
         """``taken``: IP addresses that must not be assigned, such as the receiver's. Any port is ignored."""
         self._taken = {split_address(address)[0] for address in taken}
+        """The addresses that can't be handed out: those in ``taken``, and those in ``_used``."""
         self._replacements: dict[str, str] = {}
         self._used: set[str] = set()
+        """The replacements so far. A captured loopback address stays as it is unless it is one of them."""
         self._next = int(ip_address("127.1.0.1"))
 
     def instead_of(self, address: str) -> str:
@@ -165,11 +167,14 @@ def canonical_address(text: str) -> str:
     return ip if port is None else join_address(ip, port)
 
 
+_SECONDS_TO_1973 = 10**8
+
+
 def new_generation_id(old: int) -> int:
     """Return the current time as a generation_id. Its unit, from seconds to nanoseconds, is guessed from ``old``."""
     now = time.time_ns()
-    for per_second, threshold in ((10**9, 10**17), (10**6, 10**14), (10**3, 10**11)):  # each is a date in 1973
-        if old >= threshold:
+    for per_second in (10**9, 10**6, 10**3):
+        if old >= _SECONDS_TO_1973 * per_second:  # in the next larger unit, it would be after the year 5000
             return now * per_second // 10**9
     return now // 10**9
 
@@ -187,6 +192,7 @@ class Rewriter:
         self.changes_anything = bool(rewriting)
         self._endpoint = lru_cache(maxsize=4096)(rewriting.endpoint)
         self._new_ids: dict[ChitchatId, ChitchatId] = {}
+        """Caches ``new_id`` for one pass."""
         self.unused = {*rewriting.nodes, *rewriting.addresses}
         """The names and addresses to replace that have not occurred yet."""
         self._node_ids: set[str] = set()

@@ -95,15 +95,15 @@ class Selector:
             raise SkipError(ECHO)
         captured = CapturedMessage(datagram, self._limit)
         message = captured.message
-        stated = kind_of(datagram.data)
-        kind = REFUSED if message is None and captured.error else stated
+        header_kind = kind_of(datagram.data)
+        kind = REFUSED if message is None and captured.error else header_kind
         if datagram.cut:
-            if self._has_wanted_type(kind, stated) and self.sender.is_at(datagram.source, captured.source):
+            if self._has_wanted_type(kind, header_kind) and self.sender.is_at(datagram.source, captured.source):
                 self.wanted_but_truncated = True
             raise SkipError(TRUNCATED)
         if self.sender.patterns and not self._is_from_sender(captured):
             return None
-        if not self._has_wanted_type(kind, stated):
+        if not self._has_wanted_type(kind, header_kind):
             return None
         if len(datagram.data) > MAX_DATAGRAM:
             raise SkipError(TOO_LARGE)
@@ -125,10 +125,10 @@ class Selector:
                 return
         self.wanted_but_lost += 1
 
-    def _has_wanted_type(self, kind: str, stated: str) -> bool:
-        """Return True if the choice has a message's type: as it is counted (``kind``), or as its header states it."""
+    def _has_wanted_type(self, kind: str, header_kind: str) -> bool:
+        """Return True if the user wants this type. An invalid message matches both REFUSED and its header's type."""
         types = self._choice.types
-        return not types or kind in types or stated in types
+        return not types or kind in types or header_kind in types
 
     def _is_from_sender(self, captured: CapturedMessage) -> bool:
         """Return True if this message is from the sender that the user wants. Remember its sender for ``senders``."""
