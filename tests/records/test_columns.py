@@ -47,5 +47,5 @@ def test_texts_and_numbers_may_stand_anywhere_in_an_entry(monkeypatch) -> None:
     entry_format, end = form.measure(data, 0)
     read = struct.unpack("<" + entry_format * 2, data * 2)
     assert (end, form.first_node(data, 0)) == (len(data), identity)
-    assert form.numbers(read) == ((5, 5), (6, 6), (7, 7), (8, 8))
-    assert form.fixed(read) == ((identity, identity), (b"\x02\0eu", b"\x02\0eu"))
+    assert form.number_columns_of(read) == ((5, 5), (6, 6), (7, 7), (8, 8))
+    assert form.fixed_parts_of(read) == ((identity, identity), (b"\x02\0eu", b"\x02\0eu"))
