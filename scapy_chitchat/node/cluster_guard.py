@@ -64,7 +64,6 @@ class ClusterGuard:
         """True if something reads our Syns but never answers, like a test's sink. It is safe to send anything to it."""
 
     def allows(self, cluster_id: str | None) -> bool:
-        """Return True if the node may get a SynAck or Ack of this cluster. None: the message's cluster is unknown."""
         """Return True if it is safe to send the node a SynAck or Ack from this cluster (None if it is unknown)."""
         if cluster_id is None:
             return self._is_not_a_node
@@ -77,21 +76,28 @@ class ClusterGuard:
         return cluster_id == self.cluster_id
 
     def _ask(self, cluster_id: str) -> None:
+        """Send Syns from this cluster, and record whether the node accepts them, rejects them or stays silent."""
         answer = answer_to(self.address, cluster_id)
-        if answer is None and answer_to(self.address, other_than(cluster_id), len(VERSIONS)) is None:
-            self.is_silent = True
-            # A node answers every Syn from another cluster. If it is merely stalled, our Syns are still in its queue.
-            queue = queue_at(self.address) if is_here(self.address) else None
-            self._is_not_a_node = queue is not None and not queue.waiting and not self.others
-            return
-        # If a node rejects another cluster but doesn't answer for this one, its SynAck is too large for a datagram
-        # (chitchat 0.9, lib.rs:140). Or it has only just started or woken up, so ask once more.
-        answer = answer or answer_to(self.address, cluster_id)
+        if answer is None:
+            rejection = answer_to(self.address, other_than(cluster_id), len(VERSIONS))
+            if rejection is None:
+                self._note_silence()
+                return
+            # If a node rejects another cluster but doesn't answer for this one, its SynAck is too large for a datagram
+            # (chitchat 0.9, lib.rs:140). Or it has only just started or woken up, so ask once more.
+            answer = answer_to(self.address, cluster_id)
         if answer and type_of(answer) is MessageType.BadCluster:
             self.others.add(cluster_id)
         else:
             self.cluster_id = cluster_id
             self.first_answer = answer or b""
+
+    def _note_silence(self) -> None:
+        self.is_silent = True
+        # A node answers every Syn from another cluster. If it is merely stalled, our Syns are still in its queue.
+        queue = queue_at(self.address) if is_here(self.address) else None
+        has_read_our_syns = queue is not None and not queue.waiting
+        self._is_not_a_node = has_read_our_syns and not self.others  # only a node would have sent a BadCluster
 
     def has_stopped(self) -> bool:
         """Query the node, and return True if it no longer answers.

@@ -19,7 +19,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import cycle, islice
-from typing import TypeAlias, cast
+from typing import NamedTuple, cast
 
 from scapy_chitchat.deprecated import AnswerUntold
 from scapy_chitchat.net.addresses import join_address
@@ -64,7 +64,7 @@ class NotChitchatError(ProbeError):
 
 
 @dataclass(frozen=True)
-class Answer(AnswerUntold):
+class Answer(AnswerUntold):  # the base class only adds a deprecated attribute
     """What a probed node knows about its cluster, along with statistics about the probe."""
 
     address: str
@@ -131,13 +131,24 @@ def probe(
     raise first_error or NoAnswerError(f"{target}: no address found")
 
 
-_Reply: TypeAlias = SynAck | Ack
+class _Reply(NamedTuple):
+    """A single answer from the node. The public ``Answer`` is the result of the whole probe."""
+
+    message: SynAck | Ack
+    size: int
+    has_new_data: bool
+    is_late: bool
+    """True if it answers an earlier request, so that its digest is out of date."""
+
 
 _STOPPED = "it stopped answering"
 
 
 class _Probe:
     """A probe of the node at one address, and what it has answered so far."""
+
+    line: Line
+    """The socket, which is only open during ``run``."""
 
     def __init__(self, address: Address, cluster_id: str, versions: Sequence[int], timeout: float, tries: int) -> None:
         self.address = address
@@ -152,16 +163,13 @@ class _Probe:
         # Statistics for the Answer
         self.answers = 0
         self.size = 0
+        self.first_version = versions[0]
+        self.first_round_trip = 0.0
         self.digest_times: list[float] = []
 
-        # The latest request and answer
-        self.sent_at = 0.0
-        self.answered_at = 0.0
-        self.version = versions[0]
-        self.got_new_data = False
-
         # How to ask
-        self.ignores_syns = False
+        self.version = versions[0]  # the last one that worked
+        self.ignores_syns = False  # from a Syn that goes unanswered until the next SynAck arrives
         self.expects_acks = False  # an Ack is only a valid answer once we have sent a SynAck
 
         # Clues for explaining a failure
@@ -174,16 +182,7 @@ class _Probe:
         """Fetch everything. Unless ``watch`` is 0, ask again after that many seconds to see who is alive."""
         try:
             with Line(self.address) as self.line:
-                self._ask_first()
-                version = self.version
-                round_trip = self.answered_at - self.sent_at
-                trouble = self._fetch_rest()
-                if watch and self.digest_times:
-                    time.sleep(watch)
-                    if self._exchange(by_syn=True):
-                        trouble = self._fetch_rest()
-                    elif not trouble:
-                        trouble = _STOPPED
+                trouble = self._fetch_and_watch(watch)
         except ConnectionRefusedError:
             if not self.answers:
                 raise NoAnswerError(
@@ -200,7 +199,27 @@ class _Probe:
         except ValueError as error:
             raise NotChitchatError(f"{self.name} does not answer like a chitchat node: {error}") from None
         cluster = Membership(self.cluster_id, cast("list[Member]", members))
-        return Answer(self.name, version, round_trip, self.answers, self.size, watched, cluster, trouble)
+        return Answer(
+            address=self.name,
+            version=self.first_version,
+            seconds=self.first_round_trip,
+            answers=self.answers,
+            size=self.size,
+            watched=watched,
+            cluster=cluster,
+            trouble=trouble,
+        )
+
+    def _fetch_and_watch(self, watch: float) -> str:
+        """Send all the requests of the probe. Return why the result is incomplete, or an empty string."""
+        self._ask_first()
+        trouble = self._fetch_rest()
+        if not watch or not self.digest_times:  # without a digest, there are no heartbeats to compare
+            return trouble
+        time.sleep(watch)
+        if self._exchange(by_syn=True):
+            return self._fetch_rest()
+        return trouble or _STOPPED
 
     def _ask_first(self) -> None:
         """Get a first answer, falling back to a SynAck if the node ignores Syns. Raises ProbeError."""
@@ -224,42 +243,50 @@ class _Probe:
                 )
 
     def _fetch_rest(self) -> str:
-        """Keep asking until nothing is missing. Return why we had to stop early, or an empty string."""
+        """Keep asking until nothing is missing. Return why we had to stop early, or an empty string.
+
+        What we send next depends on what came back::
+
+            no answer to a Syn           a SynAck, because the node's answer may have been too large to send
+            no answer to a SynAck        give up
+            an answer with new data      the same kind of request again
+            an answer without new data   see _change_approach
+        """
         by_syn = not self.ignores_syns
-        last_syn_failed = False
+        # Unlike ignores_syns, this starts out False, so a node that ignored our first Syns gets one more chance.
+        has_fallen_back = False
         fruitless = 0
         while not self.collected.has_digest or self.collected.has_more_to_fetch:
-            message = self._exchange(by_syn=by_syn)
-            if message is None:
-                if not by_syn or last_syn_failed:
+            reply = self._exchange(by_syn=by_syn)
+            if reply is None:
+                if not by_syn or has_fallen_back:
                     return self._why_incomplete()
-                # The SynAck may have been too large to send, so ask for Acks instead.
                 by_syn = False
-                last_syn_failed = True
+                has_fallen_back = True
                 self.ignores_syns = True
                 continue
-            got_syn_ack = isinstance(message, SynAck)
+            got_syn_ack = isinstance(reply.message, SynAck)
             if got_syn_ack:
-                last_syn_failed = False
-            if self.got_new_data:
+                has_fallen_back = False
+            if reply.has_new_data:
                 if self.answers > MAX_ANSWERS:
                     return "it never stopped sending new members and keys"
                 fruitless = 0
-                by_syn = got_syn_ack  # stay with what works
-                continue
-            fruitless += 1
-            if fruitless > MAX_FRUITLESS:
-                return "its answers stopped containing anything new"
-            by_syn = self._change_approach(message)
+                by_syn = got_syn_ack
+            else:
+                fruitless += 1
+                if fruitless > MAX_FRUITLESS:
+                    return "its answers stopped containing anything new"
+                by_syn = self._change_approach(reply.message)
         return ""
 
-    def _change_approach(self, message: _Reply) -> bool:
+    def _change_approach(self, message: SynAck | Ack) -> bool:
         """React to an answer that had nothing new. Return True if the next request should be a Syn."""
         if isinstance(message, SynAck):
             return False  # the next key-value may only fit in an Ack
         if self.collected.mark_stuck_member(message):  # not even an Ack has room, so move on to the other members
             return not self.ignores_syns
-        return True
+        return True  # our copy of the node's digest may be missing or out of date
 
     def _why_incomplete(self) -> str:
         if self.is_request_too_large:
@@ -293,12 +320,13 @@ class _Probe:
         """Send a Syn if ``by_syn``, or else a SynAck, up to ``tries`` times (0: ``self.tries``). Return the answer."""
         ordered = sorted(self.versions, key=lambda version: version != self.version)  # the last one that worked first
         for version in islice(cycle(ordered), tries or self.tries):
-            message = self._ask(version, by_syn=by_syn)
-            if message:
-                return message
+            reply = self._ask(version, by_syn=by_syn)
+            if reply is not None:
+                return reply
         return None
 
     def _ask(self, version: int, *, by_syn: bool) -> _Reply | None:
+        """Send one request, and wait for its answer."""
         digest = self.collected.digest()
         request = syn(version, self.cluster_id, digest) if by_syn else telling_nothing(version, digest)
         self.is_request_too_large = len(request) > MAX_DATAGRAM
@@ -306,11 +334,40 @@ class _Probe:
             return None
         if not by_syn:
             self.expects_acks = True
-        self.sent_at = time.monotonic()
-        return ask(self.line, request, self.timeout, self._accept)
+        sent_at = time.monotonic()
+        reply = ask(self.line, request, self.timeout, self._accept)
+        if reply is not None:
+            self._record(reply, sent_at)
+        return reply
+
+    def _record(self, reply: _Reply, sent_at: float) -> None:
+        """Update the statistics, and remember which way of asking has worked."""
+        now = time.monotonic()
+        self.version = reply.message.version
+        if self.answers == 0:
+            self.first_version = self.version
+            self.first_round_trip = now - sent_at
+        self.answers += 1
+        self.size += reply.size
+        self.largest_answer = max(self.largest_answer, reply.size)
+        if isinstance(reply.message, SynAck):
+            self.ignores_syns = False
+            if not reply.is_late:
+                self.digest_times.append(now)
 
     def _accept(self, data: bytes, sender: Address) -> _Reply | None:
-        """Take in a datagram. Return its message if it answers the last request or has new data, otherwise None."""
+        """Add a datagram to what we have collected. Return None if we should keep waiting for the answer."""
+        message = self._decode_answer(data, sender)
+        if message is None:
+            return None
+        is_late = self.collected.is_late(message)
+        has_new_data = self.collected.take_answer(message)
+        if is_late and not has_new_data:
+            return None
+        return _Reply(message, len(data), has_new_data, is_late)
+
+    def _decode_answer(self, data: bytes, sender: Address) -> SynAck | Ack | None:
+        """Return the message if it is a valid answer from the node. Otherwise, keep a clue for ``_explain_silence``."""
         is_from_node = sender[:2] == self.line.address[:2]
         try:
             message = decode(data)
@@ -329,17 +386,4 @@ class _Probe:
         if not isinstance(message, (SynAck, Ack) if self.expects_acks else SynAck):
             self.invalid_answer = f"it sent {message.type}"
             return None
-        late = self.collected.is_late(message)
-        self.got_new_data = self.collected.take_answer(message)
-        if late and not self.got_new_data:
-            return None
-        self.answered_at = time.monotonic()
-        self.version = message.version
-        self.answers += 1
-        self.size += len(data)
-        self.largest_answer = max(self.largest_answer, len(data))
-        if isinstance(message, SynAck):
-            self.ignores_syns = False
-            if not late:
-                self.digest_times.append(self.answered_at)
         return message

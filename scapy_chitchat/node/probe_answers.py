@@ -7,8 +7,8 @@ meantime, replaces our copy of the member.
 
 Each request has a digest of what we have so far, and that digest must not change anything on the node. A higher
 heartbeat than the node knows would count as a sign of life, so we always send 0. The node would also add any member it
-doesn't know, so we only list those in its own latest digest. It can't have forgotten them yet: a node stops listing a
-dead member halfway through the grace period, and only forgets it at the end.
+doesn't know, so we only list those in its latest digest, and those in the deltas that it has sent since. It can't have
+forgotten them yet: a node stops listing a dead member halfway through the grace period, and only forgets it at the end.
 """
 
 from __future__ import annotations
@@ -138,12 +138,13 @@ class CollectedAnswers:
 
     ``omitted_address``: the node's address, if it is link-local. Digests have no zones, so a node that advertises
     one wouldn't recognize its own entry, and would add itself as a second member. We therefore leave that entry out of
-    our requests, at the cost of getting the node's own keys in every answer. We only list it if they fill the answer.
+    our requests, at the cost of getting the node's own keys in every answer. If those keys leave no room for
+    anything else, we have to list the entry after all.
     """
 
     def __init__(self, omitted_address: str = "") -> None:
         self._omitted_address = omitted_address
-        self._lists_all = False
+        self._must_list_omitted = False
         self.has_digest = False
         """True if the node has sent a digest, and not only key-values."""
         self._members: dict[ChitchatId, _KnownMember] = {}
@@ -152,27 +153,32 @@ class CollectedAnswers:
         """Add the digest and the delta of an answer. Return True if something in the delta was new."""
         if isinstance(message, SynAck) and not self.is_late(message):
             self.has_digest = True
-            self._members = {id_of(entry): self._member(entry) for entry in message.digest}
+            # Drop the members that the node no longer lists, so that our next request can't bring them back.
+            self._members = {id_of(entry): self._get_or_add(entry) for entry in message.digest}
             for entry in message.digest:
-                self._member(entry).take_entry(entry)
+                self._get_or_add(entry).take_entry(entry)
         has_new_data = False
         for section in sections(message.delta):
-            if self._member(section.node).take_section(section):
+            if self._get_or_add(section.node).take_section(section):
                 has_new_data = True
-        if not has_new_data and self.has_more_to_fetch and not self.is_late(message):
-            self._lists_all = True
+        is_stalled = not has_new_data and self.has_more_to_fetch
+        if is_stalled and not self.is_late(message):  # the omitted member's keys may be crowding out all others
+            self._must_list_omitted = True
         return has_new_data
 
     def is_late(self, message: SynAck | Ack) -> bool:
-        """Return True if a message repeats changes that we have, which means that it answers an earlier request."""
+        """Return True if a message repeats changes that we have, which means that it answers an earlier request.
+
+        Like ``take_answer``, this starts tracking any new members that it comes across.
+        """
         for section in sections(message.delta):
             if section.node.gossip_advertise_addr == self._omitted_address:
                 continue  # the node repeats this member in every answer
-            if self._member(section.node).is_ahead_of(section.node):
+            if self._get_or_add(section.node).is_ahead_of(section.node):
                 return True
         return False
 
-    def _member(self, part: NodeDigest | NodeOp) -> _KnownMember:
+    def _get_or_add(self, part: NodeDigest | NodeOp) -> _KnownMember:
         """Return the member that a digest entry or a Node operation names. Add the member if it is new."""
         return self._members.setdefault(id_of(part), _KnownMember(id_of(part)))
 
@@ -180,9 +186,9 @@ class CollectedAnswers:
         """Mark a member as stuck if an answer shows that its next key-value is too large. Return True if so."""
         # Such an answer starts with an empty section, even though the whole datagram was still available.
         first = next(iter(sections(message.delta)), None)
-        if first is None or first.changes or self._member(first.node).is_ahead_of(first.node):
+        if first is None or first.changes or self._get_or_add(first.node).is_ahead_of(first.node):
             return False
-        self._member(first.node).stuck = True
+        self._get_or_add(first.node).stuck = True
         return True
 
     @property
@@ -193,9 +199,9 @@ class CollectedAnswers:
     def digest(self) -> tuple[NodeDigest, ...]:
         """Return the digest that asks the node for everything that we haven't received yet."""
         entries = (known.request_entry() for known in self._members.values())
-        return tuple(
-            entry for entry in entries if self._lists_all or entry.gossip_advertise_addr != self._omitted_address
-        )
+        if self._must_list_omitted:
+            return tuple(entries)
+        return tuple(entry for entry in entries if entry.gossip_advertise_addr != self._omitted_address)
 
     def members(self, *, watched: bool) -> list[ToldMember]:
         """Return the members in the order of the node's digest. Raises ValueError if a member's state is impossible.
