@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes output files like a shell's ``>``, except that a regular file ends up either complete or unchanged.
+"""Writes output files like a shell's ``>``, but avoids leaving a half-written file behind.
 
 ``whole_file`` writes to a temporary file next to the target, and renames it at the end. Most of this module deals with
-the cases where a rename would behave differently from ``>``: pipes, devices, links, mounts, owners and permissions.
+the cases where a rename would behave differently from ``>``. There are three ways to write:
+
+- *Rename*, the normal case. The target ends up either complete or unchanged.
+- *Copy* the finished file into the target, if replacing it would lose its hard links, owner or attributes, or isn't
+  allowed, as for a mount point. Only a failure during that copy leaves the target incomplete.
+- *In place*, for pipes, devices, dangling links and files in read-only folders. This gives no protection.
 """
 
 from __future__ import annotations
@@ -26,7 +31,9 @@ UNFINISHED = ".unfinished"
 """The suffix of a file that is still being written. Its name also starts with _, so that dataset readers skip it."""
 
 OPEN_OUTPUTS: WeakSet[BinaryIO] = WeakSet()
-"""The files that are written in place, any of which may be a pipe that nobody reads."""
+"""The files that are written in place, any of which may be a pipe that nobody reads.
+
+signals.py discards them if they block after SIGTERM, and reader_watch.py checks whether their readers have gone."""
 
 _MAX_LINKS = 40  # as many as Linux follows
 
@@ -114,6 +121,7 @@ def open_duplicate(descriptor: int) -> BinaryIO:
     """Return a buffered file that writes to the same place as an open descriptor."""
     printed = getattr(sys.stdout, "buffer", None)
     if isinstance(printed, DiscardingWriter) and descriptor == printed.fileno():
+        # The command wants to keep going when the reader of standard output has gone, so the duplicate must allow that.
         return DiscardingWriter(io.FileIO(os.dup(descriptor), "w"), is_standard_output=True)
     raw_file = _WindowsPipe if sys.platform == "win32" else io.FileIO
     return io.BufferedWriter(raw_file(os.dup(descriptor), "w"))
@@ -133,11 +141,10 @@ def open_output(path: FilePath, mode: str = "wb") -> BinaryIO:
 def whole_file(path: FilePath) -> Iterator[BinaryIO]:
     """Yield a temporary file to write, which replaces ``path`` if the ``with`` block succeeds. Raises OSError.
 
-    The file keeps its owner, group, mode and extended attributes. If it isn't a regular file, or its folder is
-    read-only, it is written in place. If it can't be replaced, the finished contents are copied into it instead. That
-    happens if it has hard links or is a mount point, and always on macOS and Windows.
+    The file keeps its owner, group, mode and extended attributes. The module's docstring lists the cases in which it is
+    written in place or copied. On macOS and Windows, an existing file is always copied.
     """
-    target = _replaceable(path)
+    target = _rename_target(path)  # the same file as path, but with links resolved
     if target is None:
         with naming("standard output" if path == "-" else path), open_output(path) as file:
             yield file
@@ -164,18 +171,21 @@ def whole_file(path: FilePath) -> Iterator[BinaryIO]:
             os.unlink(unfinished)
 
 
-def _replaceable(path: FilePath) -> str | None:
+def _rename_target(path: FilePath) -> str | None:
     """Return the name to which a new file is renamed; None to write in place. Raises OSError where ``>`` would fail."""
     if is_stream(path):
         return None
     if not os.path.exists(path):
-        return None if os.path.islink(path) else os.fspath(path)
-    # The kernel must follow the links, because realpath ignores fs.protected_symlinks and fs.protected_regular.
+        is_dangling_link = os.path.islink(path)  # a rename would replace the link, whereas > creates its target
+        return None if is_dangling_link else os.fspath(path)
+    # Opening the file, without changing it, lets the kernel decide whether we may write there. realpath alone would
+    # follow a link that another user has planted in /tmp, despite fs.protected_symlinks and fs.protected_regular.
     with open(path, "ab") as file:
         status = os.fstat(file.fileno())
     target = os.path.realpath(path)
-    is_that_file = os.path.samestat(status, os.lstat(target))
-    return target if is_that_file and os.access(os.path.dirname(target), os.W_OK) else None
+    if not os.path.samestat(status, os.lstat(target)):  # for example, a link has changed in the meantime
+        return None
+    return target if os.access(os.path.dirname(target), os.W_OK) else None
 
 
 def _copy_metadata(new: int, target: str) -> bool:
@@ -212,12 +222,13 @@ def _rename(complete: str, target: str, path: FilePath) -> None:
 
 
 def _copy(complete: IO[bytes], path: FilePath) -> None:
+    """Overwrite a file. This takes the user's path, so that the kernel checks any links in it again."""
     complete.seek(0)
     with open(path, "wb") as file:
         shutil.copyfileobj(complete, file)
 
 
 def write_whole(path: FilePath, data: bytes) -> None:
-    """Write a file so that it is complete or unchanged, even if writing fails. Raises OSError with its path."""
+    """Write a file with ``whole_file``, which avoids leaving it half written. Raises OSError with its path."""
     with whole_file(path) as file:
         file.write(data)

@@ -41,13 +41,15 @@ _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
 
 _handled_at = -inf
+"""When the last Ctrl-C that wasn't ignored arrived."""
 _has_deadline = False
+"""True once a command has called ``set_deadline``."""
 
 
 def install_handlers() -> None:
     """Handle Ctrl-C and the signals that do the same. Those that are ignored, as after nohup, stay ignored."""
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
-        _handle_ctrl_c(_raise_interrupt)
+        _install_ctrl_c_action(_raise_interrupt)
     for number in _available(_TERMINATING):
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, _terminate)
@@ -61,7 +63,7 @@ def _available(names: Iterable[str]) -> list[int]:
 # --- Ctrl-C ---
 
 
-def _handle_ctrl_c(action: Callable[[], None]) -> None:
+def _install_ctrl_c_action(action: Callable[[], None]) -> None:
     def handle(*_: object) -> None:
         global _handled_at
         now = time.monotonic()
@@ -83,7 +85,7 @@ def on_ctrl_c(action: Callable[[], None]) -> Iterator[None]:
     """Let Ctrl-C call ``action`` during the ``with`` block, even if it was ignored before."""
     before = signal.getsignal(signal.SIGINT)
     try:
-        _handle_ctrl_c(action)
+        _install_ctrl_c_action(action)
         yield
     finally:
         signal.signal(signal.SIGINT, before)
@@ -92,7 +94,7 @@ def on_ctrl_c(action: Callable[[], None]) -> Iterator[None]:
 def press_ctrl_c() -> None:
     """Do what Ctrl-C does, even in a process that ignores it. Call this from the main thread."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # a shell does so for programs in the background
-        _handle_ctrl_c(_raise_interrupt)
+        _install_ctrl_c_action(_raise_interrupt)
     signal.raise_signal(signal.SIGINT)
 
 
@@ -111,7 +113,7 @@ class DeferredCtrlC:
 
     def map(self, step: Callable[[_Item], _Result], items: Iterable[_Item]) -> Iterator[_Result]:
         """Yield what ``step`` returns for each item. Waiting for the next item can be interrupted at once."""
-        is_handled = callable(signal.getsignal(signal.SIGINT))
+        is_handled = callable(signal.getsignal(signal.SIGINT))  # SIG_IGN and SIG_DFL are not functions
         with on_ctrl_c(self._pressed) if is_handled else nullcontext():
             for item in items:
                 self._is_in_step = True
@@ -131,30 +133,39 @@ class DeferredCtrlC:
 
 
 def set_deadline() -> None:
-    """Make the process exit DEADLINE seconds after one of these signals, whatever it is doing."""
+    """Make the process exit DEADLINE seconds after SIGTERM or SIGHUP. This has no effect on Windows."""
     global _has_deadline
     _has_deadline = True
 
 
 def _terminate(number: int, _: object) -> None:
+    """Handle a request to terminate, more forcefully as time passes.
+
+    At first, it acts like Ctrl-C. After BLOCKED_AFTER seconds, a repeating timer starts discarding blocked output.
+    After DEADLINE seconds, that timer exits the process if the command has called ``set_deadline``.
+    """
     for terminating in _available(_TERMINATING):  # a repeat would postpone the deadline
         signal.signal(terminating, signal.SIG_IGN)
     if hasattr(signal, "setitimer"):
         deadline = time.monotonic() + DEADLINE
-        signal.signal(signal.SIGALRM, lambda *_: _unblock(number, deadline))
+        signal.signal(signal.SIGALRM, lambda *_: _on_timer(number, deadline))
         signal.setitimer(signal.ITIMER_REAL, BLOCKED_AFTER, _UNBLOCK_EVERY)
-        atexit.register(signal.setitimer, signal.ITIMER_REAL, 0)
+        atexit.register(signal.setitimer, signal.ITIMER_REAL, 0)  # once our handler is gone, SIGALRM would kill us
     press_ctrl_c()
 
 
-def _unblock(number: int, deadline: float) -> None:
+def _on_timer(number: int, deadline: float) -> None:
+    if _has_deadline and time.monotonic() >= deadline:
+        os._exit(_KILLED_BY_SIGNAL + number)
+    _discard_blocked_output()
+
+
+def _discard_blocked_output() -> None:
     """Turn full pipes and stopped terminals into /dev/null. Python then repeats the interrupted write (PEP 475)."""
     import select
 
     from scapy_chitchat.util.output_files import OPEN_OUTPUTS
 
-    if _has_deadline and time.monotonic() >= deadline:
-        os._exit(_KILLED_BY_SIGNAL + number)
     for file in (sys.stdout, sys.stderr, *OPEN_OUTPUTS):
         with suppress(OSError, ValueError):  # it may be closed
             _, writable, _ = select.select([], [file], [], _WRITABLE_WITHIN)
