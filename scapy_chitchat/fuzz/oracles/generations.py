@@ -108,7 +108,7 @@ def changed_from_outside(
         permanent = [op for op in old_keys.values() if not DeletionStatus[op.status].is_collectable]
         genuine = [op for op in permanent if _entry(op) not in planted]
         forged_gc_versions = {section.node.last_gc_version for section in _sections_about(own, messages)}
-        if new.last_gc_version in forged_gc_versions and target.ask_about(own).is_missing_any(own, genuine):
+        if new.last_gc_version in forged_gc_versions and target.ask_about(own).lacks(own, genuine):
             yield catalogue.OWN_DROPPED
 
 

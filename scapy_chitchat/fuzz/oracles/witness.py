@@ -114,7 +114,7 @@ class Witness:
             yield COLLECTED
         keys = target.prober.view.keys(self._id)
         are_keys_missing = wanted(DROPPED.group) and bool(self._keys.keys() - keys.keys())
-        if are_keys_missing and target.ask_about(self._id).is_missing_any(self._id, self._keys.values()):
+        if are_keys_missing and target.ask_about(self._id).lacks(self._id, self._keys.values()):
             yield DROPPED
         if any(key not in self._keys or op.value != _value_of(op.version) for key, op in keys.items()):
             yield WRITTEN
