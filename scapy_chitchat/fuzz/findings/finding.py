@@ -106,7 +106,7 @@ class CampaignFinding(msgspec.Struct):
     path: str = ""
     """The source file of a panic, as it appears in the log."""
     deviations: dict[str, str] = {}
-    """A description of each simulated member, by node_id. Only findings from the ``keys`` strategy have these."""
+    """A description of each simulated member, by node_id. Only findings with simulated members have these."""
     subject: str = ""
     """The key or behaviour involved. It tells apart bugs that share a group, such as panics in Rust's library."""
     node_keys: dict[str, str] = {}
@@ -182,7 +182,7 @@ class CampaignFinding(msgspec.Struct):
     @property
     def title(self) -> str:
         """The one-sentence summary shown for this finding in reports."""
-        is_unexplained = self.deviations and not self.cause
+        is_unexplained = has_simulated_members(self) and not self.cause
         return with_subject(title_of(self.group), CAUSE_UNKNOWN if is_unexplained else self.subject)
 
     @property
@@ -229,7 +229,7 @@ class CampaignFinding(msgspec.Struct):
         """The size of the case, in words. Messages that only carry heartbeats are counted separately."""
         sent = [message for message in self.messages if not isinstance(message, Pause)]
         essential = sent
-        if self.deviations:
+        if has_simulated_members(self):
             essential = [message for message in sent if any(keys_in([message]))]
         byte_count = sum(map(len, essential))
         size = f"{counted(len(essential), 'message')}, {counted(byte_count, 'byte')}"
@@ -239,6 +239,11 @@ class CampaignFinding(msgspec.Struct):
     def confirmed(self) -> bool:
         """True if the case failed in every try on a fresh target."""
         return bool(self.tries) and self.reproduced == self.tries
+
+
+def has_simulated_members(finding: CampaignFinding) -> bool:
+    """Return True if a finding's case simulates cluster members, as the cases of the ``keys`` strategy do."""
+    return bool(finding.deviations)
 
 
 def with_heartbeats(size: str, heartbeats: int) -> str:
@@ -327,7 +332,7 @@ def _text_files(finding: CampaignFinding, folder: Path) -> dict[str, bytes]:
 
 
 def _script(finding: CampaignFinding) -> str:
-    if finding.deviations:
+    if has_simulated_members(finding):
         return members_as_python(finding.messages, finding.waits, finding.title, *finding.details)
     return as_python(finding.messages, finding.title, *finding.details)
 

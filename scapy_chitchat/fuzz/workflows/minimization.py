@@ -13,15 +13,9 @@ from msgspec import structs
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
-from scapy_chitchat.fuzz.findings.finding import MAX_CULPRITS, CampaignFinding, write_finding
-from scapy_chitchat.fuzz.findings.trial import (
-    CONFIRM_SECONDS,
-    Trial,
-    confirm_finding,
-    failing_form,
-    narrow_finding,
-    patient_trials,
-)
+from scapy_chitchat.fuzz.findings.finding import MAX_CULPRITS, CampaignFinding, has_simulated_members, write_finding
+from scapy_chitchat.fuzz.findings.narrowing import CONFIRM_SECONDS, confirm_finding, narrow_finding
+from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, patient_trials
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.search.stored_cases import StoredCaseSearch, plain_members
 from scapy_chitchat.fuzz.targets.target import Target
@@ -51,7 +45,7 @@ class Minimization:
         failing = self._reproduce(deadline, seconds, show)
         if failing:
             self.finding = structs.replace(failing, reproduced=1, tries=1, unfinished=not failing.cause)
-        if not self.finding.deviations:
+        if not has_simulated_members(self.finding):
             remaining = max(deadline - time.monotonic(), 0.0)
             limit = remaining + CONFIRM_SECONDS + target.starter.start_seconds
             narrow_finding(self.finding, target, (), remaining, show, limit)
@@ -73,7 +67,7 @@ class Minimization:
         target = self._target
         trial = Trial(target, self.finding)
         trial.start()
-        trial.require_check()
+        trial.require_detectable()
         show("waiting for the application's timers")
         other_failures: list[Failure] = []
         first_try = next(patient_trials(target, self.finding)).seconds + target.prober.patience
@@ -97,7 +91,7 @@ class Minimization:
         control = sum(trial.seconds for trial in patient_trials(self._target, self.finding))
         tries = len(self.finding.deviations).bit_length() + 1
         # one search shows that no single member is to blame, and each member of the pair takes another
-        searches = 1 + MAX_CULPRITS if self.finding.deviations else 1
+        searches = 1 + MAX_CULPRITS if has_simulated_members(self.finding) else 1
         return 10 * math.ceil((spent + searches * (tries * one_try + control)) / 10)
 
     def _find_cause(self, show: Callable[[str], None]) -> None:
@@ -117,7 +111,7 @@ class Minimization:
     @property
     def has_no_control(self) -> bool:
         """True if the cause can never be proven, because the case has no plain member to use as a control."""
-        return bool(self.finding.deviations) and not plain_members(self.finding)
+        return has_simulated_members(self.finding) and not plain_members(self.finding)
 
     def save(self) -> None:
         """Replace the stored finding, unless its case is unchanged and has not failed."""

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from scapy_chitchat.fuzz.failures.failure import Failure
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_members
 from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, Trial, patient_trials
 from scapy_chitchat.fuzz.oracles import watched_target
 from scapy_chitchat.fuzz.targets.prober import PATIENCE
@@ -65,18 +65,18 @@ def try_again(
     trials[0].is_started = is_started
     failing_trial = None
     is_flaky = 0 < finding.reproduced < finding.tries
-    may_stop = bool(finding.deviations) and tries <= FIRM_TRIES and not is_flaky
+    may_stop = has_simulated_members(finding) and tries <= FIRM_TRIES and not is_flaky
     until = time.monotonic() + MINUTE
     for _ in range(tries):
         failure = None
         for trial in trials:
             on_trial()
-            failure = trial.failure(trial.finding.messages)
+            failure = trial.try_stored_case()
             trial.is_started = False
             if failure:
                 failing_trial = trial
                 break
-            trial.require_check()
+            trial.require_detectable()
         yield failure
         trials = [failing_trial or Trial(target, finding)]
         if may_stop and not failing_trial and time.monotonic() + trials[0].seconds > until:

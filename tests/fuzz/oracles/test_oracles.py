@@ -22,10 +22,10 @@ from scapy_chitchat.fuzz import STRATEGIES, Case
 from scapy_chitchat.fuzz.failures import catalogue
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import TITLES
-from scapy_chitchat.fuzz.findings import trial
+from scapy_chitchat.fuzz.findings import narrowing
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.known import Known
-from scapy_chitchat.fuzz.findings.trial import narrow_finding
+from scapy_chitchat.fuzz.findings.narrowing import narrow_finding
 from scapy_chitchat.fuzz.oracles import watched_target
 from scapy_chitchat.fuzz.oracles.witness import KEYS, Witness
 from scapy_chitchat.fuzz.process import fill_placeholders
@@ -353,7 +353,7 @@ def test_an_end_below_a_supervisor_of_somebody_else_is_a_finding(
     peer: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, generation: str
 ) -> None:
     """The node is not started by the fuzzer, so its panic cannot be read: what can be seen is that it starts again."""
-    monkeypatch.setattr(trial, "FIRM_TRIES", 1)  # each takes most of a second
+    monkeypatch.setattr(narrowing, "FIRM_TRIES", 1)  # each takes most of a second
     script = tmp_path / "supervisor.sh"
     script.write_text('while true; do "$@" <&0 2>/dev/null; done\n')
     address = ("127.0.0.1", free_port())

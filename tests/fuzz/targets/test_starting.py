@@ -20,7 +20,7 @@ from scapy_chitchat.cli.commands.fuzz.summary import summary
 from scapy_chitchat.fuzz.failures import catalogue
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import TITLES
-from scapy_chitchat.fuzz.findings import trial
+from scapy_chitchat.fuzz.findings import delivery, narrowing, trial
 from scapy_chitchat.fuzz.findings.finding import read_finding, write_finding
 from scapy_chitchat.fuzz.findings.known import Known
 from scapy_chitchat.fuzz.process import TargetDownError, require_startable
@@ -234,7 +234,7 @@ class SlowTarget(QuietTarget):
 @pytest.fixture
 def slow(monkeypatch: pytest.MonkeyPatch) -> Iterator[SlowTarget]:
     with closing(SlowTarget()) as node:
-        for module in (campaign, finding_store, plan, batch_sender, starter, target, trial):
+        for module in (campaign, finding_store, plan, batch_sender, starter, target, trial, delivery, narrowing):
             monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: node.now, sleep=lambda _: None))
         yield node
 

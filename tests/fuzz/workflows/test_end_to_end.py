@@ -18,10 +18,10 @@ import pytest
 from scapy_chitchat import decode, encode
 from scapy_chitchat.fuzz import Case, Context, case
 from scapy_chitchat.fuzz.failures.failure import Failure
-from scapy_chitchat.fuzz.findings import trial
+from scapy_chitchat.fuzz.findings import narrowing
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, read_finding, write_finding
+from scapy_chitchat.fuzz.findings.narrowing import narrow_finding
 from scapy_chitchat.fuzz.findings.script import as_python, evaluate
-from scapy_chitchat.fuzz.findings.trial import narrow_finding
 from scapy_chitchat.fuzz.process import Process, TargetDownError
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
 from scapy_chitchat.fuzz.strategies.messages import ack, entry, section, syn_ack
@@ -91,7 +91,7 @@ def test_messages_for_another_target_get_its_ids() -> None:
 def test_a_target_that_ends_or_falls_silent_is_found(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, how: str, symptom: str, kind: str
 ) -> None:
-    monkeypatch.setattr(trial, "NARROW_PATIENCE", 0.4)
+    monkeypatch.setattr(narrowing, "NARROW_PATIENCE", 0.4)
     fake = tmp_path / "fake.py"
     fake.write_text(FAKE)
     port = free_port()
