@@ -1,12 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs a campaign, dividing its time between the application and chitchat itself.
 
-The application goes first (search/key_search.py), for as long as search/scheduler.py allows. Once its planned tests are
-done, the remaining time goes to chitchat (search/batch_sender.py). But if the user has accepted the crate's known bugs,
-the application keeps its whole share, and spends it on random values.
+The *application* is the user's program, which reads the keys of the cluster's members. The ``keys`` strategy tests it
+(search/key_search.py). The *crate* is the chitchat library inside that program, and all other strategies test that
+(search/batch_sender.py).
 
-A run without a limit repeats this every five minutes. A run with a fixed number of cases gives the application up to
-half of them.
+A campaign runs in *periods*. In each one, the application goes first, for as long as search/scheduler.py allows, and
+the crate gets the rest:
+
+    Plan                 Periods                     The application's share
+    seconds=60           one, of 60 seconds          decided by the scheduler
+    cases=1000           one, without a deadline     up to 500 cases
+    no limit             one every five minutes      decided by the scheduler
+
+Once the application's planned tests are done, it normally hands the rest of its share to the crate. But if the user has
+accepted the crate's known bugs, it keeps its whole share, and spends it on random values.
 """
 
 from __future__ import annotations
@@ -14,16 +22,16 @@ from __future__ import annotations
 import math
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from os import PathLike
 from pathlib import Path
 
-import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.findings.known import CRATE
+from scapy_chitchat.fuzz.oracles import delayed_failures
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.search.batch_sender import BatchSender
 from scapy_chitchat.fuzz.search.batches import BatchQueue, CaseBatch
@@ -88,8 +96,9 @@ class Campaign:
         self._warn = warn
         self._captured = captured
         self._explorer = explorer
-        self._names = tuple(dict.fromkeys(plan.strategies or STRATEGIES))
-        self._crate_strategies = [name for name in self._names if name != KEYS]
+        self._strategies = tuple(dict.fromkeys(plan.strategies or STRATEGIES))
+        """The names of all strategies in the plan, without duplicates."""
+        self._crate_strategies = [name for name in self._strategies if name != KEYS]
         """The strategies that attack chitchat rather than the application."""
         self._findings = Findings(target, plan, self.progress, self.folder, self._show)
         self._sender = BatchSender(
@@ -99,7 +108,7 @@ class Campaign:
     @property
     def untried(self) -> list[str]:
         """The strategies of the plan that have sent no case."""
-        return [name for name in self._names if not self.progress.by_strategy.get(name)]
+        return [name for name in self._strategies if not self.progress.by_strategy.get(name)]
 
     @property
     def seconds_needed(self) -> int:
@@ -118,7 +127,8 @@ class Campaign:
         Raises TargetDownError if the node can't be tested.
         """
         self._begin()
-        self._run_periods()
+        if self.plan.cases != 0:
+            self._run_periods()
         if self.progress.cases:
             return
         if self.progress.kept_back:
@@ -126,31 +136,6 @@ class Campaign:
                 "no cases were sent because they all contain other machines' addresses: see --allow-remote"
             )
         raise TargetDownError("no cases were sent")
-
-    def _run_periods(self) -> None:
-        """Give the application and then chitchat their turn in each period, until the plan is complete."""
-        plan, progress = self.plan, self.progress
-        if plan.cases == 0:
-            return
-        with ExitStack() as cleanup:
-            queue = None
-            # Open the queue early, so that its worker process can start while the application is being tested. With a
-            # fixed number of cases, that has to wait until we know how many are left.
-            if self._crate_strategies and plan.cases is None:
-                queue = cleanup.enter_context(closing(self._sender.queue(sys.maxsize)))
-            while not self._is_done():
-                end = progress.seconds + self._period()
-                if KEYS in self._names:
-                    self._test_application(end)
-                if not self._crate_strategies:
-                    # Only a run without a time limit continues, and only if the tests filled the whole period.
-                    if plan.seconds or progress.seconds < end:
-                        return
-                elif not self._is_done():
-                    if queue is None:
-                        cases_left = sys.maxsize if plan.cases is None else plan.cases - progress.cases
-                        queue = cleanup.enter_context(closing(self._sender.queue(cases_left)))
-                    self._test_crate(queue, end)
 
     def run_cases(self, cases: Iterable[Case]) -> None:
         """Send the given cases to the running target one after the other. Raises TargetDownError."""
@@ -167,27 +152,82 @@ class Campaign:
                 return
         self._check_after(batch)
 
+    # --- starting the node ---
+
     def _begin(self) -> None:
-        """Start the target, and start the campaign's clock once it is ready."""
+        """Start the target, and prepare everything that depends on it."""
         target = self.target
         self.progress.doing = "starting the node"
         target.starter.while_starting = self._watch
-        self._start(checks_state=KEYS not in self._names or not target.launcher.command)
+        # The application mustn't see the oracles' witness, so we turn them on with a restart after its tests. If we
+        # can't restart the node, they have to be on from the beginning.
+        restarts_after_keys = KEYS in self._strategies and bool(target.launcher.command)
+        start = partial(self._start, with_oracles=not restarts_after_keys)
+        start()
+        self._restart_clock()
+        if is_reachable(target.launcher.address):
+            self._warn("other machines can reach the node: make it listen on 127.0.0.1 only")
+
+        captured = self._captured
+        if not target.prober.allow_remote:
+            captured = on_loopback(captured, str(target.launcher.address[0]))
+        target.prober.context = with_captured(target.prober.context, captured)
+        if self._explorer:
+            self._explorer.prepare(start)
+
+    def _start(self, *, with_oracles: bool = True) -> None:
+        """Start a fresh node. The time this takes is added to ``narrowing``, which is all time without cases."""
+        started = time.monotonic()
+        if with_oracles:
+            self.target.start()
+        else:
+            self.target.start_unchecked()
+        if self._explorer:
+            self._explorer.coverage.begin()
+        self.progress.narrowing += time.monotonic() - started
+
+    def _restart_clock(self) -> None:
+        """Book the time so far as preparation, so that a node that starts slowly still gets the whole run."""
         self.progress.preparing = self.progress.seconds
         self.progress.started = time.monotonic()
         self.progress.narrowing = 0.0
-        if is_reachable(target.launcher.address):
-            self._warn("other machines can reach the node: make it listen on 127.0.0.1 only")
-        captured = (
-            self._captured
-            if target.prober.allow_remote
-            else on_loopback(self._captured, str(target.launcher.address[0]))
-        )
-        target.prober.context = with_captured(target.prober.context, captured)
-        if self._explorer:
-            self._explorer.prepare(partial(self._start, checks_state=KEYS not in self._names))
 
-    def _period(self) -> float:
+    # --- dividing the time ---
+
+    def _run_periods(self) -> None:
+        """Run one period after the other, until the plan is complete."""
+        if not self._crate_strategies:
+            self._run_application_only()
+            return
+        with ExitStack() as cleanup:
+            # Open the queue early, so that its worker process can start while the application is being tested. With a
+            # fixed number of cases, that has to wait until we know how many are left.
+            queue = self._open_queue(cleanup) if self.plan.cases is None else None
+            while not self._is_done():
+                period_end = self.progress.seconds + self._period_length()
+                if KEYS in self._strategies:
+                    self._test_application(period_end)
+                if self._is_done():
+                    return
+                if queue is None:
+                    queue = self._open_queue(cleanup)
+                self._test_crate(queue, period_end)
+
+    def _run_application_only(self) -> None:
+        """Run a plan whose only strategy is ``keys``."""
+        while not self._is_done():
+            period_end = self.progress.seconds + self._period_length()
+            self._test_application(period_end)
+            has_stopped_early = self.progress.seconds < period_end
+            if self.plan.seconds or has_stopped_early:  # a run with a time limit only has one period
+                return
+
+    def _open_queue(self, cleanup: ExitStack) -> BatchQueue:
+        """Start generating the crate's cases. ``cleanup`` will close the queue."""
+        cases_left = sys.maxsize if self.plan.cases is None else self.plan.cases - self.progress.cases
+        return cleanup.enter_context(closing(self._sender.queue(cases_left)))
+
+    def _period_length(self) -> float:
         """Return the length of the next period, in seconds."""
         if self.plan.seconds is not None:
             return self.plan.seconds - self.progress.seconds
@@ -204,36 +244,45 @@ class Campaign:
             return True
         return self._findings.is_enough()
 
+    # --- testing the application ---
+
+    def _test_application(self, end: float) -> None:
+        """Run the ``keys`` strategy for its share of the period. ``end``: when that ends, on the campaign's clock."""
+        if self.keys is None:
+            self.keys = self._new_key_search()
+        is_alone = not self._crate_strategies
+        accepts_crate_bugs = CRATE in self.plan.known.patterns
+        use_whole_share = is_alone or (accepts_crate_bugs and self.plan.cases is None)
+        seconds = end - self.progress.seconds
+        self._scheduler = Scheduler(self.keys, self.target, self._findings, seconds, is_alone=is_alone)
+        while True:
+            self._show(KEYS)
+            with self._counting_cases(self.keys):
+                if not self._scheduler.step(keep_going=use_whole_share):
+                    return
+
     def _new_key_search(self) -> KeySearch:
         max_cases = self.plan.cases
         if max_cases is not None and self._crate_strategies:
             max_cases //= 2
-        start = partial(self._start, checks_state=False)
+        start = partial(self._start, with_oracles=False)
         is_patient = self.is_patient or max_cases is None
         return KeySearch(self.target, start, self._findings, max_cases, is_patient=is_patient, captured=self._captured)
 
-    def _test_application(self, end: float) -> None:
-        """Run the ``keys`` strategy for its share of the period. ``end``: when that ends, on the campaign's clock."""
-        plan, progress = self.plan, self.progress
-        if self.keys is None:
-            self.keys = self._new_key_search()
-        search = self.keys
-        sent = search.schedule.sent
-        is_alone = not self._crate_strategies
-        accepts_crate_bugs = CRATE in plan.known.patterns
-        use_whole_share = is_alone or (accepts_crate_bugs and plan.cases is None)
-        self._scheduler = Scheduler(search, self.target, self._findings, end - progress.seconds, is_alone=is_alone)
-        has_tested = True
-        while has_tested:
-            self._show(KEYS)
-            cases_before, messages_before = len(sent), search.player.messages
-            try:
-                has_tested = self._scheduler.step(keep_going=use_whole_share)
-            finally:  # an interrupted step still counts in the report
-                new_cases = len(sent) - cases_before
-                progress.cases += new_cases
-                progress.messages += search.player.messages - messages_before
-                progress.by_strategy += {KEYS: new_cases}
+    @contextmanager
+    def _counting_cases(self, search: KeySearch) -> Iterator[None]:
+        """Add what the search sends during the block to ``progress``, even if it is interrupted."""
+        cases_before = len(search.schedule.sent)
+        messages_before = search.player.messages
+        try:
+            yield
+        finally:
+            new_cases = len(search.schedule.sent) - cases_before
+            self.progress.cases += new_cases
+            self.progress.messages += search.player.messages - messages_before
+            self.progress.by_strategy += {KEYS: new_cases}
+
+    # --- testing the crate ---
 
     def _test_crate(self, queue: BatchQueue, end: float) -> None:
         """Send batches until the plan is complete, or the campaign's clock reaches ``end``."""
@@ -257,21 +306,11 @@ class Campaign:
             return
         failure = None
         if self.is_patient:
-            failure = waiting.await_failure(self.target, waiting.SLOWEST)
+            failure = delayed_failures.await_failure(self.target, delayed_failures.SLOWEST)
         if failure is None:
             failure = self._sender.check_failure()
         if failure:
             self._sender.take_failure(failure, batch)
-
-    def _start(self, *, checks_state: bool = True) -> None:
-        started = time.monotonic()
-        if checks_state:
-            self.target.start()
-        else:
-            self.target.start_unchecked()
-        if self._explorer:
-            self._explorer.coverage.begin()
-        self.progress.narrowing += time.monotonic() - started
 
     def _show(self, doing: str) -> None:
         self.progress.doing = doing
