@@ -1,9 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Converts the cases that a test passes in, in any of the accepted forms, into Cases and findings."""
+"""Converts the cases that a test passes in, in any of the accepted forms, into Cases and findings.
+
+With ``a`` and ``b`` for messages:
+
+    The test passes        It gets
+    [a, b]                 two cases with one message each
+    [[a, b]]               one case with both messages
+    [a, 1.0, b]            one case, because the pause only makes sense between the two
+    [a, b, ...]            one case, if the messages simulate live members
+    [1.0]                  no cases
+    iter([a, 1.0, b])      three cases, because we don't look ahead in an iterator
+
+A Case or a finding is used as it is, whether it is passed on its own or in a list.
+"""
 
 from __future__ import annotations
 
-import re
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
@@ -12,7 +24,7 @@ from typing import Any, SupportsBytes, TypeAlias
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.oracles.delayed_failures import LONGEST_JOINING
 from scapy_chitchat.fuzz.strategies.heartbeats import PULSE, Heartbeats, with_grouped_heartbeats
-from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds, steps_of
+from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds, restore_pause, steps_of
 from scapy_chitchat.fuzz.strategies.registry import Case, CaseMessages
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.records.identity import ChitchatId
@@ -26,47 +38,59 @@ GivenCases: TypeAlias = CampaignFinding | Case | Iterable[CampaignFinding | Case
 GIVEN = "given"
 """The strategy name for cases that a test has put together itself."""
 
-_MESSAGE = (bytes, bytearray, memoryview, SupportsBytes)
-_ITEM = (*_MESSAGE, int, float)
-_LONGEST_PAUSE = 86_400
+_MESSAGE_TYPES = (bytes, bytearray, memoryview, SupportsBytes)
+_ITEM_TYPES = (*_MESSAGE_TYPES, int, float)
+_MAX_PAUSE_SECONDS = 86_400
 
 
 def read_cases(cases: GivenCases) -> Iterable[CampaignFinding | Case]:
-    """Convert the ``cases`` argument. Raises TypeError or ValueError, though for an iterator only as it is consumed.
-
-    In a flat list, each message is a separate case, unless the list has pauses or simulated members. Then it is one.
-    """
+    """Convert the ``cases`` argument. Raises TypeError or ValueError, though for an iterator only as it is consumed."""
     if isinstance(cases, (CampaignFinding, Case)):
         return [cases]
     if isinstance(cases, (str, bytes, bytearray)) or not isinstance(cases, Iterable):
         raise TypeError(f"cases must be a count, a list, or the result of read_finding, not {cases!r}")
     if not isinstance(cases, Sequence):
-        return map(_case, cases)
-    if not all(isinstance(item, _ITEM) for item in cases):
-        return list(map(_case, cases))
-    items = tuple(map(_item, cases))
+        return map(_read_case, cases)
+    is_flat = all(isinstance(item, _ITEM_TYPES) for item in cases)
+    if is_flat:
+        return _read_flat_list(cases)
+    return list(map(_read_case, cases))
+
+
+def _read_flat_list(given: Sequence[object]) -> list[CampaignFinding | Case]:
+    """Convert a list of messages and pauses, which may be either a single case or one case per message."""
+    items = tuple(map(_read_item, given))
     if all(isinstance(item, Pause) for item in items):
         return []
     if pause_seconds(items) or simulated_members(items):
-        return [_case(items)]
-    return list(map(_case, items))
+        return [given_case(items)]
+    return [given_case((item,)) for item in items]
 
 
-def _case(given: Any) -> CampaignFinding | Case:
+def _read_case(given: Any) -> CampaignFinding | Case:
     if isinstance(given, (CampaignFinding, Case)):
         return given
-    is_one_item = isinstance(given, (*_ITEM, str)) or not isinstance(given, Iterable)
-    return Case(GIVEN, 0, 0, tuple(map(_item, [given] if is_one_item else given)))
+    # A string counts as one item, so that the error message shows all of it.
+    is_one_item = isinstance(given, (*_ITEM_TYPES, str)) or not isinstance(given, Iterable)
+    items = [given] if is_one_item else given
+    return given_case(tuple(map(_read_item, items)))
 
 
-def _item(given: Any) -> bytes:
+def _read_item(given: Any) -> bytes:
+    """Convert a number to a Pause, and a message to bytes."""
     if isinstance(given, (int, float)):
-        check_number("a pause in cases", given, 0, _LONGEST_PAUSE)
+        check_number("a pause in cases", given, 0, _MAX_PAUSE_SECONDS)
         return Pause(round(1000 * given))
-    check_type("each message in cases", given, _MESSAGE, "bytes or layers")
-    data = bytes(given)
-    pause = re.fullmatch(rb"pause of (\d+) ms", data)  # what bytes() leaves of a Pause
-    return Pause(int(pause[1])) if pause else data
+    check_type("each message in cases", given, _MESSAGE_TYPES, "bytes or layers")
+    return restore_pause(bytes(given))
+
+
+def given_case(messages: CaseMessages) -> Case:
+    """Return a Case for a test's own messages. They weren't generated, so it has no real seed or number."""
+    return Case(GIVEN, 0, 0, messages)
+
+
+# --- cases with simulated members ---
 
 
 def simulated_members(messages: Sequence[bytes]) -> set[ChitchatId]:
@@ -83,11 +107,12 @@ def as_finding(messages: CaseMessages, target: Target) -> CampaignFinding:
     """Wrap a case with simulated members in a finding, so that it can be replayed like a stored one."""
     has_pauses = any(isinstance(message, Pause) for message in messages)
     items = list(_without_pulse(messages) if has_pauses else _with_guessed_pauses(messages))
+    # A finding stores the pauses at the end of its case separately, as ``waits``.
     waits = 0.0
     while isinstance(items[-1], Pause):
         waits += pause_seconds([items.pop()])
     return CampaignFinding(
-        group="",
+        group="",  # there is no particular failure to look for
         symptom="",
         strategy=GIVEN,
         seed=0,
@@ -98,20 +123,24 @@ def as_finding(messages: CaseMessages, target: Target) -> CampaignFinding:
         receiver=target.prober.context.receiver,
         messages=tuple(items),
         waits=waits,
-        kind="check" if target.launcher.check else "panic",
+        kind="check" if target.launcher.check else "panic",  # "check" also runs the health check during the last wait
+        # Listing the members makes a Trial keep them alive. We have no descriptions for them.
         deviations={member.node_id: "" for member in simulated_members(messages)},
     )
 
 
 def _without_pulse(messages: CaseMessages) -> Iterator[bytes]:
-    """Yield a case without the heartbeats that case.py sends during pauses, because a Trial sends its own."""
+    """Yield a case without the heartbeats that keep its members alive during pauses, because a Trial sends its own.
+
+    In a case.py, fuzz/findings/script.py writes each pause as several short ones, with a heartbeat for all live members
+    before each. This turns ``[a, heartbeat, PULSE, heartbeat, PULSE, b]`` back into ``[a, PULSE, PULSE, b]``.
+    """
     live: tuple[ChitchatId, ...] = ()
     for step, seconds in steps_of(messages):
         earlier, last = step[:-1], step[-1:]
         for item in with_grouped_heartbeats(earlier):
             if isinstance(item, Heartbeats):
                 live = item.live_after(live)
-        # case.py writes a wait as a series of steps, each with one heartbeat for all live members and a short pause.
         ends_with_pulse = seconds == PULSE and list(with_grouped_heartbeats(last)) == [Heartbeats(live, 1)]
         yield from earlier if ends_with_pulse else step
         if seconds:

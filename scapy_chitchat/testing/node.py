@@ -1,37 +1,35 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Starts a node for a test, and asserts that it survives hostile messages."""
+"""Starts a node for a test, and asserts that it survives hostile messages.
+
+``assert_survives`` runs a small campaign (fuzz/workflows/campaign.py). If the test passes a count, the campaign
+generates the cases. If it passes the cases themselves, given_cases.py converts them, and given_run.py runs them.
+"""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing, suppress
 from operator import methodcaller
 from os import PathLike
 from pathlib import Path
 
 from scapy_chitchat.capture import read_messages
-from scapy_chitchat.fuzz import Case, CaseMessages, Context
-from scapy_chitchat.fuzz.failures.failure import Failure
-from scapy_chitchat.fuzz.failures.titles import title_of
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, is_case_capture, read_finding, store_reproduced
+from scapy_chitchat.fuzz import CaseMessages, Context
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, is_case_capture, read_finding
 from scapy_chitchat.fuzz.findings.known import Known
-from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, require_reproduced
-from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.oracles import all_oracles
-from scapy_chitchat.fuzz.oracles.delayed_failures import with_longer_pauses
 from scapy_chitchat.fuzz.process import TargetDownError, require_startable
-from scapy_chitchat.fuzz.strategies.pause import count_messages, pause_seconds, with_pauses
-from scapy_chitchat.fuzz.strategies.variation import as_new_generations, with_loopback_values
+from scapy_chitchat.fuzz.strategies.pause import with_pauses
+from scapy_chitchat.fuzz.strategies.variation import with_loopback_values
 from scapy_chitchat.fuzz.targets.launcher import START_SECONDS
 from scapy_chitchat.fuzz.targets.port import free_address
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, CampaignProgress, Plan
-from scapy_chitchat.fuzz.workflows.reproduction import target_for, try_again
 from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
-from scapy_chitchat.testing.given_cases import GIVEN, GivenCases, as_finding, read_cases, simulated_members
+from scapy_chitchat.testing.given_cases import GivenCases, read_cases
+from scapy_chitchat.testing.given_run import GivenRun
 from scapy_chitchat.util.arguments import check_number, check_type
 from scapy_chitchat.util.text import printable
 
@@ -133,98 +131,28 @@ class NodeUnderTest:
         if state and not self._target.prober.knows_cluster:
             raise ValueError("the node's state cannot be checked, because its cluster ID is unknown")
         self._target.oracles = all_oracles() if state else ()
-        count = cases if isinstance(cases, int) else None
-        given = () if isinstance(cases, int) else read_cases(cases)
+        if isinstance(cases, int):
+            campaign = self._new_campaign(cases, seed, strategies, known, capture)
+            if cases > 0:
+                campaign.run()
+        else:
+            given_cases = read_cases(cases)
+            campaign = self._new_campaign(None, seed, strategies, known, capture)
+            GivenRun(campaign).run(given_cases)
+        _assert_no_findings(campaign.progress)
+        return campaign.progress
+
+    def _new_campaign(
+        self, count: int | None, seed: int, strategies: Sequence[str], known: Iterable[str], capture: str | Path | None
+    ) -> Campaign:
+        """Return a campaign that stops at the first finding. ``count``: None if the test supplies the cases."""
         check_type("strategies", strategies, Iterable, "a list of names")
         names = (strategies,) if isinstance(strategies, str) else tuple(strategies)
         plan = Plan(seed, names, count, stop_on_first=True, known=Known(known))
         captured = _read_capture(capture) if capture else []
         campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}", captured=captured)
         campaign.is_patient = True
-        if count is not None and count > 0:
-            campaign.run()
-        elif not isinstance(cases, int):
-            self._target.begin_oracles()
-            campaign.run_cases(self._for_campaign(given, campaign))
-        if not campaign.progress.cases:
-            why = "all cases contain non-loopback addresses" if campaign.progress.kept_back else "there are no cases"
-            raise ValueError(f"nothing was sent: {why}")
-        findings = [finding for finding in campaign.progress.findings if finding.fails]
-        if findings:  # an assert statement would be skipped under python -O
-            raise AssertionError("\n".join(map(_describe, findings)))
-        return campaign.progress
-
-    def _for_campaign(self, cases: Iterable[CampaignFinding | Case], campaign: Campaign) -> Iterator[Case]:
-        """Yield the cases for the campaign to send. Findings and simulated members need a Trial, so they run here.
-
-        At the end, the test's own cases with pauses are yielded again, slowly enough for any timer to fire.
-        """
-        target = self._target
-        to_repeat_slowly = []
-        for case in cases:
-            if isinstance(case, CampaignFinding):
-                try:
-                    failure = self._try_stored(case)
-                except TargetDownError:
-                    target.start()  # leave a running node for the rest of the test
-                    raise
-                self._assert_passes(case, campaign, failure)
-            elif case.strategy != GIVEN:
-                yield case
-            elif simulated_members(case.messages) and target.may_send(case.messages):
-                finding = as_finding(case.messages, target)
-                if target.oracles:  # only the campaign checks the state
-                    yield case
-                failure = next(try_again(target, finding, 1, is_started=True))
-                self._assert_passes(finding, campaign, failure)
-            else:
-                if _has_steps(case.messages):
-                    to_repeat_slowly.append(case.messages)
-                yield case
-        for messages in to_repeat_slowly:
-            known = target.prober.ask_all().generations
-            renewed = as_new_generations(messages, known, self.context.receiver)
-            yield Case(GIVEN, 0, 0, with_longer_pauses(renewed))
-
-    def _try_stored(self, finding: CampaignFinding) -> Failure | None:
-        """Stop the running node, replay a finding on fresh ones, and return the first failure."""
-        own = self._target
-        if finding.check and not own.launcher.check:
-            raise ValueError(f"the finding needs check= or --chitchat-check; its check was: {printable(finding.check)}")
-        cluster_id = own.prober.context.cluster_id if own.prober.knows_cluster else None
-        own.end()
-        target = target_for(
-            finding, own.launcher.address, own.launcher.command, cluster_id, own.prober.patience, allow_remote=False
-        )
-        target.launcher.start_timeout = own.launcher.start_timeout
-        target.launcher.check = own.launcher.check
-        with closing(target):
-            for number, failure in enumerate(try_again(target, finding, FIRM_TRIES), 1):
-                if not failure:
-                    continue
-                is_first_reproduction = not finding.reproduced and finding.is_like(failure.group)
-                if finding.folder and is_first_reproduction:  # record it, so that a later pass proves the fix
-                    with suppress(OSError, ValueError):  # a problem with the folder must not hide the failure
-                        store_reproduced(finding, 1, number)
-                return failure
-        require_reproduced(finding)
-        return None
-
-    def _assert_passes(self, finding: CampaignFinding, campaign: Campaign, failure: Failure | None) -> None:
-        """Count a replayed finding, leave a usable node running, and raise AssertionError for an unexpected failure."""
-        campaign.progress.cases += 1
-        campaign.progress.messages += count_messages(finding.messages)
-        if failure or self._target.oracles or not self._target.launcher.process:
-            self._target.start()
-        if failure and not campaign.plan.known.has(failure.group, failure.symptom, failure.release):
-            lines = [title_of(failure.group)]
-            if finding.is_like(failure.group):
-                lines = [finding.title, *finding.details]
-            if finding.folder:
-                lines.append(f"the case is in {finding.folder}")
-            if failure.stderr.strip():
-                lines += ["the node's log:", *last_lines(failure.stderr)]
-            raise AssertionError("\n  ".join(map(printable, lines)))
+        return campaign
 
     def replay_capture(self, *captures: str | Path, rewriting: Rewriting | None = None) -> CampaignProgress:
         """Send captured messages as fast as the node can read them. Raises AssertionError if the node fails.
@@ -243,20 +171,38 @@ class NodeUnderTest:
         self, captures: Sequence[str | Path], rewriting: Rewriting | None
     ) -> Iterator[CampaignFinding | CaseMessages]:
         """Yield one case for each capture of a finding, and then one for each message of the other captures."""
-        taken_addresses = {str(self._target.launcher.address[0])}
-        changes = rewriting or Rewriting(self.context.cluster_id, loopback=LoopbackAddresses(taken_addresses))
-        of_findings = [path for path in captures if isinstance(path, (str, PathLike)) and is_case_capture(Path(path))]
-        for path in map(Path, of_findings):
-            if rewriting is None and path.name == "case.pcapng" and path.with_name("finding.json").exists():
+        use_saved_findings = rewriting is None
+        if not rewriting:  # also true for a Rewriting that changes nothing
+            node_ip = str(self._target.launcher.address[0])
+            rewriting = Rewriting(self.context.cluster_id, loopback=LoopbackAddresses({node_ip}))
+
+        finding_captures = [capture for capture in captures if _is_capture_of_finding(capture)]
+        for path in map(Path, finding_captures):
+            if use_saved_findings and _is_in_finding_folder(path):
                 yield read_finding(path.parent)
-                continue
-            times = (message.datagram.nanoseconds for message in read_messages(path))
-            rewritten = (message.data for message in Messages([path], rewriting=changes, pace=Pace(asap=True)))
-            yield with_loopback_values(with_pauses(zip(times, rewritten, strict=True)))
-        others = [capture for capture in captures if capture not in of_findings]
-        if others:
-            for message in Messages(others, rewriting=changes, pace=Pace(asap=True)):
+            else:
+                yield _case_with_pauses(path, rewriting)
+
+        other_captures = [capture for capture in captures if capture not in finding_captures]
+        if other_captures:
+            for message in Messages(other_captures, rewriting=rewriting, pace=Pace(asap=True)):
                 yield with_loopback_values([message.data])
+
+
+def _is_capture_of_finding(capture: object) -> bool:
+    return isinstance(capture, (str, PathLike)) and is_case_capture(Path(capture))
+
+
+def _is_in_finding_folder(path: Path) -> bool:
+    return path.name == "case.pcapng" and path.with_name("finding.json").exists()
+
+
+def _case_with_pauses(path: Path, rewriting: Rewriting) -> CaseMessages:
+    """Return all messages of a finding's capture as one case, in which the gaps between them become pauses."""
+    # Pair the time of every captured message with its rewritten data. It is an error if the rewriting has dropped one.
+    times = (message.datagram.nanoseconds for message in read_messages(path))
+    rewritten = (message.data for message in Messages([path], rewriting=rewriting, pace=Pace(asap=True)))
+    return with_loopback_values(with_pauses(zip(times, rewritten, strict=True)))
 
 
 def _read_capture(capture: str | Path) -> list[bytes]:
@@ -267,14 +213,19 @@ def _read_capture(capture: str | Path) -> list[bytes]:
     return captured
 
 
+def _assert_no_findings(progress: CampaignProgress) -> None:
+    """Raise AssertionError if the campaign found a failure, or ValueError if it sent nothing and so proves nothing."""
+    if not progress.cases:
+        why = "all cases contain non-loopback addresses" if progress.kept_back else "there are no cases"
+        raise ValueError(f"nothing was sent: {why}")
+    findings = [finding for finding in progress.findings if finding.fails]
+    if findings:  # an assert statement would be skipped under python -O
+        raise AssertionError("\n".join(map(_describe, findings)))
+
+
 def _describe(finding: CampaignFinding) -> str:
     size = f"{finding.repetitions}; {finding.extent}; in {finding.folder}"
     lines = [printable(finding.title), *finding.details, printable(size)]
     if finding.of_crate:
         lines.append('this is a known bug in the chitchat crate; pass known="crate" to accept it')
     return "\n  ".join(lines)
-
-
-def _has_steps(messages: CaseMessages) -> bool:
-    """Return True if a case has a pause, and isn't just that pause."""
-    return len(messages) > 1 and pause_seconds(messages) > 0

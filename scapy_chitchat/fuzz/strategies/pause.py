@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
@@ -26,6 +27,12 @@ class Pause(bytes):
     def seconds(self) -> float:
         """The length of the pause in seconds."""
         return int(self.split()[2]) / 1000
+
+
+def restore_pause(data: bytes) -> bytes:
+    """Return the Pause that ``bytes(pause)`` has turned into plain bytes. Any other data is returned unchanged."""
+    match = re.fullmatch(rb"pause of (\d+) ms", data)
+    return Pause(int(match[1])) if match else data
 
 
 def pause_seconds(messages: Iterable[bytes]) -> float:

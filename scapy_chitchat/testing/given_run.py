@@ -1,0 +1,154 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Runs the cases that a test passes to ``assert_survives``. How a case is run depends on what it is:
+
+    Case                                   How it is run
+    a saved finding                        replayed on fresh nodes, as by ``fuzz reproduce``
+    the test's own, with live members      replayed in the same way, starting with the running node
+    the test's own, with pauses            sent by the campaign, and again at the end with longer pauses
+    anything else                          sent by the campaign
+
+The campaign records a failure as a finding, which ``assert_survives`` reports afterwards. A replay raises
+AssertionError straight away. Either way, the test is left with a running node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import closing, suppress
+from operator import methodcaller
+
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.failures.titles import title_of
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, store_reproduced
+from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, require_reproduced
+from scapy_chitchat.fuzz.log import last_lines
+from scapy_chitchat.fuzz.oracles.delayed_failures import with_longer_pauses
+from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.strategies.pause import count_messages, pause_seconds
+from scapy_chitchat.fuzz.strategies.registry import Case, CaseMessages
+from scapy_chitchat.fuzz.strategies.variation import as_new_generations
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.workflows.campaign import Campaign
+from scapy_chitchat.fuzz.workflows.reproduction import target_for, try_again
+from scapy_chitchat.testing.given_cases import GIVEN, as_finding, given_case, simulated_members
+from scapy_chitchat.util.text import printable
+
+# When the node fails a test, pytest should show the user's test and the node's panic rather than this module's source.
+__tracebackhide__ = methodcaller("errisinstance", (AssertionError, TargetDownError))
+
+
+class GivenRun:
+    """Runs a test's cases against the campaign's target, and counts them in the campaign's progress."""
+
+    def __init__(self, campaign: Campaign) -> None:
+        self._campaign = campaign
+        self._target = campaign.target
+
+    def run(self, cases: Iterable[CampaignFinding | Case]) -> None:
+        """Run the cases in order, until one fails. Raises AssertionError if a replay fails."""
+        self._target.begin_oracles()
+        self._campaign.run_cases(self._replay_or_yield(cases))
+
+    def _replay_or_yield(self, cases: Iterable[CampaignFinding | Case]) -> Iterator[Case]:
+        """Replay the cases that need it, and yield the others for the campaign to send.
+
+        This is a generator so that both kinds run in the test's order, and so that the campaign can stop at a failure.
+        """
+        to_repeat_slowly = []
+        for case in cases:
+            if isinstance(case, CampaignFinding):
+                self._replay_finding(case)
+            elif case.strategy != GIVEN:
+                yield case
+            elif simulated_members(case.messages) and self._target.may_send(case.messages):
+                finding = as_finding(case.messages, self._target)
+                if self._target.oracles:  # the replay doesn't check the node's state, so the campaign has to
+                    yield case
+                self._replay_members(finding)
+            else:
+                if _has_pause_and_more(case.messages):
+                    to_repeat_slowly.append(case.messages)
+                yield case
+        for messages in to_repeat_slowly:
+            yield self._slow_version(messages)
+
+    def _slow_version(self, messages: CaseMessages) -> Case:
+        """Return a case with pauses that are long enough for any timer, and with members that are new to the node."""
+        prober = self._target.prober
+        known_members = prober.ask_all().generations
+        renewed = as_new_generations(messages, known_members, prober.context.receiver)
+        return given_case(with_longer_pauses(renewed))
+
+    # --- replays ---
+
+    def _replay_members(self, finding: CampaignFinding) -> None:
+        """Replay a test's own case with live members, which ``as_finding`` has wrapped in a finding."""
+        target = self._target
+        failure = next(try_again(target, finding, 1, is_started=True))
+        is_usable = not failure and target.launcher.process
+        if not is_usable or target.oracles:  # the oracles have no baseline for a node that the replay started
+            target.start()
+        self._assert_passed(finding, failure)
+
+    def _replay_finding(self, finding: CampaignFinding) -> None:
+        """Replay a saved finding. The test's node is stopped in the meantime, because the replay uses its address."""
+        if finding.check and not self._target.launcher.check:
+            raise ValueError(f"the finding needs check= or --chitchat-check; its check was: {printable(finding.check)}")
+        self._target.end()
+        try:
+            with closing(self._replay_target(finding)) as replay_target:
+                failure = _first_failure(replay_target, finding)
+        except TargetDownError:
+            self._target.start()
+            raise
+        self._target.start()
+        self._assert_passed(finding, failure)
+
+    def _replay_target(self, finding: CampaignFinding) -> Target:
+        """Return a new Target that runs the test's command, with the oracles and neighbours that a finding needs."""
+        launcher, prober = self._target.launcher, self._target.prober
+        cluster_id = prober.context.cluster_id if prober.knows_cluster else None
+        target = target_for(
+            finding, launcher.address, launcher.command, cluster_id, prober.patience, allow_remote=False
+        )
+        target.launcher.start_timeout = launcher.start_timeout
+        target.launcher.check = launcher.check
+        return target
+
+    def _assert_passed(self, finding: CampaignFinding, failure: Failure | None) -> None:
+        """Count a replay, and raise AssertionError if it ended in a failure that the test doesn't list as known."""
+        campaign = self._campaign
+        campaign.progress.cases += 1
+        campaign.progress.messages += count_messages(finding.messages)
+        if failure and not campaign.plan.known.has(failure.group, failure.symptom, failure.release):
+            raise AssertionError(_describe_replay(finding, failure))
+
+
+def _first_failure(target: Target, finding: CampaignFinding) -> Failure | None:
+    """Try a finding on fresh nodes until one fails. Raises TargetDownError if they pass, but that proves nothing."""
+    for tries, failure in enumerate(try_again(target, finding, FIRM_TRIES), 1):
+        if not failure:
+            continue
+        is_first_reproduction = not finding.reproduced and finding.is_like(failure.group)
+        if finding.folder and is_first_reproduction:  # record it, so that a later pass proves the fix
+            with suppress(OSError, ValueError):  # a problem with the folder must not hide the failure
+                store_reproduced(finding, 1, tries)
+        return failure
+    require_reproduced(finding)
+    return None
+
+
+def _describe_replay(finding: CampaignFinding, failure: Failure) -> str:
+    lines = [title_of(failure.group)]
+    if finding.is_like(failure.group):
+        lines = [finding.title, *finding.details]
+    if finding.folder:
+        lines.append(f"the case is in {finding.folder}")
+    if failure.stderr.strip():
+        lines += ["the node's log:", *last_lines(failure.stderr)]
+    return "\n  ".join(map(printable, lines))
+
+
+def _has_pause_and_more(messages: CaseMessages) -> bool:
+    """Return True if a case has a pause, and isn't just that pause."""
+    return len(messages) > 1 and pause_seconds(messages) > 0
