@@ -3,6 +3,7 @@
 
 Start with workflows/campaign.py. Each of these only imports from the ones listed above it:
 
+    procfs.py            measures a process on Linux
     process.py, log.py   run a program, and find panics in its log
     watchdog.py          stops that program if the fuzzer dies
     strategies/          generates cases

@@ -15,12 +15,24 @@ MAX_LOG = 64 * 1024
 CHUNK = 1024 * 1024
 """How many bytes of the log are searched at a time."""
 
+MAX_LINE = 400
+"""How many characters of a log line are displayed."""
+
+LINES_BEFORE_PANIC = 3
+"""How many lines are displayed before a panic, to show what the node was doing."""
+
+QUIET_SECONDS = 0.15
+"""A log that hasn't grown for this long counts as complete. With less, we might cut off a backtrace."""
+
 _COLOUR = re.compile(r"(?:\x1b|\\{1,2}x1b|\\u001b)\[[0-9;]*m")
 """An ANSI colour code, either raw or escaped by tracing-subscriber or JSON."""
 
 _PLACE = r"(?P<file>[^\s:\"']+|/[^\n:\"']+?\.rs):(?P<line>\d+)"
 """A file and a line. Only absolute paths may contain spaces, as Cargo's folders outside the project sometimes do."""
+
 _BREAK = r"(?:\n|\\n)"
+"""A line break, either real or escaped inside JSON."""
+
 _PANICS = (
     # Rust before 1.73, and the crate log-panics
     re.compile(rf"panicked at '(?P<text>(?s:.*?))'[,:] {_PLACE}"),
@@ -35,7 +47,10 @@ _PANICS = (
     ),
     re.compile(r"panicked at (?P<text>.*)"),
 )
-"""The formats in which panics are logged. If several match on the same line, the first one wins."""
+"""The formats in which panics are logged. If several match on the same line, the first one wins.
+
+The named groups are ``file`` and ``line``, and the message as either plain ``text`` or a ``quoted`` string.
+"""
 
 
 class Panic(NamedTuple):
@@ -102,7 +117,8 @@ def excerpt(log: str, size: int) -> str:
     """Return ``size`` characters of a log, from shortly before its first panic, or else from its end."""
     start = len(log) - size
     if match := _first_panic(log):
-        start = min(start, match.start() - size // 8)
+        context_before = size // 8
+        start = min(start, match.start() - context_before)
     start = max(start, 0)
     return log[start : start + size]
 
@@ -113,8 +129,8 @@ def last_lines(log: str, max_lines: int = 30) -> list[str]:
     first = -max_lines
     if match := _first_panic(log):
         panic_line = log.count("\n", 0, match.start())
-        first = max(0, panic_line - 3)
-    return [line[:400] for line in log.splitlines()[first:][:max_lines]]
+        first = max(0, panic_line - LINES_BEFORE_PANIC)
+    return [line[:MAX_LINE] for line in log.splitlines()[first:][:max_lines]]
 
 
 _CRASHES = {
@@ -139,14 +155,22 @@ def crash_reason(log: str) -> str:
     return re.sub(r"\d+", "N", errors[-1]).strip()[:60]
 
 
+_ERROR_LINE = re.compile(r"\b(Error:|ERROR\b)|^(error|fatal)\b")
+_ERROR_LINES = 4
+"""How many lines of an error to show, because its cause often follows on the next ones."""
+_MAX_SUMMARY = 500
+
+
 def last_words(log: str) -> str:
     """Return what the log says about a failed start, in one line: a panic, the last error, or the last line."""
     if panic := find_panic(log):
         return f"it panicked at {panic.place}: {panic.text}"
     lines = [line.strip() for line in log.splitlines() if line.strip()]
-    errors = [index for index, line in enumerate(lines) if re.search(r"\b(Error:|ERROR\b)|^(error|fatal)\b", line)]
-    first = errors[-1] if errors else -1
-    return " ".join(lines[first:][:4])[:500] or "no output"
+    errors = [index for index, line in enumerate(lines) if _ERROR_LINE.search(line)]
+    if not errors:
+        return lines[-1][:_MAX_SUMMARY] if lines else "no output"
+    last_error = lines[errors[-1] : errors[-1] + _ERROR_LINES]
+    return " ".join(last_error)[:_MAX_SUMMARY]
 
 
 class NodeLog:
@@ -155,7 +179,9 @@ class NodeLog:
     def __init__(self) -> None:
         self.file: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115
         self._test_start: int | None = None
+        """The offset at which the test began, or None while the node is still starting."""
         self._searched = 0
+        """The offset up to which ``has_panic`` has searched."""
         self._panic_chunk: int | None = None
         """The offset of the chunk with the first panic of the test."""
 
@@ -175,7 +201,7 @@ class NodeLog:
             if size == previous_size or time.monotonic() >= deadline:
                 return
             previous_size = size
-            time.sleep(0.15)
+            time.sleep(QUIET_SECONDS)
 
     def begin_test(self) -> None:
         """Count panics and crashes from now on, and ignore what the process wrote before."""
@@ -198,5 +224,8 @@ class NodeLog:
     def text(self) -> str:
         """Return the part of the log that a finding keeps: the part around the test's first panic, or else the end."""
         if self.has_panic():
-            return excerpt(self._read(self._panic_chunk or 0, CHUNK + 2 * MAX_LOG), MAX_LOG)
-        return self._read(max(self._size() - MAX_LOG, self._test_start or 0), MAX_LOG)
+            # Read the overlap, the chunk itself, and enough after it for a panic that begins at its very end.
+            around_panic = self._read(self._panic_chunk or 0, MAX_LOG + CHUNK + MAX_LOG)
+            return excerpt(around_panic, MAX_LOG)
+        start = max(self._size() - MAX_LOG, self._test_start or 0)
+        return self._read(start, MAX_LOG)

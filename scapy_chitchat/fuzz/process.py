@@ -1,5 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Starts a node's process, measures its resource usage, and stops it along with all its descendants."""
+"""Starts a node's process, measures its resource usage, and stops it along with all its descendants.
+
+The user's command is often not the node itself, but a *wrapper* such as a shell script or ``cargo run``. A node that is
+left behind would keep the port, so there are three ways to catch every process:
+
+- The command gets its own process group, which we signal as a whole.
+- A descendant that leaves the group still has MARK in its environment, so we can find it.
+- If the fuzzer itself is killed, a watchdog process cleans up.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +23,8 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple
 
+from scapy_chitchat.fuzz import procfs
 from scapy_chitchat.fuzz.log import NodeLog, last_words
 from scapy_chitchat.fuzz.watchdog import SCRIPT, marked_pids
 from scapy_chitchat.util.text import printable
@@ -36,7 +44,7 @@ def describe_exit(code: int) -> str:
         return f"signal {-code}"
 
 
-# --- a process ---
+# --- commands ---
 
 
 def fill_placeholders(command: str, listen: str, node_id: str, seed: str) -> str:
@@ -47,6 +55,8 @@ def fill_placeholders(command: str, listen: str, node_id: str, seed: str) -> str
 
 
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""")
+"""An escaped character, or a string in single or double quotes. Shell syntax has no effect inside these."""
+
 _SHELL_SYNTAX = re.compile(r"^\s*(?:[A-Za-z_]\w*=|~|cd\s|exec\s)|&&|\|\||[;&|](?:\s|$)|\s[\d&]?[<>]")
 """Variable assignments, builtins, operators and redirections, none of which work without a shell."""
 
@@ -65,52 +75,7 @@ def require_startable(command: str, whose: str = "the node's command") -> None:
         )
 
 
-class Usage(NamedTuple):
-    """The memory and CPU time that a process has used."""
-
-    memory: int
-    """The current resident size, in bytes."""
-    peak: int
-    """The highest resident size since ``forget_peak``."""
-    seconds: float
-    """CPU time, user and system combined."""
-
-
-def _descendants(pid: int) -> list[int]:
-    """Return the process ids of all descendants of a process."""
-    children: list[int] = []
-    with suppress(OSError):
-        for thread in Path(f"/proc/{pid}/task").iterdir():
-            with suppress(OSError):
-                children += map(int, (thread / "children").read_text().split())
-    return children + [descendant for child in children for descendant in _descendants(child)]
-
-
-def _stat_fields(stat: Path) -> list[str]:
-    """Return the fields of a /proc stat file that follow the command name, which may itself contain spaces."""
-    return stat.read_text().rpartition(")")[2].split()
-
-
-def _usage(pid: int) -> Usage | None:
-    """Return a process's memory and CPU time, or None if it has exited or the system has no /proc."""
-    try:
-        status = Path(f"/proc/{pid}/status").read_text()
-        stat = _stat_fields(Path(f"/proc/{pid}/stat"))
-    except OSError:
-        return None
-    sizes = {name: int(size) * 1024 for name, size in _SIZE.findall(status)}
-    if len(sizes) < 2:  # a zombie has no memory left to report
-        return None
-    user_ticks, system_ticks = int(stat[11]), int(stat[12])
-    return Usage(sizes["RSS"], sizes["HWM"], (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK"))
-
-
-def _memory(pid: int) -> int:
-    usage = _usage(pid)
-    return usage.memory if usage else 0
-
-
-_SIZE = re.compile(r"^Vm(RSS|HWM):\s+(\d+) kB$", re.MULTILINE)
+# --- processes ---
 
 MARK = "SCAPY_CHITCHAT_NODE"
 """An environment variable that lets us find a command's descendants, even if they have left its process group."""
@@ -206,40 +171,32 @@ class Process:
 
     def has_children(self) -> bool:
         """Return True if the process has started others that still run, as far as /proc shows them."""
-        return bool(_descendants(self.pid))
+        return bool(procfs.descendants(self.pid))
 
-    def usage(self) -> Usage | None:
+    def usage(self) -> procfs.Usage | None:
         """Return the memory and CPU time that the node has used, or None if the system does not report them."""
-        return _usage(self._node_pid)
+        return procfs.usage(self._node_pid)
 
     def wants_cpu(self) -> bool:
         """Return True if a thread of the node is running or waiting for a CPU, as far as /proc shows it."""
-        for stat in Path(f"/proc/{self._node_pid}/task").glob("*/stat"):
-            with suppress(OSError):  # the thread has exited
-                if _stat_fields(stat)[:1] == ["R"]:
-                    return True
-        return False
+        return procfs.wants_cpu(self._node_pid)
 
     def forget_peak(self) -> None:
         """Reset the node's peak memory to its current usage."""
-        with suppress(OSError):
-            Path(f"/proc/{self._node_pid}/clear_refs").write_text("5")  # see proc(5)
+        procfs.forget_peak(self._node_pid)
 
     @cached_property
     def _node_pid(self) -> int:
         """The node's process ID. Among the command's processes, we assume it is the one that uses the most memory."""
-        pids = [self._process.pid, *_descendants(self._process.pid)]
-        return max(pids, key=_memory)
+        pids = [self._process.pid, *procfs.descendants(self._process.pid)]
+        return max(pids, key=procfs.memory)
 
     def sockets(self) -> set[int]:
         """Return the inodes of the sockets of the process and its descendants, as far as /proc shows them."""
-        links = []
-        for pid in (self.pid, *_descendants(self.pid)):
-            with suppress(OSError):
-                for descriptor in Path(f"/proc/{pid}/fd").iterdir():
-                    with suppress(OSError):
-                        links.append(str(descriptor.readlink()))
-        return {int(link.removeprefix("socket:[").removesuffix("]")) for link in links if link.startswith("socket:[")}
+        inodes: set[int] = set()
+        for pid in (self.pid, *procfs.descendants(self.pid)):
+            inodes |= procfs.socket_inodes(pid)
+        return inodes
 
     def terminate(self, seconds: float) -> None:
         """Send SIGTERM, which a wrapper can pass on to its node, and wait up to ``seconds`` for the process to exit."""
@@ -251,12 +208,12 @@ class Process:
 
         The node itself gets no SIGTERM, because an orderly shutdown would slow every restart.
         """
-        descendants = _descendants(self.pid)
+        descendants = procfs.descendants(self.pid)
         is_wrapper = self.is_wrapper or bool(descendants)
         try:
             if is_wrapper:
                 self.terminate(seconds)
-        finally:
+        finally:  # even after Ctrl-C
             self._signal_group(signal.SIGKILL)
             marked = marked_pids(self._mark) if is_wrapper else []
             for pid in marked:
@@ -272,11 +229,11 @@ class Process:
     def _reap(self, descendants: list[int], killed: list[int]) -> None:
         """Wait for the killed descendants. If we are PID 1 in a container, they would otherwise stay zombies."""
         with suppress(ChildProcessError):
-            while os.waitpid(-self.pid, 0):
-                continue
+            while True:  # raises ChildProcessError once the group is empty
+                os.waitpid(-self.pid, 0)
         for pid in {*descendants, *killed}:  # some have left the process group
             with suppress(ChildProcessError):
-                os.waitpid(pid, 0 if pid in killed else os.WNOHANG)
+                os.waitpid(pid, 0 if pid in killed else os.WNOHANG)  # don't block on one that may still be running
 
     def _signal_group(self, number: int) -> None:
         # macOS answers EPERM if only a zombie is left (xnu, killpg1 in bsd/kern/kern_sig.c)

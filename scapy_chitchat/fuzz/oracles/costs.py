@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 from scapy_chitchat.fuzz.failures.catalogue import KEEPS_MUCH, SLOW, TAKES_GIGABYTE, TAKES_MUCH
 from scapy_chitchat.fuzz.failures.failure import Failure
-from scapy_chitchat.fuzz.process import Usage
+from scapy_chitchat.fuzz.procfs import Usage
 from scapy_chitchat.fuzz.targets.target import Target, Wanted
 
 # The first four limits are quoted in the failures' groups, which --known files match on, so they can't change.

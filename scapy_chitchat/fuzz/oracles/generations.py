@@ -24,6 +24,9 @@ from scapy_chitchat.wire.protocol import DeletionStatus
 FAR = 2**32
 """A version or heartbeat that jumps by more than this must be forged. No real node counts that far during a run."""
 
+Planted = set[tuple[str, str, int]]
+"""The (key, value, version) entries that cases have planted in a node's own state. Losing these isn't a failure."""
+
 
 def named_in(messages: Iterable[bytes]) -> set[ChitchatId]:
     """Return all generations that the messages mention."""
@@ -75,10 +78,6 @@ def _is_restarted(generation: ChitchatId, before: View, after: View) -> bool:
     return heartbeat_dropped and not was_reset
 
 
-Planted = set[tuple[str, str, int]]
-"""The (key, value, version) entries that cases have planted in a node's own state. Losing these isn't a failure."""
-
-
 def changed_from_outside(
     target: Target, before: View, messages: Sequence[bytes], wanted: Wanted, planted: Planted
 ) -> Iterator[Failure]:
@@ -95,21 +94,33 @@ def changed_from_outside(
     if new.last_gc_version > old.max_version + FAR:
         yield catalogue.OWN_COLLECTED
 
-    old_keys = before.keys(own)
-    changed = {_entry(op) for op in target.prober.view.keys(own).values() if old_keys.get(op.key) != op}
     # The check for dropped keys also needs ``planted`` to be up to date.
-    if changed and (wanted(catalogue.OWN_WRITTEN.group) or wanted(catalogue.OWN_DROPPED.group)):
-        forged = changed & _entries_sent_about(own, messages)
+    if wanted(catalogue.OWN_WRITTEN.group) or wanted(catalogue.OWN_DROPPED.group):
+        forged = _forged_entries(own, before, target.prober.view, messages)
         planted |= forged
         if forged:
             yield catalogue.OWN_WRITTEN
 
     if new.last_gc_version > old.last_gc_version and wanted(catalogue.OWN_DROPPED.group):
-        permanent = [op for op in old_keys.values() if not DeletionStatus[op.status].is_collectable]
-        genuine = [op for op in permanent if _entry(op) not in planted]
         forged_gc_versions = {section.node.last_gc_version for section in _sections_about(own, messages)}
-        if new.last_gc_version in forged_gc_versions and target.ask_about(own).lacks(own, genuine):
+        was_reset_by_case = new.last_gc_version in forged_gc_versions
+        if was_reset_by_case and target.ask_about(own).lacks(own, _keys_to_keep(own, before, planted)):
             yield catalogue.OWN_DROPPED
+
+
+def _forged_entries(own: ChitchatId, before: View, after: View, messages: Iterable[bytes]) -> Planted:
+    """Return the node's own entries that have changed between two views to exactly what the messages contain."""
+    old_keys = before.keys(own)
+    changed = {_entry(op) for op in after.keys(own).values() if old_keys.get(op.key) != op}
+    if not changed:  # saves decoding the messages
+        return set()
+    return changed & _entries_sent_about(own, messages)
+
+
+def _keys_to_keep(own: ChitchatId, before: View, planted: Planted) -> list[KeyValueOp]:
+    """Return the key-values that the node must still have: those it wrote itself, and hasn't marked for deletion."""
+    permanent = [op for op in before.keys(own).values() if not DeletionStatus[op.status].is_collectable]
+    return [op for op in permanent if _entry(op) not in planted]
 
 
 def _entry(op: KeyValueOp) -> tuple[str, str, int]:

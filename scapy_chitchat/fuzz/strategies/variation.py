@@ -45,6 +45,9 @@ CAPTURED = 6
 MOST_READ = 64 * 1024
 """By default, messages that decompress to more bytes than this are left unchanged."""
 
+_COUNTER_LIMIT = 2**20
+"""Simulated members count their generations from a small number. Anything higher is probably a node's timestamp."""
+
 NUMBERED: dict[type[Item], tuple[str, ...]] = {
     NodeDigest: ("heartbeat", "last_gc_version", "max_version"),
     NodeOp: ("last_gc_version", "from_version_excluded"),
@@ -89,6 +92,11 @@ def _insert_pause(draw: Draw, messages: list[bytes]) -> list[bytes]:
 # --- identities and numbers ---
 
 
+def _clamp(number: int) -> int:
+    """Limit a number to the range of a u64."""
+    return min(max(number, 0), MAX_U64)
+
+
 def _change_records(
     change: Callable[[Message], Message], messages: Sequence[bytes], first: int = 0, limit: int = MOST_READ
 ) -> list[bytes]:
@@ -118,10 +126,10 @@ def _change_version(draw: Draw, messages: list[bytes]) -> list[bytes]:
 
 def _restart_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:
     """Change the generation_ids of all nodes from a random message on, as if the nodes were restarted."""
-    later = draw.pick((1, 1, -1))
+    step = draw.pick((1, 1, -1))
 
     def restarted(node: ChitchatId) -> ChitchatId:
-        return node._replace(generation_id=min(max(node.generation_id + later, 0), MAX_U64))
+        return node._replace(generation_id=_clamp(node.generation_id + step))
 
     return _change_records(lambda message: with_ids(message, restarted), messages, draw.below(len(messages)))
 
@@ -176,18 +184,20 @@ def readdress(messages: Sequence[bytes], origin: Context, context: Context) -> C
 
     This replaces the cluster ID, and the IDs of the receiver and the other real members.
     """
-    members = {member.node_id: member for member in context.members}
-    nodes = {old.node_id: (old, members.get(old.node_id, old)) for old in origin.members}
-    nodes[origin.receiver.node_id] = (origin.receiver, context.receiver)
-    if origin.cluster_id == context.cluster_id and all(old == new for old, new in nodes.values()):
+    old_ids = {member.node_id: member for member in origin.members}
+    current_members = {member.node_id: member for member in context.members}
+    new_ids = {node_id: current_members.get(node_id, old) for node_id, old in old_ids.items()}
+    old_ids[origin.receiver.node_id] = origin.receiver
+    new_ids[origin.receiver.node_id] = context.receiver
+    if origin.cluster_id == context.cluster_id and old_ids == new_ids:
         return tuple(messages)
 
     def new_id(node: ChitchatId) -> ChitchatId:
-        if node.node_id not in nodes:
+        if node.node_id not in old_ids:
             return node
-        old, new = nodes[node.node_id]
+        old, new = old_ids[node.node_id], new_ids[node.node_id]
         # If the case used a different generation or address than the real node's, preserve that difference.
-        generation_id = min(max(node.generation_id + new.generation_id - old.generation_id, 0), MAX_U64)
+        generation_id = _clamp(node.generation_id + new.generation_id - old.generation_id)
         has_own_address = node.gossip_advertise_addr == old.gossip_advertise_addr
         address = new.gossip_advertise_addr if has_own_address else node.gossip_advertise_addr
         return ChitchatId(new.node_id, generation_id, address)
@@ -245,9 +255,8 @@ def with_texts(messages: Sequence[bytes], change: Callable[[str, str], tuple[str
 
 def as_new_generations(messages: Sequence[bytes], known: Collection[ChitchatId], own: ChitchatId) -> CaseMessages:
     """Raise the generation_ids above those that the node ``own`` already knows, so that the members look new to it."""
-    # Large generation_ids, such as real nodes' timestamps, are ignored.
     generation_ids = [member.generation_id for member in known if member.node_id != own.node_id]
-    step = max((generation_id for generation_id in generation_ids if generation_id < 2**20), default=0)
+    step = max((generation_id for generation_id in generation_ids if generation_id < _COUNTER_LIMIT), default=0)
 
     def raised(node: ChitchatId) -> ChitchatId:
         return node if node == own else node._replace(generation_id=min(node.generation_id + step, MAX_U64))
@@ -296,7 +305,8 @@ def _base(draw: Draw) -> list[bytes]:
     corpus, captured = draw.context.corpus, draw.context.captured
     if corpus and draw.chance(80):
         # the latest cases reached code that is hard to reach
-        chosen = corpus[-1 - draw.below(min(len(corpus), 20))] if draw.chance(30) else draw.pick(corpus)
+        prefer_recent = draw.chance(30)
+        chosen = corpus[-1 - draw.below(min(len(corpus), 20))] if prefer_recent else draw.pick(corpus)
         keep_pauses = draw.chance(5)  # with all of them, pauses would take most of the time
         messages = readdress(chosen, ANY_NODE, draw.context)
         return [item for item in messages if keep_pauses or not isinstance(item, Pause)]
