@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Sends hostile messages to a node, watches whether it survives, and reduces whatever makes it fail.
 
-Start with workflows/campaign.py. Each of these only imports from the ones listed above it:
+Read workflows/campaign.py first. Each of these only imports from the ones listed above it:
 
     procfs.py            measures a process on Linux
     process.py, log.py   run a program, and find panics in its log

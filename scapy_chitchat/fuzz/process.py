@@ -24,7 +24,7 @@ from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
-from scapy_chitchat.fuzz import procfs
+import scapy_chitchat.fuzz.procfs as procfs
 from scapy_chitchat.fuzz.log import NodeLog, last_words
 from scapy_chitchat.fuzz.watchdog import SCRIPT, marked_pids
 from scapy_chitchat.util.text import printable

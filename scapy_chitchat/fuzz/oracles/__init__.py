@@ -5,7 +5,7 @@ An *oracle* records a baseline in ``begin``. After each batch of cases, ``check`
 and yields failures from failures/catalogue.py. For example, if the node's own max_version jumps from 7 to 2^63, it
 can't have got there by writing keys, so the OwnGeneration oracle yields OWN_VERSION.
 
-Start with costs.py, a simple oracle. A new one has to be listed in ``all_oracles`` below. delayed_failures.py is
+Read costs.py first, as it is simple. A new one has to be listed in ``all_oracles`` below. delayed_failures.py is
 not an oracle: it waits for applications that only fail some time after the messages.
 """
 

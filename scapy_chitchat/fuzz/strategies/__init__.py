@@ -5,7 +5,7 @@ A *strategy* is a function that takes a seeded random generator (a Draw) and ret
 seed must produce the same bytes in every release, so the order of the ``draw`` calls matters: adding, removing or
 moving one changes every value after it.
 
-Start with registry.py, and then lives.py, which is a short strategy. The others are in structured.py, malformed.py,
+Read registry.py first, and then lives.py, which is a short strategy. The others are in structured.py, malformed.py,
 liar.py, traps.py, variation.py, new_versions.py and keys.py. They build on draw.py, messages.py, pause.py and
 wrong_values.py, which in turn uses encodings.py and field_order.py. keys.py also builds on real_keys.py, deviations.py
 and life_kinds.py.

@@ -9,6 +9,6 @@ empty digest, which a healthy node answers with everything it knows. A typical s
     target.send(case)
     target.failure()    # probe again: None, or a Failure such as a panic at src/main.rs:27
 
-Start with target.py, which lists the parts of a Target. They use port.py to check who is listening, view.py to read the
+Read target.py first: it lists the parts of a Target. They use port.py to check who is listening, view.py to read the
 answer to a probe, and readiness.py to tell when an application has finished starting.
 """
