@@ -17,7 +17,7 @@ from pathlib import Path
 
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS, Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, folder_name, remove_finding, write_finding
-from scapy_chitchat.fuzz.findings.trial import QUICK_SECONDS, confirm_finding, narrow_finding
+from scapy_chitchat.fuzz.findings.narrowing import QUICK_SECONDS, confirm_finding, narrow_finding
 from scapy_chitchat.fuzz.search.plan import CampaignProgress, Plan
 from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, CaseMessages
