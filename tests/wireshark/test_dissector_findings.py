@@ -24,8 +24,8 @@ from scapy_chitchat import (
     findings,
 )
 from scapy_chitchat.records.checks import CODES
-from scapy_chitchat.wireshark.dissector import LIMITS
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
+from scapy_chitchat.wireshark.shared_constants import LIMITS
 from tests.support.legacy import legacy_frame
 from tests.support.mutator import Mutator
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture

@@ -18,7 +18,7 @@ from scapy.utils import wrpcap
 
 from scapy_chitchat import encode
 from scapy_chitchat.records.classes import Ack, BadCluster, NodeDigest, Syn, SynAck
-from scapy_chitchat.wireshark.dissector import LIMITS
+from scapy_chitchat.wireshark.shared_constants import LIMITS
 from tests.support.dissecting import column
 from tests.support.tsharks import Tshark, every_dissector
 
