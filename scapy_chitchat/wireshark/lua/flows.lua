@@ -77,8 +77,9 @@ local function is_settled(request)
   return not oldest or oldest.frame > request.frame
 end
 
--- Removes the oldest `count` requests from the queue, and ends the current burst of answers.
-local function drop(flow, count)
+-- Ends the current burst: forgets its answers and the requests that it skipped, and removes the oldest `count` requests from
+-- the queue.
+local function end_burst(flow, count)
   for index = 1, min(count, #flow.waiting) do
     local sighting = flow.waiting[index]
     local is_middle_of_handshake = sighting.request and sighting.response
@@ -92,18 +93,18 @@ local function drop(flow, count)
 end
 
 -- Ends the current burst of answers if it was over by `time`. Each of its answers uses up one request.
-local function drop_answered(flow, time)
+local function end_burst_if_over(flow, time)
   local answers = flow.answers
   if answers[1] and time - answers[#answers].time > BURST_WINDOW then
-    drop(flow, #answers)
+    end_burst(flow, #answers)
   end
 end
 
 return {
   ANSWERED_TYPE = ANSWERED_TYPE,
   IS_REQUEST = IS_REQUEST,
-  drop = drop,
-  drop_answered = drop_answered,
+  end_burst = end_burst,
+  end_burst_if_over = end_burst_if_over,
   flow_of = flow_of,
   forget = forget,
 }

@@ -15,6 +15,8 @@
 --   speaker    an IP address and port (names.lua)
 --   sighting   what we remember about one message (sightings.lua)
 --   flow       the messages of one type from one speaker to another, with a queue of waiting requests (flows.lua)
+--   burst      the answers to one flow that follow each other within BURST_WINDOW seconds. They belong to the first requests
+--              in the queue. Those stay in the queue until the burst ends, because another answer can still change the links.
 --   in doubt   a request that may have been answered, although we can't say by which message. It gets no warning.
 --   gap        evidence that the capture is missing messages (gaps.lua)
 --
@@ -22,12 +24,14 @@
 --
 -- 1. Candidates. A SynAck's digest echoes the initiator's heartbeat, so it answers the waiting Syns that have that heartbeat.
 --    Without such a match, the candidates are the requests from the last BURST_WINDOW seconds. Older requests count too,
---    unless the node has already answered a later one, because a node reads its messages in order.
+--    unless the node has already answered a later one, because a node reads its messages in order. Older Syns only count if
+--    there is neither an echoed heartbeat nor a recent Syn.
 -- 2. Links. If there are as many answers as candidates, they are linked in order. Otherwise all the candidates are in doubt.
 --    Each surplus answer also casts doubt on one of the older requests that rule 1 skipped.
 -- 3. Copies. The same bytes sent to the same destination at most COPIED_WITHIN seconds later are a copy, which needs no answer
---    of its own. A merged capture can repeat a message up to MAX_SKEW seconds later, so a Syn is also in doubt if its heartbeat
---    is no higher than that of a Syn that was just answered.
+--    of its own (find_original() has the exceptions). A copied answer from the same source is never linked. One from another
+--    source, as behind NAT, can only answer a request that was sent to that address. A merged capture can repeat a message up
+--    to MAX_SKEW seconds later, so a Syn is also in doubt if its heartbeat is no higher than that of a Syn just answered.
 -- 4. Other addresses. A node may answer from a different address than the one it was asked at. Until we know which node uses
 --    that address, the answer casts doubt on its receiver's last round of Syns.
 -- 5. Signs. An Ack proves that there was a SynAck, and the first fragment of an Ack counts as an Ack. The first fragment of a
@@ -49,10 +53,11 @@
 --   5      2.5 s  a → b  Ack                         Linked with frame 4, the only SynAck that is waiting.
 --   6      2.5 s  b → a  SynAck, echoes heartbeat 3  Linked with frame 3.
 --
--- verdicts.lua then reports frame 1 as unanswered, and the answer to frame 2 as late.
+-- verdicts.lua then reports frame 1 as unanswered, and the answer to frame 2 as late. If both SynAcks had come before the Ack,
+-- it would have had two candidates. They would both be in doubt, unless a second Ack joined the burst and completed the links.
 --
 -- This file applies rules 1 to 5 during Wireshark's first pass; start reading at note_message(). Rule 6 is in silence.lua and
--- rule 7 in gaps.lua. The trade-offs behind the limits are described at LIMITS in dissector.py.
+-- rule 7 in gaps.lua. The trade-offs behind the limits are described in shared_constants.py.
 
 local Constants = require("constants")
 local Flows = require("flows")
@@ -62,7 +67,7 @@ local Silence = require("silence")
 
 local abs, max, min = math.abs, math.max, math.min
 local ANSWERED_TYPE, IS_REQUEST = Flows.ANSWERED_TYPE, Flows.IS_REQUEST
-local flow_of, drop, drop_answered = Flows.flow_of, Flows.drop, Flows.drop_answered
+local flow_of, end_burst, end_burst_if_over = Flows.flow_of, Flows.end_burst, Flows.end_burst_if_over
 local may_be_answered = Sightings.may_be_answered
 
 local SYN, SYN_ACK = Constants.SYN, Constants.SYN_ACK
@@ -98,23 +103,21 @@ end
 
 -- Rule 1: candidates ------------------------------------------------------------------------------------------------------
 
--- Returns the range first..last of the waiting Syns whose heartbeat is `echoed`. If there are none, the range is empty and
--- `last` is the newest Syn with a lower heartbeat, or 0.
-local function syns_with_heartbeat(waiting, echoed)
-  local last = #waiting
-  while last > 0 and (waiting[last].heartbeat or 0) > echoed do
-    last = last - 1
+-- Returns how many of the waiting Syns come before those whose heartbeat is `echoed`, and how many have that heartbeat.
+local function count_by_heartbeat(waiting, echoed)
+  local not_newer = #waiting
+  while not_newer > 0 and (waiting[not_newer].heartbeat or 0) > echoed do
+    not_newer = not_newer - 1
   end
-  local first = last + 1
-  while first > 1 and waiting[first - 1].heartbeat == echoed do
-    first = first - 1
+  local older = not_newer
+  while older > 0 and waiting[older].heartbeat == echoed do
+    older = older - 1
   end
-  return first, last
+  return older, not_newer - older
 end
 
--- Returns the index of the oldest candidate among waiting[1..last], going by time and order alone. Returns last + 1 if even
--- the newest of them is ruled out.
-local function oldest_candidate(waiting, last, answer, echoed)
+-- Returns how many of the requests in waiting[1..last] are too old for an answer, going by time and order alone.
+local function count_too_old(waiting, last, answer, echoed)
   local newest = waiting[last]
   local newest_is_recent = answer.time - newest.time <= BURST_WINDOW
   -- An old Syn may have been sent before any node ran at that address, so it only counts if there is nothing else to go on.
@@ -126,35 +129,36 @@ local function oldest_candidate(waiting, last, answer, echoed)
     local is_old = answer.time - request.time > BURST_WINDOW
     local was_overtaken = request.frame < last_answered_frame
     if is_old and (only_recent or was_overtaken) then
-      return index + 1
+      return index
     end
   end
-  return 1
+  return 0
 end
 
--- Returns the range first..last of the waiting requests that an answer may belong to. The range may be empty. `last` is 0 if
--- no waiting request can have come before the answer.
+-- Returns two counts: the requests at the front of the queue that are too old for an answer, and the candidates that follow
+-- them. Any further requests are newer than the answer's heartbeat.
 local function find_candidates(waiting, answer, echoed)
-  local last = #waiting
+  local eligible = #waiting
   if echoed then
-    local first
-    first, last = syns_with_heartbeat(waiting, echoed)
-    if first <= last then
-      return first, last
+    local older, matching = count_by_heartbeat(waiting, echoed)
+    if matching > 0 then
+      return older, matching
     end
+    eligible = older
   end
-  if last == 0 then
-    return 1, 0
+  if eligible == 0 then
+    return 0, 0
   end
-  return oldest_candidate(waiting, last, answer, echoed), last
+  local too_old = count_too_old(waiting, eligible, answer, echoed)
+  return too_old, eligible - too_old
 end
 
 -- Rule 2: links -----------------------------------------------------------------------------------------------------------
 
--- Takes the oldest `count` requests out of the queue, but remembers them in case surplus answers follow.
+-- Starts a new burst after the oldest `count` requests, which it remembers in case surplus answers follow.
 local function skip_requests(flow, count)
   local skipped = { (table.unpack or unpack)(flow.waiting, 1, count) }
-  drop(flow, count)
+  end_burst(flow, count)
   flow.skipped = skipped
 end
 
@@ -181,7 +185,7 @@ local function link(flow, count, answer, may_link)
   for index = 1, count do
     local request = waiting[index]
     request.response = is_certain and answers[index] or nil
-    if not request.response or request.original then
+    if not request.response or request.original then -- the answer to a copy may really be its original's
       mark_in_doubt(request)
     end
   end
@@ -195,8 +199,8 @@ local function link(flow, count, answer, may_link)
       flow.skipped = nil
     end
   end
-  if #answers > MAX_WAITING then
-    drop(flow, count)
+  if #answers > MAX_WAITING then -- an endless burst would make each answer slower than the last
+    end_burst(flow, count)
   end
 end
 
@@ -238,7 +242,7 @@ end
 -- If an answer was captured twice, its request may have been too, without us recognizing the copy.
 local function note_copied_answer(answer)
   if IS_REQUEST[answer.kind] then
-    answer.is_in_doubt = true
+    answer.is_in_doubt = true -- not mark_in_doubt(), which would also excuse the original and end its receiver's silence
   end
   local flow = flow_of(answer.to, answer.from, ANSWERED_TYPE[answer.kind])
   for _, request in ipairs(flow.waiting) do
@@ -260,19 +264,20 @@ end
 -- Rule 4: other addresses -------------------------------------------------------------------------------------------------
 
 -- Returns the flow in which to look for an answer's request, with earlier bursts cleared out. That is the flow to the answer's
--- source address or, if nothing is waiting there, to the address that its sender advertises.
+-- source address or, if nothing is waiting there, to the address that its sender advertises. A copy doesn't get that second
+-- chance, because its original has already had it.
 local function open_request_flow(answer)
   local responder, requester = answer.from, answer.to
   local request_type = ANSWERED_TYPE[answer.kind]
   local flow = flow_of(requester, responder, request_type)
-  drop_answered(flow, answer.time)
+  end_burst_if_over(flow, answer.time)
   if flow.waiting[1] or not responder.generation or answer.original then
     return flow
   end
 
   local advertised = responder.generation.speaker or responder
   flow = flow_of(requester, advertised, request_type)
-  drop_answered(flow, answer.time)
+  end_burst_if_over(flow, answer.time)
   return flow
 end
 
@@ -353,15 +358,33 @@ local function note_fragment(from, to, kind, frame)
   end
 end
 
+-- Unless an Ack closely follows `syn_ack` (which may be nil), it may be the answer to a SynAck that the capture missed. Records
+-- it as a sign for the Syn, and returns true if a SynAck is indeed missing.
+local function note_ack_as_sign(ack, syn_ack)
+  if syn_ack and ack.time - syn_ack.time <= BURST_WINDOW then
+    return false
+  end
+  return note_sign(flow_of(ack.from, ack.to, SYN), ack.frame)
+end
+
+-- Rule 7: gaps ------------------------------------------------------------------------------------------------------------
+
+-- Whether the capture must have missed the request for an answer. The counts are those from find_candidates().
+local function request_was_missed(flow, answer, too_old, candidates)
+  if too_old > 0 then
+    return false -- one of those may be the request after all
+  end
+  local all_are_taken = #flow.answers >= candidates and not flow.skipped
+  if candidates > 0 and not all_are_taken then
+    return false
+  end
+  return answer.time - first_sighting.time > WARM_UP -- or else the request may predate the capture
+end
+
 -- Applying the rules to each message --------------------------------------------------------------------------------------
 
--- Gives an answer to its candidates, flow.waiting[first..last].
-local function accept_answer(flow, first, last, answer, echoed, may_link)
-  local request = flow.waiting[first]
-  if first > 1 then
-    skip_requests(flow, first - 1)
-  end
-
+-- Records what follows from an answer whose oldest candidate is `request`, whether or not the two end up linked.
+local function note_answered(request, flow, answer, echoed)
   local heartbeat_matches = echoed and request.heartbeat == echoed
   if answer.time - request.time > BURST_WINDOW and not heartbeat_matches then
     answer.is_guessed = true
@@ -372,51 +395,47 @@ local function accept_answer(flow, first, last, answer, echoed, may_link)
   end
   local responder = answer.flow.sender
   responder.last_answered_frame = max(responder.last_answered_frame, request.frame)
-
-  link(flow, last - first + 1, answer, may_link)
 end
 
 local function note_answer(answer, echoed)
   local flow = open_request_flow(answer)
-  local waiting = flow.waiting
   Gaps.note_answer_seen()
   Silence.reset(flow)
-  local first, last = find_candidates(waiting, answer, echoed)
+  local too_old, candidates = find_candidates(flow.waiting, answer, echoed)
+  local newest_request = flow.waiting[too_old + candidates]
 
-  -- Unless an Ack closely follows a SynAck, it may be the answer to a SynAck that the capture missed.
   local is_ack = ANSWERED_TYPE[answer.kind] == SYN_ACK
-  local is_prompt = last > 0 and answer.time - waiting[last].time <= BURST_WINDOW
-  local syn_ack_is_missing = false
-  if is_ack and not is_prompt then
-    syn_ack_is_missing = note_sign(flow_of(answer.from, answer.to, SYN), answer.frame)
-  end
-
-  local is_surplus = first == 1 and last <= #flow.answers and not flow.skipped
-  local request_is_missing = last == 0 or is_surplus
-  local is_warmed_up = answer.time - first_sighting.time > WARM_UP -- or else the request may predate the capture
-  if syn_ack_is_missing or (request_is_missing and is_warmed_up) then
+  local syn_ack_was_missed = is_ack and note_ack_as_sign(answer, newest_request)
+  if syn_ack_was_missed or request_was_missed(flow, answer, too_old, candidates) then
     Gaps.note_gap(answer)
   end
 
-  if first <= last then
-    accept_answer(flow, first, last, answer, echoed, not syn_ack_is_missing)
-  elseif last > 0 then -- only requests that rule 1 has ruled out are waiting
-    mark_in_doubt(waiting[last])
-  elseif not is_ack and not answer.original then
+  if candidates > 0 then
+    if too_old > 0 then
+      skip_requests(flow, too_old)
+    end
+    note_answered(flow.waiting[1], flow, answer, echoed)
+    link(flow, candidates, answer, not syn_ack_was_missed)
+  elseif too_old > 0 then
+    mark_in_doubt(newest_request) -- it looks too old, but nothing else explains the answer
+  elseif not is_ack and not answer.original then -- a copy is explained by its original
     doubt_last_round(answer)
   end
 end
 
 local function note_request(request, flow)
   local waiting = flow.waiting
-  drop_answered(flow, request.time)
-  local all_are_answered = #waiting > 0 and #flow.answers >= #waiting
-  if all_are_answered or #waiting == MAX_WAITING then
-    drop(flow, max(#flow.answers, 1))
+  end_burst_if_over(flow, request.time)
+  local answer_count = #flow.answers
+  local is_full = #waiting == MAX_WAITING
+  if #waiting > 0 and answer_count >= #waiting then -- the next answer will be for this request, so it starts a new burst
+    end_burst(flow, answer_count)
+  elseif is_full then -- make room by removing the answered requests, or else the oldest one
+    end_burst(flow, max(answer_count, 1))
   end
 
   if request.heartbeat and is_outdated(request, flow) then
-    request.is_in_doubt = true
+    request.is_in_doubt = true -- not mark_in_doubt(), because a repeated Syn doesn't end its receiver's silence
     local newest = waiting[#waiting]
     if newest and request.heartbeat < (newest.heartbeat or 0) then
       return -- rule 1 needs the queue to be sorted by heartbeat
@@ -455,7 +474,8 @@ local function note_message(message, from, to, time, heartbeat)
   end
   if original then
     sighting.original = original
-    if ANSWERED_TYPE[kind] and original.flow == flow then
+    local has_same_source = original.flow == flow
+    if ANSWERED_TYPE[kind] and has_same_source then
       note_copied_answer(sighting)
       return sighting
     end

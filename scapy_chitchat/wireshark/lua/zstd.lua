@@ -130,7 +130,7 @@ local function read_frame(bytes, at, limit)
   content_size, largest_block, has_checksum, at = read_frame_header(bytes, at)
   local frame = {
     settled = "", recent = "", limit = limit, room = limit, largest_block = largest_block,
-    last = 1, second_last = 4, third_last = 8, -- the recently used offsets, as section 3.1.1.5 initializes them
+    last_offset = 1, second_offset = 4, third_offset = 8, -- the recently used offsets (section 3.1.1.5)
   }
   local done
   repeat

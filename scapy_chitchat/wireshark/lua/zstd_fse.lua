@@ -9,6 +9,10 @@
 --   number = fse.numbers[state]
 --   state  = fse.bases[number] + (the next fse.widths[number] bits of the stream)
 --
+-- The states of a symbol with probability p have the *numbers* p, p + 1, ... 2p - 1. For example, with an accuracy of 5, a
+-- symbol with probability 3 has three of the 32 states. Number 3 reads 4 bits and leads to states 16 to 31, while numbers 4
+-- and 5 read 3 bits and lead to states 0 to 7 and 8 to 15.
+--
 -- zstd_huffman.lua and zstd_sequences.lua each have this step written out in their own loop.
 
 local Bits = require("zstd_bits")
@@ -17,6 +21,9 @@ local byte = string.byte
 local min, max = math.min, math.max
 local HIGHEST_BIT, POWER, refuse = Bits.HIGHEST_BIT, Bits.POWER, Bits.refuse
 local shift_right = Bits.shift_right
+
+local MIN_ACCURACY, MAX_ACCURACY = 5, 9
+local MAX_VALUE_BITS = MAX_ACCURACY + 1 -- the most that one probability takes in a table description
 
 -- Unlike the other bitstreams, a table description is read forwards, lowest bit first. Returns its bits from bit number
 -- `position` onwards, padded with zeros, and how many that is (at least 41).
@@ -31,8 +38,8 @@ end
 
 -- libzstd: when a malformed description runs past its end, reading continues four bytes before that end. The result can
 -- still be a valid table, which libzstd accepts.
-local function wrap(position, size)
-  if position >= size then
+local function wrap(position, total_bits)
+  if position >= total_bits then
     return position - 32
   end
   return position
@@ -40,12 +47,12 @@ end
 
 -- A probability of zero is followed by two-bit codes that count further zeros, where 3 means "three, and another code
 -- follows". Returns the count and the new position.
-local function read_zero_run(bytes, first, last, position, size)
+local function read_zero_run(bytes, first, last, position, total_bits)
   local zeros = 0
   local bits = look_ahead(bytes, first, last, position)
-  while bits % 16777216 == 16777215 do -- twelve codes of 3 in a row
+  while bits % 0x1000000 == 0xFFFFFF do -- twelve codes of 3 in a row
     zeros = zeros + 36
-    position = wrap(position + 24, size)
+    position = wrap(position + 24, total_bits)
     bits = look_ahead(bytes, first, last, position)
   end
   repeat
@@ -64,15 +71,15 @@ local PROBABILITIES = {}
 -- probabilities.
 local function read_distribution(bytes, first, last, largest_accuracy, largest_symbol)
   local powers, highest_bits, probabilities = POWER, HIGHEST_BIT, PROBABILITIES -- locals are faster than upvalues
-  local size = max(last - first + 1, 8) * 8 -- in bits
-  local bits, ahead = look_ahead(bytes, first, last, 0) -- `ahead` counts the valid bits in `bits`
-  local accuracy = bits % 16 + 5
+  local total_bits = max(last - first + 1, 8) * 8 -- libzstd pads a shorter description to eight bytes
+  local bits, available = look_ahead(bytes, first, last, 0)
+  local accuracy = bits % 16 + MIN_ACCURACY -- the first four bits
   if accuracy > largest_accuracy then
     refuse("FSE accuracy too large")
   end
   bits = (bits - bits % 16) / 16
-  ahead = ahead - 4
-  local position = 4
+  available = available - 4
+  local position = 4 -- in bits from the start of the description
 
   local remaining = POWER[accuracy] + 1 -- the probability that is still unassigned, plus one
   local symbol = 0
@@ -80,12 +87,13 @@ local function read_distribution(bytes, first, last, largest_accuracy, largest_s
     if symbol > largest_symbol then
       refuse("FSE table with too many symbols")
     end
-    if position >= size or ahead < 10 then -- a value takes at most 10 bits
-      position = wrap(position, size)
-      bits, ahead = look_ahead(bytes, first, last, position)
+    if position >= total_bits or available < MAX_VALUE_BITS then
+      position = wrap(position, total_bits)
+      bits, available = look_ahead(bytes, first, last, position)
     end
 
     -- Each value is a probability plus one, stored in just enough bits for the probability that is still unassigned.
+    -- For example, if `remaining` is 5, the values 0 and 1 take two bits, and 2 to 5 take three.
     local width = highest_bits[remaining]
     local half = powers[width]
     local short_values = 2 * half - 1 - remaining -- this many of the smallest values take one bit less
@@ -99,7 +107,7 @@ local function read_distribution(bytes, first, last, largest_accuracy, largest_s
     end
     local unit = powers[width]
     bits = (bits - bits % unit) / unit
-    ahead = ahead - width
+    available = available - width
     position = position + width
 
     local probability = value - 1
@@ -111,8 +119,8 @@ local function read_distribution(bytes, first, last, largest_accuracy, largest_s
       remaining = remaining - 1
     else
       local zeros
-      zeros, position = read_zero_run(bytes, first, last, wrap(position, size), size)
-      ahead = 0 -- `bits` is out of date now
+      zeros, position = read_zero_run(bytes, first, last, wrap(position, total_bits), total_bits)
+      available = 0 -- `bits` is out of date now
       for _ = 1, zeros do
         probabilities[symbol] = 0
         symbol = symbol + 1
@@ -128,9 +136,8 @@ local function read_distribution(bytes, first, last, largest_accuracy, largest_s
 end
 
 -- A state's width and base depend only on the accuracy and on the state's `number`, so we compute them all in advance.
--- The states of a symbol with probability p are numbered p, p + 1, ... 2p - 1.
 local STEPS = {}
-for accuracy = 0, 9 do
+for accuracy = 0, MAX_ACCURACY do
   local widths, bases = {}, {}
   for number = 1, 2 * POWER[accuracy] - 1 do
     widths[number] = accuracy - HIGHEST_BIT[number]
@@ -142,7 +149,7 @@ end
 -- Returns an empty decoding table of the largest size. Callers reuse it, because creating one costs more than filling it.
 local function new_fse_table()
   local symbols, numbers = {}, {}
-  for state = 0, 511 do
+  for state = 0, POWER[MAX_ACCURACY] - 1 do
     symbols[state], numbers[state] = 0, 0
   end
   return { symbols = symbols, numbers = numbers }

@@ -148,7 +148,7 @@ local function read_huffman_table(bytes, first, last)
       lengths[symbol] = depth + 1 - weight
     end
   end
-  HUFFMAN.depth, HUFFMAN.uses_pairs = depth, nil
+  HUFFMAN.depth = depth
   return HUFFMAN, next_byte
 end
 

@@ -8,21 +8,41 @@
 -- output and the same errors, this module follows that decoder step by step (HUF_decompress4X1/4X2_usingDTable_internal_fast).
 -- On an x86-64 processor without BMI2, libzstd doesn't use that decoder, and rejects these frames.
 --
--- We add these fields to the streams from zstd_literals.lua:
+-- Each stream is read backwards, through a 64-bit register. Here, stream 2 is partly read:
 --
---   first    the lowest byte that libzstd may read for this stream
---   unread   the read position, in bits above `first`
---   loaded   where libzstd has loaded its 64-bit register from, in bytes above `first`
+--   | jump table | stream 1 | stream 2                   | stream 3 | stream 4 |
+--   ^ base                  ^ first    [register]       ^ last
+--   |---------- register_offset ------>|
+--   |---------- unread_bits ------------------>|
+--
+--   first, last                  the stream's own bytes, as indexes into `bytes`
+--   base                         the index of the lowest byte that may be read: the jump table for the fast decoder, and
+--                                otherwise `first`
+--   unread_bits                  the read position, in bits above `base`. It's negative once we have read past `base`.
+--   register_offset              where the fast decoder last loaded its register from, in bytes above `base`
+--   next_literal, last_literal   the output that the stream still has to produce, as indexes into `literals`
+--
+-- Start reading at decode_inexact_streams(). After a change, run test_mutated_frames_get_the_verdict_and_bytes_of_libzstd,
+-- a `long` test in tests/wireshark/test_zstd.py.
 
 local Bits = require("zstd_bits")
 
 local byte = string.byte
-local min, max = math.min, math.max
+local ceil, floor, max, min = math.ceil, math.floor, math.max, math.min
 local POWER, highest_bit, refuse = Bits.POWER, Bits.highest_bit, Bits.refuse
 local shift_right = Bits.shift_right
 
--- libzstd has one decoder that finds a single symbol per lookup, and one that finds pairs. It picks the cheaper one by
--- these estimates (HUF_selectDecoder). The index is the compression ratio in sixteenths. Each row has the cost of
+-- These are all fixed by the format or by libzstd.
+local JUMP_TABLE_BYTES = 6
+local REGISTER_BYTES, REGISTER_BITS = 8, 64
+local LOOKUP_BITS = 11 -- how many bits a table lookup sees, unless the tree is deeper than that
+local LOOKUPS_PER_ROUND = 5 -- what the fast decoder does in each stream before it reloads the register
+local MAX_BYTES_PER_ROUND = 7 -- five lookups of 11 bits, rounded up
+
+-- Choosing between single symbols and pairs -------------------------------------------------------------------------------
+
+-- libzstd has one kind of table that yields a single symbol per lookup, and one that yields pairs. It picks the cheaper one
+-- by these estimates (HUF_selectDecoder). The index is the compression ratio in sixteenths. Each row has the cost of
 -- building the table and of decoding 256 symbols, first for single symbols and then for pairs.
 local DECODER_COSTS = {
   [0] = { 0, 0, 1, 1 }, { 0, 0, 1, 1 }, { 150, 216, 381, 119 }, { 170, 205, 514, 112 }, { 177, 199, 539, 110 },
@@ -31,158 +51,197 @@ local DECODER_COSTS = {
   { 1180, 186, 2070, 175 }, { 1377, 185, 1731, 202 }, { 1412, 185, 1695, 202 },
 }
 
-local function decodes_pairs(regenerated_size, compressed_size)
-  local ratio = 15
-  if compressed_size < regenerated_size then
-    ratio = (compressed_size * 16 - compressed_size * 16 % regenerated_size) / regenerated_size
-  end
-  local costs, pages = DECODER_COSTS[ratio], shift_right(regenerated_size, 8)
-  local single, pair = costs[1] + costs[2] * pages, costs[3] + costs[4] * pages
-  return pair + shift_right(pair, 5) < single
+local function pairs_are_cheaper(literal_count, compressed_size)
+  local sixteenths = min(floor(compressed_size * 16 / literal_count), 15)
+  local single_table, single_per_256, pair_table, pair_per_256 = (table.unpack or unpack)(DECODER_COSTS[sixteenths])
+  local single_cost = single_table + single_per_256 * floor(literal_count / 256)
+  local pair_cost = pair_table + pair_per_256 * floor(literal_count / 256)
+  local memory_penalty = floor(pair_cost / 32) -- the table of pairs is larger
+  return pair_cost + memory_penalty < single_cost
 end
 
--- Does one table lookup the way libzstd does. Returns a symbol and its length, followed by a second symbol and its length
--- if the decoder uses pairs and both fit. Bits below `stream.first` read as zeros until libzstd's 64-bit register is used
--- up, and then it wraps around to the register's top.
-local function look_up(stream, huffman, unread)
-  local window = max(huffman.depth, 11)
-  local top = unread > 0 and unread or (unread - 1) % 64 + 1
-  local skipped = (top - window) % 8
-  local at = stream.first + (top - window - skipped) / 8
-  local number = 0
-  for index = at + 2, at, -1 do
-    local inside = index >= stream.first and index <= stream.last
-    number = number * 256 + (inside and byte(stream.bytes, index) or 0)
+-- Table lookups -----------------------------------------------------------------------------------------------------------
+
+-- Returns the next `count` bits of a stream as a number, without consuming them. Bits below `base` read as zeros.
+local function peek_bits(stream, count)
+  local top = stream.unread_bits
+  if top <= 0 then -- libzstd shifts its register modulo 64, so an exhausted stream starts again at the register's top
+    top = (top - 1) % REGISTER_BITS + 1
   end
-  local code = shift_right(number, skipped) % POWER[window]
-  local depth = huffman.depth
-  local symbol = huffman.symbols[shift_right(code, window - depth)]
+  local bottom = top - count
+  local lowest_byte = stream.base + floor(bottom / 8)
+
+  local three_bytes = 0 -- a lookup has at most 12 bits, so it can't span more
+  for index = lowest_byte + 2, lowest_byte, -1 do
+    local is_readable = index >= stream.base and index <= stream.last
+    three_bytes = three_bytes * 256 + (is_readable and byte(stream.bytes, index) or 0)
+  end
+  return shift_right(three_bytes, bottom % 8) % POWER[count]
+end
+
+-- Returns the next symbol and its length in bits, without consuming it. With a table of pairs, it also returns the symbol
+-- after that and its length, if both fit in one lookup.
+local function look_up(stream, huffman)
+  local width = max(huffman.depth, LOOKUP_BITS)
+  local spare_bits = width - huffman.depth -- our own table is indexed by just `depth` bits
+  local bits = peek_bits(stream, width)
+  local symbol = huffman.symbols[shift_right(bits, spare_bits)]
   local length = huffman.lengths[symbol]
   if huffman.uses_pairs then
-    local second = huffman.symbols[shift_right(code * POWER[length] % POWER[window], window - depth)]
-    if length + huffman.lengths[second] <= window then
-      return symbol, length, second, huffman.lengths[second]
+    local bits_after_symbol = bits * POWER[length] % POWER[width] -- a shift to the left
+    local second = huffman.symbols[shift_right(bits_after_symbol, spare_bits)]
+    local second_length = huffman.lengths[second]
+    if length + second_length <= width then
+      return symbol, length, second, second_length
     end
   end
   return symbol, length
 end
 
--- Decodes by lookups until stream.at reaches `stop`, never writing beyond stream.to.
-local function decode_lookups(stream, huffman, literals, stop)
-  while stream.at < stop do
-    local symbol, length, second, second_length = look_up(stream, huffman, stream.unread)
-    literals[stream.at] = symbol
-    stream.at = stream.at + 1
-    stream.unread = stream.unread - length
-    if second and stream.at <= stream.to then
-      literals[stream.at] = second
-      stream.at = stream.at + 1
-      stream.unread = stream.unread - second_length
-    end
+local function emit(stream, literals, symbol, length)
+  literals[stream.next_literal] = symbol
+  stream.next_literal = stream.next_literal + 1
+  stream.unread_bits = stream.unread_bits - length
+end
+
+-- Decodes one symbol, or a pair if there is room for both. The caller must make sure that there is room for one.
+local function decode_one_lookup(stream, huffman, literals)
+  local symbol, length, second, second_length = look_up(stream, huffman)
+  emit(stream, literals, symbol, length)
+  if second and stream.next_literal <= stream.last_literal then
+    emit(stream, literals, second, second_length)
   end
 end
 
--- Mimics libzstd's ordinary decoder, which insists on exact streams with one exception. When decoding pairs, it consumes
--- both symbols of the last lookup even if it only needs one, and accepts the stream if that uses up its bits.
+-- Puts the read position just below the stream's end mark, which is the highest set bit of its last byte.
+local function start_reading(stream, base)
+  local last_byte = byte(stream.bytes, stream.last)
+  local bits_in_last_byte = 8 -- the fast decoder tolerates a missing end mark
+  if last_byte ~= 0 then
+    bits_in_last_byte = highest_bit(last_byte)
+  end
+  stream.base = base
+  stream.unread_bits = (stream.last - base) * 8 + bits_in_last_byte
+end
+
+-- libzstd's strict decoder ------------------------------------------------------------------------------------------------
+
+-- This decoder insists on exact streams, with one exception. If the last lookup finds a pair when only one literal is
+-- missing, it consumes both symbols, and accepts the stream if that leaves no bits.
 local function decode_stream_strictly(stream, huffman, literals)
-  if not huffman.uses_pairs then
+  if not huffman.uses_pairs then -- the exception can't apply, and we know that one of the streams is inexact
     refuse("Huffman stream does not end at its start")
   end
-  decode_lookups(stream, huffman, literals, stream.to)
-  if stream.at == stream.to and stream.unread >= 0 then
-    local symbol, length, second, second_length = look_up(stream, huffman, stream.unread)
-    literals[stream.at] = symbol
-    if second and stream.unread <= length + second_length then
+  while stream.next_literal < stream.last_literal do
+    decode_one_lookup(stream, huffman, literals)
+  end
+  local one_literal_is_missing = stream.next_literal == stream.last_literal
+  if one_literal_is_missing and stream.unread_bits >= 0 then
+    local symbol, length, second, second_length = look_up(stream, huffman)
+    emit(stream, literals, symbol, length)
+    if second and stream.unread_bits <= second_length then
       return
     end
-    stream.unread = stream.unread - length
   end
-  if stream.unread ~= 0 then
+  if stream.unread_bits ~= 0 then
     refuse("Huffman stream does not end at its start")
   end
 end
 
--- Returns how many rounds libzstd considers safe, given the input left in the first stream and the room for output.
-local function safe_rounds(streams, huffman)
-  local rounds = math.floor(streams[1].loaded / 7) -- a round consumes at most seven bytes
-  local first_checked, max_per_round = 4, 5 -- with single symbols, all four streams produce output at the same rate
-  if huffman.uses_pairs then
-    first_checked, max_per_round = 1, 10
-  end
-  for index = first_checked, 4 do
-    local room = streams[index].to + 1 - streams[index].at
-    rounds = min(rounds, math.floor(room / max_per_round))
-  end
-  return rounds
-end
-
--- Mimics libzstd's fast loop. A round is five lookups in each stream, and bounds are only checked between batches of rounds.
-local function run_fast_loop(streams, huffman, literals)
-  local fourth = streams[4]
-  while true do
-    local rounds = safe_rounds(streams, huffman)
-    if rounds == 0 then
-      return
+local function decode_strictly(streams, huffman, literals)
+  for _, stream in ipairs(streams) do
+    if stream.last < stream.first or byte(stream.bytes, stream.last) == 0 then
+      refuse("bitstream without an end mark")
     end
-    for index = 2, 4 do
-      if streams[index].loaded < streams[index - 1].loaded then
-        return
-      end
-    end
-    local stop = fourth.at + 5 * rounds
-    repeat
-      for _, stream in ipairs(streams) do
-        for _ = 1, 5 do
-          decode_lookups(stream, huffman, literals, stream.at + 1)
-        end
-        stream.loaded = -shift_right(64 - stream.unread, 3)
-      end
-    until fourth.at >= stop
+    start_reading(stream, stream.first)
+  end
+  for _, stream in ipairs(streams) do
+    decode_stream_strictly(stream, huffman, literals)
   end
 end
 
-local function can_use_fast_loop(streams, huffman)
-  if #streams ~= 4 or huffman.depth >= 12 or streams[4].at > streams[4].to then
+-- libzstd's fast decoder --------------------------------------------------------------------------------------------------
+
+local function can_decode_fast(streams, huffman)
+  if #streams ~= 4 or huffman.depth > LOOKUP_BITS or streams[4].next_literal > streams[4].last_literal then
     return false
   end
   for _, stream in ipairs(streams) do
-    local size = stream.last - stream.own_first + 1
-    if size < 8 then -- too short to fill the register
+    if stream.last - stream.first + 1 < REGISTER_BYTES then
       return false
     end
   end
   return true
 end
 
--- Decodes all the streams again after one of them turned out to be inexact.
-local function decode_inexact_streams(streams, huffman, literals)
-  if huffman.uses_pairs == nil then
-    huffman.uses_pairs = decodes_pairs(huffman.regenerated_size, huffman.compressed_size)
-  end
-  local fast = can_use_fast_loop(streams, huffman)
-  local lowest_byte = streams[1].own_first - 6 -- the start of the jump table
-  for _, stream in ipairs(streams) do
-    local final = byte(stream.bytes, stream.last) or 0
-    if not fast and (final == 0 or stream.last < stream.own_first) then
-      refuse("bitstream without an end mark")
+local function literals_left(stream)
+  return stream.last_literal - stream.next_literal + 1
+end
+
+-- Returns how many rounds libzstd dares to run without checking any bounds.
+local function safe_rounds(streams, huffman)
+  -- It only measures the input left in the first stream, which is no guide once a stream has overtaken the one below it.
+  for index = 2, 4 do
+    if streams[index].register_offset < streams[index - 1].register_offset then
+      return 0
     end
-    stream.first = fast and lowest_byte or stream.own_first
-    local bits_in_final_byte = final == 0 and 8 or highest_bit(final) -- the fast loop tolerates a missing end mark
-    stream.unread = (stream.last - stream.first) * 8 + bits_in_final_byte
-    stream.loaded = stream.last - 7 - stream.first
   end
-  if not fast then
-    for _, stream in ipairs(streams) do
-      decode_stream_strictly(stream, huffman, literals)
-    end
-    return
+  local rounds = floor(streams[1].register_offset / MAX_BYTES_PER_ROUND)
+
+  if not huffman.uses_pairs then -- all streams produce output at the same rate, and the fourth has the least room
+    return min(rounds, floor(literals_left(streams[4]) / LOOKUPS_PER_ROUND))
   end
-  run_fast_loop(streams, huffman, literals)
   for _, stream in ipairs(streams) do
-    if stream.first + stream.loaded < stream.own_first - 8 then
+    rounds = min(rounds, floor(literals_left(stream) / (2 * LOOKUPS_PER_ROUND)))
+  end
+  return rounds
+end
+
+local function run_round(streams, huffman, literals)
+  for _, stream in ipairs(streams) do
+    for _ = 1, LOOKUPS_PER_ROUND do
+      decode_one_lookup(stream, huffman, literals)
+    end
+    stream.register_offset = ceil((stream.unread_bits - REGISTER_BITS) / 8) -- puts the next bit in the register's top byte
+  end
+end
+
+local function decode_fast(streams, huffman, literals)
+  local jump_table = streams[1].first - JUMP_TABLE_BYTES
+  for _, stream in ipairs(streams) do
+    start_reading(stream, jump_table)
+    stream.register_offset = stream.last - REGISTER_BYTES + 1 - stream.base
+  end
+
+  local rounds = safe_rounds(streams, huffman)
+  while rounds ~= 0 do
+    -- libzstd counts the fourth stream's output instead of the rounds, so with pairs it may run fewer of them.
+    local stop = streams[4].next_literal + rounds * LOOKUPS_PER_ROUND
+    repeat
+      run_round(streams, huffman, literals)
+    until streams[4].next_literal >= stop
+    rounds = safe_rounds(streams, huffman)
+  end
+
+  -- Each stream is finished on its own. The only check is that it hasn't strayed more than a register below its start.
+  for _, stream in ipairs(streams) do
+    if stream.base + stream.register_offset < stream.first - REGISTER_BYTES then
       refuse("Huffman stream read beyond its start")
     end
-    decode_lookups(stream, huffman, literals, stream.to + 1)
+    while stream.next_literal <= stream.last_literal do
+      decode_one_lookup(stream, huffman, literals)
+    end
+  end
+end
+
+-- Decodes all the streams again after one of them turned out to be inexact.
+local function decode_inexact_streams(streams, huffman, literals)
+  -- libzstd chooses the kind of table in the block that describes the tree, and later blocks reuse it.
+  huffman.uses_pairs = huffman.four_streams and pairs_are_cheaper(huffman.literal_count, huffman.compressed_size)
+  if can_decode_fast(streams, huffman) then
+    decode_fast(streams, huffman, literals)
+  else
+    decode_strictly(streams, huffman, literals)
   end
 end
 

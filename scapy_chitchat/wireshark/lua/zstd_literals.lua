@@ -26,11 +26,11 @@ local function to_string(numbers, count)
   return table.concat(parts)
 end
 
--- Returns the Huffman streams, each with its input (own_first..last) and the literals that it produces (at..to). Four
--- streams come after a jump table with the sizes of the first three (section 3.1.1.3.1.6).
+-- Returns the Huffman streams, each with its input (first..last) and its output (next_literal..last_literal). Four streams
+-- come after a jump table with the sizes of the first three (section 3.1.1.3.1.6).
 local function locate_streams(bytes, first, last, four_streams, count)
   if not four_streams then
-    return { { bytes = bytes, own_first = first, last = last, at = 1, to = count } }
+    return { { bytes = bytes, first = first, last = last, next_literal = 1, last_literal = count } }
   end
   if last - first + 1 < 10 then
     refuse("jump table truncated")
@@ -42,12 +42,12 @@ local function locate_streams(bytes, first, last, four_streams, count)
       refuse("Huffman streams truncated")
     end
     streams[index] = {
-      bytes = bytes, own_first = start, last = start + size - 1,
-      at = (index - 1) * share + 1, to = index < 4 and index * share or count,
+      bytes = bytes, first = start, last = start + size - 1,
+      next_literal = (index - 1) * share + 1, last_literal = index < 4 and index * share or count,
     }
     start = start + size
   end
-  if streams[4].at > count + 1 then
+  if streams[4].next_literal > count + 1 then
     refuse("too few literals for four streams")
   end
   return streams
@@ -58,10 +58,8 @@ local function decode_huffman_literals(frame, bytes, first, last, treeless, four
   if not treeless then
     local compressed_size = last - first + 1
     frame.huffman, first = read_huffman_table(bytes, first, last)
-    frame.huffman.regenerated_size, frame.huffman.compressed_size = count, compressed_size
-    if not four_streams then
-      frame.huffman.uses_pairs = false
-    end
+    local huffman = frame.huffman -- zstd_inexact.lua needs to know which block the tree came with
+    huffman.literal_count, huffman.compressed_size, huffman.four_streams = count, compressed_size, four_streams
   end
   if first > last then
     refuse("no Huffman streams")
@@ -69,7 +67,8 @@ local function decode_huffman_literals(frame, bytes, first, last, treeless, four
   local streams = locate_streams(bytes, first, last, four_streams, count)
   local literals = {}
   for _, stream in ipairs(streams) do
-    local is_exact = decode_huffman_stream(bytes, stream.own_first, stream.last, frame.huffman, literals, stream.at, stream.to)
+    local is_exact =
+      decode_huffman_stream(bytes, stream.first, stream.last, frame.huffman, literals, stream.next_literal, stream.last_literal)
     if not is_exact then
       decode_inexact_streams(streams, frame.huffman, literals)
       break

@@ -6,6 +6,9 @@
 -- length (ll), the match length (ml) and the offset (of). Each is stored as an FSE-coded *code* plus some extra bits, and
 -- all three share one bitstream.
 --
+-- For example, with the literals "abcd", the sequence (ll 3, offset 3, ml 5) gives "abc" and then "abcab". The leftover "d" is
+-- appended after the last sequence.
+--
 -- Appending to a Lua string copies it, so a frame's output is kept in two parts, `settled .. recent`. We append to the short
 -- `recent`, and only move that to `settled` once it exceeds RECENT_SIZE bytes.
 
@@ -13,7 +16,7 @@ local Bits = require("zstd_bits")
 local Fse = require("zstd_fse")
 
 local byte, rep, sub = string.byte, string.rep, string.sub
-local min = math.min
+local ceil, min = math.ceil, math.min
 local POWER, REFILLED, little_endian = Bits.POWER, Bits.REFILLED, Bits.little_endian
 local open_bitstream, refill, refuse = Bits.open_bitstream, Bits.refill, Bits.refuse
 local shift_right, split, unread_bits = Bits.shift_right, Bits.split, Bits.unread_bits
@@ -22,6 +25,7 @@ local read_distribution = Fse.read_distribution
 
 local RECENT_SIZE = 1024 -- too high makes each append slow, and too low copies `settled` too often
 
+local LONG_COUNT_BASE = 0x7F00 -- a sequence count in three bytes starts where those in two bytes end
 local PREDEFINED_MODE, RLE_MODE, FSE_MODE = 0, 1, 2 -- the fourth mode repeats the previous block's table
 
 -- Builds the table for turning a code into a length, which is its baseline plus some extra bits (section 3.1.1.3.2.1.1).
@@ -86,7 +90,7 @@ local function read_sequence_count(bytes, first, last)
     refuse("sequences truncated")
   end
   if size == 3 then
-    return little_endian(bytes, first + 1, 2) + 32512, first + 3
+    return little_endian(bytes, first + 1, 2) + LONG_COUNT_BASE, first + 3
   end
   return (lead - 128) * 256 + byte(bytes, first + 1), first + 2
 end
@@ -113,22 +117,22 @@ local function read_sequence_table(frame, bytes, first, last, code, mode)
   return first
 end
 
--- The offset values 1 to 3 refer to recently used offsets (section 3.1.1.5). Returns the offset that `value` stands for,
--- followed by the new three most recent offsets.
-local function repeat_offset(value, without_literals, last, second_last, third_last)
+-- The offset values 1 to 3 refer to the three most recently used offsets (section 3.1.1.5). In a sequence without literals,
+-- they mean the second, the third, and the last minus one instead. Returns the new three, starting with the one to use now.
+local function repeat_offset(value, without_literals, last_offset, second_offset, third_offset)
   if without_literals then
     value = value + 1
   end
   if value == 1 then
-    return last, last, second_last, third_last
+    return last_offset, second_offset, third_offset
   elseif value == 2 then
-    return second_last, second_last, last, third_last
+    return second_offset, last_offset, third_offset
   elseif value == 3 then
-    return third_last, third_last, last, second_last
-  elseif last == 1 then
+    return third_offset, last_offset, second_offset
+  elseif last_offset == 1 then
     refuse("offset of zero")
   end
-  return last - 1, last - 1, last, second_last
+  return last_offset - 1, last_offset, second_offset
 end
 
 -- Returns the `length` bytes that start `offset` bytes before the end of the output. If a match is longer than its
@@ -146,7 +150,7 @@ local function match(settled, recent, offset, length)
     end
   end
   if size < length then
-    local times = (length - 1 - (length - 1) % size) / size + 1
+    local times = ceil(length / size)
     return sub(rep(piece, times), 1, length)
   end
   return piece
@@ -156,7 +160,14 @@ end
 -- 3.1.1.4). `room` is how many bytes this block may produce.
 --
 -- This is the hottest loop in the decoder, and function calls would cost more than its actual work. So it is deliberately
--- one long function that keeps everything in locals, and the lines with `unit` and `rest` are split() written out.
+-- one long function that keeps everything in locals, and writes split() out. These lines read `width` bits:
+--
+--   available = available - width
+--   unit = powers[available]
+--   rest = bits % unit              -- the bits that remain
+--   value = (bits - rest) / unit
+--
+-- zstd_fse.lua explains the `symbols`, `numbers`, `widths` and `bases` of a table.
 local function execute_sequences(frame, literals, room, bytes, first, last, count)
   local ll, of, ml = frame.literal_lengths, frame.offsets, frame.match_lengths
   local ll_symbols, ll_numbers, ll_widths, ll_bases = ll.symbols, ll.numbers, ll.widths, ll.bases
@@ -169,14 +180,14 @@ local function execute_sequences(frame, literals, room, bytes, first, last, coun
   local settled, recent = frame.settled, frame.recent
   local settled_size, literals_size = #settled, #literals
   local used = 0 -- how many literals have been copied
-  local last_offset, second_offset, third_offset = frame.last, frame.second_last, frame.third_last
+  local last_offset, second_offset, third_offset = frame.last_offset, frame.second_offset, frame.third_offset
   local bits, available, position = refill(bytes, first, open_bitstream(bytes, first, last))
   local ll_state, of_state, ml_state, extra, unit, rest
   ll_state, bits, available = split(bits, available, ll.accuracy)
   of_state, bits, available = split(bits, available, of.accuracy)
   ml_state, bits, available = split(bits, available, ml.accuracy)
 
-  for left = count - 1, 0, -1 do
+  for sequences_left = count - 1, 0, -1 do
     -- 1. Each state gives a code, and each code plus its extra bits gives a value.
     local ll_code, of_code, ml_code = ll_symbols[ll_state], of_symbols[of_state], ml_symbols[ml_state]
     if of_code > 16 then -- the offset would be larger than any output that we allow
@@ -199,8 +210,9 @@ local function execute_sequences(frame, literals, room, bytes, first, last, coun
       literal_length = literal_length + extra
     end
 
-    -- 2. Advance the three states, except after the last sequence.
-    if left > 0 then
+    -- 2. Advance the three states, except after the last sequence. To save assignments, `bits` and `rest` swap roles
+    -- in the second of the three reads.
+    if sequences_left > 0 then
       if available < REFILLED then
         bits, available, position = refill(bytes, first, bits, available, position)
       end
@@ -225,8 +237,9 @@ local function execute_sequences(frame, literals, room, bytes, first, last, coun
       offset = offset - 3
       last_offset, second_offset, third_offset = offset, last_offset, second_offset
     else
-      offset, last_offset, second_offset, third_offset =
+      last_offset, second_offset, third_offset =
         repeat_offset(offset, literal_length == 0, last_offset, second_offset, third_offset)
+      offset = last_offset
     end
 
     -- 4. Copy the literals and the match. Usually the match lies entirely in `settled` or entirely in `recent`.
@@ -236,7 +249,7 @@ local function execute_sequences(frame, literals, room, bytes, first, last, coun
       refuse("sequence beyond its literals or its output")
     end
     local produced = settled_size + #recent
-    local from = produced + literal_length - offset
+    local from = produced + literal_length - offset -- where the match starts in the whole output, counting from 0
     if from < 0 then
       refuse("offset beyond the start of the frame")
     elseif from + match_length <= settled_size then
@@ -261,7 +274,7 @@ local function execute_sequences(frame, literals, room, bytes, first, last, coun
     refuse("too much output")
   end
   frame.settled, frame.recent = settled, recent .. sub(literals, used + 1)
-  frame.last, frame.second_last, frame.third_last = last_offset, second_offset, third_offset
+  frame.last_offset, frame.second_offset, frame.third_offset = last_offset, second_offset, third_offset
 end
 
 -- Reads the sequences section in at..last, and appends the block's content to the frame's output.
