@@ -3,7 +3,14 @@
 
 The analysis itself is done by ``Part`` (analysis/verdict.py), which diagnoses the selected period of a capture. Here,
 ``_read_files`` or ``_read_live`` feeds it, ``_show`` prints the problems, and ``_finish`` reports anything that went
-wrong while reading and picks the exit code.
+wrong while reading and picks the exit code. The text output has these parts, in this order::
+
+    stdout  gaps        traffic that is missing from the capture
+            conclusion  the all-clear, if there is one, and any caveats about the result
+            problems    as many as fit on the screen
+    stderr  warnings    what the reader skipped or couldn't read
+            remarks     packets that a live capture lost, and corrections to the input
+            last line   why the capture can't be judged, or else what couldn't be decoded
 """
 
 from __future__ import annotations
@@ -21,6 +28,7 @@ import msgspec
 
 from scapy_chitchat.analysis.formatting.nodes import lacks
 from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.verdict import Part, PartVerdict
 from scapy_chitchat.capture import Counters, notes
 from scapy_chitchat.cli.common import BAD_INPUT, WrongUsage, complain, console, exit_code
@@ -41,9 +49,10 @@ from scapy_chitchat.util.reader_watch import watching_reader
 
 _FOUND_PROBLEMS = 3  # an exit code
 _MAX_LINES = 20
-"""The line budget for the whole text output, including standard error, so that it fits on one screen."""
+"""The line budget for the text output and the usual lines on standard error, so that they fit on one screen."""
+_MAX_GAP_LINES = 5
 _MAX_REMARKS = 5
-"""The limit for lines about gaps in the capture, and separately for remarks, so that they leave room for problems."""
+"""Gaps and remarks are limited so that they leave room for the problems."""
 _INTERRUPTED = "interrupted: the result only covers what was read so far"
 
 
@@ -78,7 +87,7 @@ def diagnose(
     if live.interface and (options.since or options.until):
         raise WrongUsage("--since and --until only work with files; with -i, use --seconds")
     outcome = _read_live(live, options, probing) if live.interface else _read_files(files, options, probing)
-    if outcome.part.reader.messages and not options.json:
+    if outcome.reader.messages and not options.json:
         outcome = outcome._replace(remarks=outcome.remarks[:_MAX_REMARKS])
     verdict = outcome.part.verdict(outcome.problems, options.cluster, options.zone)
     _show(verdict, outcome, options)
@@ -90,6 +99,7 @@ class _ReadOutcome(NamedTuple):
 
     part: Part
     problems: list[Problem]
+    """The problems of all clusters. A verdict only has those of the clusters that ``--cluster`` selects."""
     counters: Counters
     remarks: list[str]
     """Lines for standard error about packets that a live capture lost, and about corrections to the input."""
@@ -99,17 +109,27 @@ class _ReadOutcome(NamedTuple):
     ended_at: int = 0
     """When a live capture ended, in nanoseconds since 1970."""
 
+    @property
+    def reader(self) -> EngineReader:
+        """The reader that fed the diagnosis, which knows how many messages there were and what it skipped."""
+        return self.part.reader
+
 
 def _read_files(files: list[str], options: DiagnoseOptions, probing: ProbeOptions) -> _ReadOutcome:
     source = FileInput(files, options)
-    probing.check(is_possible=False, needs="-i")
+    probing.check(is_possible=False, needs="-i")  # rejects --probe, which only works on live traffic
     captures = source.captures
     period = TimeRange(options.since, options.until, captures.files)
     part = Part(source, Cluster(options.settings()), period, capture_words(files, options))
     with source.until_ctrl_c(_INTERRUPTED):
         part.read()
     return _ReadOutcome(
-        part, part.problems(), captures.counters, part.reader.corrections, captures.failed, source.interrupted
+        part,
+        part.problems(),
+        captures.counters,
+        remarks=part.reader.corrections,
+        failed=captures.failed,
+        interrupted=source.interrupted,
     )
 
 
@@ -139,12 +159,16 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
         complain(_INTERRUPTED)
     problems = part.problems()
     if not saved:  # the commands that problems usually suggest need a capture file
-        command = _watch_command(live, options, probing)
-        problems = [msgspec.structs.replace(problem, next=command) for problem in problems]
+        problems = _with_suggestion(problems, _watch_command(live, options, probing))
     probe_failed = probe is not None and not probe.has_answer and part.reader.messages > 0
     failed = bool(source.failure) or probe_failed
     remarks = [*closing_lines(source), *part.reader.corrections]
     return _ReadOutcome(part, problems, source.counters, remarks, failed, ended_at=ended_at)
+
+
+def _with_suggestion(problems: list[Problem], command: str) -> list[Problem]:
+    """Return copies of the problems that suggest running ``command`` next."""
+    return [msgspec.structs.replace(problem, next=command) for problem in problems]
 
 
 def _saved_files(live: LiveOptions) -> list[str]:
@@ -167,11 +191,12 @@ def _watch_command(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOp
 
 def _show(verdict: PartVerdict, outcome: _ReadOutcome, options: DiagnoseOptions) -> None:
     """Print the problems as JSON or text, along with any caveats about the result."""
-    if not outcome.part.reader.messages:
+    if not outcome.reader.messages:
         return
     caveats = list(verdict.caveats)
-    if shortfall := outcome.part.shortfall(options.zone, outcome.ended_at):
-        caveats.append(shortfall)
+    period_caveat = outcome.part.shortfall(options.zone, outcome.ended_at)
+    if period_caveat:
+        caveats.append(period_caveat)
     if options.json:
         _print_json(verdict.problems, caveats)
     else:
@@ -196,11 +221,11 @@ def _print_text(verdict: PartVerdict, caveats: list[str], outcome: _ReadOutcome,
         return [StyledLine(line, style) for line in wrap(text, max(width, 60), break_on_hyphens=False)]
 
     gap_lines = []
-    for text in lacks(outcome.part.reader.cluster.coverage(), options.cluster):
+    for text in lacks(outcome.reader.cluster.coverage(), options.cluster):
         gap_lines += styled(text)
     conclusion = " ".join((verdict.all_clear, *caveats)).strip()
     conclusion_style = "" if caveats else "green"
-    header = gap_lines[:_MAX_REMARKS] + styled(conclusion, conclusion_style)
+    header = gap_lines[:_MAX_GAP_LINES] + styled(conclusion, conclusion_style)
 
     room = _MAX_LINES - len(header) - _stderr_line_count(outcome)
     body = problem_lines(verdict.problems, outcome.part.clock(options.zone), width, room, wraps=is_terminal)
@@ -209,18 +234,22 @@ def _print_text(verdict: PartVerdict, caveats: list[str], outcome: _ReadOutcome,
 
 
 def _stderr_line_count(outcome: _ReadOutcome) -> int:
-    """Return how many lines to reserve for standard error, which shares the screen with the problems."""
+    """Return how many lines to reserve for standard error, which shares the screen with the problems.
+
+    Keep this in step with ``_finish``. It's an estimate: the notices about the period and about Ctrl-C aren't counted,
+    and nor is the reason why a capture can't be judged.
+    """
     count = len([*notes(outcome.counters), *outcome.remarks])
-    if outcome.failed:
+    if outcome.failed:  # the error has already been printed
         count += 1
-    if outcome.part.reader.undecoded():
+    if outcome.reader.undecoded():
         count += 1
     return count
 
 
 def _finish(verdict: PartVerdict, outcome: _ReadOutcome) -> int:
     """Report anything that couldn't be read or judged, and return the exit code."""
-    reader = outcome.part.reader
+    reader = outcome.reader
     code = exit_code(interrupted=outcome.interrupted, failed=outcome.failed)
     if code == 0 and not reader.messages:
         explain_no_messages(reader)

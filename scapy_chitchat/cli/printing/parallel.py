@@ -9,7 +9,8 @@ Some filters depend on earlier messages, so they can't be applied to a batch in 
 - For ``--cluster``, the main process works out each message's cluster as it reads, and sends that with the batch.
 - ``--from indexer-0`` needs that node's address, which is *learned* from digests. So a batch takes two requests. The
   worker first learns from its own batch, in parallel with the others. The results are then passed down a chain of
-  futures, so that batch 3 starts filtering with everything that was learned from batches 1 and 2.
+  futures, so that batch 3 starts filtering with everything that was learned from batches 1 and 2. Each batch's task
+  runs in its own thread of the main process (util/workers.py), so it can wait for the batch before it.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ import io
 import sys
 from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future
+from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TextIO
 
@@ -40,16 +42,17 @@ PIECE_BYTES = 4096
 """The most that is written to standard output at once, unless a single line is longer."""
 
 
-class DatagramBatch(NamedTuple):
+@dataclass
+class DatagramBatch:
     """Consecutive datagrams for a worker to process."""
 
-    datagrams: list[Datagram]
-    frames: list[tuple[Frame, ...]]
+    datagrams: list[Datagram] = field(default_factory=list)
+    frames: list[tuple[Frame, ...]] = field(default_factory=list)
     """With ``-w``, the frames of each datagram. They stay in the main process, which writes the file."""
-    errors: list[str]
-    """Errors from reading the captures, to be printed after the batch's last message."""
-    clusters: list[str | None]
+    clusters: list[str | None] = field(default_factory=list)
     """With ``--cluster``, the cluster ID of each datagram."""
+    error_count: int = 0
+    """How many of the pending errors from reading the captures to print after the batch's last message."""
 
 
 class BatchOutput(NamedTuple):
@@ -75,7 +78,7 @@ def show_with_workers(
                 output.add(result.totals)
                 for piece in _pieces(result.text):
                     sys.stdout.buffer.write(piece)
-                for _ in batch.errors:
+                for _ in range(batch.error_count):
                     sys.stdout.flush()
                     complain(pending_errors.pop(0))
                 if options.write:
@@ -100,16 +103,16 @@ def _pieces(text: bytes) -> Iterator[memoryview]:
 
 
 def _tasks(
-    sources: CaptureSet, output: Output, options: ReadOptions, period: TimeRange, errors: list[str]
+    sources: CaptureSet, output: Output, options: ReadOptions, period: TimeRange, pending_errors: list[str]
 ) -> Iterator[Callable[[Worker], tuple[DatagramBatch, BatchOutput]]]:
     """Yield one task per batch. Given a worker, a task returns its batch together with the worker's output.
 
-    Errors in the captures are appended to ``errors`` as soon as they are found.
+    Errors in the captures are appended to ``pending_errors`` as soon as they are found.
     """
     learns = Selection(options.criteria()).learns
     learned: Future[Learned] = Future()
     learned.set_result(Learned())
-    for batch in _batches(sources, output, options, errors):
+    for batch in _batches(sources, output, options, pending_errors):
         if period:
             # Called for its side effects: it resolves relative times such as +10, and counts the messages. Workers
             # can't do this for us, because they only get a copy of the period.
@@ -123,7 +126,7 @@ def _tasks(
 
 
 def _show(batch: DatagramBatch, period: TimeRange, worker: Worker) -> tuple[DatagramBatch, BatchOutput]:
-    return batch, worker.ask("show", period, Learned(), batch.clusters, bundled(batch.datagrams))
+    return batch, worker.ask(BatchPrinter.show_bundle.__name__, bundled(batch.datagrams), period, batch.clusters)
 
 
 def _learn_and_show(
@@ -134,31 +137,33 @@ def _learn_and_show(
     ``before`` provides the addresses from all earlier batches. We add this batch's, and pass them on through ``after``.
     """
     try:
-        from_batch: Learned = worker.ask("learn", bundled(batch.datagrams))
+        from_batch: Learned = worker.ask(BatchPrinter.learn.__name__, bundled(batch.datagrams))
         learned = before.result()
         after.set_result(learned.with_more(from_batch))
     except BaseException as error:
         after.set_exception(error)  # otherwise the next batch would wait forever
         raise
-    return batch, worker.ask("show", period, learned, batch.clusters)
+    return batch, worker.ask(BatchPrinter.show_kept.__name__, period, learned, batch.clusters)
 
 
-def _batches(sources: CaptureSet, output: Output, options: ReadOptions, errors: list[str]) -> Iterator[DatagramBatch]:
+def _batches(
+    sources: CaptureSet, output: Output, options: ReadOptions, pending_errors: list[str]
+) -> Iterator[DatagramBatch]:
     """Yield the datagrams of ``sources`` in batches, and count them in ``output``. An error in a file ends a batch."""
     cluster_of = cluster_finder() if options.cluster else None
-    batch = DatagramBatch([], [], [], [])
+    batch = DatagramBatch()
 
     def report(error: str) -> None:
-        batch.errors.append(error)  # ``batch`` is whichever one is being filled when the error occurs
-        errors.append(error)
+        pending_errors.append(error)
+        batch.error_count += 1  # ``batch`` is whichever one is being filled when the error occurs
 
     frames = sources.frames(report=report)
     keep_frames = bool(options.write)
     size = 0
     for datagram in options.reading_settings().datagrams(frames, output.counters, keep_frames=keep_frames):
-        if size > MAX_BYTES or batch.errors:
+        if size > MAX_BYTES or batch.error_count:
             yield batch
-            batch = DatagramBatch([], [], [], [])
+            batch = DatagramBatch()
             size = 0
         if keep_frames:
             batch.frames.append(datagram.frames)
@@ -182,21 +187,25 @@ class BatchPrinter:
         sys.stdout = _OutputBuffer(self._text, sys.stdout)
 
     def learn(self, bundle: bytes) -> Learned:
-        """Return what the filters learn from the datagrams in ``bundle``, and keep the messages for ``show``."""
+        """Return what the filters learn from the datagrams in ``bundle``, and keep the messages for ``show_kept``."""
         self._messages = list(self._captured(bundle))
         selection = Selection(self._options.criteria())
         for message in self._messages:
             selection.learn(message)
         return selection.learned
 
-    def show(
-        self, period: TimeRange, learned: Learned, clusters: list[str | None], bundle: bytes | None = None
-    ) -> BatchOutput:
-        """Filter and format a batch.
+    def show_kept(self, period: TimeRange, learned: Learned, clusters: list[str | None]) -> BatchOutput:
+        """Filter and format the batch that ``learn`` received. ``learned`` comes from the earlier batches."""
+        return self._show(iter(self._messages), period, learned, clusters)
 
-        ``learned`` comes from the earlier batches, and ``clusters`` is ``DatagramBatch.clusters``. ``bundle`` holds the
-        datagrams, or is None if ``learn`` has already received them.
-        """
+    def show_bundle(self, bundle: bytes, period: TimeRange, clusters: list[str | None]) -> BatchOutput:
+        """Filter and format a batch, for filters that don't need to learn anything."""
+        # The bundle is decoded lazily, so that each message can be freed before the next one is created.
+        return self._show(self._captured(bundle), period, Learned(), clusters)
+
+    def _show(
+        self, messages: Iterator[CapturedMessage], period: TimeRange, learned: Learned, clusters: list[str | None]
+    ) -> BatchOutput:
         cluster_ids = iter(clusters)
 
         def next_cluster_id(_: CapturedMessage) -> str | None:
@@ -205,12 +214,11 @@ class BatchPrinter:
         cluster_of = next_cluster_id if self._options.cluster else None
         selection = Selection(self._options.criteria(), learned, cluster_of, period)
         output = Output(self._options)
-        # A new bundle is decoded lazily, so that each message can be freed before the next one is created.
-        messages = iter(self._messages) if bundle is None else self._captured(bundle)
         passed = []
-        for _ in output.show(messages, selection):
+        for _ in output.show(messages, selection):  # yields right after printing a message
             if self._options.write:
-                passed.append(output.totals.messages - 1)
+                position = output.totals.messages - 1  # the count includes this message and those that didn't pass
+                passed.append(position)
         sys.stdout.flush()
         text = self._text.getvalue()
         self._text.seek(0)
