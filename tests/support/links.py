@@ -11,7 +11,7 @@ from pathlib import Path
 from scapy.utils import RawPcapReader, RawPcapWriter
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.wireshark.dissector import LIMITS
+from scapy_chitchat.wireshark.shared_constants import LIMITS
 from tests.support.tsharks import Tshark
 
 
