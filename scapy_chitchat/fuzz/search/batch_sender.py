@@ -91,6 +91,12 @@ strategies, because reducing what these cases find takes seconds."""
 MAX_ATTEMPTS = 4
 """How many times we try to get a reproducible case for the same failure. Each attempt costs several restarts."""
 
+MIN_IDLE_SECONDS = 1.0
+"""The shortest time for which we watch a node to see whether it restarts without any cases."""
+
+MAX_IDLE_SECONDS = 10.0
+"""The longest such time. It holds up the campaign, but a node that restarts less often gets our cases blamed for it."""
+
 CHECK_INTERVAL = 1.0
 """Seconds between two runs of the user's check. Each run holds up the cases, but rarer runs notice a failure later."""
 
@@ -129,6 +135,11 @@ class BatchSender:
         self._cases_since_start = 0
         self._is_damaged = False
         """True if an oracle has found a fault in its state."""
+
+    @property
+    def _can_restart(self) -> bool:
+        """Whether we have a command for starting the node. Without one, we can only wait for it to come back."""
+        return bool(self._target.launcher.command)
 
     # --- choosing the next batch ---
 
@@ -213,7 +224,7 @@ class BatchSender:
         messages = batch.messages
         self._wait_for_rate_limit(len(messages))
         progress.doing = batch.strategy
-        if self._target.launcher.command:  # the history is only for reducing cases, which needs fresh nodes
+        if self._can_restart:  # the history is only for reducing cases, which needs fresh nodes
             self._history += messages
 
         started = time.monotonic()
@@ -252,7 +263,7 @@ class BatchSender:
 
     def refresh_for(self, batch: CaseBatch) -> None:
         """Restart the node before a batch if the data from earlier cases could mask a bug."""
-        if not self._target.launcher.command or self._cases_since_start == 0:
+        if not self._can_restart or self._cases_since_start == 0:
             return
         is_cluttered = self._cases_since_start >= MAX_CASES_PER_NODE or self._target.prober.view.size > MAX_ANSWER_BYTES
         wants_fresh_node = is_cluttered or self._is_damaged or batch.is_single_case
@@ -269,7 +280,7 @@ class BatchSender:
     def _restart_unless_time_is_up(self) -> None:
         """Start a fresh node, unless it wouldn't get any more cases."""
         time_limit = self._plan.seconds or math.inf
-        if self._target.launcher.command and self._progress.seconds >= time_limit:
+        if self._can_restart and self._progress.seconds >= time_limit:
             return
         self.restart()
 
@@ -294,14 +305,14 @@ class BatchSender:
             return False  # it belongs to the ``keys`` strategy
         if finding.known or finding.of_crate:
             return False  # it isn't news to the user
-        return finding.seen < MAX_ATTEMPTS and bool(self._target.launcher.command)
+        return finding.seen < MAX_ATTEMPTS and self._can_restart
 
     def _add_finding(self, failure: Failure, batch: CaseBatch, context: Context) -> CampaignFinding:
         """Save a finding, reduce its case, and write it again. ``context``: the target's IDs during the batch."""
         finding = self._findings.new(failure, batch.strategy, batch.first, batch.messages, context)
         self._findings.save(finding)
         # Reducing needs fresh nodes. We get them by starting the node ourselves, or from a supervisor that restarts it.
-        can_reduce = self._target.launcher.command or finding.is_restart
+        can_reduce = self._can_restart or finding.is_restart
         if can_reduce and not finding.known:
             try:
                 self._findings.reduce(finding, tuple(self._history))
@@ -352,20 +363,21 @@ class BatchSender:
             return
 
         finding = self._add_finding(verdict, batch, context)
+        if self._turns_out_false(finding, lifetime):
+            self._findings.withdraw(finding)
+            suspicions[verdict.group] += 1
+
+    def _turns_out_false(self, finding: CampaignFinding, lifetime: float) -> bool:
+        """Return True if the finding for a verdict is a false alarm. For a restart, that takes an experiment."""
         if finding.confirmed or finding.known:
-            return
+            return False
         if finding.is_restart:
-            restarts_by_itself = self._try_without_cases(finding, lifetime)
-            if not restarts_by_itself:
-                return
-        elif not finding.tries:
-            return  # we had no time or no fresh node to replay it, so it stands
-        self._findings.withdraw(finding)
-        suspicions[verdict.group] += 1
+            return self._try_without_cases(finding, lifetime)
+        return finding.tries > 0  # if we had no time or no fresh node to replay it, the verdict stands
 
     def _try_without_cases(self, finding: CampaignFinding, lifetime: float) -> bool:
         """Leave the node alone for a while. Return True if it restarts anyway."""
         # A node that restarts by itself should do so again within twice the time that it lasted before.
-        seconds = min(max(2 * lifetime, 1.0), 10.0)
+        seconds = min(max(2 * lifetime, MIN_IDLE_SECONDS), MAX_IDLE_SECONDS)
         with self._findings.reducing():
             return Trial(self._target, finding).fails_alone(seconds)

@@ -22,7 +22,8 @@ becomes "a member joins with the same keys as a real one, and dies", and later t
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from typing import NamedTuple
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS
@@ -52,27 +53,22 @@ LATE_KEYS_FRACTION = 1 / 3
 leaves more time for testing, but risks blaming members that were just missing a key."""
 
 
+class Lead(NamedTuple):
+    """A new failure that turned up while we were looking into a failed control, and the members that may cause it."""
+
+    failed: FailedTest
+    suspects: Sequence[Deviation]
+
+
 class Controls:
-    """Runs controls, and deals with the ones that fail.
+    """Runs controls, and deals with the ones that fail."""
 
-    ``bisect`` is called with a failed test and its suspects, to search for the culprit among them.
-    """
-
-    def __init__(
-        self,
-        target: Target,
-        player: Player,
-        tester: Tester,
-        schedule: Schedule,
-        findings: Findings,
-        bisect: Callable[[FailedTest, Sequence[Deviation]], object],
-    ) -> None:
+    def __init__(self, target: Target, player: Player, tester: Tester, schedule: Schedule, findings: Findings) -> None:
         self._target = target
         self._player = player
         self._tester = tester
         self._schedule = schedule
         self._findings = findings
-        self._bisect = bisect
 
         self.last_safe_step: LifeStep | None = LifeStep.CHECK
         """The last step that plain members survive, and so the last one worth testing. None if even joining fails."""
@@ -110,39 +106,50 @@ class Controls:
 
     # --- when a control fails ---
 
-    def handle_failure(self, failed: FailedTest) -> None:
-        """Work out why a control failed, and keep that from ending every later test. See the table above."""
+    def handle_failure(self, failed: FailedTest) -> Lead | None:
+        """Work out why a control failed, and keep that from ending every later test. See the table above.
+
+        If the members turn out not to have been plain, this may return a lead, which the caller should bisect.
+        """
         finding = self._tester.make_finding(failed)
+        if self.outdated_keys(failed):
+            return self._test_outdated_keys(failed)
 
-        has_watched_idle_node = False
-        if not self.outdated_keys(failed):
-            self._findings.retract_causes(finding.group)  # they relied on plain members passing
-            has_watched_idle_node = self._await_late_keys()
-        if outdated := self.outdated_keys(failed):  # ask again, since the wait may have turned up new keys
-            self._search_outdated_keys(failed, outdated)
-            return
+        self._findings.retract_causes(finding.group)  # they relied on plain members passing
+        has_watched_idle_node = self._await_late_keys()
+        if self.outdated_keys(failed):  # the wait has turned up new keys
+            return self._test_outdated_keys(failed)
 
-        if self._try_without_members(finding, failed.seconds + 1, has_watched_idle_node=has_watched_idle_node):
-            if finding.kind in COST_KINDS:
-                self._stop_measuring_costs(finding)
-            else:
-                self._stop_before(failed)
-            return
+        fails_alone = self._try_without_members(
+            finding, failed.seconds + 1, has_watched_idle_node=has_watched_idle_node
+        )
+        if not fails_alone:
+            self._handle_fatal_members(failed)
+        elif finding.kind in COST_KINDS:
+            self._stop_measuring_costs(finding)
+        else:
+            self._stop_before(failed)
+        return None
 
+    def _handle_fatal_members(self, failed: FailedTest) -> None:
+        """Report that plain members make the node fail. Avoid the key that does it, or else the whole step."""
         explained = self._blame_plain_members(failed)
-        if explained is not None:
-            # If the failure needed a node with some uptime, let later nodes run that long before they are tested.
-            self._target.starter.startup.least_age = explained.startup.least_age
-            fatal_key = self._blame_single_key(failed, explained)
-            if fatal_key is not None:
-                self._omit_key(fatal_key)
-                return
-        self._stop_before(failed)
+        if explained is None:
+            self._stop_before(failed)
+            return
+
+        # If the failure needed a node with some uptime, let later nodes run that long before they are tested.
+        self._target.starter.startup.least_age = explained.startup.least_age
+        fatal_key = self._blame_single_key(failed, explained)
+        if fatal_key is None:
+            self._stop_before(failed)
+        else:
+            self._omit_key(fatal_key)
 
     def withdraw_verdicts(self) -> bool:
-        """Forget what plain members seemed to cause, because the real keys have changed. Return True if there was any.
+        """Forget which failures we blamed on plain members, because the real keys have changed since.
 
-        Tests then go through all steps again, and every failing check counts.
+        Tests then go through all steps again, and every failing check counts. Return True if either had been limited.
         """
         had_verdicts = bool(self._limiting_groups) or not self._tester.checks.while_live
         for group in self._limiting_groups:
@@ -163,12 +170,14 @@ class Controls:
         campaign_seconds = self._findings.plan.seconds or math.inf
         return self._player.await_late_keys(min(LONGEST_START, LATE_KEYS_FRACTION * campaign_seconds))
 
-    def _search_outdated_keys(self, failed: FailedTest, outdated: list[Deviation]) -> None:
-        """Give each outdated key its own member, whose other keys are up to date, and search those for the culprit."""
+    def _test_outdated_keys(self, failed: FailedTest) -> Lead | None:
+        """Give each outdated key its own member, whose other keys are up to date. Return a lead if they fail."""
+        outdated = self.outdated_keys(failed)
         latest_keys = dict(self._player.real.values)
         new_failure = self._tester.run(failed.test._replace(deviations=outdated, keys=latest_keys))
-        if new_failure is not None:
-            self._bisect(new_failure, outdated)
+        if new_failure is None:
+            return None
+        return Lead(new_failure, outdated)
 
     # --- what does it take to make the node fail? ---
 
@@ -206,13 +215,14 @@ class Controls:
             return None  # there is nothing to narrow down
 
         # These tests use run_exactly, because the plain members that ``run`` adds would fail every time.
-        failures = [failed]
+        latest_failure = failed
 
         def fails(deviations: list[Deviation]) -> bool:
+            nonlocal latest_failure
             new_failure = self._tester.run_exactly(failed.test._replace(deviations=deviations))
             if new_failure is None or new_failure.failure.group != failed.failure.group:
                 return False
-            failures.append(new_failure)
+            latest_failure = new_failure
             return True
 
         real_keys = failed.test.keys or {}
@@ -223,7 +233,7 @@ class Controls:
             return None  # no key is enough on its own
 
         culprit = first_culprit(one_key_members, fails, failed.seconds, self._target.starter.start_seconds)
-        if not self._save_if_reproducible(self._tester.make_finding(failures[-1], [culprit])):
+        if not self._save_if_reproducible(self._tester.make_finding(latest_failure, [culprit])):
             return None
         self._tester.culprits_by_group[failed.failure.group].append(culprit)
         return culprit.key

@@ -72,20 +72,81 @@ class _Alibi(NamedTuple):
     """``Deviation.rank``, which is higher for deviations that are less likely to hit a bug in general."""
 
 
+class _BisectionTests:
+    """Runs the tests of one bisection, with waits that are as short as the failures so far allow.
+
+    Most bugs depend neither on a timer nor on how long the node has been up, and allowing for those is slow. So we
+    normally ignore the uptime, and only allow for a timer if the ``original`` test had unusually long waits.
+    With ``is_thorough``, we allow for both.
+    """
+
+    def __init__(self, tester: Tester, player: Player, original: FailedTest, *, is_thorough: bool) -> None:
+        self._tester = tester
+        self._player = player
+        self._keys = original.test.keys
+        self._min_age = original.test.min_age if is_thorough else 0.0
+        self._allows_for_timer = is_thorough or original.test.wait > TIMER_WAIT
+        self._latest_failure = original
+        self._longest_lag = original.lag
+
+    def fails(self, deviations: list[Deviation]) -> bool:
+        """Test these members. Any failure counts, even a different one: that is a bug too, so we follow it."""
+        failed = self._tester.run(Test(deviations, self._last_step, self._wait(), self._min_age, keys=self._keys))
+        if failed is None:
+            return False
+        self._latest_failure = failed
+        self._longest_lag = max(self._longest_lag, failed.lag)
+        return True
+
+    def estimate_seconds(self, start_seconds: float) -> float:
+        """Return roughly how long the next test takes if it passes, not counting the node's ``start_seconds``."""
+        wait = self._wait()
+        return max(self._player.estimate_seconds(self._last_step, wait) - start_seconds, wait)
+
+    def evidence(self) -> FailedTest:
+        """Return the failure on which to base the two proofs: the latest one, which has the fewest suspects."""
+        # A failed test records the uptime that the node happened to have. Only require as much as the bisection did.
+        test = self._latest_failure.test._replace(min_age=self._min_age)
+        # The control's wait is based on the lag, so use the longest one to be safe.
+        return self._latest_failure._replace(test=test, lag=self._longest_lag)
+
+    @property
+    def _last_step(self) -> LifeStep:
+        """The step at which the latest failure came, which may be earlier than in the original test."""
+        return self._latest_failure.test.last_step
+
+    def _wait(self) -> float:
+        """Return a wait that is short, but probably long enough to reproduce the latest failure."""
+        if self._allows_for_timer:
+            minimum = TIMER_WAIT
+        elif self._last_step is LifeStep.JOIN and self._player.is_start_quick:
+            minimum = 0.0  # this is a key listener, which runs as soon as the message arrives
+        elif self._last_step <= LifeStep.LIVE:
+            minimum = self._tester.usual_wait
+        else:
+            minimum = max(self._tester.usual_wait, QUICK_WAIT)
+        wait = max(minimum, LAG_MARGIN * self._longest_lag)
+        return min(wait, waiting.SLOWEST)
+
+
 class CulpritSearch:
     """Explains failed tests. It saves their causes in ``findings``, and removes the culprits from the ``schedule``."""
 
-    def __init__(self, target: Target, player: Player, tester: Tester, schedule: Schedule, findings: Findings) -> None:
+    def __init__(
+        self, target: Target, player: Player, tester: Tester, schedule: Schedule, findings: Findings, controls: Controls
+    ) -> None:
         self._target = target
         self._player = player
         self._tester = tester
         self._schedule = schedule
         self._findings = findings
-        self.controls = Controls(target, player, tester, schedule, findings, bisect=self._bisect)
+        self._controls = controls
 
     def explain(self, failed: FailedTest, suspects: Sequence[Deviation]) -> None:
         """Look for the cause of a failure, following steps 1 to 5 above. ``suspects``: the members to start with."""
-        if self._is_obsolete(failed):
+        # Even an outdated failure is worth explaining if the user would otherwise get a finding without a cause.
+        has_cause = self._findings.in_group(failed.failure.group, with_cause=True) is not None
+        if has_cause and self._is_outdated(failed):
             return
 
         # Step 1. Each time the same bug comes back, defer_similar casts a wider net.
@@ -108,14 +169,12 @@ class CulpritSearch:
         if result is SearchResult.UNSOLVED:
             self._schedule.drop(suspects)
 
-    def _is_obsolete(self, failed: FailedTest) -> bool:
-        """Return True if we have learned enough, while this failure waited its turn, to leave it unexplained."""
-        if not self._findings.in_group(failed.failure.group, with_cause=True):
-            return False
-        last_safe_step = self.controls.last_safe_step
+    def _is_outdated(self, failed: FailedTest) -> bool:
+        """Return True if, given what we have learned since it failed, we would no longer run this test."""
+        last_safe_step = self._controls.last_safe_step
         if last_safe_step is None or failed.test.last_step > last_safe_step:
             return True  # even plain members don't get this far
-        return bool(self.controls.outdated_keys(failed))  # its members will be tested again with the newer keys
+        return bool(self._controls.outdated_keys(failed))  # its members will be tested again with the newer keys
 
     def _retry_without_deaths(self, failed: FailedTest) -> FailedTest | None:
         """Check whether a failure after the members died was really a slow reaction to an earlier step.
@@ -136,7 +195,7 @@ class CulpritSearch:
         suspects = suspects[: self._player.max_members]
         slow_test = failed.test._replace(
             deviations=suspects,
-            last_step=self.controls.last_safe_step or LifeStep.JOIN,
+            last_step=self._controls.last_safe_step or LifeStep.JOIN,
             wait=waiting.SLOWEST,
             needs_fresh_node=True,
         )
@@ -144,90 +203,48 @@ class CulpritSearch:
         if slow_failure is None:
             return SearchResult.UNSOLVED
 
-        result = self._bisect(slow_failure, suspects, is_retry=True)
+        result = self._bisect(slow_failure, suspects, is_thorough=True)
         if result is SearchResult.UNSOLVED:
             result = self._search_for_pair(slow_failure)
         return result
 
     # --- bisection ---
 
-    def _bisect(self, failed: FailedTest, members: Sequence[Deviation], *, is_retry: bool = False) -> SearchResult:
-        """Look for a single culprit among ``members``.
-
-        Most bugs depend neither on a timer nor on how long the node has been up, and allowing for those is slow. So the
-        first attempt ignores the uptime, and only allows for a timer if the failed test had unusually long waits.
-        With ``is_retry``, we allow for both.
-        """
+    def _bisect(self, failed: FailedTest, members: Sequence[Deviation], *, is_thorough: bool = False) -> SearchResult:
+        """Look for a single culprit among ``members``. See ``_BisectionTests`` for ``is_thorough``."""
         suspects = self._sorted_suspects(failed, members)
-        if not suspects:
-            return self._run_control(failed)
+        if suspects:
+            tests = _BisectionTests(self._tester, self._player, failed, is_thorough=is_thorough)
+            start_seconds = self._target.starter.start_seconds
+            test_seconds = tests.estimate_seconds(start_seconds)
+            suspect = first_culprit(suspects, tests.fails, test_seconds, start_seconds, partial(self._alibi, failed))
+            result = self._try_to_blame(tests.evidence(), [suspect])
+            if result is not SearchResult.UNSOLVED:
+                return result
 
-        min_age = failed.test.min_age if is_retry else 0.0
-        allow_for_timer = is_retry or failed.test.wait > TIMER_WAIT
-        failures = [failed]
-
-        def fails(deviations: list[Deviation]) -> bool:
-            # Any failure counts, even a different one: it is a bug too, so follow it. Each test is modeled on the
-            # latest failure, which may have come at an earlier step than the original one.
-            wait = self._bisection_wait(failures, allow_for_timer)
-            test = Test(deviations, failures[-1].test.last_step, wait, min_age, keys=failed.test.keys)
-            new_failure = self._tester.run(test)
-            if new_failure is not None:
-                failures.append(new_failure)
-            return new_failure is not None
-
-        # first_culprit weighs the cost of a test against the cost of a restart to decide where to split.
-        start_seconds = self._target.starter.start_seconds
-        first_wait = self._bisection_wait(failures, allow_for_timer)
-        seconds_with_start = self._player.estimate_seconds(failed.test.last_step, first_wait)
-        test_seconds = max(seconds_with_start - start_seconds, first_wait)
-        suspect = first_culprit(suspects, fails, test_seconds, start_seconds, partial(self._alibi, failed))
-
-        # The latest failure is the smallest one that includes the suspect. Give it the longest lag that we saw, since
-        # the control's wait is based on that, and only require an uptime if the bisection did.
-        latest = failures[-1]
-        longest_lag = max(failure.lag for failure in failures)
-        evidence = latest._replace(test=latest.test._replace(min_age=min_age), lag=longest_lag)
-        result = self._try_to_blame(evidence, [suspect])
-        if result is SearchResult.UNSOLVED:
-            # The suspect doesn't fail on its own. Before trying harder, check that a deviation is needed at all.
-            result = self._run_control(failed)
-        return result
-
-    def _bisection_wait(self, failures: Sequence[FailedTest], allow_for_timer: bool) -> float:
-        """Return a wait that is short, but probably long enough to reproduce the last of these failures."""
-        step = failures[-1].test.last_step
-        if allow_for_timer:
-            minimum = TIMER_WAIT
-        elif step is LifeStep.JOIN and self._player.is_start_quick:
-            minimum = 0.0  # this is a key listener, which runs as soon as the message arrives
-        elif step <= LifeStep.LIVE:
-            minimum = self._tester.usual_wait
-        else:
-            minimum = max(self._tester.usual_wait, QUICK_WAIT)
-
-        longest_lag = max(failure.lag for failure in failures)
-        wait = max(minimum, LAG_MARGIN * longest_lag)
-        return min(wait, waiting.SLOWEST)
+        # No suspect fails on its own. Before trying harder, check that the original failure needs a deviation at all.
+        has_control_passed = self._run_control(failed)
+        return SearchResult.UNSOLVED if has_control_passed else SearchResult.CONTROL_FAILED
 
     def _search_for_pair(self, failed: FailedTest) -> SearchResult:
         """Look for one or two culprits, reusing the failed test's timing as it is."""
-        failures = [failed]
+        latest_failure = failed
 
         def fails(deviations: list[Deviation]) -> bool:
+            nonlocal latest_failure
             new_failure = self._tester.run(failed.test._replace(deviations=deviations))
             if new_failure is not None:
-                failures.append(new_failure)
+                latest_failure = new_failure
             return new_failure is not None
 
         candidates = [member for member in failed.test.deviations if member not in PLAIN_PAIR]
         culprits = joint_culprits(candidates, fails)
         if not culprits:
             return SearchResult.UNSOLVED
-        result = self._try_to_blame(failures[-1], culprits)
+        result = self._try_to_blame(latest_failure, culprits)
         if result is SearchResult.UNSOLVED and len(culprits) == 1:
             # Every test included plain members, but the replay didn't. The bug may need a second member of any kind.
-            result = self._try_to_blame(failures[-1], [PLAIN, *culprits])
+            result = self._try_to_blame(latest_failure, [PLAIN, *culprits])
         return result
 
     def _sorted_suspects(self, failed: FailedTest, members: Sequence[Deviation]) -> list[Deviation]:
@@ -273,20 +290,26 @@ class CulpritSearch:
         if not has_failed_again:
             return SearchResult.UNSOLVED
         # The control goes second because it normally passes, which leaves a running node for the next test.
-        if self._run_control(failed) is SearchResult.CONTROL_FAILED:
+        has_control_passed = self._run_control(failed)
+        if not has_control_passed:
             return SearchResult.CONTROL_FAILED
 
         self._findings.save(finding, is_better=True)
         self._retire(culprits, failed.failure.group)
         return SearchResult.CULPRIT_FOUND
 
-    def _run_control(self, failed: FailedTest) -> SearchResult:
-        """Run the control for a failed test, and deal with its failure if it has one."""
-        control_failure = self.controls.run(failed)
+    def _run_control(self, failed: FailedTest) -> bool:
+        """Run the control for a failed test. Return True if it passes. Otherwise, deal with its failure first."""
+        control_failure = self._controls.run(failed)
         if control_failure is None:
-            return SearchResult.UNSOLVED
-        self.controls.handle_failure(control_failure)
-        return SearchResult.CONTROL_FAILED
+            return True
+
+        new_lead = self._controls.handle_failure(control_failure)
+        if new_lead is not None:
+            # This bisection runs a control of its own, which can bring us back here. But its members have the latest
+            # keys, so there is only another lead if the real keys have changed yet again.
+            self._bisect(new_lead.failed, new_lead.suspects)
+        return False
 
     def _retire(self, culprits: Sequence[Deviation], group: str) -> None:
         """Record the culprits of a failure, and keep them and their closest relatives out of the next tests."""

@@ -7,7 +7,12 @@ See __init__.py for the terms and an example. The tasks move deviations between 
        ^                                  |
        +--- a halving test clears them ---+
 
-A deviation that passes a test stays in the schedule, and moves on to the stage with the next longer wait.
+A deviation that passes a test stays in the schedule, and moves on to the stage with the next longer wait
+(stage_policy.py).
+
+A *field* is one key, one field of a JSON value, or one kind of life. While a failure is *open* (not yet explained), the
+fields that it may depend on are held back from other tests, which would only fail again. A *halving test* tries half of
+those fields, so that one half can be released. open_failures.py has an example.
 
 tests/support/model_applications.py runs all of this against model applications, on a virtual clock.
 """
@@ -17,33 +22,32 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
+from operator import attrgetter
 from typing import NamedTuple
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.trial import Trial
+from scapy_chitchat.fuzz.search.controls import Controls
 from scapy_chitchat.fuzz.search.culprits import CulpritSearch
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
-from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
+from scapy_chitchat.fuzz.search.key_schedule import Stage
 from scapy_chitchat.fuzz.search.member_player import Player
-from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, QUICK_WAIT, TIMER_WAIT, Checks, Test
+from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, Checks, Test
 from scapy_chitchat.fuzz.search.members import life_deviations
 from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of
+from scapy_chitchat.fuzz.search.stage_policy import StagePolicy, standard_wait
 from scapy_chitchat.fuzz.search.tester import Tester
 from scapy_chitchat.fuzz.strategies.deviations import PLAIN, UNLIKELY, Deviation
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.target import Target
 
-MAX_WITHOUT_RESTART = 200
-"""The most deviations for a node that we can't restart. More would test it better, but it keeps every member."""
-
 RANDOM_DEVIATIONS = 500
 """How many random deviations to add when the planned ones run out. Too few would leave each test partly empty."""
 
-CHEAP_TEST_SECONDS = 0.5
-"""If a failing test takes no longer than this, including the restart, then a whole bisection costs less than one test
-of a full life cycle, so we explain it at once. With a higher limit, explaining would delay finding."""
+MIN_LIFE_CYCLE_SECONDS = 0.5
+"""For time estimates: the shortest time that we assume for a test of a full life cycle."""
 
 TESTS_PER_HALVING = 2
 """For time estimates: clearing half of a failure's fields takes the halving test, and then their regular test."""
@@ -67,6 +71,11 @@ class _Payoff(NamedTuple):
     fields_per_second: float
 
 
+class _Candidate(NamedTuple):
+    task: Task
+    payoff: _Payoff
+
+
 class KeySearch:
     """Runs the tests of the ``keys`` strategy, and adds what they find to ``findings``."""
 
@@ -87,42 +96,37 @@ class KeySearch:
         """
         self._target = target
         self._findings = findings
-        self._is_timed = max_deviations is None
+        self._can_restart = bool(target.launcher.command)
         self.is_patient = is_patient
 
-        learner = KeyLearner(target, captured, self._schedule_new_keys)
+        # Running tests.
+        learner = KeyLearner(target, captured, on_keys=self._schedule_new_keys)
         self.real = learner.real
+        """The keys that real members have, as far as we know."""
         self.player = Player(target, start, learner)
-        self.schedule = self._make_schedule(max_deviations)
         self._tester = Tester(target, self.player, findings)
-        self._culprit_search = CulpritSearch(target, self.player, self._tester, self.schedule, findings)
-        self._controls = self._culprit_search.controls
-        self._failures = OpenFailures()
-        self._explained_fields: set[KeyField] = set()
+
+        # Choosing what to test.
+        self._stages = StagePolicy(
+            self.player, self._tester, max_deviations, is_patient=is_patient, can_restart=self._can_restart
+        )
+        self.schedule = self._stages.schedule
+        self.schedule.add([PLAIN])
         self._draw = Draw(findings.plan.seed, Context())
 
-        self.schedule.add([PLAIN])
+        # Explaining failures.
+        self._controls = Controls(target, self.player, self._tester, self.schedule, findings)
+        self._culprit_search = CulpritSearch(target, self.player, self._tester, self.schedule, findings, self._controls)
+        self._failures = OpenFailures()
+        self._explained_fields: set[KeyField] = set()
+        """The fields that a failure has been narrowed down to. Testing them again is unlikely to find a new bug."""
+
+        # This has to come last, because it calls _schedule_new_keys with the first keys.
         learner.begin(is_start_quick=self.player.is_start_quick)
-
-    def _make_schedule(self, max_deviations: int | None) -> Schedule:
-        stages = []
-        if self.player.is_start_quick:  # this stage fills the node with members, so it costs an extra restart
-            stages.append(Stage.JOINING)
-        stages.append(Stage.QUICK)
-        if self._is_timed:
-            stages.append(Stage.TIMER)
-        if self.is_patient:
-            stages.append(Stage.SLOW)
-
-        limit = math.inf if max_deviations is None else max_deviations
-        if self._target.launcher.command:
-            return Schedule(stages, limit)
-        # A node that we can't restart keeps every member, so each deviation only gets its most thorough test.
-        return Schedule(stages[-1:], min(limit, MAX_WITHOUT_RESTART))
 
     def _schedule_new_keys(self, deviations: list[Deviation], are_late: bool) -> None:
         """Add the deviations for newly learned keys. If the node set them late, repeat the tests that missed them."""
-        if self._target.launcher.command:
+        if self._can_restart:
             has_withdrawn = False
             if deviations:
                 has_withdrawn = self._controls.withdraw_verdicts()
@@ -143,33 +147,39 @@ class KeySearch:
         if planned and planned.stage is Stage.JOINING:
             return partial(self._run_test, planned)  # it has no waits, so nothing is quicker
 
-        payoffs: dict[Task, _Payoff] = {}
-        for failure in self._failures.open:
-            if len(failure.fields) > 1:
-                seconds = TESTS_PER_HALVING * self._seconds_per_test(failure)
-                payoffs[partial(self._halve, failure)] = self._payoff(failure.fields, seconds)
-
+        candidates = [self._halving_candidate(failure) for failure in self._failures.open if len(failure.fields) > 1]
         if planned and planned.stage is Stage.QUICK:
-            test = planned.test
-            likely_fields = {field_of(deviation) for deviation in test.deviations if deviation.rank < UNLIKELY}
-            new_fields = likely_fields - self._explained_fields
-            if new_fields:
-                full_seconds = max(self.player.estimate_seconds(test.last_step, test.wait), CHEAP_TEST_SECONDS)
-                # On average, a test that finds something ends halfway through.
-                payoffs[partial(self._run_test, planned)] = self._payoff(new_fields, full_seconds / 2)
-
-        if not payoffs:
+            first_test = self._first_test_candidate(planned)
+            if first_test is not None:
+                candidates.append(first_test)
+        if not candidates:
             return None
-        return max(payoffs, key=lambda task: payoffs[task])
+        return max(candidates, key=attrgetter("payoff")).task
+
+    def _halving_candidate(self, failure: OpenFailure) -> _Candidate:
+        seconds = TESTS_PER_HALVING * self._seconds_per_test(failure)
+        return _Candidate(partial(self._halve, failure), self._payoff(failure.fields, seconds))
+
+    def _first_test_candidate(self, planned: _PlannedTest) -> _Candidate | None:
+        """Rate a test in the QUICK stage. Return None if it has no likely deviations in any unexplained field."""
+        test = planned.test
+        likely_fields = {field_of(deviation) for deviation in test.deviations if deviation.rank < UNLIKELY}
+        new_fields = likely_fields - self._explained_fields
+        if not new_fields:
+            return None
+        full_seconds = max(self.player.estimate_seconds(test.last_step, test.wait), MIN_LIFE_CYCLE_SECONDS)
+        expected_seconds = full_seconds / 2  # on average, a test that finds something ends halfway through
+        return _Candidate(partial(self._run_test, planned), self._payoff(new_fields, expected_seconds))
 
     def _payoff(self, fields: Collection[KeyField], seconds: float) -> _Payoff:
         tested_fields = {field_of(deviation) for deviation in self.player.tested}
-        has_untested_key = any(field.key and field not in tested_fields for field in fields)
+        key_fields = [field for field in fields if field.key]  # as opposed to kinds of life
+        has_untested_key = not tested_fields.issuperset(key_fields)
         return _Payoff(has_untested_key, len(fields) / seconds)
 
     def confirm_task(self) -> Task | None:
         """Return the quickest first replay of a finding. Findings that the user listed as known come last."""
-        if not self._target.launcher.command:
+        if not self._can_restart:
             return None
         untried = [finding for finding in self._findings.progress.findings if finding.deviations and not finding.tries]
         if not untried:
@@ -223,17 +233,8 @@ class KeySearch:
         stage, deviations = chosen
         if stage is Stage.JOINING:
             last_step = LifeStep.JOIN
-        wait = self._first_wait if stage is Stage.QUICK else _wait_of(stage)
+        wait = self._stages.wait_for(stage)
         return _PlannedTest(stage, Test(deviations, last_step, wait, needs_fresh_node=stage is Stage.SLOW))
-
-    @property
-    def _first_wait(self) -> float:
-        """The wait for a deviation's first full life cycle, which is the QUICK stage."""
-        if not self._is_timed or not self.real.values:
-            return QUICK_WAIT
-        if not self._tester.lags:
-            return _wait_of(Stage.TIMER)  # assume a timer until a failure shows that the application is quicker
-        return max(QUICK_WAIT, self._tester.usual_wait)
 
     # --- doing the work ---
 
@@ -242,21 +243,13 @@ class KeySearch:
         self.schedule.sent.update(dict.fromkeys(test.deviations))
         failed = self._tester.run(test)
         if failed is None:
-            self._record_pass(stage, test)
-        elif self._target.launcher.command:
+            self._stages.record_pass(stage, test)
+        elif self._can_restart:
             self._failures.add(failed)
         else:
             # We can't bisect without restarting the node. Skip these members, and wait for the node to come back.
             self.schedule.drop(test.deviations)
             self._target.start()
-
-    def _record_pass(self, stage: Stage, test: Test) -> None:
-        if stage is Stage.SLOW and not self._is_timed:
-            self.schedule.drop(self.schedule.sent)  # a run with a case limit only gets one slow test
-        elif stage is Stage.QUICK and test.wait >= _wait_of(Stage.TIMER):
-            self.schedule.advance(test.deviations, passed=Stage.TIMER)  # it waited long enough to count for both
-        else:
-            self.schedule.advance(test.deviations, passed=stage)
 
     def _halve(self, failure: OpenFailure) -> None:
         """Test half of the fields that a failure is holding back. Whatever the result, one half can be released."""
@@ -264,7 +257,7 @@ class KeySearch:
         original = failure.failed.test
         wait = min(LAG_MARGIN * failure.failed.lag, original.wait)
         if original.last_step > LifeStep.JOIN:
-            wait = max(self._first_wait, wait)
+            wait = max(self._stages.wait_for(Stage.QUICK), wait)
 
         failed = self._tester.run(Test(first_half.suspects, original.last_step, wait))
         if failed is None:
@@ -309,7 +302,7 @@ class KeySearch:
 
     @property
     def unvaried(self) -> list[str]:
-        """The real keys, and the parts of their values, for which it hasn't had time to read any."""
+        """The real keys, and the parts of their values, for which the application hasn't read any deviation yet."""
         varied = set()
         for deviation in self._tested_deviations():
             varied.add(deviation.key)
@@ -329,19 +322,9 @@ class KeySearch:
         seconds = 0.0
         for stage in (Stage.QUICK, Stage.TIMER, Stage.SLOW):
             test_count = math.ceil(self.schedule.waiting_for(stage) / player.max_members)
-            seconds += test_count * player.estimate_seconds(last_step, _wait_of(stage))
+            seconds += test_count * player.estimate_seconds(last_step, standard_wait(stage))
         for failure in self._failures.open:
             control_seconds = player.estimate_seconds(failure.failed.test.last_step, waiting.SLOWEST)
             bisection_tests = len(failure.suspects).bit_length()
             seconds += control_seconds + (TESTS_PER_PROOF + bisection_tests) * self._seconds_per_test(failure)
         return seconds
-
-
-def _wait_of(stage: Stage) -> float:
-    waits = {
-        Stage.JOINING: 0.0,
-        Stage.QUICK: QUICK_WAIT,
-        Stage.TIMER: min(TIMER_WAIT, waiting.SLOWEST),
-        Stage.SLOW: waiting.SLOWEST,
-    }
-    return waits[stage]

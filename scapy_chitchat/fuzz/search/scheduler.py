@@ -26,7 +26,7 @@ import math
 from contextlib import suppress
 
 from scapy_chitchat.fuzz.search.finding_store import Findings
-from scapy_chitchat.fuzz.search.key_search import CHEAP_TEST_SECONDS, KeySearch, Task
+from scapy_chitchat.fuzz.search.key_search import KeySearch, Task
 from scapy_chitchat.fuzz.search.member_tests import NewKeysError
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError
@@ -49,9 +49,16 @@ OTHER_STRATEGIES_SECONDS = 3.0
 FIND_FIRST_SECONDS = 60.0
 """How long finding has priority in each period. A longer time finds more bugs in a short run, but explains fewer."""
 
+CHEAP_TEST_SECONDS = 0.5
+"""If a failing test takes no longer than this, including the restart, then a whole bisection costs less than one test
+of a full life cycle, so we explain it at once. With a higher limit, explaining would delay finding."""
+
 QUICK_TEST_SECONDS = 3.0
 """If a failing test takes no longer than this, including the restart, we explain it rather than just confirm it. With a
 higher limit, one slow explanation could leave the other findings unconfirmed."""
+
+MIN_TASK_SECONDS = 0.5
+"""Even a task that starts at the last moment may run this long, so that it gets to send a test."""
 
 
 class Scheduler:
@@ -118,8 +125,7 @@ class Scheduler:
         if not self._findings.plan.seconds:
             return math.inf  # the run has no time limit to meet, so let the task finish
         progress = self._findings.progress
-        earliest = progress.seconds + CHEAP_TEST_SECONDS  # even a last-moment task gets long enough to send a test
-        return progress.started + max(share_end, earliest)
+        return progress.started + max(share_end, progress.seconds + MIN_TASK_SECONDS)
 
     def _next_task(self, *, keep_going: bool) -> Task | None:
         """Return the most urgent task. The order of the checks below is the scheduling policy."""

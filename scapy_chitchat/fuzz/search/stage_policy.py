@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Decides which stages a campaign's deviations go through, and how long the tests in each stage wait.
+
+    Stage      Used if                      Wait after each step
+    ---------  ---------------------------  ----------------------------------------------------------
+    JOINING    the node starts quickly      none
+    QUICK      always                       QUICK_WAIT, or up to TIMER_WAIT in a run with a time limit
+    TIMER      the run has a time limit     TIMER_WAIT
+    SLOW       the campaign is patient      SLOWEST
+
+If we can't restart the node, we only use the last of the stages that apply. Such a node keeps every member that it has
+ever seen, so each deviation gets just one test, the most thorough one.
+"""
+
+from __future__ import annotations
+
+import math
+
+import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
+from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
+from scapy_chitchat.fuzz.search.member_player import Player
+from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT, TIMER_WAIT, Test
+from scapy_chitchat.fuzz.search.tester import Tester
+
+MAX_WITHOUT_RESTART = 200
+"""The most deviations for a node that we can't restart. More would test it better, but it keeps every member."""
+
+
+class StagePolicy:
+    """Creates the ``schedule`` according to the table above, and advances the deviations that pass a test.
+
+    ``max_deviations`` is None if the run has a time limit instead.
+    """
+
+    def __init__(
+        self, player: Player, tester: Tester, max_deviations: int | None, *, is_patient: bool, can_restart: bool
+    ) -> None:
+        self._player = player
+        self._tester = tester
+        self._has_time_limit = max_deviations is None
+
+        stages = []
+        if player.is_start_quick:  # this stage fills the node with members, so it costs an extra restart
+            stages.append(Stage.JOINING)
+        stages.append(Stage.QUICK)
+        if self._has_time_limit:
+            stages.append(Stage.TIMER)
+        if is_patient:
+            stages.append(Stage.SLOW)
+
+        limit = math.inf if max_deviations is None else max_deviations
+        if not can_restart:
+            stages = stages[-1:]
+            limit = min(limit, MAX_WITHOUT_RESTART)
+        self.schedule = Schedule(stages, limit)
+
+    def wait_for(self, stage: Stage) -> float:
+        """Return the wait for the next test in a stage. Only QUICK adapts to the application."""
+        is_adaptive = stage is Stage.QUICK and self._has_time_limit and bool(self._player.real.values)
+        if not is_adaptive:
+            return standard_wait(stage)
+        if not self._tester.lags:
+            return standard_wait(Stage.TIMER)  # assume a timer until a failure shows that the application is quicker
+        return max(QUICK_WAIT, self._tester.usual_wait)
+
+    def record_pass(self, stage: Stage, test: Test) -> None:
+        """Move the deviations of a test that has passed on to their next stage."""
+        if stage is Stage.SLOW and not self._has_time_limit:
+            self.schedule.drop(self.schedule.sent)  # a run with a case limit only gets one slow test
+        elif stage is Stage.QUICK and test.wait >= standard_wait(Stage.TIMER):
+            self.schedule.advance(test.deviations, passed=Stage.TIMER)  # it waited long enough to count for both
+        else:
+            self.schedule.advance(test.deviations, passed=stage)
+
+
+def standard_wait(stage: Stage) -> float:
+    """Return a stage's wait without adapting it to the application."""
+    waits = {
+        Stage.JOINING: 0.0,
+        Stage.QUICK: QUICK_WAIT,
+        Stage.TIMER: min(TIMER_WAIT, waiting.SLOWEST),
+        Stage.SLOW: waiting.SLOWEST,
+    }
+    return waits[stage]
