@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import pairwise
 from statistics import median_low
+from typing import NamedTuple
 
 import scapy_chitchat.diagnosis.link_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
@@ -30,8 +31,12 @@ _MIN_RATE = 0.1
 """The fraction of requests that have to fail."""
 _MIN_LENGTH = 8 * SECOND
 """How long the failures have to go on, so that a single hiccup isn't reported."""
+_MIN_SLOW_LENGTH = 4 * SECOND
+"""The same for a link on which nearly every answer is slow."""
 _FEW_REQUESTS = 4
 """How many failures are enough if they follow a clear pattern, such as nearly all large requests and no small ones."""
+_MIN_IGNORED_ON_ONE_LINK = MANY_REQUESTS // 2
+"""How many unanswered V1 Syns are enough if they are all on the same link."""
 _NEARLY_ALL = 0.9
 """The fraction of requests that makes such a pattern."""
 _CAPTURE_LOSS_FACTOR = 2.5
@@ -40,18 +45,48 @@ _MAX_PROMPT_ANSWER = SECOND // 2
 """A request that takes longer than this was held up, however far away the node is."""
 _SLOW_RATIO = 10
 """How many times slower than the median link a link has to be."""
+_LATE_RATIO = 4
+"""An answer is late after ``LATE_AFTER`` plus this many times the usual response time."""
+_BURST_CONTRAST = 2
+"""How many times more often a hub's answers have to be late than those on the other links."""
+
+# These two decide between explanations for a loss.
+_MAX_SMALL_RATE = 0.5
+"""If this fraction of the small requests fails too, size isn't the cause, however many large ones have failed."""
+_MIN_RETURN_TRAFFIC = 0.25
+"""The way back is open if a message came the other way between at least this fraction of consecutive losses."""
 
 _Found = Iterator[tuple[Series, Episode]]
+"""What a rule yields: each episode, with the series of failures that it explains."""
+
+
+class _LinkFate(NamedTuple):
+    """What we can tell about the losses on one link."""
+
+    fate: wording.Fate
+    are_answers_lost: bool = False
+    """Whether it is the answers that get lost, rather than the requests."""
 
 
 def failing_links(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield the episodes from all the rules. A link that one rule has explained is hidden from the later ones."""
-    links = list(facts.reach.links)
+    """Yield the episodes from all the rules. Later rules, except for ``_slow``, skip links that are explained."""
+    unexplained = list(facts.reach.links)
     for rule in (_too_large, _ignored, _lost, _slow, _late_in_bursts):
-        for series, episode in list(rule(links, facts)):
-            blamed = series.hubs if series.is_hub_to_blame else ()
-            links = [link for link in links if link not in series.failed and link.ends.isdisjoint(blamed)]
+        found = list(rule(unexplained, facts))
+        for series, episode in found:
+            unexplained = [link for link in unexplained if not _explains(series, link)]
             yield episode
+
+
+def _explains(series: Series, link: Link) -> bool:
+    """Return whether a link is part of a series, or has an end at a hub that is to blame for it."""
+    if link in series.failed:
+        return True
+    return series.is_hub_to_blame and not link.ends.isdisjoint(series.hubs)
+
+
+def _is_majority(count: int, total: int) -> bool:
+    return 2 * count > total
 
 
 # --- lost requests ---
@@ -68,11 +103,11 @@ def _too_large(links: Sequence[Link], facts: ClusterFacts) -> _Found:
         large_rate = series.failure_rate(_is_held_up, among=lambda outcome: outcome.is_large)
         small_rate = series.failure_rate(_is_held_up, among=lambda outcome: not outcome.is_large)
         # With only a few failures to go on, the contrast has to be sharper.
-        max_small_rate = 0.5 if len(failed) >= MANY_REQUESTS else _MIN_RATE
+        max_small_rate = _MAX_SMALL_RATE if len(failed) >= MANY_REQUESTS else _MIN_RATE
         if large_rate < _NEARLY_ALL or small_rate >= max_small_rate:
             continue
-        unanswered = sum(outcome.response_time is None for outcome in failed)
-        is_only_late = 2 * unanswered < len(failed)
+        answered = sum(outcome.response_time is not None for outcome in failed)
+        is_only_late = _is_majority(answered, len(failed))
         route = _route(series.hubs, series.directions)
         yield series, series.episode("lossy", partial(wording.too_large, is_only_late, route, series.counts()))
 
@@ -91,7 +126,7 @@ def _ignored(links: Sequence[Link], _: ClusterFacts) -> _Found:
                 failed[link] = lost
 
     times = [outcome.time for lost in failed.values() for outcome in lost]
-    is_clear_on_one_link = any(2 * len(lost) >= MANY_REQUESTS for lost in failed.values())
+    is_clear_on_one_link = any(len(lost) >= _MIN_IGNORED_ON_ONE_LINK for lost in failed.values())
     if len(times) >= MANY_REQUESTS or is_clear_on_one_link:
         receivers = sorted({link.destination for link in failed})
         series = Series(receivers, is_hub_to_blame=False, failed=failed, since=min(times), last=max(times))
@@ -157,28 +192,29 @@ def _common_fate(series: Series, reach: Reach) -> tuple[wording.Fate, list[LinkD
     return fates.pop(), directions
 
 
-def _fate(link: Link, losses: Sequence[Outcome], loss_rate: float, reach: Reach) -> tuple[wording.Fate, bool]:
-    """Return what we can tell about a link's losses, and whether it is the answers that are lost, not the requests."""
+def _fate(link: Link, losses: Sequence[Outcome], loss_rate: float, reach: Reach) -> _LinkFate:
+    """Work out what happens to the requests on a link that get no answer."""
     # ``returned`` counts the messages in the opposite direction, so it increases if any arrive between two losses.
     gaps_with_traffic = sum(earlier.returned < later.returned for earlier, later in pairwise(losses))
-    is_way_back_open = 4 * gaps_with_traffic >= len(losses)
+    is_way_back_open = gaps_with_traffic >= _MIN_RETURN_TRAFFIC * len(losses)
 
+    # Either the source isn't receiving its peers' keys, or the destination's keys aren't reaching its peers.
     are_keys_missing = link.source in reach.starved or link.destination in reach.lags
     if is_way_back_open and are_keys_missing:
         # If the requests were small, the large messages must be their answers.
-        are_mostly_small = 2 * sum(loss.is_large for loss in losses) <= len(losses)
-        return "large-lost", are_mostly_small
+        are_mostly_large = _is_majority(sum(loss.is_large for loss in losses), len(losses))
+        return _LinkFate("large-lost", are_answers_lost=not are_mostly_large)
 
-    are_mostly_unread = 2 * sum(loss.is_unread for loss in losses) > len(losses)
+    are_mostly_unread = _is_majority(sum(loss.is_unread for loss in losses), len(losses))
     if are_mostly_unread:
         # The receiver never read the requests. We only know that they arrived if we captured them on its host.
         if _was_captured_at(link.destination, reach):
-            return "unread", False
-        return "lost", False
+            return _LinkFate("unread")
+        return _LinkFate("lost")
 
     if loss_rate >= _NEARLY_ALL and not is_way_back_open:
-        return "lost", True  # The receiver is alive, and yet not even its own Syns arrive.
-    return "unanswered", False
+        return _LinkFate("lost", are_answers_lost=True)  # The receiver is alive, and yet not even its own Syns arrive.
+    return _LinkFate("unanswered")
 
 
 def _was_captured_at(node_id: str, reach: Reach) -> bool:
@@ -199,7 +235,7 @@ def _slow(_: Sequence[Link], facts: ClusterFacts) -> _Found:
     def is_slow(outcome: Outcome) -> bool:
         return outcome.took(limit)
 
-    for series in ongoing_series(links, is_slow, facts.now, min_failures=_FEW_REQUESTS, min_length=_MIN_LENGTH // 2):
+    for series in ongoing_series(links, is_slow, facts.now, min_failures=_FEW_REQUESTS, min_length=_MIN_SLOW_LENGTH):
         if series.failure_rate(is_slow, among=_is_timed) < _NEARLY_ALL:
             continue
         median = median_low(outcome.response_time or 0 for outcome in series.failed_requests)
@@ -210,17 +246,17 @@ def _slow(_: Sequence[Link], facts: ClusterFacts) -> _Found:
 
 def _late_in_bursts(links: Sequence[Link], facts: ClusterFacts) -> _Found:
     """Find the links on which many answers are late, but not all."""
-    limit = LATE_AFTER + 4 * _usual_response_time(facts.reach.links)
+    limit = LATE_AFTER + _LATE_RATIO * _usual_response_time(facts.reach.links)
 
     def is_late(outcome: Outcome) -> bool:
-        return outcome.took(limit + 1)
+        return outcome.is_timed and (outcome.response_time or 0) > limit
 
     for series in ongoing_series(links, is_late, facts.now, min_failures=MANY_REQUESTS, min_length=_MIN_LENGTH):
         rate = series.failure_rate(is_late, among=_is_timed)
         # If the other links are late too, the capturing host may simply be busy.
         other_links = [link for link in links if link.ends.isdisjoint(series.hubs)]
         rate_elsewhere = series.failure_rate(is_late, among=_is_timed, links=other_links)
-        if rate < max(_MIN_RATE, 2 * rate_elsewhere):
+        if rate < max(_MIN_RATE, _BURST_CONTRAST * rate_elsewhere):
             continue
         blamed = set() if series.is_hub_to_blame else _without_other_peers(series.nodes, links)
         yield series, series.episode("slow", partial(wording.late_in_bursts, rate, series.counts()), blamed)

@@ -17,6 +17,8 @@ from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
 
 Wording = Callable[[OutageHistory, Sequence[Outage], Episode], Words]
 """A function from outage_wording.py."""
+UnheardWording = Callable[[str, Sequence[Outage], Episode], Words]
+"""``wording.not_heard`` or a variant of it. The first argument is the command to suggest."""
 
 
 class OutagePool:
@@ -37,6 +39,11 @@ class OutagePool:
 
     def claim(self, kind: ProblemKind, severity: Severity, outages: list[Outage], words: Wording) -> Episode:
         """Take outages out of the pool, and return an episode that runs from the first of them to the last."""
+        return self._claim(kind, severity, outages, partial(words, self._history, outages))
+
+    def _claim(
+        self, kind: ProblemKind, severity: Severity, outages: list[Outage], words: Callable[[Episode], Words]
+    ) -> Episode:
         for outage in outages:
             self.discard(outage)
         began = self._facts.reach.began
@@ -54,7 +61,7 @@ class OutagePool:
             from_start=outages[0].from_start,
             loses_metastore=loses_metastore,
             is_dropped=is_dropped,
-            words=partial(words, self._history, outages),
+            words=words,
         )
 
     def claim_series(self, kind: ProblemKind, severity: Severity, outages: list[Outage], words: Wording) -> Episode:
@@ -82,6 +89,13 @@ class OutagePool:
             return episode
         unheard = sorted({outage.member.node_id for outage in uncaptured})
         return replace(episode, nodes=capturing, others=unheard, words=partial(wording.not_heard, command, uncaptured))
+
+    def claim_unheard(
+        self, severity: Severity, outages: list[Outage], capturing: list[str], words: UnheardWording
+    ) -> Episode:
+        """Claim the outages of nodes that the ``capturing`` nodes don't hear, in an episode about the latter."""
+        episode = self._claim("unreachable", severity, outages, partial(words, "state --wide", outages))
+        return replace(episode, nodes=capturing, others=episode.nodes)
 
     def _includes_last_metastore(self, outages: Sequence[Outage]) -> bool:
         roles = self._history.roles

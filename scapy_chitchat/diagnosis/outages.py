@@ -1,19 +1,25 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decide which outages matter. history.py lists them, and the rules here turn them into episodes.
 
-Nodes disappear in every rollout, and gossip doesn't show what the operator intended. So the rules go by the damage:
-how long a node was away, how often that happened, and whether its role (roles.py) was left without a node.
+Nodes disappear in every rollout, and gossip doesn't show what the operator intended. So the rules go by the damage
+(outage_damage.py): how long a node was away, how often that happened, and whether its role was left without a node.
 
-The rules run in the order of ``OutageRules._apply_rules``. Each one *claims* the outages that it recognizes from a pool
+The rules run in the order of ``OutageRules._apply_rules``. A rule *claims* the outages that it recognizes from a pool
 (outage_pool.py), and the later rules only see what is left. For example, here is what becomes of indexer-1 if it exits
 without announcing a shutdown:
 
-    it is back after 5 s                _routine_exits      note
-    it is back after 45 s               _slow_restarts      warning
-    it has restarted three times        _repeated_exits     warning
-    it keeps on restarting              _repeated_exits     problem
-    it is gone, and indexer-0 is left   _gone               warning, since this may be a scale-down
-    it is gone, but indexer-2 isn't     _gone               problem, since it leaves a *hole* in the StatefulSet
+    it is back after 5 s                _routine_exits          note
+    it is back after 45 s               _slow_restarts          warning
+    it has restarted three times        _repeated_restarts      warning
+    it keeps on restarting              _repeated_restarts      problem
+    it is gone, but indexer-2 isn't     _lost_nodes             problem, since it leaves a hole in the StatefulSet
+    it is gone, and indexer-0 is left   _possible_scale_downs   warning
+
+A Deployment's pods come back under new names, so for those we can only compare numbers (turnover.py):
+
+    two searchers exit, and two new ones start              _routine_exits         note
+    two of three exit, and only one new one starts          _partly_replaced       warning
+    two exited before the capture, and two are younger      _gone_before_capture   warning, since it may be a rollout
 
 These severities are proposals. ``Diagnosis._judge`` has the steps that can still change them.
 """
@@ -21,10 +27,10 @@ These severities are proposals. ``Diagnosis._judge`` has the steps that can stil
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import partial
 from operator import attrgetter
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -32,29 +38,19 @@ import scapy_chitchat.diagnosis.outage_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.member_history import Lifetime
-from scapy_chitchat.diagnosis.episode import MAX_REPEAT_GAP, MIN_REPEATS, Episode, Period, is_likely_to_recur
+from scapy_chitchat.diagnosis.episode import Episode, Period
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, possibly_cut_off, shut_down_cleanly
+from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, possibly_cut_off
+from scapy_chitchat.diagnosis.outage_damage import Damage, is_long
 from scapy_chitchat.diagnosis.outage_pool import OutagePool, Wording
 from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
+from scapy_chitchat.diagnosis.repeated_exits import RepeatedExits
 from scapy_chitchat.diagnosis.roles import UNKNOWN, Role
 
-_LONG_OUTAGE = 30 * SECOND
-"""The downtime at which a restart, a replacement or a shutdown is no longer routine. Lower it, and ordinary rollouts
-get warnings; raise it, and real downtime is only a note."""
 _MAX_DRAIN = 300 * SECOND
 """How long Quickwit tries to drain an indexer before it gives up."""
 
 _Key = TypeVar("_Key", bound=Hashable)
-
-
-class _Repetition(NamedTuple):
-    """The repeated exits of one node or role."""
-
-    outages: list[Outage]
-    is_ongoing: bool
-    is_urgent: bool
-    """Whether this is a problem rather than a warning."""
 
 
 class OutageRules:
@@ -68,30 +64,31 @@ class OutageRules:
         self._starts = starts
         self._period = period
         self._roles = self.history.roles
+        self._damage = Damage(self._roles, facts.now)
         self._pool = OutagePool(self.history, facts)
         self.moves: set[frozenset[str]] = set()
         """The pairs of cluster_ids between which nodes have moved."""
         self.episodes = list(self._apply_rules())
 
     def _apply_rules(self) -> Iterator[Episode]:
-        # Nodes that may not have exited at all, or have turned up elsewhere.
         yield from self._moved()
         yield from self._came_back()
         yield from self._capturing_node_cut_off()
-        # Nodes that restarted or were replaced.
-        yield from self._repeated_exits("restarted", "restarted", self._name_of, wording.restarted_often)
-        yield from self._repeated_exits("replaced", "removed", self._role_of, wording.replaced_often)
+
+        yield from self._repeated_restarts()
+        yield from self._repeated_replacements()
         yield from self._slow_restarts()
         yield from self._slow_replacements()
         yield from self._routine_exits()
-        # Nodes that are leaving, or haven't come back.
+
         yield from self._announced_shutdowns()
         yield from self._long_drains()
         yield from self._gone_before_capture()
         yield from self._partly_replaced()
-        yield from self._gone()
+        yield from self._lost_nodes()
+        yield from self._possible_scale_downs()
 
-    # --- the rules ---
+    # --- nodes that may not have exited at all, or have turned up elsewhere ---
 
     def _moved(self) -> Iterator[Episode]:
         """Warn about nodes that started in another cluster while they were missing from this one."""
@@ -116,85 +113,77 @@ class OutageRules:
 
     def _capturing_node_cut_off(self) -> Iterator[Episode]:
         """Report a capturing node that never hears from anyone. We can't say what became of the others in that case."""
-        heard = {member.node_id for member in self._reach.past.members if member.lived}
+        live_nodes = {member.node_id for member in self._reach.past.members if member.lived}
         gone = self._pool.unclaimed("gone")
         unheard = [outage for outage in gone if not outage.member.lived and not outage.member.announced]
-        if len(heard) != 1 or not unheard:
+        if len(live_nodes) != 1 or not unheard:
             return
         first = unheard[0]
         capturing = possibly_cut_off(self._reach, _members(unheard), first.since, self._now)
         if not capturing:
             return
 
-        # If the node has only just started, turnover.py has mistaken it for the successor of a peer.
-        for outage in self._pool.unclaimed("replaced"):
-            if outage.successor and outage.successor.lived:
-                self._pool.discard(outage)
-                unheard.append(first._replace(member=outage.member))
+        for mistaken in self._replaced_by_live_node():
+            self._pool.discard(mistaken)
+            unheard.append(first._replace(member=mistaken.member))  # It has been unheard for as long as the others.
 
         # In a cluster of one, the node also hears nobody if it has simply replaced its predecessor.
-        may_be_successor = len(unheard) == 1 and self.history.turnover.younger_nodes([first.member]).successors > 0
-        severity: Severity = "warning" if may_be_successor or self._may_be_scale_down(unheard) else "problem"
-        describe = wording.not_heard_or_replaced if may_be_successor else wording.not_heard
-        episode = self._pool.claim("unreachable", severity, unheard, partial(wording.gone, "state --wide"))
-        yield replace(episode, nodes=capturing, others=episode.nodes, words=partial(describe, "state --wide", unheard))
+        if len(unheard) == 1 and self.history.turnover.rollout_before_capture([first.member]).successor_count > 0:
+            yield self._pool.claim_unheard("warning", unheard, capturing, wording.not_heard_or_replaced)
+        else:
+            severity: Severity = "warning" if self._damage.may_be_scale_down(unheard) else "problem"
+            yield self._pool.claim_unheard(severity, unheard, capturing, wording.not_heard)
 
-    def _repeated_exits(
-        self, outcome: OutageEnd, kind: ProblemKind, subject_of: Callable[[Outage], Hashable], words: Wording
-    ) -> Iterator[Episode]:
-        """Report all the nodes that keep restarting, or all the roles whose nodes keep being replaced, as one episode.
+    def _replaced_by_live_node(self) -> list[Outage]:
+        """Return the outages whose successor the capture shows alive.
 
-        ``subject_of`` returns the node or the role that an outage counts against.
+        If the only such node is cut off, turnover.py has mistaken it for the successor of a peer that it can't hear.
         """
-        gone = _grouped(self._pool.unclaimed("gone"), subject_of)
-        repetitions = []
-        for subject, exits in _grouped(self._pool.unclaimed(outcome), subject_of).items():
-            repetition = self._repetition(exits, gone[subject])
-            if repetition:
-                repetitions.append(repetition)
-        if not repetitions:
-            return
+        return [outage for outage in self._pool.unclaimed("replaced") if outage.successor and outage.successor.lived]
 
-        outages = [outage for repetition in repetitions for outage in repetition.outages]
-        is_urgent = any(repetition.is_urgent for repetition in repetitions)
-        episode = self._pool.claim_series(kind, "problem" if is_urgent else "warning", outages, words)
-        if any(repetition.is_ongoing for repetition in repetitions):
-            episode = replace(episode, until=None)
-        yield episode
+    # --- nodes that restarted or were replaced ---
 
-    def _repetition(self, exits: list[Outage], gone: list[Outage]) -> _Repetition | None:
-        """Judge the exits of one node or role. Return None if they aren't worth reporting as a repeated fault.
+    def _repeated_restarts(self) -> Iterator[Episode]:
+        """Report all the nodes that keep restarting as one episode."""
+        faults = self._repeated_faults(outcome="restarted", group_by=self._name_of)
+        if faults:
+            yield self._claim_faults(faults, kind="restarted", words=wording.restarted_often)
 
-        ``exits`` are the outages from which it recovered, and ``gone`` are those from which it hasn't so far.
-        """
-        waves = _waves(exits)
-        unclean_waves = sum(_has_unclean_exit(wave) for wave in waves)
-        is_frequent = unclean_waves >= MIN_REPEATS
-        adds_up = len(waves) > 1 and self._total_downtime(waves) >= _LONG_OUTAGE
-        if not is_frequent and not adds_up:
-            return None
+    def _repeated_replacements(self) -> Iterator[Episode]:
+        """Report all the roles whose nodes keep being replaced as one episode."""
+        faults = self._repeated_faults(outcome="replaced", group_by=self._role_of)
+        if faults:
+            yield self._claim_faults(faults, kind="removed", words=wording.replaced_often)
 
-        # In a crash loop, a young node that is gone is probably just waiting for its next restart.
-        is_crash_loop = unclean_waves > MIN_REPEATS
-        down_again = []
-        if is_crash_loop:
-            down_again = [outage for outage in gone if self._now - outage.member.started <= MAX_REPEAT_GAP]
-        spans = [(wave[0].since, wave[-1].end) for wave in waves]
-        is_ongoing = bool(down_again) or is_likely_to_recur(spans, self._now)
+    def _repeated_faults(self, outcome: OutageEnd, group_by: Callable[[Outage], Hashable]) -> list[RepeatedExits]:
+        """Group the outages with this outcome by node or by role, and return the groups that are worth reporting."""
+        gone = _grouped(self._pool.unclaimed("gone"), group_by)
+        faults = []
+        for subject, recovered in _grouped(self._pool.unclaimed(outcome), group_by).items():
+            exits = RepeatedExits(recovered, gone[subject], self._damage, self._now)
+            if exits.is_fault and self._affects_period(exits):
+                faults.append(exits)
+        return faults
 
+    def _affects_period(self, exits: RepeatedExits) -> bool:
+        """Return whether any of the exits is in the period, or they came before it and haven't stopped."""
+        if self._in_period(exits.recovered):
+            return True
         _, period_end = self._period
-        continues_into_period = is_ongoing and exits[-1].since <= period_end
-        if not self._in_period(exits) and not continues_into_period:
-            return None
+        return exits.is_ongoing and exits.recovered[-1].since <= period_end
 
-        keeps_restarting = is_crash_loop and is_ongoing and exits[0].outcome == "restarted"
-        is_needed_now = bool(down_again) and not self._may_be_scale_down(down_again)
-        return _Repetition(exits + down_again, is_ongoing, is_urgent=keeps_restarting or is_needed_now)
+    def _claim_faults(self, faults: list[RepeatedExits], kind: ProblemKind, words: Wording) -> Episode:
+        outages = [outage for fault in faults for outage in fault.recovered + fault.down_again]
+        severity: Severity = "problem" if any(fault.is_urgent for fault in faults) else "warning"
+        episode = self._pool.claim_series(kind, severity, outages, words)
+        if any(fault.is_ongoing for fault in faults):
+            return replace(episode, until=None)
+        return episode
 
     def _slow_restarts(self) -> Iterator[Episode]:
         """Warn about restarts that took long, or that didn't increase the generation_id."""
         restarts = self._in_period(self._pool.unclaimed("restarted"))
-        bad = [outage for outage in restarts if self._downtime(outage) >= _LONG_OUTAGE or outage.has_bad_id]
+        bad = [outage for outage in restarts if is_long(self._damage.downtime(outage)) or outage.has_bad_id]
         for outages in self._simultaneous(bad):
             yield self._pool.claim("restarted", "warning", outages, wording.restarted)
 
@@ -204,7 +193,7 @@ class OutageRules:
         bad: list[Outage] = []
         for role, outages in _grouped(replaced, self._role_of).items():
             is_uncertain = role == UNKNOWN and not all(outage.member.announced for outage in outages)
-            if is_uncertain or max(map(self._downtime, outages)) >= _LONG_OUTAGE:
+            if is_uncertain or is_long(max(map(self._damage.downtime, outages))):
                 bad += outages
         if bad:
             yield self._pool.claim_series("removed", "warning", bad, wording.replaced)
@@ -219,6 +208,8 @@ class OutageRules:
         if replaced:
             yield self._pool.claim_series("removed", "note", replaced, wording.replaced)
 
+    # --- nodes that are leaving, or haven't come back ---
+
     def _announced_shutdowns(self) -> Iterator[Episode]:
         """Make a note of nodes that announced their shutdown, unless they have been missed for long."""
         shutdowns = []
@@ -226,9 +217,8 @@ class OutageRules:
             member = outage.member
             if not member.announced:
                 continue
-            is_missed = self._is_vacant_now(member) or self._roles.leaves_hole(member, self._now)
-            if is_missed and outage.length >= _LONG_OUTAGE:
-                continue
+            if self._damage.is_needed_now(member) and is_long(outage.length):
+                continue  # Leave it to the rules for nodes that are gone.
             self._pool.discard(outage)
             shutdowns.append(outage._replace(outcome="shut-down", end=outage.since))
         shutdowns = self._in_period(shutdowns)
@@ -236,28 +226,38 @@ class OutageRules:
             yield self._pool.claim_series("removed", "note", shutdowns, wording.shut_down)
 
     def _long_drains(self) -> Iterator[Episode]:
-        """Report nodes that kept running after announcing a shutdown, for too long or with nobody to take over."""
+        """Report nodes that kept running after announcing a shutdown, for too long or with nobody to take over.
+
+        A draining node still gossips, so the pool has no outage for it. This is the only rule that makes its own.
+        """
         for member in self._reach.past.members:
             if not member.announced or not member.lived:
                 continue
             drain = self._drain_of(member)
-            if self._roles.time_vacant(member, drain.since, drain.end) >= _LONG_OUTAGE:
+            if is_long(self._roles.time_vacant(member, drain.since, drain.end)):
                 yield self._pool.claim("removed", "problem", [drain], wording.draining)
             elif drain.length > _MAX_DRAIN:
                 yield self._pool.claim("removed", "warning", [drain], wording.draining)
+
+    def _drain_of(self, member: Lifetime) -> Outage:
+        """Return the time since a node announced its shutdown as an outage."""
+        since = member.announced
+        end = member.last if member.is_gone else self._now
+        outcome: OutageEnd = "shut-down" if member.is_gone else "gone"
+        return Outage(member, outcome, since, end, length=end - since, from_start=since <= self._reach.began)
 
     def _gone_before_capture(self) -> Iterator[Episode]:
         """Report nodes that ended before the capture, in a role with younger nodes that may have replaced them."""
         maybe_replaced: list[Outage] = []
         for gone in self._gone_by_role():
-            younger = self.history.turnover.younger_nodes(_members(gone))
-            outages = [outage for outage in gone if outage.member in younger.ended]
-            if younger.are_enough:
+            rollout = self.history.turnover.rollout_before_capture(_members(gone))
+            outages = [outage for outage in gone if outage.member in rollout.old_nodes]
+            if rollout.is_complete:
                 maybe_replaced += outages
                 continue
-            may_be_intended = younger.fit_several_rollouts or self._may_be_scale_down(outages)
+            may_be_intended = rollout.may_be_several or self._damage.may_be_scale_down(outages)
             severity: Severity = "warning" if may_be_intended else "problem"
-            words = partial(wording.too_few_younger, younger.successors)
+            words = partial(wording.too_few_younger, rollout.successor_count)
             yield self._pool.claim("unreachable", severity, outages, words)
         if maybe_replaced:
             maybe_replaced.sort(key=attrgetter("since"))
@@ -266,55 +266,21 @@ class OutageRules:
     def _partly_replaced(self) -> Iterator[Episode]:
         """Report roles that got fewer new nodes than they lost. We can't tell which of the old ones are missing."""
         for outages in self._gone_by_role():
+            # Until the role is back to its former size, even the nodes that were matched with a new one count as gone.
             if any(outage.successor for outage in outages):
-                severity: Severity = "problem" if self._is_vacant_now(outages[0].member) else "warning"
+                severity: Severity = "problem" if self._damage.is_vacant_now(outages[0].member) else "warning"
                 yield self._pool.claim_silence(severity, outages)
 
-    def _gone(self) -> Iterator[Episode]:
-        """Report all other nodes that are gone: as a problem, or as a warning if a scale-down would explain it."""
+    def _lost_nodes(self) -> Iterator[Episode]:
+        """Report the remaining nodes that are gone as a problem, unless a scale-down would explain it."""
         for outages in self._simultaneous(self._pool.unclaimed("gone")):
-            if not self._may_be_scale_down(outages):
+            if not self._damage.may_be_scale_down(outages):
                 yield self._pool.claim_silence("problem", outages)
+
+    def _possible_scale_downs(self) -> Iterator[Episode]:
+        """Warn about the nodes that ``_lost_nodes`` has left in the pool."""
         for outages in self._gone_by_role():
             yield self._pool.claim_silence("warning", outages)
-
-    # --- measuring the damage ---
-
-    def _downtime(self, outage: Outage) -> int:
-        """Return how much of an outage counts. After an announced shutdown, only a hole or a vacant role does."""
-        member = outage.member
-        if not member.announced:
-            return outage.length
-        if outage.length >= _LONG_OUTAGE and self._roles.leaves_hole(member, outage.since + _LONG_OUTAGE):
-            return outage.length
-        return min(self._roles.time_vacant(member, outage.since, outage.end), outage.length)
-
-    def _total_downtime(self, waves: Iterable[Sequence[Outage]]) -> int:
-        """Add up the longest downtime in each wave."""
-        return sum(max(map(self._downtime, wave)) for wave in waves)
-
-    def _is_vacant_now(self, member: Lifetime) -> bool:
-        """Return whether one of a generation's services has no node at this moment."""
-        return self._roles.time_vacant(member, self._now - 1, self._now) != 0
-
-    def _may_be_scale_down(self, outages: Sequence[Outage]) -> bool:
-        """Return whether these nodes were pods in one workload, which still has pods and has no hole."""
-        members = _members(outages)
-        workloads = {self._roles.pod(member).workload for member in members}
-        if len(workloads) != 1:
-            return False
-        if self._roles.highest_pod(members[0], self._now) is None:
-            return False
-        if any(member.fatal for member in members):
-            return False  # We saw the message that made it panic.
-        return not any(self._roles.leaves_hole(member, self._now) for member in members)
-
-    def _drain_of(self, member: Lifetime) -> Outage:
-        """Return the time since a node announced its shutdown as an outage. It gossips, but is out of service."""
-        since = member.announced
-        end = member.last if member.is_gone else self._now
-        outcome: OutageEnd = "shut-down" if member.is_gone else "gone"
-        return Outage(member, outcome, since, end, length=end - since, from_start=since <= self._reach.began)
 
     # --- selecting and grouping outages ---
 
@@ -349,29 +315,8 @@ def _members(outages: Iterable[Outage]) -> list[Lifetime]:
     return [outage.member for outage in outages]
 
 
-def _has_unclean_exit(outages: Iterable[Outage]) -> bool:
-    return not all(shut_down_cleanly(outage.member) for outage in outages)
-
-
 def _grouped(outages: Iterable[Outage], key: Callable[[Outage], _Key]) -> defaultdict[_Key, list[Outage]]:
     groups: defaultdict[_Key, list[Outage]] = defaultdict(list)
     for outage in outages:
         groups[key(outage)].append(outage)
     return groups
-
-
-def _waves(exits: Iterable[Outage]) -> list[list[Outage]]:
-    """Divide the exits of one node or role into *waves*, so that a rollout of 20 pods counts once and not 20 times.
-
-    A new wave begins when a node exits that only started in the current one. Each restart is a wave of its own.
-    """
-    waves: list[list[Outage]] = []
-    newcomers: set[str] = set()
-    for outage in exits:
-        if not waves or outage.outcome == "restarted" or outage.member.node_id in newcomers:
-            waves.append([])
-            newcomers.clear()
-        waves[-1].append(outage)
-        if outage.successor:
-            newcomers.add(outage.successor.node_id)
-    return waves

@@ -51,18 +51,20 @@ class RoleCount(NamedTuple):
     """The smallest number of its nodes in service, or 0 if that is unknown."""
 
 
-class YoungerNodes(NamedTuple):
-    """The nodes of a role that ended before the capture, and how many of them younger nodes may have replaced."""
+class PossibleRollout(NamedTuple):
+    """How well a rollout before the capture would explain why some of a role's nodes are missing."""
 
-    ended: list[Lifetime]
-    successors: int
-    fit_several_rollouts: bool
-    """Whether there are enough successors if some of the nodes that ended had themselves replaced others."""
+    old_nodes: list[Lifetime]
+    """The nodes that ended before the capture, and that are older than a possible successor."""
+    successor_count: int
+    """How many of them can each be paired with a different, younger node."""
+    may_be_several: bool
+    """Whether there are enough successors if there were several rollouts, so that old nodes replaced each other."""
 
     @property
-    def are_enough(self) -> bool:
-        """Whether a rollout could explain all of the ends."""
-        return self.successors == len(self.ended)
+    def is_complete(self) -> bool:
+        """Whether every old node has a successor."""
+        return self.successor_count == len(self.old_nodes)
 
 
 class _Matching(NamedTuple):
@@ -86,7 +88,8 @@ class Turnover:
         self._starts: defaultdict[Role, list[Lifetime]] = defaultdict(list)
         for generations in generations_by_name:
             first, last = generations[0], generations[-1]
-            if roles.pod(first).number is not None:
+            is_in_stateful_set = roles.pod(first).number is not None
+            if is_in_stateful_set:
                 continue
             if first.started:
                 self._starts[roles.of(first)].append(first)
@@ -118,18 +121,18 @@ class Turnover:
         started = sum(since <= start.started <= until for start in self._starts[role])
         return RoleCount(role, ended, started, fewest)
 
-    def younger_nodes(self, ends: Sequence[Lifetime]) -> YoungerNodes:
-        """Count the possible successors of missing nodes, which must all have the same role.
-
-        The result only includes the nodes that ended before the capture, and that are older than a possible successor.
-        """
+    def rollout_before_capture(self, ends: Sequence[Lifetime]) -> PossibleRollout:
+        """Look for younger nodes that may have replaced these missing ones, which must all have the same role."""
         role = self._roles.of(ends[0])
         taken = {start for end, start in self.matched_start.items() if not self._went_missing_before_capture(end)}
         starts = [start for start in self._starts[role] if start.lived and start not in taken]
         unseen = [end for end in ends if not end.lived and self._roles.pod(end).number is None]
-        ended = [end for end in unseen if any(_is_younger(start, end) for start in starts)]
-        fit_several_rollouts = _count_successors([*starts, *ended], ended) == len(ended)
-        return YoungerNodes(ended, _count_successors(starts, ended), fit_several_rollouts)
+        old_nodes = [end for end in unseen if any(_is_younger(start, end) for start in starts)]
+        return PossibleRollout(
+            old_nodes,
+            successor_count=_count_successors(starts, old_nodes),
+            may_be_several=_count_successors([*starts, *old_nodes], old_nodes) == len(old_nodes),
+        )
 
     def _went_missing_before_capture(self, end: Lifetime) -> bool:
         return not end.lived and end in self.missing
@@ -235,22 +238,23 @@ def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime])
     """Give each seen end a start, and the ends from before the capture what is left. Return None if that fails."""
     seen = [end for end in ends if end.lived]
     unseen = [end for end in ends if not end.lived]
-    first = _match(starts, seen)
-    if first.missing:
+    seen_matching = _match(starts, seen)
+    if seen_matching.missing:
         return None
-    taken = set(first.matched_start.values())
+    taken = set(seen_matching.matched_start.values())
     leftovers = [start for start in starts if start not in taken]
 
     # A node that started before the capture may just as well have replaced one of the earlier ends. It only excuses
     # a later end if the earlier ones have other successors, or else a crash soon after a rollout would go unreported.
-    if any(start.started < start.first - _SAME_AGE for start in taken):
+    relies_on_earlier_start = any(start.started < start.first - _SAME_AGE for start in taken)
+    if relies_on_earlier_start:
         live = [start for start in leftovers if start.lived]
         newer = [start for start in live if all(_is_younger(start, end) for end in seen)]
         if _count_successors(newer, unseen) < len(unseen):
             return None
 
-    second = _match(leftovers, unseen)
-    return _Matching(first.matched_start | second.matched_start, second.missing)
+    unseen_matching = _match(leftovers, unseen)
+    return _Matching(seen_matching.matched_start | unseen_matching.matched_start, unseen_matching.missing)
 
 
 def _count_successors(starts: Iterable[Lifetime], ends: Iterable[Lifetime]) -> int:

@@ -73,6 +73,29 @@ class _Veto(NamedTuple):
     """How many unreported occurrences it takes for a node to get a new warning."""
 
 
+class _Coverage(NamedTuple):
+    """A time during which an incident names some node."""
+
+    since: int
+    until: int
+    incident_index: int
+
+
+class _Loss(NamedTuple):
+    """A lost request, as seen from one of its two nodes."""
+
+    time: int
+    peer: str
+
+
+class _Answer(NamedTuple):
+    """An answered request, as seen from one of its two nodes."""
+
+    time: int
+    response_time: int
+    peer: str
+
+
 def with_vetoes(
     incidents: Iterable[Incident], facts: ClusterFacts, slow: Iterable[Occurrence], period: Period
 ) -> list[Incident]:
@@ -121,14 +144,13 @@ class _Reported:
     """When each node is covered by a warning or a problem, give or take ``slack`` nanoseconds."""
 
     def __init__(self, incidents: Sequence[Incident], slack: int) -> None:
-        self._by_node: defaultdict[str, list[tuple[int, int, int]]] = defaultdict(list)
-        """The start and the end of each episode, and the index of its incident."""
+        self._by_node: defaultdict[str, list[_Coverage]] = defaultdict(list)
         for index, incident in enumerate(incidents):
             if incident.severity == "note" or incident.main.kind in _ABOUT_KEYS:
                 continue
             for episode in incident.episodes:
                 for node_id in (*episode.nodes, *episode.others):
-                    self._by_node[node_id].append((episode.since - slack, episode.end + slack, index))
+                    self._by_node[node_id].append(_Coverage(episode.since - slack, episode.end + slack, index))
 
     def covers(self, occurrence: Occurrence) -> bool:
         """Return whether an incident names the occurrence's node, or one of its peers, at that time."""
@@ -138,9 +160,9 @@ class _Reported:
         """Return the indexes of the incidents that name a node at the time of any of these occurrences."""
         indexes = []
         for occurrence in occurrences:
-            for since, until, index in self._by_node[node_id]:
-                if since <= occurrence.until and occurrence.since <= until:
-                    indexes.append(index)
+            for coverage in self._by_node[node_id]:
+                if coverage.since <= occurrence.until and occurrence.since <= coverage.until:
+                    indexes.append(coverage.incident_index)
         return indexes
 
 
@@ -222,21 +244,21 @@ def _loss_bursts(reach: Reach) -> Iterator[Occurrence]:
     """Yield each time that ten requests to or from a node were lost within five rounds."""
     window = longest_pause(reach.interval)
     for node_id, losses in _losses_by_node(reach).items():
-        times = [time for time, _ in losses]
+        times = [loss.time for loss in losses]
         runs_of_ten = zip(times, times[MANY_REQUESTS - 1 :], strict=False)
         dense_runs = [(first, last) for first, last in runs_of_ten if last - first <= window]
         for since, until in union(dense_runs, gap=window):
-            peers = [peer for time, peer in losses if since <= time <= until]
+            peers = [loss.peer for loss in losses if since <= loss.time <= until]
             yield Occurrence(node_id, since, until, len(peers), peers=[mode(peers)])
 
 
-def _losses_by_node(reach: Reach) -> dict[str, list[tuple[int, str]]]:
-    """Return the time and the peer of each lost request, filed under whichever of its two nodes has lost more."""
+def _losses_by_node(reach: Reach) -> dict[str, list[_Loss]]:
+    """Return the lost requests, each filed under whichever of its two nodes has lost more."""
     totals = Counter(node_id for _, *ends in reach.past.losses for node_id in ends)
-    by_node: defaultdict[str, list[tuple[int, str]]] = defaultdict(list)
+    by_node: defaultdict[str, list[_Loss]] = defaultdict(list)
     for time, *ends in sorted(reach.past.losses):
         peer, node_id = sorted(ends, key=lambda name: (totals[name], name))
-        by_node[node_id].append((time, peer))
+        by_node[node_id].append(_Loss(time, peer))
     return by_node
 
 
@@ -249,25 +271,26 @@ def slow_answers(facts: ClusterFacts) -> Iterator[Occurrence]:
         return
 
     # Each answer involves two nodes. Start with the node that has the most answers, and don't blame its peers too.
-    busiest_first = sorted(_recent_answers(facts).items(), key=lambda item: (-len(item[1]), item[0]))
+    recent = _recent_answers(facts)
     blamed: set[str] = set()
-    for (_, node_id), answers in busiest_first:
-        median = median_low(response_time for _, response_time, _ in answers)
-        late = [(time, peer) for time, response_time, peer in answers if response_time > limit and peer not in blamed]
+    for direction, node_id in sorted(recent, key=lambda key: (-len(recent[key]), key)):
+        answers = recent[direction, node_id]
+        median = median_low(answer.response_time for answer in answers)
+        late = [answer for answer in answers if answer.response_time > limit and answer.peer not in blamed]
         if median > limit and len(late) >= MANY_REQUESTS:
             blamed.add(node_id)
-            times = [time for time, _ in late]
-            peers = sorted({peer for _, peer in late})
+            times = [answer.time for answer in late]
+            peers = sorted({answer.peer for answer in late})
             yield Occurrence(node_id, min(times), max(times), median, peers)
 
 
-def _recent_answers(facts: ClusterFacts) -> dict[tuple[str, str], list[tuple[int, int, str]]]:
-    """Return (time, response time, peer) for each recent answer, under both ("from", sender) and ("to", receiver)."""
+def _recent_answers(facts: ClusterFacts) -> dict[tuple[str, str], list[_Answer]]:
+    """Return the recent answers, each filed under both ("from", sender) and ("to", receiver)."""
     earliest = facts.now - _SLOW_WINDOW
-    answers: defaultdict[tuple[str, str], list[tuple[int, int, str]]] = defaultdict(list)
+    answers: defaultdict[tuple[str, str], list[_Answer]] = defaultdict(list)
     for link in facts.reach.links:
         for outcome in link.outcomes:
             if outcome.time >= earliest and outcome.is_timed and outcome.response_time is not None:
-                answers["from", link.destination].append((outcome.time, outcome.response_time, link.source))
-                answers["to", link.source].append((outcome.time, outcome.response_time, link.destination))
+                answers["from", link.destination].append(_Answer(outcome.time, outcome.response_time, link.source))
+                answers["to", link.source].append(_Answer(outcome.time, outcome.response_time, link.destination))
     return answers
