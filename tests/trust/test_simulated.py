@@ -12,7 +12,7 @@ from tempfile import gettempdir
 
 import pytest
 
-from scapy_chitchat.diagnosis import incidents, links, outages, roles
+from scapy_chitchat.diagnosis import incidents, links, outage_damage, repeated_exits, roles
 from tests.support.trust.stories import FAULTS, Blips, Story
 from tests.support.trust.trial import try_seed
 
@@ -46,9 +46,9 @@ def test_short_faults_that_repeat_are_diagnosed_truly(seed):
 
 BROKEN = {
     "false all-clear": (4, roles.Roles, "vacancy", lambda *_: (0, "")),
-    "verdict without a fault": (3, outages, "_LONG_OUTAGE", 0),
+    "verdict without a fault": (3, outage_damage, "_LONG_OUTAGE", 0),
     "many entries": (138, incidents, "_group_by_fault", lambda episodes: [[each] for each in episodes]),
-    "never ends": (35, outages, "is_likely_to_recur", lambda *_: True),
+    "never ends": (35, repeated_exits, "is_likely_to_recur", lambda *_: True),
     "wrong direction": (46, links, "_fate", lambda *_: ("lost", True)),
 }
 """Some checks of the judge, each with a seed and a change of a rule that must make it fail."""
