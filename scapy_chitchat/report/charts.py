@@ -305,8 +305,7 @@ def _phi(liveness: Liveness, names: Names, clock: Clock) -> PhiChart:
         for subject in kept:
             phis = _tenths(sample.phi_of.get((observer, subject)) for sample in samples)
             pairs.append((names.number(observer), names.number(subject), phis))
-    threshold = liveness.notable * 2
-    return PhiChart(_axis(liveness.samples, clock), threshold, worst, pairs, liveness.all_kept)
+    return PhiChart(_axis(liveness.samples, clock), liveness.phi_threshold, worst, pairs, liveness.all_kept)
 
 
 def _tenths(phis: Iterable[float | None]) -> list[int | None]:

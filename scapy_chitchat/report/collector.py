@@ -79,7 +79,7 @@ class Collector:
         for cluster_id, glances in self.cluster.glance().items():
             collected = self._collected(cluster_id)
             if collected is not None:
-                collected.liveness.look(time, glances)
+                collected.liveness.add_sample(time, glances)
                 width = max(width, collected.liveness.samples.width)
         self._next_look = time + width - (time - self._start) % width  # the start of the next bin
 
@@ -100,4 +100,4 @@ class Collector:
             count_bounded(collected.resets, event.node_id, _MAX_COUNTED)
         elif event.event == "dead" and isinstance(event.phi, float) and event.observer is not None:
             subject = event.node_id or "", event.generation_id or 0
-            collected.liveness.dies(event.observer, subject, event.phi, event.time)
+            collected.liveness.record_death(event.observer, subject, event.phi, event.time)

@@ -6,7 +6,8 @@ per *pair* of observer and subject. But 100 nodes have 9,900 pairs, which would 
 has more than MAX_PAIRS, a new pair only gets a curve if:
 
 - its phi is *notable*, meaning more than half the threshold at which a node is considered dead; or
-- it is the observer's one example of an ordinary pair, for comparison.
+- it is the observer's example of an ordinary pair, for comparison. The example is chosen by position, so an observer
+  can gain another when the membership changes.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from scapy_chitchat.report.bins import Bins
 MAX_PAIRS = 600
 """The maximum number of pairs with a phi curve. This is enough for all pairs of 25 nodes."""
 
-_MAX_SAMPLED = 300
+_MAX_ORDINARY_PAIRS = 300
 """In a large cluster, ordinary pairs are only added up to this total, to leave room for notable ones."""
 
 
@@ -75,18 +76,19 @@ class Liveness:
 
     def __init__(self, start: int, phi_threshold: float) -> None:
         self.samples: Bins[Sample] = Bins(start, Sample, Sample.merge)
-        self.notable = phi_threshold / 2
+        self.phi_threshold = float(phi_threshold)
+        self._notable_phi = phi_threshold / 2
         """A phi above this is notable."""
         self.pairs: dict[ChitchatId, dict[ChitchatId, None]] = {}
         """The pairs with a phi curve: for each observer, its subjects (a dict used as an ordered set)."""
-        self.kept = 0
+        self.pair_count = 0
         """The number of these pairs."""
         self.all_kept = True
         """True while the cluster is small enough for every pair to have a curve."""
         self._generations: dict[tuple[str, int], ChitchatId] = {}
-        """By node_id and generation_id."""
+        """Each subject by its node_id and generation_id, which is all that ``record_death`` is given."""
 
-    def look(self, time: int, glances: list[Glance]) -> None:
+    def add_sample(self, time: int, glances: list[Glance]) -> None:
         """Add a sample at ``time``, in nanoseconds since 1970. Each glance has one observer's verdicts and phis."""
         if self.all_kept and sum(len(glance.judged) for glance in glances) > MAX_PAIRS:
             self._thin_out_pairs()
@@ -100,23 +102,24 @@ class Liveness:
         self.all_kept = False
         pairs = [(observer, subject) for observer, subjects in self.pairs.items() for subject in subjects]
         self.pairs = {}
-        self.kept = 0
-        stride = 1 + len(pairs) // _MAX_SAMPLED
+        self.pair_count = 0
+        stride = 1 + len(pairs) // _MAX_ORDINARY_PAIRS
         for observer, subject in pairs[::stride]:
-            self._keep_pair(observer, subject, self.notable)  # not above ``notable``, so it counts as ordinary
+            self._keep_pair(observer, subject, is_notable=False)
 
     def _add_glance(self, sample: Sample, glance: Glance, observer_index: int) -> None:
         """Add one observer's verdicts to a sample. ``observer_index`` is its position among the observers."""
-        observer, judged = glance
-        kept = self.pairs.get(observer, {})
+        observer, verdicts = glance
+        subjects_with_curve = self.pairs.get(observer, {})
         # Local variables, because the loop below runs for every pair in the cluster.
-        subjects, notable, all_kept = sample.subjects, self.notable, self.all_kept
-        example = observer_index % len(judged) if judged else 0  # a different subject for each observer
-        for position, (subject, alive, phi) in enumerate(judged):
+        subjects, notable_phi, all_kept = sample.subjects, self._notable_phi, self.all_kept
+        example = observer_index % len(verdicts) if verdicts else 0  # a different subject for each observer
+        for position, (subject, alive, phi) in enumerate(verdicts):
             liveness = subjects.get(subject)
             if liveness is None:
                 liveness = subjects[subject] = SubjectLiveness()
-                self._generations[subject[:2]] = subject
+                node_id, generation_id, _ = subject
+                self._generations[node_id, generation_id] = subject
             if alive is None:
                 continue
             liveness.judged += 1
@@ -125,23 +128,23 @@ class Liveness:
             if phi is None:
                 continue
             liveness.add_phi(phi)
-            has_curve = subject in kept
-            deserves_curve = all_kept or phi > notable or position == example
+            has_curve = subject in subjects_with_curve
+            deserves_curve = all_kept or phi > notable_phi or position == example
             if deserves_curve and not has_curve:
-                has_curve = self._keep_pair(observer, subject, phi)
+                has_curve = self._keep_pair(observer, subject, is_notable=phi > notable_phi)
             if has_curve:
                 sample.phi_of[observer, subject] = phi
 
-    def _keep_pair(self, observer: ChitchatId, subject: ChitchatId, phi: float) -> bool:
-        """Give a pair a phi curve. Return False if there is no room for a pair with this ``phi``."""
-        limit = MAX_PAIRS if self.all_kept or phi > self.notable else _MAX_SAMPLED
-        if self.kept >= limit:
+    def _keep_pair(self, observer: ChitchatId, subject: ChitchatId, *, is_notable: bool) -> bool:
+        """Give a pair a phi curve. Return False if there is no room for it."""
+        limit = MAX_PAIRS if self.all_kept or is_notable else _MAX_ORDINARY_PAIRS
+        if self.pair_count >= limit:
             return False
         self.pairs.setdefault(observer, {})[subject] = None
-        self.kept += 1
+        self.pair_count += 1
         return True
 
-    def dies(self, observer: ChitchatId, subject: tuple[str, int], phi: float, time: int) -> None:
+    def record_death(self, observer: ChitchatId, subject: tuple[str, int], phi: float, time: int) -> None:
         """Record the phi at which an observer declared a generation dead, because the regular samples can miss it.
 
         ``subject``: the generation's node_id and generation_id.
@@ -153,7 +156,7 @@ class Liveness:
         sample.subjects.setdefault(generation, SubjectLiveness()).add_phi(phi)
         has_curve = generation in self.pairs.get(observer, ())
         if not has_curve:
-            has_curve = self._keep_pair(observer, generation, phi)
+            has_curve = self._keep_pair(observer, generation, is_notable=phi > self._notable_phi)
         if has_curve:
             pair = observer, generation
             sample.phi_of[pair] = max(phi, sample.phi_of.get(pair, 0.0))

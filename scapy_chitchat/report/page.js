@@ -1,29 +1,52 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 // Draws the figures that are embedded in the page. Names come off the wire: what Plotly would take for markup is escaped.
+///
+/// Lines that start with three slashes, like this one, are for maintainers. page.py leaves them out of the report.
+///
+/// How it works. page.html.jinja writes one <section class="cluster"> per cluster. A section contains the cluster's
+/// data as JSON, an empty <div data-chart="NAME"> for each chart, and some <select data-pick="NAME"> menus. This script
+/// wraps each section in a `Block`, which parses the JSON, fills the menus, and calls `CHARTS[NAME]` for each div.
+/// Read from the bottom up: `show`, then `Block`, then the chart that you want to change.
+///
+/// The data is the `Charts` struct in charts.py. To keep it small, a node (strictly, one generation of a node) is an
+/// index into `data.names`, and records are arrays whose fields are listed above each chart. An *observer* is a node
+/// whose view we show, and a *subject* is the node that it is looking at. A time is either a number of seconds since
+/// the first message or a date string, depending on which the user asked for.
+///
+/// To add a chart, add its struct to charts.py, its div to the template, and a function with the div's name to CHARTS.
+/// tests/report/test_browser.py checks the result in a real browser.
 "use strict";
 (() => {
   const BLUE = "#0072b2", ORANGE = "#d55e00", GREEN = "#009e73", PINK = "#b85f94", GREY = "#7f7f7f";
+  /// The bar styles of the members chart, indexed by verdict. Keep them in the order of ALIVE_FOR_ALL etc. in charts.py.
   const STATES = [
     { name: "considered alive by all", color: BLUE, shape: "" },
     { name: "by some", color: ORANGE, shape: "/" },
     { name: "by none", color: PINK, shape: "x" },
     { name: "not judged yet", color: GREY, shape: "." },
   ];
+  /// The Plotly marker symbol for each kind of problem. Every kind needs a different one.
   const MARKS = {
     split: "line-ns-open", dead: "x", unreachable: "x-open", paused: "circle-open", restarted: "star", stuck: "square",
     "same-name": "diamond", "bad-address": "triangle-up", "address-taken": "triangle-down", "digest-limit": "hexagon",
     "other-cluster": "diamond-open", slow: "hourglass", lossy: "cross", alone: "circle", apart: "bowtie",
     behind: "triangle-left", ignored: "cross-open", removed: "square-open", "not-ready": "pentagon",
   };
+  /// Pixels per row in a chart with this many rows.
   const rowHeight = (rows) => rows > 40 ? 14 : 20;
 
+  /// Plotly interprets HTML-like tags in labels, so any string from a capture must go through `safe` or `fitted`.
   const safe = (text) => String(text).replace(/&/g, "&amp;").replace(/</g, "&lt;").replace(/>/g, "&gt;");
   const counted = (number, word) => `${number} ${word}${number === 1 ? "" : "s"}`;
   const narrow = () => window.innerWidth < 600;
+  /// Returns an escaped axis label. A name with more than `most` characters is replaced by its short form.
   const fitted = (text, data, most = narrow() ? 16 : 40) => safe(text.length > most ? data.short[text] : text);
+  /// Reads a color variable from page.css, so that the charts follow the light or dark theme.
   const style = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
+  /// `axis` is an Axis struct: `at` has the time of each point, and `width` is the seconds between two points.
   const isDate = (axis) => typeof axis.at[0] === "string";
 
+  /// Returns the Plotly layout that all charts share, overridden by the chart's own settings in `more`.
   function layout(more) {
     const axis = { gridcolor: style("--line"), zerolinecolor: style("--line"), automargin: true };
     const made = {
@@ -34,6 +57,7 @@
       legend: { orientation: "h", y: 1.02, yanchor: "bottom", x: 0 },
       ...more,
     };
+    /// Spreading is shallow, so the two axes have to be merged separately.
     made.xaxis = { ...axis, ...more.xaxis };
     made.yaxis = { ...axis, ...more.yaxis };
     return made;
@@ -43,10 +67,12 @@
     title: { text: isDate(axis) ? "time" : "seconds since the first message" }, type: isDate(axis) ? "date" : "linear",
   });
 
+  /// Draws or redraws the div `chart`. A *trace* is Plotly's word for one data series.
   function draw(chart, traces, more) {
     return Plotly.react(chart, traces, layout(more), { responsive: true, displayModeBar: false });
   }
 
+  /// Replaces a chart with a sentence that says why there is nothing to draw.
   function showText(chart, text) {
     Plotly.purge(chart);
     chart.textContent = text;
@@ -55,12 +81,22 @@
 
   // --- the charts ---
 
+  /// Each function is called with its div, the cluster's data, the current value of each menu (`picked`, always
+  /// strings), and the cluster's section element. Several charts give the y axis a descending range, such as
+  /// [rows.length - 0.5, -0.5]. That puts row 0 at the top, and leaves half a row of margin at each end.
   const CHARTS = {
+    /// A timeline with one row per node (MembersChart). Bars show who considered it alive, and markers show its problems.
+    ///   rows:      the node in each row
+    ///   segments:  [row, start, end, length in seconds, index into STATES, observers saying alive, observers judging]
+    ///   marks:     [row, start, end, kind of problem, its time as text]
     members(chart, data) {
       const { rows, segments, marks } = data.members;
       if (!rows.length) return showText(chart, "No nodes were seen.");
+      /// On a date axis, Plotly measures bar lengths in milliseconds. This chart has no Axis of its own, so it borrows
+      /// the phi chart's, which comes from the same samples.
       const unit = isDate(data.phi.axis) ? 1000 : 1;
       const label = (row) => data.names[rows[row]];
+      /// One trace per verdict, so that each gets a legend entry. A bar starts at `base` and is `x` long.
       const traces = STATES.map((state, number) => {
         const shown = segments.filter(([, , , , verdict]) => verdict === number);
         return {
@@ -72,6 +108,7 @@
             (judged ? `: ${alive} of ${judged} observers` : "") + `<br>from ${from} for ${seconds} s`),
         };
       });
+      /// One trace per kind of problem. A problem is a line from its start to its end, and null separates two lines.
       for (const kind of new Set(marks.map(([, , , problem]) => problem))) {
         const shown = marks.filter(([, , , problem]) => problem === kind);
         const text = ([row, , , , when]) => `${safe(label(row))}<br>${safe(kind)}: ${safe(when)}`;
@@ -91,9 +128,14 @@
       });
     },
 
+    /// The phi (level of suspicion) of the selected subject over time (PhiChart). Values are in tenths: 83 means 8.3.
+    ///   pairs:  [observer, subject, phi at each point of the axis]
+    ///   worst:  for each subject, the highest phi of any observer at each point
     phi(chart, data, picked) {
       const { axis, threshold, worst, pairs } = data.phi;
       const subject = Number(picked.subject), observer = picked.observer;
+      /// `from` is the pair's observer, and `about` is its subject. The menu entry "all" has the value "", which matches
+      /// no pair and so selects `worst`. Observers are compared as strings because Number("") is 0, a valid node.
       const pair = pairs.find(([from, about]) => about === subject && String(from) === observer);
       const values = pair ? pair[2] : worst[subject];
       if (!values) return showText(chart, "phi is unknown: the capture is too short.");
@@ -112,9 +154,11 @@
       ], { xaxis: timeAxis(axis), yaxis: { title: { text: "phi" }, rangemode: "tozero" } });
     },
 
+    /// A heatmap of how many versions each observer (row) is behind each subject (column) (MatrixChart).
     matrix(chart, data) {
       const { observers, subjects, behind } = data.matrix;
       if (observers.length === 0 || subjects.length < 2) return showText(chart, "Fewer than two nodes.");
+      /// This is not recursion: it calls the shared heatmap function below CHARTS, which has the same name.
       return matrix(chart, data, {
         rows: observers.map((node) => data.names[node]), columns: subjects.map((node) => data.names[node]),
         values: behind,
@@ -123,6 +167,8 @@
       });
     },
 
+    /// A histogram of how long versions took to reach all nodes (SpreadingChart). `edges` has the upper limit of each
+    /// bucket in seconds. `counts` has one more element, for everything slower.
     spread(chart, data) {
       const { edges, counts } = data.spread;
       if (!counts.some((count) => count)) return showText(chart, "No version reached all nodes during the capture.");
@@ -133,6 +179,9 @@
       }], { height: 280, showlegend: false, xaxis: { type: "category" }, yaxis: { title: { text: "versions" } } });
     },
 
+    /// How the selected version spread, with one bar per observer (LadderChart).
+    ///   there:    [observer, milliseconds until it received the version]
+    ///   lacking:  [observer, why it doesn't have the version]. These are listed in a sentence instead of being drawn.
     ladder(chart, data, picked, block) {
       const ladder = data.spread.ladders[Number(picked.ladder)];
       const summary = block.querySelector("[data-summary=ladder]");
@@ -161,8 +210,10 @@
       });
     },
 
+    /// Messages per second, with one line per message type (TrafficChart). `types` has each type's count at each point.
     types(chart, data) {
       const { axis, types } = data.load;
+      /// The color and dash pattern for each of the TYPES in traffic.py.
       const lines = { Syn: [BLUE, "solid"], SynAck: [GREEN, "dash"], Ack: [ORANGE, "dot"], BadCluster: [PINK, "dashdot"], cut: [GREY, "dot"], refused: [GREY, "longdash"] };
       return draw(chart, Object.entries(types).map(([kind, counts]) => ({
         type: "scatter", mode: "lines", name: kind, x: axis.at, y: counts.map((count) => count / axis.width),
@@ -171,6 +222,8 @@
       })), { xaxis: timeAxis(axis), yaxis: { title: { text: "messages per second" }, rangemode: "tozero" } });
     },
 
+    /// The bytes sent for each key prefix, largest first (TrafficChart).
+    ///   prefixes:  [prefix, bytes, number of key-value pairs]
     prefixes(chart, data) {
       const rows = data.load.prefixes;
       if (!rows.length) return showText(chart, "No keys were sent.");
@@ -186,6 +239,7 @@
       });
     },
 
+    /// A heatmap of unanswered messages (TrafficChart). `senders` and `receivers` are names here, not indices.
     unanswered(chart, data) {
       const { senders, receivers, unanswered } = data.load;
       if (!senders.length) return showText(chart, "None.");
@@ -195,6 +249,7 @@
       });
     },
 
+    /// The size of the largest Syn over time, compared with the size at which nodes can panic (DigestChart).
     digest(chart, data) {
       const { axis, sizes, entries, limit } = data.digest;
       if (!axis.at.length) return showText(chart, "No Syns were seen.");
@@ -208,27 +263,38 @@
         y: [limit, limit], line: { color: ORANGE, dash: "dash", width: 2 }, hoverinfo: "name",
       }];
       return draw(chart, traces, {
+        /// Plotly takes the range of a log axis as exponents. It runs from a quarter of the largest Syn up to
+        /// 10^5.1 (about 126,000 bytes), which is above any datagram, so the limit is always in view.
         xaxis: timeAxis(axis), yaxis: { title: { text: "bytes" }, type: "log", range: [Math.log10(Math.max(1, most / 4)), 5.1] },
       });
     },
   };
 
+  /// Draws a heatmap. `rows` and `columns` are names, `values[row][column]` is a number or null for an empty cell,
+  /// and `hover(rowName, columnName, value)` returns a cell's tooltip. The more cells there are, the less detail fits:
+  ///   up to 400 cells (20 by 20)  each cell shows its number, except on a narrow screen
+  ///   over 60 columns             no column labels, and no gaps between cells
+  ///   over 60 rows                no row labels, and rows are only 5 pixels high
   function matrix(chart, data, { rows, columns, values, hover }) {
     const small = rows.length * columns.length <= 400 && !narrow();
     const grid = columns.length > 60 ? 0 : 1;
     const ticks = (names, most) => names.length > 60 ? { showticklabels: false } : {
       tickvals: names.map((_, at) => at), ticktext: names.map((name) => fitted(name, data, most)),
     };
+    /// The pixels to reserve for the slanted column labels: 5 per character, for up to 16 characters.
     const below = columns.length > 60 ? 0 : 5 * Math.min(16, Math.max(...columns.map((name) => name.length)));
     return draw(chart, [{
       type: "heatmap", z: values, xgap: grid, ygap: grid, zmin: 0,
+      /// At least 1, so that the color scale has a range even if all cells are 0.
       zmax: Math.max(1, ...values.map((row) => Math.max(0, ...row.filter((value) => value !== null)))),
+      /// The step at 0.001 separates zero (gray) from small values (pale orange).
       colorscale: [[0, "rgba(127,127,127,0.15)"], [0.001, "#fdd0a2"], [1, ORANGE]],
       colorbar: { thickness: 12, outlinewidth: 0 }, hoverinfo: "text", hoverongaps: false,
       text: small ? values.map((row) => row.map((value) => value ? String(value) : "")) : undefined,
       texttemplate: small ? "%{text}" : undefined,
       hovertext: values.map((row, at) => row.map((value, to) => safe(hover(rows[at], columns[to], value)))),
     }], {
+      /// Margins, column labels and rows, up to a maximum of 1600 pixels.
       height: Math.min(1600, 60 + below + (rows.length > 60 ? 5 : rowHeight(rows.length)) * rows.length),
       xaxis: { ...ticks(columns, 16), showgrid: false, zeroline: false, tickangle: -45, side: "bottom" },
       yaxis: { ...ticks(rows), showgrid: false, zeroline: false, range: [rows.length - 0.5, -0.5] },
@@ -237,6 +303,7 @@
 
   // --- picking ---
 
+  /// Replaces the entries of a <select> menu. Each entry is [value, label].
   function options(select, entries) {
     select.replaceChildren(...entries.map(([value, text]) => {
       const option = document.createElement("option");
@@ -246,18 +313,22 @@
     }));
   }
 
+  /// One cluster's section of the page: its data, its menus and its charts.
   class Block {
     constructor(element) {
       this.element = element;
       this.data = JSON.parse(element.querySelector(".figures").textContent);
       this.selects = Object.fromEntries([...element.querySelectorAll("[data-pick]")].map((select) => [select.dataset.pick, select]));
       this.drawn = false;
+      /// The template leaves out the menus of charts that have no data, so any of these can be undefined.
       const { subject, observer, ladder } = this.selects;
       if (ladder) {
         options(ladder, this.data.spread.ladders.map(({ title }, at) => [at, title]));
         ladder.addEventListener("change", () => this.draw("ladder"));
       }
       if (!subject) return;
+      /// List the most suspected subjects first, so that the phi chart opens on an interesting one. A subject's score
+      /// is the sum of its observers' peak phis. `number`, `one[0]` and `other[0]` are all subjects.
       const score = {};
       for (const [, number, values] of this.data.phi.pairs) score[number] = (score[number] || 0) + Math.max(0, ...values);
       const subjects = Object.entries(this.data.phi.worst).sort((one, other) => (score[other[0]] || 0) - (score[one[0]] || 0));
@@ -270,6 +341,7 @@
       observer.addEventListener("change", () => this.draw("phi"));
     }
 
+    /// Fills the observer menu with the observers that have a phi curve for the selected subject (see liveness.py).
     offerObservers() {
       const subject = Number(this.selects.subject.value);
       const kept = this.data.phi.pairs.filter(([, about]) => about === subject)
@@ -277,6 +349,7 @@
       options(this.selects.observer, [["", "all (highest phi)"], ...kept]);
     }
 
+    /// Draws the chart called `name` with the current menu values, unless the template left it out.
     draw(name) {
       const picked = Object.fromEntries(Object.entries(this.selects).map(([key, select]) => [key, select.value]));
       const chart = this.element.querySelector(`[data-chart=${name}]`);
@@ -294,16 +367,19 @@
   const blocks = [...document.querySelectorAll("section.cluster")].map((section) => new Block(section));
   const buttons = [...document.querySelectorAll("button[data-cluster]")];
 
+  /// Shows the cluster with this index and hides the others. A cluster's charts are drawn when it is first shown.
   function show(number) {
     blocks.forEach((block, at) => { block.element.hidden = at !== number; });
     buttons.forEach((button, at) => button.setAttribute("aria-pressed", String(at === number)));
     if (blocks[number] && !blocks[number].drawn) blocks[number].drawAll();
   }
 
+  /// Colors and label lengths are fixed when a chart is drawn, so redraw when the theme or `narrow()` changes.
   const redraw = () => blocks.filter((block) => block.drawn).forEach((block) => block.drawAll());
   buttons.forEach((button, at) => button.addEventListener("click", () => show(at)));
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", redraw);
   matchMedia("(max-width: 599px)").addEventListener("change", redraw);
+  /// A printout includes the clusters that were never opened, and needs a fixed chart width that fits the paper.
   addEventListener("beforeprint", () => {
     blocks.filter((block) => !block.drawn).forEach((block) => block.drawAll());
     document.querySelectorAll(".chart.js-plotly-plot").forEach((chart) => Plotly.relayout(chart, { width: 680 }));
@@ -312,5 +388,6 @@
     document.querySelectorAll(".chart.js-plotly-plot").forEach((chart) => Plotly.relayout(chart, { width: null, autosize: true }));
   });
   show(0);
+  /// Tells the browser tests that drawing has finished.
   document.documentElement.dataset.drawn = "yes";
 })();

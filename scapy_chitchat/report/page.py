@@ -70,7 +70,7 @@ def page(sections: list[ClusterSection], collector: Collector, facts: CaptureFac
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    scripts = [get_plotlyjs(), _resource("page.js")]
+    scripts = [get_plotlyjs(), without_maintainer_comments(_resource("page.js"))]
     return environment.get_template("page.html.jinja").render(
         policy=policy(scripts),
         style=Markup(_resource("page.css")),
@@ -103,7 +103,7 @@ def _cluster_values(section: ClusterSection, collected: Collected, clock: Clock)
         "problems_left_out": max(0, len(section.problems) - texts.MAX_PROBLEMS),
         "messages_with_findings": list(texts.finding_items(traffic)),
         "members": texts.member_rows(state),
-        "pairs": collected.liveness.kept,
+        "pairs": collected.liveness.pair_count,
         "spread": texts.spreading_text(spreading),
         "slowest": texts.key_rows(spreading),
         "last": texts.count_rows(spreading.last),
@@ -154,6 +154,15 @@ def policy(scripts: list[str]) -> str:
         f"default-src 'none'; script-src {allowed}; style-src 'unsafe-inline'; img-src data:; "
         "base-uri 'none'; form-action 'none'"
     )
+
+
+def without_maintainer_comments(script: str) -> str:
+    """Remove the lines that start with ``///`` from a script.
+
+    This lets us document page.js without making every report larger, or changing the script's hash in the policy.
+    """
+    lines = script.splitlines(keepends=True)
+    return "".join(line for line in lines if not line.lstrip().startswith("///"))
 
 
 def _resource(name: str) -> str:

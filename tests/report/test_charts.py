@@ -79,8 +79,8 @@ def test_names_are_in_order_and_the_most_frequent_are_kept() -> None:
 def test_a_death_between_two_samples_counts() -> None:
     observer, subject = (("a", 1, "1.2.3.4:1"), ("b", 1, "1.2.3.5:1"))
     liveness = Liveness(0, 8.0)
-    liveness.look(1, [Glance(observer, [(subject, True, 0.5)])])
-    liveness.dies(observer, subject[:2], 9.0, 2)
+    liveness.add_sample(1, [Glance(observer, [(subject, True, 0.5)])])
+    liveness.record_death(observer, subject[:2], 9.0, 2)
     (sample,) = liveness.samples.all()
     assert sample is not None
     assert (sample.subjects[subject].phi, sample.phi_of) == (9.0, {(observer, subject): 9.0})
@@ -114,7 +114,7 @@ def test_a_run_has_a_stretch_for_each_verdict() -> None:
     liveness = Liveness(0, 8.0)
     for second, verdicts in enumerate([(True, True), (False, False), (True, False), (None, None)]):
         judged = zip(observers, verdicts, strict=True)
-        liveness.look(second * SECOND, [Glance(each, [(subject, alive, None)]) for each, alive in judged])
+        liveness.add_sample(second * SECOND, [Glance(each, [(subject, alive, None)]) for each, alive in judged])
     names: Any = SimpleNamespace(number=lambda run: run.node_id)
     state: Any = SimpleNamespace(nodes=[SimpleNamespace(**subject._asdict(), first_seen=0)], time=9)
     shown = charts._members(state, liveness.samples, [], names, CLOCK)
@@ -157,7 +157,7 @@ def test_phi_is_drawn_in_tenths_with_its_gaps() -> None:
     liveness = Liveness(0, 8.0)
     for second, phis in ((0, (0.31, 1.26)), (2, (0.5, None))):
         judged = zip(observers, phis, strict=True)
-        liveness.look(second * SECOND, [Glance(each, [(subject, True, phi)]) for each, phi in judged])
+        liveness.add_sample(second * SECOND, [Glance(each, [(subject, True, phi)]) for each, phi in judged])
     names: Any = SimpleNamespace(number=lambda run: run.node_id)
     shown = charts._phi(liveness, names, CLOCK)
     assert shown.worst == {"b": [13, None, 5]}
@@ -169,9 +169,9 @@ def test_of_too_many_pairs_no_more_are_kept(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(report_liveness, "MAX_PAIRS", 3)
     observers, subject = [ChitchatId(name, 1, "") for name in "acde"], ChitchatId("b", 1, "")
     liveness = Liveness(0, 8.0)
-    liveness.look(0, [Glance(each, [(subject, True, 9.0)]) for each in observers[:3]])
-    assert (liveness.kept, liveness.all_kept) == (3, True)
-    liveness.dies(observers[3], subject[:2], 9.0, 1)
-    assert (liveness.kept, liveness.all_kept) == (3, True)
-    liveness.look(2, [Glance(each, [(subject, True, 0.1)]) for each in observers])
+    liveness.add_sample(0, [Glance(each, [(subject, True, 9.0)]) for each in observers[:3]])
+    assert (liveness.pair_count, liveness.all_kept) == (3, True)
+    liveness.record_death(observers[3], subject[:2], 9.0, 1)
+    assert (liveness.pair_count, liveness.all_kept) == (3, True)
+    liveness.add_sample(2, [Glance(each, [(subject, True, 0.1)]) for each in observers])
     assert not liveness.all_kept
