@@ -9,17 +9,17 @@ The captures are split into numbered parts (capture_parts.py), and each part goe
       |            |            |
     events 0 --> events 1 --> events 2       in order, because the engine is handed from part to part
 
-Steps communicate only through small files in the output folder, called *notes*. A finished step leaves one, such as
-``_parts/rows-000002``, so an interrupted export resumes by skipping the steps that already have theirs. The ``work``
-note identifies the export with three lines: the format version, the options, and a hash of our source code.
+Steps communicate only through small files in the output folder, called *notes* (notes.py). A finished step leaves one,
+such as ``_parts/rows-000002``, so an interrupted export resumes by skipping the steps that already have theirs.
+``_how_to_start`` decides how much of an interrupted export can be reused.
 """
 
 from __future__ import annotations
 
-import re
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
+from enum import Enum, auto
 from hashlib import sha256
 from importlib import resources
 from pathlib import Path
@@ -27,11 +27,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from scapy_chitchat.export.distributed import notes
 from scapy_chitchat.export.distributed.capture_parts import CapturePlace
 from scapy_chitchat.export.distributed.store import Store
 from scapy_chitchat.export.distributed.tasks import (
-    CORRECTIONS,
-    NOTES,
     TableSizes,
     Work,
     export_events,
@@ -41,24 +40,27 @@ from scapy_chitchat.export.distributed.tasks import (
     walk,
 )
 from scapy_chitchat.util.file_formats import Format
-from scapy_chitchat.util.output_files import UNFINISHED
 
-ACTIONS = (export_events, walk, export_messages)
-"""The function for each kind of step, in order of priority. The ones that other steps wait for come first."""
 
-_EVENTS, _WALK, _MESSAGES = range(3)
-_NOTES = ("events", "walk", "rows")
-"""The name of the note that each of the ACTIONS leaves when it is done."""
-# "place" and "engine" notes hold the pickled state that a part starts from. Half-written notes start with "_".
-_ANY_NOTE = rf"(work|{CORRECTIONS}|({'|'.join(_NOTES)}|place|engine)-\d{{6,}})"
-_NOTE_NAME = re.compile(rf"{_ANY_NOTE}|_{_ANY_NOTE}-\w+{re.escape(UNFINISHED)}")
+class Action(NamedTuple):
+    """A kind of step."""
+
+    priority: int
+    """Lower numbers run first. They go to the actions that other steps wait for."""
+    function: Callable[[Work, int], None]
+    note_kind: str
+    """The note that the function leaves when it is done."""
+
+
+_EVENTS = Action(0, export_events, notes.EVENTS)
+_WALK = Action(1, walk, notes.WALK)
+_ROWS = Action(2, export_messages, notes.ROWS)
 
 
 class Step(NamedTuple):
-    """One action on one part. Steps sort by priority."""
+    """One action on one part."""
 
-    action: int
-    """An index into ACTIONS."""
+    action: Action
     part: int
 
 
@@ -67,14 +69,14 @@ POLL_AFTER = 5
 
 FORMAT = Format("scapy-chitchat.unfinished-export", 3)
 """The format of the notes."""
-_FIRST_KEPT = 2
+_OLDEST_REUSABLE_FORMAT = 2
 """The oldest format whose message tables can be reused."""
 
 
 def source_hash() -> str:
     """Return a hash of this package's source. An export that was started with a different hash is only partly reused.
 
-    Its pickles are deleted unread, so pickled classes may move and change. Only ``repr(Work)`` must stay the same.
+    Its pickles are deleted unread, so pickled classes may move and change. Only ``_Identity.options`` must not.
     """
     package = Path(str(resources.files("scapy_chitchat")))
     files = sorted(package.rglob("*.py"))
@@ -83,6 +85,66 @@ def source_hash() -> str:
 
 class NotOurs(Exception):
     """The output folder contains something other than this export. The error message is one line."""
+
+
+class _Identity(NamedTuple):
+    """What tells one export from another. It is saved in a note, with one line per field."""
+
+    format: str
+    options: str
+    """``repr(Work)``, followed by the unwrap option, which that repr leaves out."""
+    source_hash: str
+
+    @classmethod
+    def of(cls, work: Work) -> _Identity:
+        """Return the identity that ``work`` has when this version of the package exports it."""
+        unwrap = work.captures.unwrap or ""
+        return cls(str(FORMAT), f"{work!r}{unwrap}", source_hash())
+
+    @classmethod
+    def parse(cls, text: str) -> _Identity:
+        """Split a saved note into its fields. The oldest exports have a different layout, so this never fails."""
+        format_line, _, rest = text.partition("\n")
+        options, _, saved_hash = rest.partition("\n")
+        return cls(format_line, options, saved_hash)
+
+    def text(self) -> str:
+        """Return the contents of the note."""
+        return "\n".join(self)
+
+
+class _Start(Enum):
+    """How an export starts, given what is already in its folder."""
+
+    NEW = auto()
+    """There is no unfinished export, so the folder must be empty."""
+    OVERWRITE = auto()
+    """The user asked us to delete whichever export is there."""
+    RESUME = auto()
+    """This version of the package started the same export. Keep everything."""
+    KEEP_ROWS = auto()
+    """Another version started the same export. Keep its message tables, and redo the rest."""
+    START_OVER = auto()
+    """An export of the same captures is there in an older format, and can't be reused. Delete it."""
+
+
+def _how_to_start(saved: str, current: _Identity, files: tuple[str, ...]) -> _Start:
+    """Decide how to start the ``current`` export of ``files``, given the ``saved`` identity note ("" if none).
+
+    Raises NotOurs if the note is from a different export, and NewerFormat if its format is too new for us.
+    """
+    if not saved:
+        return _Start.NEW
+    if saved == current.text():
+        return _Start.RESUME
+    previous = _Identity.parse(saved)
+    version = FORMAT.version_in(previous.format) or 0  # raises NewerFormat; the oldest exports have no version
+    if version >= _OLDEST_REUSABLE_FORMAT and previous.options == current.options:
+        return _Start.KEEP_ROWS
+    # We can't rely on an older format's layout, so we look for the file names anywhere, and ignore the other options.
+    if version < FORMAT.version and repr(files) in saved:
+        return _Start.START_OVER
+    raise NotOurs("the folder holds an unfinished export with different captures or options")
 
 
 class ExportOutcome(NamedTuple):
@@ -114,46 +176,42 @@ class ExportPlan:
         """Start or resume an export.
 
         With ``anew``, first delete the tables of any export in the folder, calling ``on_deleting`` before each file.
-        Otherwise, raise NotOurs if the folder holds anything but this unfinished export, and NewerFormat if a newer
-        version of this package started it.
+        Otherwise, raise NotOurs if the folder holds something that we can neither continue nor start over, and
+        NewerFormat if it holds an export in a newer format.
         """
         self._work = work
         self._store = Store(work.folder)
-        options = f"{work!r}{work.captures.unwrap or ''}"
-        identity = f"{FORMAT}\n{options}\n{source_hash()}"
-        saved = "" if anew else self._saved_identity()
-        format_line, _, other_lines = saved.partition("\n")
-        saved_options, _, _ = other_lines.partition("\n")
-        version = FORMAT.version_in(format_line) or 0
-
-        self.is_carried_over = version >= _FIRST_KEPT and saved_options == options and saved != identity
+        identity = _Identity.of(work)
+        start = _Start.OVERWRITE if anew else _how_to_start(self._saved_identity(), identity, work.captures.files)
+        self.is_carried_over = start is _Start.KEEP_ROWS
         """True if another version of this package started this export. Only its message tables are kept."""
-        is_older_format = version < FORMAT.version and repr(work.captures.files) in saved
-        self.is_started_over = is_older_format and not self.is_carried_over
+        self.is_started_over = start is _Start.START_OVER
         """True if an earlier version started this export, and none of it can be kept."""
 
-        if anew or self.is_started_over:
-            self._store.clear(on_deleting=on_deleting)
-            self._remove_notes()
-        elif self.is_carried_over:
-            self._store.clear(["events"])  # they can't be continued without the other version's pickled engine
-            self._remove_notes(keep_rows=True)
-        elif saved and saved != identity:
-            raise NotOurs("the folder holds an unfinished export with different captures or options")
-        elif not saved and self._store.names(""):
-            raise NotOurs("the folder is not empty")
-        self._store.write(f"{NOTES}/work", identity.encode())
-        self._notes = self._store.names(NOTES)
+        self._prepare_folder(start, on_deleting)
+        self._store.write(notes.path(notes.IDENTITY), identity.text().encode())
+        self._earlier_notes = self._store.names(notes.FOLDER)
         """The notes left by an earlier, interrupted run."""
-        self._walked = 0
+        self._parts_walked = 0
         """The number of parts whose end is known."""
-        self._with_events = 0
+        self._parts_with_events = 0
         """The number of parts whose events are written."""
 
+    def _prepare_folder(self, start: _Start, on_deleting: Callable[[], None]) -> None:
+        """Delete whatever can't be reused. Raises NotOurs if a new export finds other files in its folder."""
+        if start in (_Start.OVERWRITE, _Start.START_OVER):
+            self._store.clear(on_deleting=on_deleting)
+            self._remove_notes()
+        elif start is _Start.KEEP_ROWS:
+            self._store.clear(["events"])  # they can't be continued without the other version's pickled engine
+            self._remove_notes(keep_rows=True)
+        elif start is _Start.NEW and self._store.names(""):
+            raise NotOurs("the folder is not empty")
+
     def _saved_identity(self) -> str:
-        """Return the ``work`` note of the unfinished export in the folder, or "" if there is none."""
+        """Return the identity note of the unfinished export in the folder, or "" if there is none."""
         try:
-            return self._store.read(f"{NOTES}/work").decode()
+            return self._store.read(notes.path(notes.IDENTITY)).decode()
         except FileNotFoundError:
             return ""
 
@@ -164,49 +222,53 @@ class ExportPlan:
         while ready or running:
             max_running = capacity()
             while ready and len(running) < max_running:
-                step = min(ready)
+                step = min(ready, key=lambda step: (step.action.priority, step.part))
                 ready.remove(step)
-                if f"{_NOTES[step.action]}-{step.part:06}" in self._notes:
+                if notes.name(step.action.note_kind, step.part) in self._earlier_notes:
                     ready += self._complete(step)
                 else:
-                    running[executor.submit(ACTIONS[step.action], self._work, step.part)] = step
+                    future = executor.submit(step.action.function, self._work, step.part)
+                    running[future] = step
             if running:
                 for future in wait(running, POLL_AFTER, FIRST_COMPLETED).done:
                     future.result()  # raises the step's exception, if any
                     ready += self._complete(running.pop(future))
         return self._finish()
 
-    def _complete(self, step: Step) -> Iterator[Step]:
-        """Record that a step is done, and yield the steps that were waiting for it."""
+    def _complete(self, step: Step) -> list[Step]:
+        """Record that a step is done, and return the steps that were waiting for it."""
+        unblocked = []
         # A part's events need both its walk and the previous part's events. Whichever finishes last starts them.
-        if step.action == _WALK:
-            self._walked += 1
+        if step.action is _WALK:
+            self._parts_walked += 1
             if self._work.tables_of_messages:
-                yield Step(_MESSAGES, step.part)
-            if "events" in self._work.tables and self._with_events == step.part:
-                yield Step(_EVENTS, step.part)
+                unblocked.append(Step(_ROWS, step.part))
+            if "events" in self._work.tables and self._parts_with_events == step.part:
+                unblocked.append(Step(_EVENTS, step.part))
             if not place_before(self._work, step.part + 1).is_end:
-                yield Step(_WALK, step.part + 1)
-        elif step.action == _EVENTS:
-            self._with_events += 1
-            if self._with_events < self._walked:
-                yield Step(_EVENTS, step.part + 1)
+                unblocked.append(Step(_WALK, step.part + 1))
+        elif step.action is _EVENTS:
+            self._parts_with_events += 1
+            if self._parts_with_events < self._parts_walked:
+                unblocked.append(Step(_EVENTS, step.part + 1))
+        return unblocked
 
     def _finish(self) -> ExportOutcome:
         """Return the result of the export, and delete the notes that its steps have left."""
         files: Counter[str] = Counter()
         rows: Counter[str] = Counter()
-        for name in self._store.names(NOTES):
-            if name.startswith(("events-", "rows-")) and _NOTE_NAME.fullmatch(name):
-                sizes = msgspec.json.decode(self._store.read(f"{NOTES}/{name}"), type=TableSizes)
+        for name in self._store.names(notes.FOLDER):
+            if notes.is_of_kind(name, notes.EVENTS) or notes.is_of_kind(name, notes.ROWS):
+                sizes = msgspec.json.decode(self._store.read(f"{notes.FOLDER}/{name}"), type=TableSizes)
                 for table, (file_count, row_count) in sizes.items():
                     files[table] += file_count
                     rows[table] += row_count
         corrections: list[str] = []
         if "events" in self._work.tables:
-            corrections = msgspec.json.decode(self._store.read(f"{NOTES}/{CORRECTIONS}"), type=list[str])
-        place = place_before(self._work, self._walked)
+            corrections = msgspec.json.decode(self._store.read(notes.path(notes.CORRECTIONS)), type=list[str])
+        place = place_before(self._work, self._parts_walked)
         if place.messages:
+            # Give each table without rows an empty file, so that queries on it still work.
             with local_writer(self._store, self._work.kind) as writer:
                 writer.fill([table for table in self._work.tables if not files[table]])
             files += writer.files
@@ -215,7 +277,9 @@ class ExportPlan:
 
     def _remove_notes(self, *, keep_rows: bool = False) -> None:
         """Delete the notes, but no other files in their folder. ``keep_rows``: keep those for the message tables."""
-        for name in filter(_NOTE_NAME.fullmatch, self._store.names(NOTES)):
-            if not (keep_rows and name.startswith("rows-")):
-                self._store.remove(f"{NOTES}/{name}")
-        self._store.remove_if_empty(NOTES)
+        for name in self._store.names(notes.FOLDER):
+            if keep_rows and notes.is_of_kind(name, notes.ROWS):
+                continue
+            if notes.is_note(name):
+                self._store.remove(f"{notes.FOLDER}/{name}")
+        self._store.remove_if_empty(notes.FOLDER)

@@ -21,16 +21,11 @@ import msgspec
 from scapy_chitchat.capture import DatagramReader
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.export.columns import Columns
+from scapy_chitchat.export.distributed import notes
 from scapy_chitchat.export.distributed.capture_parts import CapturePart, CapturePlace, Captures
 from scapy_chitchat.export.distributed.store import Store
 from scapy_chitchat.export.exporting import EventFinder
 from scapy_chitchat.export.writer import Writer
-
-NOTES = "_parts"
-"""The folder of the notes that steps leave for others. Readers of tables skip it."""
-
-CORRECTIONS = "corrections"
-"""The name of the note that lists the corrections made to the captures while finding events."""
 
 _ONE_AT_A_TIME = Lock()
 """A Dask worker may have several threads, but the message caches aren't thread-safe."""
@@ -60,7 +55,7 @@ def place_before(work: Work, number: int) -> CapturePlace:
     """Return where part ``number`` of the captures begins. Raises FileNotFoundError if ``walk`` has not found it."""
     if not number:
         return CapturePlace(DatagramReader(drop_duplicates=work.captures.dedup))
-    place: CapturePlace = pickle.loads(Store(work.folder).read(f"{NOTES}/place-{number:06}"))
+    place: CapturePlace = pickle.loads(Store(work.folder).read(notes.path(notes.PLACE, number)))
     return place
 
 
@@ -88,13 +83,13 @@ def walk(work: Work, number: int) -> None:
         for message in part:
             exchanges.cluster_of(message)  # called for its side effect: it learns which cluster each address is in
         store = Store(work.folder)
-        store.write(f"{NOTES}/place-{number + 1:06}", pickle.dumps(part.place))
-        store.write(f"{NOTES}/walk-{number:06}", b"")
+        store.write(notes.path(notes.PLACE, number + 1), pickle.dumps(part.place))
+        store.write(notes.path(notes.WALK, number), b"")
 
 
 def export_messages(work: Work, number: int) -> None:
     """Write the tables for part ``number`` of the captures, except the table of events."""
-    with _ONE_AT_A_TIME, _writer(work, number, "rows") as writer:
+    with _ONE_AT_A_TIME, _writer(work, number, notes.ROWS) as writer:
         part = CapturePart(work.captures, place_before(work, number))
         place = part.place
         columns = Columns(work.tables_of_messages)
@@ -110,14 +105,14 @@ def export_events(work: Work, number: int) -> None:
     """Write the events in part ``number`` of the captures. The engine keeps its state from the part before."""
     store = Store(work.folder)
     with suppress(FileNotFoundError):
-        store.read(f"{NOTES}/events-{number:06}")
+        store.read(notes.path(notes.EVENTS, number))
         return  # a worker died just after finishing this step, and may already have deleted the engine it started with
-    with _ONE_AT_A_TIME, _writer(work, number, "events") as writer:
+    with _ONE_AT_A_TIME, _writer(work, number, notes.EVENTS) as writer:
         finder: EventFinder
         if number == 0:
             finder = EventFinder(Cluster(work.settings), work.captures.files)
         else:
-            finder = pickle.loads(store.read(f"{NOTES}/engine-{number:06}"))
+            finder = pickle.loads(store.read(notes.path(notes.ENGINE, number)))
         part = CapturePart(work.captures, place_before(work, number))
         columns = Columns(("events",))
         for message in part:
@@ -129,22 +124,22 @@ def export_events(work: Work, number: int) -> None:
         if part.place.is_end:
             for event in finder.finish():
                 columns.event(event)
-            store.write(f"{NOTES}/{CORRECTIONS}", msgspec.json.encode(finder.corrections()))
+            store.write(notes.path(notes.CORRECTIONS), msgspec.json.encode(finder.corrections()))
         else:
-            store.write(f"{NOTES}/engine-{number + 1:06}", pickle.dumps(finder))
+            store.write(notes.path(notes.ENGINE, number + 1), pickle.dumps(finder))
         writer.take(columns)
     if number:
-        store.remove(f"{NOTES}/engine-{number:06}")
+        store.remove(notes.path(notes.ENGINE, number))
 
 
 @contextmanager
-def _writer(work: Work, number: int, step: str) -> Iterator[Writer]:
-    """Open a writer for part ``number``. After the ``with`` block, note that ``step`` ("rows" or "events") is done."""
+def _writer(work: Work, number: int, note_kind: str) -> Iterator[Writer]:
+    """Open a writer for part ``number``. After the ``with`` block, leave the note that says the step is done."""
     store = Store(work.folder)
-    with local_writer(store, work.kind, f"{step}-{number:06}") as writer:
+    with local_writer(store, work.kind, notes.name(note_kind, number)) as writer:
         yield writer
     sizes: TableSizes = {table: (files, writer.rows[table]) for table, files in writer.files.items()}
-    store.write(f"{NOTES}/{step}-{number:06}", msgspec.json.encode(sizes))
+    store.write(notes.path(note_kind, number), msgspec.json.encode(sizes))
 
 
 @contextmanager
