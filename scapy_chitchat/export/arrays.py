@@ -32,7 +32,7 @@ SCHEMAS = {
 _NUMBERS = {"i": pa.int32(), "q": pa.int64(), "Q": pa.uint64()}
 
 
-def numbers(values: array[int]) -> pa.Array:
+def wrap_numbers(values: array[int]) -> pa.Array:
     """Wrap an array of numbers as an Arrow column. They share memory, so don't change the array afterwards."""
     return pa.Array.from_buffers(_NUMBERS[values.typecode], len(values), [None, pa.py_buffer(values)])
 
@@ -46,7 +46,7 @@ TIMES = range(NO_TIME + 1, 2**63)
 
 def times(nanoseconds: array[int]) -> pa.Array:
     """Return times, in nanoseconds since 1970, as an Arrow column. NO_TIME becomes null."""
-    column = numbers(nanoseconds)
+    column = wrap_numbers(nanoseconds)
     if NO_TIME in nanoseconds:
         column = pc.if_else(pc.equal(column, NO_TIME), None, column)
     return column.cast(_TYPES["time"])
@@ -61,27 +61,31 @@ def column(values: Sequence[object], kind: Kind) -> pa.Array:
     return pa.array(values, _TYPES[kind])
 
 
-class DistinctRows(dict[Hashable, int]):
+class DistinctRows:
     """A table that stores each distinct row only once.
 
-    ``self[row]`` returns a row's index, and stores the row first if it is new. The table itself is the list of indices
-    in ``indices``, so you add a row with ``table.indices.append(table[row])``.
+    The table itself is ``indices``, which has an index into the distinct rows for each of its rows. After appending
+    the rows a, b and a, the distinct rows are a and b, and ``indices`` is [0, 1, 0].
     """
 
     def __init__(self, kinds: dict[str, Kind]) -> None:
         """``kinds``: a dict with the name of each column and the type of its values, such as "text" or "u64"."""
-        super().__init__()
         self._kinds = kinds
+        self._distinct: dict[Hashable, int] = {}
         self.indices = array("i")
 
-    def __missing__(self, row: Hashable) -> int:
-        index = self[row] = len(self)
-        return index
+    def intern(self, row: Hashable) -> int:
+        """Store a row if it is new, and return its index. It isn't in the table until that is added to ``indices``."""
+        return self._distinct.setdefault(row, len(self._distinct))
+
+    def append(self, row: Hashable) -> None:
+        """Add a row to the end of the table."""
+        self.indices.append(self.intern(row))
 
     def columns(self) -> dict[str, pa.Array]:
         """Return the columns of the table by their names."""
-        indices = numbers(self.indices)
-        distinct_columns = zip(*self, strict=True)
+        indices = wrap_numbers(self.indices)
+        distinct_columns = zip(*self._distinct, strict=True)
         return {
             name: column(values, kind).take(indices)
             for (name, kind), values in zip(self._kinds.items(), distinct_columns, strict=True)

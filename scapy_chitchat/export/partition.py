@@ -22,7 +22,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from msgspec import UNSET
 
-from scapy_chitchat.export.arrays import NO_TIME, SCHEMAS, TIMES, DistinctRows, column, numbers, times
+from scapy_chitchat.export.arrays import NO_TIME, SCHEMAS, TIMES, DistinctRows, column, times, wrap_numbers
 from scapy_chitchat.export.schema import TABLES, Kind
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.outlines import NUMBERS, Digest, operations
@@ -34,24 +34,38 @@ if TYPE_CHECKING:
     from scapy_chitchat.records.checks import Finding
 
 
-def _kinds(table: str, first_name: str, last_name: str) -> dict[str, Kind]:
-    """Return the names and types of a table's columns, from ``first_name`` to ``last_name`` inclusive."""
-    names = [column.name for column in TABLES[table]]
-    columns = TABLES[table][names.index(first_name) : names.index(last_name) + 1]
-    return {column.name: column.kind for column in columns}
+def _kinds(table: str, names: Sequence[str]) -> dict[str, Kind]:
+    """Return the types of some of a table's columns, by name and in the order of ``names``."""
+    kinds = {column.name: column.kind for column in TABLES[table]}
+    return {name: kinds[name] for name in names}
 
 
-# The groups of columns that are deduplicated together.
-_CONTENTS = {**_kinds("messages", "cluster_id", "cluster_id"), **_kinds("messages", "version", "error_detail")}
-_GENERATION = _kinds("digest_entries", "node_id", "gossip_advertise_addr")
-_OPERATION = _kinds("operations", "op", "max_version")
-_FINDING = _kinds("findings", "code", "detail")
+# The groups of columns that are deduplicated together. A row is a tuple of their values, in this order.
+_ERROR_COLUMNS = ("error", "error_offset", "error_stream", "error_text", "error_detail")
+_CONTENTS = _kinds("messages", ("cluster_id", "version", "type", *_ERROR_COLUMNS))
+_ENDPOINTS = _kinds("messages", ("source", "destination", "tunnel"))
+_GENERATION = _kinds("digest_entries", ("node_id", "generation_id", "gossip_advertise_addr"))
+_OPERATION = _kinds(
+    "operations",
+    (
+        "op",
+        *_GENERATION,
+        "last_gc_version",
+        "from_version_excluded",
+        "key",
+        "value",
+        "version",
+        "status",
+        "max_version",
+    ),
+)
+_FINDING = _kinds("findings", ("code", "severity", "offset", "stream", "text", "detail"))
 
-_OF_MESSAGE = [column.name for column in TABLES["findings"] if column in TABLES["messages"]]
-"""The columns that other tables copy from the messages table, such as time and source."""
+_COPIED_FROM_MESSAGE = ("message", "frame", "time", "cluster_id", "source", "destination")
+"""The columns that digest entries, operations and findings copy from their message."""
 
-NO_ERROR: tuple[object, ...] = (None,) * 5
-"""The five error columns (error to error_detail) of a valid message."""
+NO_ERROR: tuple[object, ...] = (None,) * len(_ERROR_COLUMNS)
+"""The values of the error columns for a valid message."""
 
 
 @dataclass
@@ -66,47 +80,53 @@ class MessageRows:
     """Collects the rows of the messages table, one per message."""
 
     def __init__(self) -> None:
-        self._numbers = array("Q")
+        self._message_numbers = array("Q")
         self._frames = array("Q")
         self._times = array("q")
         self._lengths = array("Q")
-        self._endpoints = DistinctRows({"source": "text", "destination": "text", "tunnel": "texts"})
+        self._endpoints = DistinctRows(_ENDPOINTS)
         self._endpoint_indices: dict[tuple[object, ...], int] = {}
         """Indices into ``_endpoints``, by a datagram's raw fields, so that addresses are only formatted once."""
         self._contents = DistinctRows(_CONTENTS)
 
     def __len__(self) -> int:
-        return len(self._numbers)
+        return len(self._message_numbers)
 
     def add(self, number: int, datagram: Datagram, time: int, contents: tuple[object, ...]) -> int:
         """Add the row of the message in ``datagram``, and return the row's index.
 
         ``number``: the number of the message in this export, from 1. ``time``: in nanoseconds since 1970. ``contents``:
-        the values of eight columns: cluster_id, version, type, and the five from error to error_detail.
+        the values of the _CONTENTS columns.
         """
-        # One unpacking is faster than seven attribute lookups, and this runs for every message.
-        frame, _, _, source, source_port, destination, port, data, _, tunnel, _, _, _, _ = datagram
-        row = len(self._numbers)
-        self._numbers.append(number)
-        self._frames.append(frame)
+        message_index = len(self._message_numbers)
+        self._message_numbers.append(number)
+        self._frames.append(datagram.frame)
         self._times.append(time if time in TIMES else NO_TIME)
-        self._lengths.append(len(data))
-        fields = (source, source_port, destination, port, tunnel)
+        self._lengths.append(len(datagram.data))
+        fields = (
+            datagram.source,
+            datagram.source_port,
+            datagram.destination,
+            datagram.destination_port,
+            datagram.tunnel,
+        )
         index = self._endpoint_indices.get(fields)
         if index is None:
-            endpoints = join_address(source, source_port), join_address(destination, port), tunnel or None
-            index = self._endpoint_indices[fields] = self._endpoints[endpoints]
+            source = join_address(datagram.source, datagram.source_port)
+            destination = join_address(datagram.destination, datagram.destination_port)
+            index = self._endpoints.intern((source, destination, datagram.tunnel or None))
+            self._endpoint_indices[fields] = index
         self._endpoints.indices.append(index)
-        self._contents.indices.append(self._contents[contents])
-        return row
+        self._contents.append(contents)
+        return message_index
 
     def columns(self) -> dict[str, pa.Array]:
         """Return all columns of the messages table, by name."""
         return {
-            "message": numbers(self._numbers),
-            "frame": numbers(self._frames),
+            "message": wrap_numbers(self._message_numbers),
+            "frame": wrap_numbers(self._frames),
             "time": times(self._times),
-            "length": numbers(self._lengths),
+            "length": wrap_numbers(self._lengths),
             **self._endpoints.columns(),
             **self._contents.columns(),
         }
@@ -129,10 +149,10 @@ class _ListRows:
     def __len__(self) -> int:
         return len(self.rows.indices)
 
-    def add_rows(self, message_index: int, rows: Iterable[int]) -> None:
-        """Append a message's rows, given as indices into ``self.rows``."""
+    def add_indices(self, message_index: int, indices: Iterable[int]) -> None:
+        """Append a message's rows, given as the indices that ``self.rows.intern`` returned."""
         start = len(self)
-        self.rows.indices.extend(rows)
+        self.rows.indices.extend(indices)
         count = len(self) - start
         if count:
             self._messages.append(message_index)
@@ -141,15 +161,15 @@ class _ListRows:
 
     def columns(self, message_columns: dict[str, pa.Array]) -> dict[str, pa.Array]:
         """Return all columns by name. Some are copied from ``message_columns``, the columns of the messages table."""
-        ends = numbers(array("i", [*self._starts[1:], len(self)]))
+        ends = wrap_numbers(array("i", [*self._starts[1:], len(self)]))
 
         def per_row(per_message: array[int]) -> pa.Array:
             """Repeat each message's value for all of its rows: [7, 9] becomes [7, 7, 9] if ``ends`` is [2, 3]."""
-            return pc.run_end_decode(pa.RunEndEncodedArray.from_arrays(ends, numbers(per_message)))
+            return pc.run_end_decode(pa.RunEndEncodedArray.from_arrays(ends, wrap_numbers(per_message)))
 
         message_indices = per_row(self._messages)
-        copied = {name: message_columns[name].take(message_indices) for name in _OF_MESSAGE}
-        row_numbers = numbers(array("i", range(len(self))))
+        copied = {name: message_columns[name].take(message_indices) for name in _COPIED_FROM_MESSAGE}
+        row_numbers = wrap_numbers(array("i", range(len(self))))
         positions = pc.subtract(row_numbers, per_row(self._starts)).cast(pa.uint64())
         return {**copied, "position": positions, **self.rows.columns()}
 
@@ -161,7 +181,7 @@ class EntryRows(_ListRows):
         super().__init__(size, _GENERATION)
         self._layouts: dict[object, array[int]] = {}
         """The row indices for each digest layout."""
-        self._number_columns = tuple(array("Q") for _ in NUMBERS)
+        self._counter_columns = tuple(array("Q") for _ in NUMBERS)
         """The heartbeats and versions. They keep changing, so they aren't deduplicated."""
 
     def add(self, message_index: int, digest: Digest) -> None:
@@ -169,25 +189,26 @@ class EntryRows(_ListRows):
         layout, values = digest
         indices = self._layouts.get(layout)
         if indices is None:
-            indices = self._layouts[layout] = array("i", [self.rows[head] for head in layout.heads])
+            indices = self._layouts[layout] = array("i", [self.rows.intern(head) for head in layout.heads])
             self.size.bytes += sum(len(head.node_id) for head in layout.heads)
-        self.add_rows(message_index, indices)
-        for column_slice, number_column in zip(layout.slices, self._number_columns, strict=True):
-            number_column.extend(values[column_slice])
+        self.add_indices(message_index, indices)
+        # ``values`` has the counters of all entries in one sequence, and each slice picks out one column.
+        for column_slice, counter_column in zip(layout.slices, self._counter_columns, strict=True):
+            counter_column.extend(values[column_slice])
 
-    def add_values(self, message_index: int, entries: Sequence[JsonObject]) -> None:
+    def add_json(self, message_index: int, entries: Sequence[JsonObject]) -> None:
         """Add a digest from a message's JSON form."""
         generations = [tuple(map(entry.get, _GENERATION)) for entry in entries]
-        self.add_rows(message_index, [self.rows[generation] for generation in generations])
+        self.add_indices(message_index, [self.rows.intern(generation) for generation in generations])
         self.size.bytes += sum(len(entry["node_id"]) for entry in entries)
-        for name, number_column in zip(NUMBERS, self._number_columns, strict=True):
-            number_column.extend(entry[name] for entry in entries)
+        for name, counter_column in zip(NUMBERS, self._counter_columns, strict=True):
+            counter_column.extend(entry[name] for entry in entries)
 
     def columns(self, message_columns: dict[str, pa.Array]) -> dict[str, pa.Array]:
         """Return all columns by name, including the heartbeats and versions."""
         columns = super().columns(message_columns)
-        for name, number_column in zip(NUMBERS, self._number_columns, strict=True):
-            columns[name] = numbers(number_column)
+        for name, counter_column in zip(NUMBERS, self._counter_columns, strict=True):
+            columns[name] = wrap_numbers(counter_column)
         return columns
 
 
@@ -199,8 +220,8 @@ class OperationRows(_ListRows):
         self._sections: dict[tuple[bytes, int], tuple[object, array[int]]] = {}
         """A section's generation and row indices, by its bytes and protocol version."""
 
-    def find(self, delta: Iterable[bytes], protocol: int) -> list[array[int]]:
-        """Return the row indices for each section of a delta, to pass to ``add_rows``. This is the fast path.
+    def intern_delta(self, delta: Iterable[bytes], protocol: int) -> list[array[int]]:
+        """Store a delta's new rows, and return each section's indices for ``add_indices``. This is the fast path.
 
         ``delta``: the bytes of each section. Raises ValueError if a node would drop the delta.
         """
@@ -208,7 +229,7 @@ class OperationRows(_ListRows):
         if len(sections) > 1:
             generations = {generation for generation, _ in sections}
             if len(generations) < len(sections):
-                raise ValueError("a run has two sections")
+                raise ValueError("a generation has two sections")
         return [indices for _, indices in sections]
 
     def _decode(self, data: bytes, protocol: int) -> tuple[object, array[int]]:
@@ -216,11 +237,11 @@ class OperationRows(_ListRows):
         items = [item.as_dict() for item in operations(data, protocol)]
         node_op = items[0]
         generation = node_op["node_id"], node_op["generation_id"], node_op["gossip_advertise_addr"]
-        section = generation, array("i", self._store(items))
+        section = generation, array("i", self._intern_operations(items))
         self._sections[data, protocol] = section
         return section
 
-    def _store(self, items: Iterable[JsonObject]) -> Iterator[int]:
+    def _intern_operations(self, items: Iterable[JsonObject]) -> Iterator[int]:
         """Store a row for each operation, and yield its index. The keys of ``items`` are the table's column names."""
         address = None  # in a section, only the Node operation has it; in the table, all operations do
         for item in items:
@@ -228,11 +249,11 @@ class OperationRows(_ListRows):
             self.size.bytes += len(item.get("key", "")) + len(item.get("value", ""))
             values = {**item, "gossip_advertise_addr": address}
             row = tuple(map(values.get, _OPERATION))
-            yield self.rows[row]
+            yield self.rows.intern(row)
 
-    def add_values(self, message_index: int, delta: Sequence[JsonObject]) -> None:
+    def add_json(self, message_index: int, delta: Sequence[JsonObject]) -> None:
         """Add a delta from a message's JSON form."""
-        self.add_rows(message_index, self._store(delta))
+        self.add_indices(message_index, self._intern_operations(delta))
 
 
 class FindingRows(_ListRows):
@@ -244,12 +265,12 @@ class FindingRows(_ListRows):
         for finding in findings:
             self.size.bytes += len(finding.detail)
             row = finding.code, finding.severity, finding.offset, finding.stream, finding.text, finding.detail or None
-            indices.append(self.rows[row])
-        self.add_rows(message_index, indices)
+            indices.append(self.rows.intern(row))
+        self.add_indices(message_index, indices)
 
 
 # Each column is the Event attribute of the same name, except that ``observer`` is split into two columns.
-_OBSERVER = _kinds("events", "observer", "observer_generation_id")
+_OBSERVER = _kinds("events", ("observer", "observer_generation_id"))
 _EVENT = {column.name: column.kind for column in TABLES["events"] if column.name not in _OBSERVER}
 _event_values = attrgetter(*_EVENT)
 
@@ -280,7 +301,7 @@ class EventColumns:
         return columns
 
 
-class PartRows:
+class PartitionRows:
     """Collects the rows of all tables for one partition."""
 
     def __init__(self, size: GatheredSize) -> None:
