@@ -5,7 +5,8 @@ Events are merged when they share a *topic* and are close together in time. For 
 topics: deaths of c, and deaths seen by a. It can merge with "b considers c dead" or with "a considers d dead". The
 second event decides which of the two topics the entry is about.
 
-Adding a new event moves its entry to the end of the log. A mere repeat is only counted, and the entry stays put.
+Adding a new event moves its entry to the end of the log. A repeat of one of the REPEATING kinds is only counted, and
+the entry stays put, unless it brings a key's new value. A repeat of any other kind starts a new entry.
 """
 
 from __future__ import annotations

@@ -52,16 +52,34 @@ class Moment:
             return self.nanoseconds
         if self.counts_from == "first message":
             return first + self.nanoseconds
-        # The two candidates: the last occurrence up to the first message, and the one a day later.
-        earlier = first - (first - self.nanoseconds) % DAY
-        later = earlier + DAY
-        distance = first - earlier
-        if distance < _MINUTE:  # 16:50 is the start of a capture that begins at 16:50:20, however long it lasts
-            return earlier
-        if later - first <= distance:
-            return later
-        # The later one still wins if the capture runs on until it is the closer of the two.
-        return later if _has_frame_from(files, later - distance) else earlier
+        return _nearest_occurrence(self.nanoseconds, first, files)
+
+
+def _nearest_occurrence(time_of_day: int, first: int, files: Sequence[str]) -> int:
+    """Return the occurrence of a time of day that is closest to the captures, which begin at ``first``.
+
+    Say the captures begin on Monday at 16:00, and the user types 10:00. Monday 10:00 is six hours before them. So
+    Tuesday 10:00 wins if they come within six hours of it, that is, if they last until Tuesday 04:00.
+    """
+    earlier = first - (first - time_of_day) % DAY
+    later = earlier + DAY
+    gap_before = first - earlier
+    if gap_before < _MINUTE:  # 16:50 is the start of a capture that begins at 16:50:20, however long it lasts
+        return earlier
+    break_even = later - gap_before
+    if first >= break_even or _has_frame_from(files, break_even):
+        return later
+    return earlier
+
+
+def _occurrence_after(time_of_day: int, start: float) -> float:
+    """Return the occurrence of a time of day that ends a period beginning at ``start``.
+
+    This is normally the next one, so that 22:00 to 06:00 is a night. But we look back an hour first, because 16:55 to
+    16:50 is probably a mistake, not a period of almost a day.
+    """
+    earliest = start - _HOUR
+    return earliest + (time_of_day - earliest) % DAY
 
 
 def _first_times(files: Sequence[str]) -> dict[str, int]:
@@ -138,7 +156,12 @@ def _fraction(decimals: str | None) -> int:
 
 
 class TimeRange:
-    """The period between two times that a user typed, including both ends. It is falsy if neither time is given."""
+    """The period between two times that a user typed, including both ends. It is falsy if neither time is given.
+
+    It has three stages. The constructor only parses the times. ``begin`` resolves them to ``start`` and ``end`` once
+    the first message is known. From then on, ``holds`` tests each message and counts it, so that ``note`` can finally
+    warn about a period that selected nothing or everything.
+    """
 
     def __init__(
         self, since: str = "", until: str = "", files: Sequence[str] = (), *, until_option: str = "--until"
@@ -165,7 +188,7 @@ class TimeRange:
         return bool(self._since or self._until)
 
     def holds(self, nanoseconds: int) -> bool:
-        """Return True if a message's time is in the period. Call this for every message: +10 counts from the first."""
+        """Count a message, and return True if its time is in the period. Call this once for every message, in order."""
         if not self._has_begun:
             self.begin(nanoseconds)
         if nanoseconds > self.latest:
@@ -189,7 +212,8 @@ class TimeRange:
 
     def begin(self, first: int) -> None:
         """Resolve both ends, given the time of the ``first`` message. If you don't call this, ``holds`` does."""
-        self._first, self._has_begun = first, True
+        self._first = first
+        self._has_begun = True
         if self and len(self._files) > 1:
             self.latest = max(_first_times(self._files).values(), default=0)
         if self._since:
@@ -197,12 +221,10 @@ class TimeRange:
         if not self._until:
             return
         if self._since and self._until.counts_from == "midnight":
-            # Take the next such time after the start, so that 22:00 to 06:00 is a night. But look back an hour first,
-            # because 16:55 to 16:50 is probably a mistake, not a period of almost a day.
-            earliest = self.start - _HOUR
-            self.end = earliest + (self._until.nanoseconds - earliest) % DAY
+            self.end = _occurrence_after(self._until.nanoseconds, self.start)
             if self.end >= first:
                 return
+            # That period would be over before the captures begin, so choose the end's day without regard to the start.
         self.end = self._until.since_epoch(first, self._files)
 
     def note(self) -> str:
