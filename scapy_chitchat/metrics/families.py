@@ -6,6 +6,7 @@ A family is one metric with all of its series. Most functions here build a dict 
 
 Every counter is exported as 0 as soon as its cluster is known, because Prometheus would otherwise miss the first
 increase. Several clusters can share the label "other" (see ``ClusterLabels``), and their figures are then combined.
+Per-node metrics are the exception: if two of those clusters have a node with the same name, only the first is exported.
 """
 
 from __future__ import annotations

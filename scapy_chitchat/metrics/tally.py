@@ -23,7 +23,7 @@ from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
 
 UNREADABLE = "unreadable"
-"""The type of a message whose header is damaged."""
+"""The type under which we count every message that the engine can't decode."""
 
 EVENT_METRICS = {
     "reset": "chitchat_resets_total",

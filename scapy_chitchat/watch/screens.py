@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The screens: the overview of a cluster, its problems, a node's keys, its peers, and the messages with one of them."""
+"""The screens: the overview of a cluster, its problems, a node's keys, its peers, and the messages with one of them.
+
+The app calls ``refresh_rows`` on the top screen to show a new snapshot. A screen only decides what goes where: rows.py
+builds the rows, and table_widget.py draws them. Textual finds some methods by name: a key binding such as "sort" calls
+``action_sort``, and a message such as ``RowView.Moved`` calls ``on_row_view_moved``.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import TYPE_CHECKING, cast
 
 from rich.text import Text
@@ -72,15 +76,23 @@ class TableScreen(Screen[None]):
         """The key in PROMPTS of what the input line asks for; empty if the line is closed."""
         self.short_names: rows.ShortNames = {}
         self.nodes_by_address: dict[str, str] = {}
-        self._line = Input(id="line", classes="hidden")
-        self._title, self._status = TextLine("title"), TextLine("status")
-        self._above, self._below = TextLine("problems"), TextLine("evidence")
-        """The text above and below the tables. Not all screens use them."""
+        self._prompt = Input(id="line", classes="hidden")
+        self._title = TextLine("title")
+        self._status = TextLine("status")
+        self._problems_line = TextLine("problems")
+        """Above the tables. Only the overview uses it."""
+        self._evidence_line = TextLine("evidence")
+        """Below the tables. Only the problems screen uses it."""
         self.tables = {name: RowView(rows.COLUMNS[name], id=name) for name in self.TABLES}
 
     def compose(self) -> ComposeResult:
         """Yield the widgets of the screen from top to bottom."""
-        yield from (self._title, self._above, *self.tables.values(), self._below, self._status, self._line)
+        yield self._title
+        yield self._problems_line
+        yield from self.tables.values()
+        yield self._evidence_line
+        yield self._status
+        yield self._prompt
 
     @property
     def watch_app(self) -> WatchApp:
@@ -93,7 +105,7 @@ class TableScreen(Screen[None]):
 
     @property
     def active(self) -> RowView:
-        """Return the focused table, or else the first one."""
+        """Return the focused table. While the input line has the focus, this is the first table."""
         focused = self.focused
         return focused if isinstance(focused, RowView) else next(iter(self.tables.values()))
 
@@ -105,18 +117,17 @@ class TableScreen(Screen[None]):
         self._title.show(self._title_text(app.snapshot, state))
         self._status.show(app.status())
         if state is not None:
-            for name, table_rows in self._rows_by_table(app.snapshot, state):
-                self.tables[name].show(table_rows)
+            self._show_contents(app.snapshot, state)
 
     def _title_text(self, snapshot: Snapshot, state: ClusterState | None) -> Text:
         """Return the title of the screen. ``state``: the cluster that is shown; None if there is none yet."""
         raise NotImplementedError
 
-    def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
-        """Yield the name and the rows of each table."""
+    def _show_contents(self, snapshot: Snapshot, state: ClusterState) -> None:
+        """Update everything between the title and the status line."""
         raise NotImplementedError
 
-    def names_by_address(self) -> dict[str, str]:
+    def short_names_by_address(self) -> dict[str, str]:
         """Return the names of the cluster's nodes by address. Long names are shortened."""
         return {address: self.short_names.get(name, name) for address, name in self.nodes_by_address.items()}
 
@@ -135,7 +146,7 @@ class TableScreen(Screen[None]):
             self.watch_app.say("back to the default order")
 
     def action_reverse(self) -> None:
-        """Reverse the order of the rows in the focused table."""
+        """Reverse the sort direction of the focused table. If it isn't sorted yet, sort it by its first column."""
         self.active.descending = not self.active.descending
         self.active.sorted_by = self.active.sorted_by or 0
         self.refresh_rows()
@@ -153,21 +164,22 @@ class TableScreen(Screen[None]):
         self.watch_app.say(f"not found: {printable(table.search_text)}")
 
     def filter_rows(self, text: str) -> None:
-        """Only show the rows of the focused table that contain ``text``. An empty string shows all rows."""
+        """Only show the rows of the ``active`` table that contain ``text``. An empty string shows all rows."""
         self.active.filter = text
         self.watch_app.say(f"only rows with {printable(text)}; Esc clears the filter" if text else "")
 
     def action_ask(self, question: str) -> None:
         """Open the input line. ``question``: what it asks for, a key of PROMPTS."""
         self.question = question
-        self._line.value, self._line.placeholder = "", PROMPTS[question]
-        self._line.remove_class("hidden")
-        self._line.focus()
+        self._prompt.value = ""
+        self._prompt.placeholder = PROMPTS[question]
+        self._prompt.remove_class("hidden")
+        self._prompt.focus()
 
     def close_line(self) -> None:
         """Close the input line."""
         self.question = ""
-        self._line.add_class("hidden")
+        self._prompt.add_class("hidden")
         self.active.focus()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
@@ -185,8 +197,12 @@ class TableScreen(Screen[None]):
             self.watch_app.save(text)
 
 
-MIN_EVENTS = 4
-"""The minimum height of the events table, including its heading."""
+# How the overview divides the screen's height, in lines.
+_TITLE_AND_STATUS_HEIGHT = 2
+_MIN_TABLE_HEIGHT = 4  # including the heading
+_MIN_PROBLEMS_HEIGHT = 3
+_PROBLEMS_SHARE = 1 / 4  # they may take up this much of a taller screen
+_EVENTS_SHARE = 1 / 6  # they get at least this much of a taller screen
 
 
 class Overview(TableScreen):
@@ -205,27 +221,44 @@ class Overview(TableScreen):
         size = f"{counted(members, 'member')}, {counted(state.messages, 'message')}"
         return Text(f"cluster {name}{more}: {size}{healthy}", no_wrap=True)
 
-    def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
+    def _show_contents(self, snapshot: Snapshot, state: ClusterState) -> None:
         problems = _current_problems(snapshot, state)
-        coverage = snapshot.lacking.get(state.cluster_id, "")
-        if all(problem.severity == "note" for problem in problems):
-            caveats = snapshot.caveats.get(state.cluster_id, "")
-            coverage = f"{coverage} {caveats}".strip()
         width, height = self.size
-        first_lines = rows.first_lines(coverage, problems, width, max(3, height // 4), self.short_names)
-        self._above.show(first_lines)
-        yield "members", rows.members(state, problems, self.short_names)
+        max_lines = max(_MIN_PROBLEMS_HEIGHT, int(height * _PROBLEMS_SHARE))
+        caveats = _caveats(snapshot, state, problems)
+        problems_text = rows.first_lines(caveats, problems, width, max_lines, self.short_names)
+        self._problems_line.show(problems_text)
+
+        self.tables["members"].show(rows.members(state, problems, self.short_names))
         entries = [entry for entry in snapshot.events if entry.events[0].cluster_id == state.cluster_id]
         app = self.watch_app
-        yield "events", app.event_rows.rows(entries, app.clock, width, self.short_names, self.nodes_by_address)
-        # The members get whatever height the title, status line, problems and a few events leave over.
-        other_lines = 2 + len(first_lines.plain.splitlines()) + max(MIN_EVENTS, height // 6)
-        self.tables["members"].styles.max_height = max(height - other_lines, MIN_EVENTS)
+        event_rows = app.event_rows.rows(entries, app.clock, width, self.short_names, self.nodes_by_address)
+        self.tables["events"].show(event_rows)
+
+        problems_height = len(problems_text.plain.splitlines())
+        self.tables["members"].styles.max_height = _max_members_height(height, problems_height)
 
     def on_row_view_selected(self) -> None:
         """Show the keys of the member under the cursor."""
         if self.active.current and isinstance(self.active.current.key, ChitchatId):
             self.app.push_screen(OneNode(self.active.current.key))
+
+
+def _max_members_height(screen_height: int, problems_height: int) -> int:
+    """Return the height that the title, the status line, the problems and a few events leave for the members."""
+    events_height = max(_MIN_TABLE_HEIGHT, int(screen_height * _EVENTS_SHARE))
+    remaining = screen_height - _TITLE_AND_STATUS_HEIGHT - problems_height - events_height
+    return max(remaining, _MIN_TABLE_HEIGHT)
+
+
+def _caveats(snapshot: Snapshot, state: ClusterState, problems: list[Problem]) -> str:
+    """Return the sentences about what the capture doesn't show, given the cluster's current ``problems``."""
+    missing_traffic = snapshot.lacking.get(state.cluster_id, "")
+    if any(problem.severity != "note" for problem in problems):
+        return missing_traffic
+    # The cluster looks healthy, so also say what we can't vouch for, as the all-clear of ``diagnose`` does.
+    unknown_readiness = snapshot.caveats.get(state.cluster_id, "")
+    return f"{missing_traffic} {unknown_readiness}".strip()
 
 
 def _health_suffix(snapshot: Snapshot, state: ClusterState) -> str:
@@ -251,9 +284,9 @@ class Problems(TableScreen):
     def _title_text(self, snapshot: Snapshot, state: ClusterState | None) -> Text:
         return Text("all problems so far, worst first", no_wrap=True)
 
-    def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
+    def _show_contents(self, snapshot: Snapshot, state: ClusterState) -> None:
         problems = [problem for problem in snapshot.problems if problem.cluster_id == state.cluster_id]
-        yield "all-problems", rows.problems(problems, self.watch_app.clock, self.short_names)
+        self.tables["all-problems"].show(rows.problems(problems, self.watch_app.clock, self.short_names))
         self.on_row_view_moved()  # the table has its rows now, and the evidence may have changed
 
     def on_row_view_moved(self) -> None:
@@ -264,7 +297,7 @@ class Problems(TableScreen):
         for problem in problems:
             if current and rows.key_of(problem) == current.key:
                 lines += [problem.text, *problem.evidence]
-        self._below.show(Text("\n".join(lines)))
+        self._evidence_line.show(Text("\n".join(lines)))
 
 
 class OneNode(TableScreen):
@@ -292,17 +325,18 @@ class OneNode(TableScreen):
         noun = "key" if keys == "1" else "keys"
         return Text(f"{title}: {keys} {noun} at version {node.max_version:,}{more}", no_wrap=True)
 
-    def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
+    def _show_contents(self, snapshot: Snapshot, state: ClusterState) -> None:
         node = self._node(state)
-        yield "keys", rows.keys(node, self.watch_app.clock) if node else []
-        yield "propagation", self._propagation()
+        self.tables["keys"].show(rows.keys(node, self.watch_app.clock) if node else [])
+        self.tables["propagation"].show(self._propagation())
 
     def _propagation(self) -> list[Row]:
         """Return the rows that show how the key under the cursor spread."""
-        current, app = self.tables["keys"].current, self.watch_app
+        app = self.watch_app
+        current = self.tables["keys"].current
         if current is None:
             return []
-        _, key = current.key
+        _, key = current.key  # as built by rows.keys
         steps = [step for step in app.snapshot.steps if step.cluster_id == app.cluster_id]
         return rows.propagation(steps, self.generation, str(key), app.clock, self.short_names)
 
@@ -324,14 +358,14 @@ class PeerScreen(TableScreen):
         name = rows.shorten(printable(self.generation.node_id), self.short_names)
         return Text(f"messages to and from {name}, by peer: press Enter to see them", no_wrap=True)
 
-    def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
+    def _show_contents(self, snapshot: Snapshot, state: ClusterState) -> None:
         address, clock = self.generation.gossip_advertise_addr, self.watch_app.clock
-        yield "peers", rows.peers(snapshot.recent, address, clock, self.names_by_address())
+        self.tables["peers"].show(rows.peers(snapshot.recent, address, clock, self.short_names_by_address()))
 
     def on_row_view_selected(self) -> None:
         """Show the messages between the node and the peer under the cursor."""
         if self.active.current is not None:
-            _, peer = self.active.current.key
+            _, peer = self.active.current.key  # as built by rows.peers
             self.app.push_screen(PeerMessages(self.generation.gossip_advertise_addr, str(peer)))
 
 
@@ -345,12 +379,12 @@ class PeerMessages(TableScreen):
         self.left, self.right = left, right
 
     def _title_text(self, snapshot: Snapshot, state: ClusterState | None) -> Text:
-        names = self.names_by_address()
+        names = self.short_names_by_address()
         left, right = (printable(names.get(address, address)) for address in (self.left, self.right))
         return Text(f"{left} ({self.left})  ◀───▶  {right} ({self.right})", no_wrap=True)
 
-    def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
-        yield "messages", rows.messages(snapshot.recent, self.left, self.right, self.watch_app.clock)
+    def _show_contents(self, snapshot: Snapshot, state: ClusterState) -> None:
+        self.tables["messages"].show(rows.messages(snapshot.recent, self.left, self.right, self.watch_app.clock))
 
 
 _HELP = """\

@@ -40,7 +40,7 @@ class Snapshot(NamedTuple):
     """The latest versions of keys, each with the times at which observers received it, if the view asked for that."""
     messages: int = 0
     first: int = 0
-    """The time of the first message."""
+    """The time of the first frame."""
     now: int = 0
     """The time that the snapshot shows."""
     losses: tuple[str, ...] = ()

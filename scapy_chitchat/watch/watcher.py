@@ -30,14 +30,19 @@ FORGOTTEN_AFTER = 3600 * 10**9
 """A live view forgets generations and problems this many nanoseconds after they end, to bound its memory."""
 SWITCH_INTERVAL = 0.0002
 """How many seconds the drawing thread may hold the GIL while the engine is waiting for it."""
-WAIT = 0.05
+IDLE_SLEEP = 0.05
 """How many seconds the idle thread sleeps before checking for new requests."""
 PIPE_PATIENCE = 1.0
 """How many seconds ``join`` waits for a thread that may be blocked on a pipe."""
 
 
 class Watcher:
-    """The thread that passes the messages of a source to a model when they are due, and publishes snapshots."""
+    """The thread that passes the messages of a source to a model when they are due, and publishes snapshots.
+
+    This class has no lock. Only the engine's thread changes the model, and it publishes a snapshot by replacing
+    ``latest`` in a single assignment. The view's thread only leaves requests (in ``_playback``, ``_requests`` and
+    ``_stopped``), which the engine's thread picks up between messages.
+    """
 
     def __init__(
         self, source: WatchedSource, settings: Settings, *, speed: float | None = None, poll: Poll | None = None
@@ -99,12 +104,12 @@ class Watcher:
         self._playback.play(playing)
         self._wake.set()
 
-    def seek(self, time: int) -> None:
+    def seek(self, target: int) -> None:
         """Go to a time of the files, forward or back, in nanoseconds since 1970.
 
         Going back reads the files again, so the time of a verdict may then differ by less than a round.
         """
-        self._playback.seek(time)
+        self._playback.seek(target)
         self._wake.set()
 
     def frames(self) -> list[Frame]:
@@ -120,7 +125,7 @@ class Watcher:
                 self._stay_at_end()
             if self._playback.must_rewind:
                 self._model = self._new_model()
-                self.counters = Counters()
+                self.counters = Counters()  # the same frames are about to be counted again
                 self._playback.rewound()
 
     def _is_cancelled(self) -> bool:
@@ -141,7 +146,7 @@ class Watcher:
     def _paced_frames(self) -> Iterator[Frame]:
         """Yield frames: from files when it is time to play them, from an interface at once."""
         for frame in self._source.frames(self.counters, self.failures.append):
-            if frame is None:
+            if frame is None:  # the interface is quiet, but time must still pass for nodes to be declared dead
                 self._idle(time.time_ns() - self._source.delay)
             else:
                 self._wait_until(frame.nanoseconds)
@@ -163,7 +168,7 @@ class Watcher:
             self._publish(now)
 
     def _sleep(self) -> None:
-        self._wake.wait(WAIT)
+        self._wake.wait(IDLE_SLEEP)
         self._wake.clear()
 
     def _stay_at_end(self) -> None:
@@ -177,17 +182,22 @@ class Watcher:
             self._sleep()
         self.at_end = False
 
-    def _publish(self, now: int | None = None) -> None:
-        """Make a snapshot. ``now``: the time to show, by default the last message's."""
+    def _publish(self, idle_time: int | None = None) -> None:
+        """Make a snapshot.
+
+        ``idle_time``: how far the clock has advanced while we were waiting for a frame. Without it, the nodes are
+        judged as of the engine's last message.
+        """
         playback = self._playback
         if playback.is_seeking:  # only report progress; the full snapshot follows when the seek is done
             self.latest = self.latest._replace(seeking=True, messages=self._model.messages, now=playback.position)
             return
         started = time.thread_time()
-        if playback.speed is None:
+        is_live = playback.speed is None
+        if is_live:
             self._model.forget(playback.position - FORGOTTEN_AFTER)
-        latest_time = max(now or 0, playback.position)
-        snapshot = self._model.snapshot(latest_time, states_at=now, with_steps=self._requests.with_steps)
+        shown_time = max(idle_time or 0, playback.position)
+        snapshot = self._model.snapshot(shown_time, states_at=idle_time, with_steps=self._requests.with_steps)
         losses = (self._source.news(), *notes(self.counters), *snapshot.losses)
         self.latest = snapshot._replace(
             first=playback.first,
