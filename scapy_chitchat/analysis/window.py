@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decides what to do with each message, based on its time and the period that the user asked for."""
+"""Decides what to do with each message, based on its time and the period that the user asked for.
+
+                     before the period    in it      after it
+ReadingWindow        counted              counted    skipped
+WindowWithContext    context              counted    context for a while, then skipped
+"""
 
 from __future__ import annotations
 
@@ -50,11 +55,11 @@ class ReadingWindow:
 
 
 class WindowWithContext(ReadingWindow):
-    """Counts only the messages in a period. Earlier ones are context, and later ones while ``reads_on(time)`` holds."""
+    """Counts only the messages in a period. Earlier ones are context, and so are later ones while ``keep_reading``."""
 
-    def __init__(self, period: TimeRange, reads_on: Callable[[int], bool]) -> None:
+    def __init__(self, period: TimeRange, keep_reading: Callable[[int], bool]) -> None:
         super().__init__(period)
-        self._reads_on = reads_on
+        self._keep_reading = keep_reading
 
     @property
     def counts_final_events(self) -> bool:
@@ -65,4 +70,4 @@ class WindowWithContext(ReadingWindow):
         return "context"
 
     def _needs_later(self, time: int) -> bool:
-        return self._reads_on(time)
+        return self._keep_reading(time)

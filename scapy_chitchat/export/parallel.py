@@ -13,7 +13,7 @@ from contextlib import suppress
 from operator import methodcaller
 from pathlib import Path
 from types import TracebackType
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.datagrams import bundled, unbundled
@@ -30,8 +30,15 @@ MAX_DATAGRAMS = 2000
 MAX_BYTES = 1 << 20
 """Send a batch to the workers once it is larger than this."""
 
-Written: TypeAlias = "tuple[Counter[str], Counter[str], list[str]]"
-"""The numbers of files and of rows that a worker has written, by table, and what it corrected in the captures."""
+
+class Written(NamedTuple):
+    """What a worker reports when it closes."""
+
+    files: Counter[str]
+    rows: Counter[str]
+    """The numbers of files and of rows that it wrote, by table."""
+    corrections: list[str]
+    """What it corrected in the captures. Only the worker that finds events corrects anything."""
 
 
 class ExportTarget(NamedTuple):
@@ -59,16 +66,17 @@ class MessageExporter:
 
         ``cluster_ids``: for each message, the cluster to use if the message contains none; None if it is unknown.
         """
-        for number, (datagram, cluster_id) in enumerate(zip(unbundled(bundle), cluster_ids, strict=True), first):
+        messages = zip(unbundled(bundle), cluster_ids, strict=True)
+        for number, (datagram, cluster_id) in enumerate(messages, first):
             self._columns.add(number, CapturedMessage(datagram, self._limit), cluster_id)
         if self._columns.is_full:
             self._writer.take(self._columns)
 
     def close(self) -> Written:
-        """Complete all files. Return the numbers of files and of rows by table, and an empty list for corrections."""
+        """Write the remaining rows, and close all files."""
         self._writer.take(self._columns)
         self._writer.close()
-        return self._writer.files, self._writer.rows, []
+        return Written(self._writer.files, self._writer.rows, corrections=[])
 
 
 class EventExporter(TableExporter):
@@ -85,13 +93,10 @@ class EventExporter(TableExporter):
             self.take(CapturedMessage(datagram, self._limit))
 
     def close(self) -> Written:
-        """Complete all files. Return the numbers of files and of rows by table, and what was corrected in the captures.
-
-        Call ``finish`` before, unless the export ends early.
-        """
+        """Write the remaining rows, and close all files. Call ``finish`` first, unless the export ends early."""
         self.stop()
         self._writer.close()
-        return self._writer.files, self._writer.rows, self.corrections
+        return Written(self._writer.files, self._writer.rows, self.corrections)
 
 
 class SharingExporter(TableExporter):
@@ -107,10 +112,12 @@ class SharingExporter(TableExporter):
         """
         super().__init__(writer, tables, None)
         self._folder = target.folder
-        self._event_workers = Workers([Worker(EventExporter, target, settings)] if "events" in tables else [])
+        # Finding events takes one of the jobs. Without that table, this pool is empty and ignores what it is sent.
+        event_workers = [Worker(EventExporter, target, settings)] if "events" in tables else []
+        self._event_workers = Workers(event_workers)
+        message_jobs = jobs - len(event_workers)
         self._message_workers = Workers(
-            Worker(MessageExporter, target, tables, f"part-{number}")
-            for number in range(jobs - len(self._event_workers.all))
+            Worker(MessageExporter, target, tables, f"part-{number}") for number in range(message_jobs)
         )
         self._datagrams: list[Datagram] = []
         """The datagrams that haven't been sent to a worker yet. ``_cluster_ids`` has the cluster of each one."""
@@ -125,36 +132,41 @@ class SharingExporter(TableExporter):
         self._message_workers.__exit__(kind, error, at)
         self._event_workers.__exit__(kind, error, at)
         if error is not None:
-            for path in Path(self._folder).glob(f"*/cluster=*/hour=*/_part-*{UNFINISHED}"):
-                if is_export_file(path.name):
-                    with suppress(OSError):  # don't hide the original error
-                        path.unlink()
+            self._delete_unfinished_files()
+
+    def _delete_unfinished_files(self) -> None:
+        for path in Path(self._folder).glob(f"*/cluster=*/hour=*/_part-*{UNFINISHED}"):
+            if is_export_file(path.name):
+                with suppress(OSError):  # don't hide the error that stopped the export
+                    path.unlink()
 
     def _add(self, message: CapturedMessage, cluster_id: str | None) -> None:
         self._datagrams.append(message.datagram)
         self._cluster_ids.append(cluster_id)
         self._size += len(message.data)
         if len(self._datagrams) >= MAX_DATAGRAMS or self._size > MAX_BYTES:
-            self._hand_out()
+            self._send_batch()
 
-    def _hand_out(self) -> None:
+    def _send_batch(self) -> None:
         """Give the gathered messages to the worker that finds events, and to one of those that write messages."""
         if self._datagrams:
             first = self.messages - len(self._datagrams) + 1
             bundle = bundled(self._datagrams)
             _ask_next(self._message_workers, "add", first, bundle, self._cluster_ids)
             _ask_next(self._event_workers, "add", bundle)
-        self._datagrams, self._cluster_ids, self._size = [], [], 0
+        self._datagrams = []
+        self._cluster_ids = []
+        self._size = 0
 
     def finish(self) -> None:
         """Complete the export after the last message: write all rows, including events that are only known now."""
-        self._hand_out()
+        self._send_batch()
         _ask_next(self._event_workers, "finish")
         self.stop()
 
     def stop(self) -> None:
         """End the export early: let the workers write all rows so far. Do not call ``take`` afterwards."""
-        self._hand_out()
+        self._send_batch()
         for workers in (self._message_workers, self._event_workers):
             for _ in workers.rest():  # wait for the batches in progress
                 pass
@@ -169,5 +181,6 @@ class SharingExporter(TableExporter):
 def _ask_next(workers: Workers, method: str, *arguments: object) -> None:
     """Call the method named ``method`` in the next free worker process. Do nothing if there are no workers."""
     if workers.all:
+        # ``put`` yields the results of earlier calls. We have no use for them, but must run it to the end.
         for _ in workers.put(methodcaller("ask", method, *arguments)):
             pass

@@ -388,7 +388,7 @@ def _traffic(collected: Collected, names: Names, clock: Clock) -> TrafficChart:
     traffic = collected.traffic
     bins = [counts or [0] * len(TYPES) for counts in traffic.types.all()]
     types = {kind: [counts[number] for counts in bins] for number, kind in enumerate(TYPES)}
-    prefixes = [(prefix, size, count) for prefix, (size, count) in traffic.prefixes.items()]
+    prefixes = [(prefix, totals.size, totals.key_values) for prefix, totals in traffic.prefixes.items()]
     unanswered: Counter[tuple[str, str]] = Counter()
     by_sender: Counter[str] = Counter()
     by_receiver: Counter[str] = Counter()

@@ -44,7 +44,7 @@ class Collector:
         """The messages of unknown clusters."""
         self.unassigned = 0
         self._start = 0
-        self._next_look = 0
+        self._next_sample_time = 0
         self._exchanges = Exchanges()
 
     def _collected(self, cluster_id: str) -> Collected | None:
@@ -61,7 +61,8 @@ class Collector:
         """Count a message before the engine gets it. From time to time, also sample the observers' verdicts."""
         time = message.datagram.nanoseconds
         if not self._start:
-            self._start, self._next_look = time, time + FIRST_WIDTH
+            self._start = time
+            self._next_sample_time = time + FIRST_WIDTH
             self.unassigned_traffic = Traffic(time)
         figures = figures_of(message)
         cluster_id = self._exchanges.cluster_of(message)
@@ -70,7 +71,7 @@ class Collector:
             self.unassigned += 1
         elif (collected := self._collected(cluster_id)) is not None:
             collected.traffic.add(message, time, figures)
-        if time >= self._next_look:
+        if time >= self._next_sample_time:
             self.look(time)
 
     def look(self, time: int) -> None:
@@ -81,7 +82,7 @@ class Collector:
             if collected is not None:
                 collected.liveness.add_sample(time, glances)
                 width = max(width, collected.liveness.samples.width)
-        self._next_look = time + width - (time - self._start) % width  # the start of the next bin
+        self._next_sample_time = time + width - (time - self._start) % width  # the start of the next bin
 
     def event(self, event: Event) -> None:
         """Add an event of the engine to the figures of its cluster."""

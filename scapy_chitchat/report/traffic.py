@@ -27,7 +27,7 @@ MAX_PREFIXES = 200
 _OTHER_KEYS = "other keys"
 """The name under which all remaining prefixes are counted."""
 
-_MAX_RECEIVERS = 1000
+_MAX_RECEIVERS = 1000  # addresses that are counted for each kind of error or warning
 
 
 class MessageFigures(NamedTuple):
@@ -66,6 +66,15 @@ class DigestSize:
     protocol_version: int = 0
 
 
+@dataclass(slots=True)
+class PrefixTotals:
+    """How much was sent for the keys that share a prefix."""
+
+    size: int = 0
+    """The bytes of keys and values, before compression."""
+    key_values: int = 0
+
+
 class FindingCount:
     """The number of messages with one kind of error or warning, and their receivers."""
 
@@ -87,8 +96,7 @@ class Traffic:
         self.digests: Bins[DigestSize] = Bins(start, DigestSize, lambda *sizes: max(sizes, key=attrgetter("size")))
         """The largest Syn of each bin."""
         self.bytes = 0
-        self.prefixes: dict[str, list[int]] = {}
-        """By prefix of the key: the bytes of keys and values before compression, and the number of key-values."""
+        self.prefixes: dict[str, PrefixTotals] = {}
         self.findings: dict[str, FindingCount] = {}
         """By the code of the error or warning."""
 
@@ -112,10 +120,10 @@ class Traffic:
             if prefix not in self.prefixes:
                 if len(self.prefixes) >= MAX_PREFIXES:
                     prefix = _OTHER_KEYS
-                self.prefixes.setdefault(prefix, [0, 0])
-            sums = self.prefixes[prefix]
-            sums[0] += key_size
-            sums[1] += 1
+                self.prefixes.setdefault(prefix, PrefixTotals())
+            totals = self.prefixes[prefix]
+            totals.size += key_size
+            totals.key_values += 1
 
     def largest_digest(self) -> DigestSize:
         """Return the size of the largest Syn; 0 if there was none."""
@@ -126,4 +134,6 @@ class Traffic:
 def key_prefix(key: str) -> str:
     """Return a key up to its first colon or slash, as in ``index:…``. Other keys are truncated to 80 characters."""
     ends = [end for end in (key.find(":"), key.find("/")) if end > 0]
-    return printable(key[: min(ends) + 1] + "…" if ends else key[:80])
+    if not ends:
+        return printable(key[:80])
+    return printable(key[: min(ends) + 1] + "…")

@@ -114,6 +114,10 @@ SEVERITY_STYLES: dict[Severity, str] = {"problem": "bold red", "warning": "yello
 """The colour of a problem, and of the nodes that it affects."""
 
 
+_SEVERITY_WIDTH = 9  # the longest severity, and two spaces
+_MIN_WRAP_WIDTH = 20  # leaves some room after the severity, even in a tiny terminal
+
+
 def key_of(problem: Problem) -> tuple[object, ...]:
     """Return the key that identifies the row of a problem."""
     return "problem", problem.cluster_id, problem.kind, problem.since, *problem.nodes
@@ -137,8 +141,9 @@ def first_lines(coverage: str, current: Sequence[Problem], width: int, max_lines
     """
     lines = [Text(line, "dim") for line in wrap(coverage, width, break_on_hyphens=False)]
     for index, problem in enumerate(current):
-        text = f"{problem.severity:<9}{shorten(problem.text, names)}"
-        wrapped = wrap(text, max(width, 20), subsequent_indent=" " * 9, break_on_hyphens=False)
+        text = f"{problem.severity:<{_SEVERITY_WIDTH}}{shorten(problem.text, names)}"
+        indent = " " * _SEVERITY_WIDTH
+        wrapped = wrap(text, max(width, _MIN_WRAP_WIDTH), subsequent_indent=indent, break_on_hyphens=False)
         remaining = len(current) - index
         needed = len(wrapped)
         if remaining > 1:
@@ -257,9 +262,7 @@ def _event_row(entry: Entry, clock: Clock, width: int, names: ShortNames, nodes_
     style = STYLES.get(event.event, "")
     text = together(entry.events)
     if event.event in ("unanswered", "not-read"):  # these identify the other node by address, so show its name instead
-        addresses = {end for merged in entry.events for end in (merged.to, merged.source) if isinstance(end, str)}
-        node_names = {printable(address): printable(nodes_by_address.get(address, address)) for address in addresses}
-        text = shorten(text, node_names)
+        text = _with_node_names(text, entry, nodes_by_address)
     text = shorten(text, names)
     if isinstance(event.key, str):
         key = printable(event.key)
@@ -270,6 +273,13 @@ def _event_row(entry: Entry, clock: Clock, width: int, names: ShortNames, nodes_
     frame = "" if event.frame is None else f"#{event.frame}"
     cells = clock.text(event.time), frame, Text(text, style), event.event
     return row(("event", entry.number), *cells, style=style, order=(event.time, event.frame or 0, text, event.event))
+
+
+def _with_node_names(text: str, entry: Entry, nodes_by_address: Mapping[str, str]) -> str:
+    """Replace the addresses of an entry's senders and receivers in ``text`` with the names of their nodes."""
+    addresses = {end for event in entry.events for end in (event.to, event.source) if isinstance(end, str)}
+    node_names = {printable(address): printable(nodes_by_address.get(address, address)) for address in addresses}
+    return shorten(text, node_names)
 
 
 # --- keys ---
@@ -333,7 +343,7 @@ def peers(
             count[message._kind] += 1
             last[peer] = message.datagram.nanoseconds
     rows = []
-    _, *number_columns, _ = COLUMNS["peers"]
+    number_columns = COLUMNS["peers"][1:-1]  # all but "node" and "last"; their headings are the counters' keys
     for name, peer in sorted((names_by_address.get(peer, peer), peer) for peer in counts):
         numbers = [counts[peer][column] for column in number_columns]
         cells = (name, *(f"{number:,}" for number in numbers), clock.text(last[peer]))

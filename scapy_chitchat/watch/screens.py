@@ -137,9 +137,9 @@ class TableScreen(Screen[None]):
         """Sort the focused table by its next column. After the last one, restore the usual order."""
         table = self.active
         column = 0 if table.sorted_by is None else table.sorted_by + 1
-        if column < len(table.names):
+        if column < len(table.headings):
             table.sorted_by = column
-            name = " ".join(table.names[column]) or "type"  # the column of message arrows has no heading
+            name = " ".join(table.headings[column]) or "type"  # the column of message arrows has no heading
             self.watch_app.say(f"sorted by {name}")
         else:
             table.sorted_by = None

@@ -70,9 +70,9 @@ class RowView(ScrollView, can_focus=True):
 
     def __init__(self, columns: Sequence[str], *, id: str) -> None:
         super().__init__(id=id)
-        self.names = [name.split("\n") for name in columns]
+        self.headings = [name.split("\n") for name in columns]
         """The heading of each column, split into lines."""
-        self.head = max(map(len, self.names))
+        self.header_height = max(map(len, self.headings))
         """The height of the header, in lines."""
         self.sorted_by: int | None = None
         """The index of the sort column, or None for the default order."""
@@ -86,11 +86,11 @@ class RowView(ScrollView, can_focus=True):
         """The rows that pass the filter, sorted."""
         self.cursor = 0
         """The number of the row under the cursor."""
-        self._name_widths = [max(map(cell_len, lines)) for lines in self.names]
-        self._widths = self._name_widths
+        self._heading_widths = [max(map(cell_len, lines)) for lines in self.headings]
+        self._widths = self._heading_widths
         self._strips: dict[int, tuple[Row, Strip]] = {}
         """Rendered rows, by the row's ``id()``. Most rows only move, so they don't need to be rendered again."""
-        self._drawn_for: tuple[object, ...] = ()
+        self._strips_valid_for: tuple[object, ...] = ()
         """The column widths, scroll position, width and style that ``_strips`` is valid for."""
         self._style: Style | None = None
         """The cached row style. Textual takes as long to look it up as to draw a row."""
@@ -104,7 +104,7 @@ class RowView(ScrollView, can_focus=True):
         if self.sorted_by is not None:
             column = self.sorted_by
             shown.sort(key=lambda row: row.order[column], reverse=self.descending)
-        old_lines = self._lines()
+        old_lines = self._line_summaries()
         old_row = self.current
         self.shown = shown
         self.cursor = self._find_cursor(old_row)
@@ -115,14 +115,14 @@ class RowView(ScrollView, can_focus=True):
 
     def _fit_to_rows(self) -> None:
         """Adjust the column widths and the scrollable area to the rows that are shown."""
-        widths = list(self._name_widths)
+        widths = list(self._heading_widths)
         columns = zip(*(row.plain for row in self.shown), strict=True)
         for index, cells in enumerate(columns):
             widths[index] = max(widths[index], *map(cell_len, cells))
         if widths != self._widths:
             self._widths = widths
             self.refresh()
-        size = Size(sum(widths) + GAP * len(widths), len(self.shown) + self.head)
+        size = Size(sum(widths) + GAP * len(widths), len(self.shown) + self.header_height)
         if size != self.virtual_size:
             self.virtual_size = size
 
@@ -131,27 +131,33 @@ class RowView(ScrollView, can_focus=True):
         """Return the row under the cursor; None if no row is shown."""
         return self.shown[self.cursor] if self.cursor < len(self.shown) else None
 
+    def _nearest_row(self, number: int) -> int:
+        """Limit a row number to the rows that are shown. Return 0 if there are none."""
+        last = len(self.shown) - 1
+        return max(0, min(number, last))
+
     def _find_cursor(self, old_row: Row | None) -> int:
         """Return where the cursor belongs now that the rows have changed. It was on ``old_row`` before."""
-        nearest = min(self.cursor, max(len(self.shown) - 1, 0))
+        nearest = self._nearest_row(self.cursor)
         if old_row is None or self.cursor == 0:
             return nearest
         return next((number for number, row in enumerate(self.shown) if row.key == old_row.key), nearest)
 
     # --- drawing ---
 
-    def _lines(self) -> list[tuple[object, ...]]:
+    def _line_summaries(self) -> list[tuple[object, ...]]:
         """Return a comparable summary of each visible line: whether it has the cursor, and its text and colours."""
         top = round(self.scroll_y)
         lines = []
-        for number in range(top, top + max(self.size.height - self.head, 0)):
+        for number in range(top, top + max(self.size.height - self.header_height, 0)):
             cells = self.shown[number].cells if number < len(self.shown) else ()
             lines.append((number == self.cursor, *((cell.plain, cell.style) for cell in cells)))
         return lines
 
     def _draw_changed(self, old_lines: list[tuple[object, ...]]) -> None:
-        """Draw the lines that have changed since ``_lines`` returned ``old_lines``."""
-        for line, (old, new) in enumerate(zip(old_lines, self._lines(), strict=False), start=self.head):
+        """Draw the lines that have changed since ``_line_summaries`` returned ``old_lines``."""
+        old_and_new = zip(old_lines, self._line_summaries(), strict=False)
+        for line, (old, new) in enumerate(old_and_new, start=self.header_height):
             if old != new:
                 self.drawn += 1
                 self.refresh(Region(0, line, max(self.size.width, self.virtual_size.width), 1))
@@ -167,9 +173,9 @@ class RowView(ScrollView, can_focus=True):
 
     def render_line(self, y: int) -> Strip:
         """Render line ``y`` of the widget for Textual. The first lines are the header."""
-        if y < self.head:
+        if y < self.header_height:
             return self._header_strip(y)
-        number = round(self.scroll_y) + y - self.head
+        number = round(self.scroll_y) + y - self.header_height
         if number >= len(self.shown):
             return Strip.blank(self.size.width, self.rich_style)
         row = self.shown[number]
@@ -181,17 +187,17 @@ class RowView(ScrollView, can_focus=True):
 
     def _header_strip(self, y: int) -> Strip:
         """Render one line of the header. Shorter headings are aligned at the bottom."""
-        from_bottom = self.head - y
-        cells = [lines[-from_bottom] if len(lines) >= from_bottom else "" for lines in self.names]
+        from_bottom = self.header_height - y
+        cells = [lines[-from_bottom] if len(lines) >= from_bottom else "" for lines in self.headings]
         return self._strip(tuple(map(Text, cells)), self.get_component_rich_style("rows--head"))
 
     def _cached_strip(self, row: Row) -> Strip:
         if not self._style:
             self._style = self.rich_style
         style = self._style
-        drawn_for = (tuple(self._widths), round(self.scroll_x), self.size.width, style)
-        if drawn_for != self._drawn_for or len(self._strips) > MAX_STRIPS:
-            self._drawn_for = drawn_for
+        valid_for = (tuple(self._widths), round(self.scroll_x), self.size.width, style)
+        if valid_for != self._strips_valid_for or len(self._strips) > MAX_STRIPS:
+            self._strips_valid_for = valid_for
             self._strips = {}
         if id(row) not in self._strips:
             self._strips[id(row)] = row, self._strip(row.cells, style)  # keep the row, so that its id isn't reused
@@ -211,8 +217,9 @@ class RowView(ScrollView, can_focus=True):
 
     def move(self, number: int) -> None:
         """Move the cursor to the row with this number, or to the nearest one."""
-        old_lines, old_cursor = self._lines(), self.cursor
-        self.cursor = min(max(number, 0), max(len(self.shown) - 1, 0))
+        old_lines = self._line_summaries()
+        old_cursor = self.cursor
+        self.cursor = self._nearest_row(number)
         self._draw_changed(old_lines)
         self._scroll_to_cursor()
         if self.cursor != old_cursor:
@@ -220,7 +227,7 @@ class RowView(ScrollView, can_focus=True):
 
     def _scroll_to_cursor(self) -> None:
         """Scroll until the cursor is visible."""
-        height = max(self.size.height - self.head, 1)
+        height = max(self.size.height - self.header_height, 1)
         top = round(self.scroll_y)
         min_top = self.cursor - height + 1  # with the cursor on the last visible line
         wanted = min(max(top, min_top), self.cursor)
@@ -237,7 +244,7 @@ class RowView(ScrollView, can_focus=True):
 
     def action_page(self, pages: int) -> None:
         """Move the cursor down by a number of pages, or up if the number is negative."""
-        self.move(self.cursor + pages * max(self.size.height - self.head - 1, 1))
+        self.move(self.cursor + pages * max(self.size.height - self.header_height - 1, 1))
 
     def action_scroll(self, direction: int) -> None:
         """Scroll right (1) or left (-1) by half a screen."""
@@ -249,7 +256,7 @@ class RowView(ScrollView, can_focus=True):
 
     def on_click(self, event: Click) -> None:
         """Move the cursor; a double click opens the row."""
-        line = event.y - self.gutter.top - self.head
+        line = event.y - self.gutter.top - self.header_height
         if line >= 0:
             self.move(round(self.scroll_y) + line)
             if event.chain == 2:

@@ -40,7 +40,7 @@ class Watcher:
     """The thread that passes the messages of a source to a model when they are due, and publishes snapshots.
 
     This class has no lock. Only the engine's thread changes the model, and it publishes a snapshot by replacing
-    ``latest`` in a single assignment. The view's thread only leaves requests (in ``_playback``, ``_requests`` and
+    ``latest`` in a single assignment. The view's thread reads, and leaves requests (in ``_playback``, ``_requests`` and
     ``_stopped``), which the engine's thread picks up between messages.
     """
 

@@ -20,7 +20,7 @@ def test_a_window_closes_at_the_first_later_message() -> None:
 
 
 def test_context_is_read_for_as_long_as_it_is_needed() -> None:
-    window = WindowWithContext(TimeRange("+10", "+20"), reads_on=lambda time: time < 130 * SECOND)
+    window = WindowWithContext(TimeRange("+10", "+20"), keep_reading=lambda time: time < 130 * SECOND)
     assert uses(window) == ["context", "counted", "context", "skipped", "skipped"]
     assert not window.counts_final_events
 

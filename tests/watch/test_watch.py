@@ -100,7 +100,7 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
         assert column(pilot, "members", COLUMNS["members"].index("state"))[:4] == ["split", "dead", "stuck", ""]
         members = table(pilot, "members")
         assert len(members.shown) == 12
-        assert members.size.height - members.head >= 10, "the problems leave room for most nodes"
+        assert members.size.height - members.header_height >= 10, "the problems leave room for most nodes"
         changes = [row.plain[2] for row in table(pilot, "events").shown if row.plain[3] == "changed"]
         assert len(changes) > 10
         assert all(' = "' in text[:60] for text in changes), "node, key and value are on the screen"

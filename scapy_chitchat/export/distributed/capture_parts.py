@@ -75,7 +75,7 @@ class CapturePart:
     def __init__(self, captures: Captures, place: CapturePlace) -> None:
         self.captures = captures
         self.place = place
-        self._begun = set(place.read)
+        self._open_at_start = set(place.read)
         """The captures that were open when the part began. The part ends when all of them have ended."""
 
     def __iter__(self) -> Iterator[CapturedMessage]:
@@ -101,23 +101,23 @@ class CapturePart:
         else:
             frames = chain.from_iterable(map(self._read, remaining))
         for frame in frames:
-            if self._begun <= self.place.ended:
+            if self._open_at_start.issubset(self.place.ended):
                 raise _PartEnds
             yield frame
 
-    def _read(self, number: int) -> Iterator[Frame]:
-        """Yield the frames of one capture, without the frames of earlier parts. ``number``: the capture's index."""
+    def _read(self, index: int) -> Iterator[Frame]:
+        """Yield the frames of one capture, without the frames of earlier parts."""
         place = self.place
-        already_read = place.read.get(number, 0)
-        if not self._begun:  # no file was open, so this part lasts as long as the first one that it opens
-            self._begun = {number}
+        already_read = place.read.get(index, 0)
+        if not self._open_at_start:  # no file was open, so this part lasts as long as the first one that it opens
+            self._open_at_start = {index}
         try:
-            with CaptureFile(self.captures.files[number]) as frames:
+            with CaptureFile(self.captures.files[index]) as frames:
                 for count, frame in enumerate(frames, 1):
                     if count > already_read:
-                        place.read[number] = count
+                        place.read[index] = count
                         yield frame
         except CaptureError as error:
             place.troubles.append(str(error))
-        place.read.pop(number, None)
-        place.ended.add(number)
+        place.read.pop(index, None)
+        place.ended.add(index)
