@@ -31,7 +31,7 @@ MAX_BYTES = 1 << 20
 """Send a batch to the workers once it is larger than this."""
 
 
-class Written(NamedTuple):
+class WorkerTotals(NamedTuple):
     """What a worker reports when it closes."""
 
     files: Counter[str]
@@ -72,11 +72,11 @@ class MessageExporter:
         if self._columns.is_full:
             self._writer.take(self._columns)
 
-    def close(self) -> Written:
+    def close(self) -> WorkerTotals:
         """Write the remaining rows, and close all files."""
         self._writer.take(self._columns)
         self._writer.close()
-        return Written(self._writer.files, self._writer.rows, corrections=[])
+        return WorkerTotals(self._writer.files, self._writer.rows, corrections=[])
 
 
 class EventExporter(TableExporter):
@@ -92,11 +92,11 @@ class EventExporter(TableExporter):
         for datagram in unbundled(bundle):
             self.take(CapturedMessage(datagram, self._limit))
 
-    def close(self) -> Written:
+    def close(self) -> WorkerTotals:
         """Write the remaining rows, and close all files. Call ``finish`` first, unless the export ends early."""
         self.stop()
         self._writer.close()
-        return Written(self._writer.files, self._writer.rows, self.corrections)
+        return WorkerTotals(self._writer.files, self._writer.rows, self.corrections)
 
 
 class SharingExporter(TableExporter):

@@ -57,7 +57,7 @@ _WALK = Action(1, walk, notes.WALK)
 _ROWS = Action(2, export_messages, notes.ROWS)
 
 
-class Step(NamedTuple):
+class ExportStep(NamedTuple):
     """One action on one part."""
 
     action: Action
@@ -217,8 +217,8 @@ class ExportPlan:
 
     def run(self, executor: Executor, capacity: Callable[[], int]) -> ExportOutcome:
         """Run all steps of the export on ``executor``. ``capacity`` returns how many it can take at once."""
-        ready = [Step(_WALK, 0)]
-        running: dict[Future[None], Step] = {}
+        ready = [ExportStep(_WALK, 0)]
+        running: dict[Future[None], ExportStep] = {}
         while ready or running:
             max_running = capacity()
             while ready and len(running) < max_running:
@@ -235,22 +235,22 @@ class ExportPlan:
                     ready += self._complete(running.pop(future))
         return self._finish()
 
-    def _complete(self, step: Step) -> list[Step]:
+    def _complete(self, step: ExportStep) -> list[ExportStep]:
         """Record that a step is done, and return the steps that were waiting for it."""
         unblocked = []
         # A part's events need both its walk and the previous part's events. Whichever finishes last starts them.
         if step.action is _WALK:
             self._parts_walked += 1
             if self._work.tables_of_messages:
-                unblocked.append(Step(_ROWS, step.part))
+                unblocked.append(ExportStep(_ROWS, step.part))
             if "events" in self._work.tables and self._parts_with_events == step.part:
-                unblocked.append(Step(_EVENTS, step.part))
+                unblocked.append(ExportStep(_EVENTS, step.part))
             if not place_before(self._work, step.part + 1).is_end:
-                unblocked.append(Step(_WALK, step.part + 1))
+                unblocked.append(ExportStep(_WALK, step.part + 1))
         elif step.action is _EVENTS:
             self._parts_with_events += 1
             if self._parts_with_events < self._parts_walked:
-                unblocked.append(Step(_EVENTS, step.part + 1))
+                unblocked.append(ExportStep(_EVENTS, step.part + 1))
         return unblocked
 
     def _finish(self) -> ExportOutcome:
