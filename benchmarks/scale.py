@@ -17,9 +17,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from scapy_chitchat.cluster import Settings
+from scapy_chitchat.export.distributed import notes
 from scapy_chitchat.export.distributed.capture_parts import Captures
-from scapy_chitchat.export.distributed.plan import ACTIONS
-from scapy_chitchat.export.distributed.tasks import NOTES, Work, place_before
+from scapy_chitchat.export.distributed.tasks import Work, export_events, export_messages, place_before, walk
 from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 from tests.support.synthetic_cluster import FANOUT, Gossip, write_capture
@@ -31,7 +31,7 @@ DAY = 24 * 3600
 def costs(work: Work, number: int) -> dict[str, float]:
     """Microseconds of the processor that each step takes for a message of this part."""
     spent = {}
-    for action in (ACTIONS[1], ACTIONS[0], ACTIONS[2]):  # the walk comes first
+    for action in (walk, export_events, export_messages):  # the walk comes first
         before = time.process_time()
         action(work, number)
         spent[action.__name__] = time.process_time() - before
@@ -62,7 +62,7 @@ def main() -> None:
         captures = Captures(tuple(map(str, files)), (), stream_limit=STREAM_LIMIT)
         work = Work(captures, f"{folder}/tables", "parquet", tuple(TABLES), Settings())
         costs(work, 0)
-        engine = Path(folder, "tables", NOTES, "engine-000001").stat().st_size
+        engine = Path(folder, "tables", notes.path(notes.ENGINE, 1)).stat().st_size
         found = costs(work, 1)
         size = files[1].stat().st_size / counts[1]
         tables = sum(each.stat().st_size for each in Path(folder).rglob("*-000001-*.parquet")) / counts[1]
