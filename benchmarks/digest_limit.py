@@ -30,7 +30,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from scapy_chitchat.net.udp import Line
-from scapy_chitchat.node.requests import ask, send, syn, telling_nothing
+from scapy_chitchat.node.requests import ask, empty_syn_ack, send, syn
 from scapy_chitchat.records.classes import Message, NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import decode
 from scapy_chitchat.wire.headers import HEADER_SIZE
@@ -112,7 +112,7 @@ def members(size: int, protocol: int, address: str) -> list[NodeDigest]:
 def teach(line: Line, digest: list[NodeDigest]) -> None:
     """Have a node learn members, without having it send its own digest."""
     for start in range(0, len(digest), 30):
-        assert ask(line, telling_nothing(0, digest[start : start + 30]), PATIENCE, lambda data, _: data)
+        assert ask(line, empty_syn_ack(0, digest[start : start + 30]), PATIENCE, lambda data, _: data)
 
 
 def outcome(question: Question, size: int) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from functools import lru_cache, partial
 
 from scapy_chitchat.net.addresses import as_in_packets
-from scapy_chitchat.util.text import Patterns, each_of, matches
+from scapy_chitchat.util.text import Patterns, as_patterns, matches
 
 
 class End:
@@ -19,7 +19,7 @@ class End:
 
         ``addresses``: further IP:PORT strings that match. The set isn't copied, so the caller sees what ``learn`` adds.
         """
-        self.patterns = each_of(patterns)
+        self.patterns = as_patterns(patterns)
         self.means = lru_cache(maxsize=4096)(partial(matches, (*self.patterns, *map(as_in_packets, self.patterns))))
         """Returns True if a node_id or an address matches the pattern. The results are cached."""
         self._addresses = set() if addresses is None else addresses
@@ -40,7 +40,7 @@ class End:
 
 def names_a_node(patterns: Patterns) -> bool:
     """Return True if a pattern can only be a node_id, because no IP address or port looks like it."""
-    return not all(map(_LIKE_ADDRESS.fullmatch, map(as_in_packets, each_of(patterns))))
+    return not all(map(_LIKE_ADDRESS.fullmatch, map(as_in_packets, as_patterns(patterns))))
 
 
 _LIKE_ADDRESS = re.compile(r"[0-9.*?]+|[0-9a-fA-F.*?\[\]]*:[0-9a-fA-F.:*?\[\]]*")

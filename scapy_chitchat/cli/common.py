@@ -29,7 +29,7 @@ NO_TARGET = 3
 INTERRUPTED = 130
 """The exit code after Ctrl-C, as in a shell: 128 plus the number of SIGINT."""
 
-MOST = 10**9
+MAX_OPTION_VALUE = 10**9
 """The upper limit for options that take a number of seconds, messages or attempts."""
 
 
@@ -56,7 +56,7 @@ def exit_code(*, interrupted: bool, failed: bool) -> int:
     return BAD_INPUT if failed else 0
 
 
-def want_extra(feature: str, extra: str, *modules: str) -> None:
+def require_extra(feature: str, extra: str, *modules: str) -> None:
     """Raise CommandFailed unless the ``modules`` from a pip ``extra`` are installed.
 
     ``feature`` says what needs them, such as "an export".

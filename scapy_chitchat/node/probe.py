@@ -27,7 +27,7 @@ from scapy_chitchat.net.targets import NoSuchHostError, addresses_of
 from scapy_chitchat.net.udp import MACOS_DATAGRAM_LIMIT, Address, Line
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
-from scapy_chitchat.node.requests import VERSIONS, ask, syn, telling_nothing
+from scapy_chitchat.node.requests import VERSIONS, ask, empty_syn_ack, syn
 from scapy_chitchat.records.classes import Ack, BadCluster, SynAck
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.util.arguments import check_type
@@ -328,7 +328,7 @@ class _Probe:
     def _ask(self, version: int, *, by_syn: bool) -> _Reply | None:
         """Send one request, and wait for its answer."""
         digest = self.collected.digest()
-        request = syn(version, self.cluster_id, digest) if by_syn else telling_nothing(version, digest)
+        request = syn(version, self.cluster_id, digest) if by_syn else empty_syn_ack(version, digest)
         self.is_request_too_large = len(request) > MAX_DATAGRAM
         if self.is_request_too_large:
             return None

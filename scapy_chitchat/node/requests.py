@@ -23,7 +23,7 @@ from scapy_chitchat.wire.protocol import ProtocolVersion
 VERSIONS = tuple(sorted(ProtocolVersion))
 """The protocol versions to try on a node, the oldest first. A node may answer only one of them."""
 
-LOOK_UP = 0.005
+POLL_INTERVAL = 0.005
 """How often, in seconds, ``give_up`` is called while an answer is awaited."""
 
 Found = TypeVar("Found")
@@ -35,7 +35,7 @@ def syn(version: int, cluster_id: str, digest: Iterable[NodeDigest] = ()) -> byt
     return encode(Syn(version, cluster_id=cluster_id, digest=tuple(digest)))
 
 
-def telling_nothing(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
+def empty_syn_ack(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
     """Encode a SynAck with an empty delta, which asks a node for the changes that ``digest`` is missing.
 
     The answer is an Ack. An Ack has no digest, so more key-values fit, and nodes send it even if a SynAck is too large
@@ -69,7 +69,7 @@ def ask(
         if give_up is not None:
             if give_up():
                 break
-            left = min(left, LOOK_UP)
+            left = min(left, POLL_INTERVAL)
         wait_until_ready(line.fileno(), left)
         received = line.receive()
         found = wanted(*received) if received else None
@@ -85,7 +85,7 @@ def send(line: Line | socket.socket, data: bytes) -> None:
             line.send(data)
             return
         except BlockingIOError:
-            wait_until_ready(line.fileno(), LOOK_UP, to_write=True)
+            wait_until_ready(line.fileno(), POLL_INTERVAL, to_write=True)
 
 
 def next_datagram(opened: socket.socket, until: float) -> bytes | None:

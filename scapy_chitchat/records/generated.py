@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 # Generated from wire/layers.py by `python -m tools.regenerate`. Do not edit: change the layers, or tools/codec.
-"""Reads and writes records quickly. Bytes that no node would send raise one of ODD, and errors.py then says why."""
+"""Reads and writes records quickly. Invalid bytes raise one of PARSE_ERRORS, and errors.py then says why."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from scapy_chitchat.records.addresses import SOCKET_ADDRESSES, address_on_wire
 from scapy_chitchat.records.parts import AnyDelta, AnyDigest, Decoded, MessageParts, Stream, WireValue, list_bytes
 from scapy_chitchat.wire import protocol as enums
 from scapy_chitchat.wire.headers import HEADER_SIZE, HEADERS, VERSION_AT
-from scapy_chitchat.wire.items import ODD, SOCKET_SIZES, StuckError, read_blocks, unpackers
+from scapy_chitchat.wire.items import PARSE_ERRORS, SOCKET_SIZES, StuckError, read_blocks, unpackers
 from scapy_chitchat.wire.stream import stream_bytes
 
 _TYPES = {header: kind.name for header, kind in HEADERS.items()}
@@ -72,7 +72,7 @@ def read_digest(
         at = pos
         if len(items) != count if count is not None else pos < end:
             raise ValueError
-    except ODD:
+    except PARSE_ERRORS:
         raise StuckError(items, at) from None
     return items, pos
 
@@ -139,7 +139,7 @@ def read_delta(
         at = pos
         if len(items) != count if count is not None else pos < end:
             raise ValueError
-    except ODD:
+    except PARSE_ERRORS:
         raise StuckError(items, at) from None
     return items, pos
 

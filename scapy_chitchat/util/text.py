@@ -111,7 +111,7 @@ Patterns: TypeAlias = str | Sequence[str]
 """One pattern, or several of which any may match."""
 
 
-def each_of(patterns: Patterns) -> Sequence[str]:
+def as_patterns(patterns: Patterns) -> Sequence[str]:
     """Return patterns as a sequence. An empty string means that there are none."""
     if not isinstance(patterns, str):
         return patterns

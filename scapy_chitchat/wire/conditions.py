@@ -85,7 +85,7 @@ def value_around(pkt: Packet, name: str) -> Any:
         if name in layer.fieldtype:
             return layer.getfieldval(name)
         layer = layer.underlayer
-        if not getattr(type(layer), "is_described", False):
+        if not getattr(type(layer), "is_wire_layer", False):
             break  # only look in WirePackets, because IP has a version too
     return None
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from scapy_chitchat.wire import protocol as enums
 from scapy_chitchat.wire.fields import utf8_text
-from scapy_chitchat.wire.items import IPS_AND_PORTS, ODD, SOCKET_SIZES, StuckError, socket_bytes, unpackers
+from scapy_chitchat.wire.items import IPS_AND_PORTS, PARSE_ERRORS, SOCKET_SIZES, StuckError, socket_bytes, unpackers
 from scapy_chitchat.wire.packet import blank
 
 CHECKSUM = 0xA9F7C4C9
@@ -74,7 +74,7 @@ def read_digest(
         at = pos
         if len(items) != count if count is not None else pos < end:
             raise ValueError
-    except ODD:
+    except PARSE_ERRORS:
         raise StuckError(items, at) from None
     return items, pos
 
@@ -144,7 +144,7 @@ def read_delta(
         at = pos
         if len(items) != count if count is not None else pos < end:
             raise ValueError
-    except ODD:
+    except PARSE_ERRORS:
         raise StuckError(items, at) from None
     return items, pos
 

@@ -12,7 +12,7 @@ from scapy_chitchat.net.addresses import ADDRESS_SIZES, address_bytes, address_t
 from scapy_chitchat.wire.protocol import BlockType
 from scapy_chitchat.wire.stream import decompress_block
 
-ODD = (struct.error, ValueError, LookupError)
+PARSE_ERRORS = (struct.error, ValueError, LookupError)
 """The errors that readers raise for bytes that no node would write."""
 
 _U16 = struct.Struct("<H")
@@ -92,6 +92,6 @@ def read_blocks(data: bytes, pos: int, limit: int) -> tuple[bytes, int]:
                 raise ValueError
             parts.append(part)
             pos = stop
-    except ODD:
+    except PARSE_ERRORS:
         raise StuckError(parts, pos) from None
     return b"".join(parts), pos + 1

@@ -16,7 +16,7 @@ NO_PAYLOAD = NoPayload()
 
 def is_wire_packet(value: object) -> TypeGuard[WirePacket]:
     """Return whether ``value`` is a WirePacket. This is for the modules that packet.py imports."""
-    return getattr(type(value), "is_described", False)
+    return getattr(type(value), "is_wire_layer", False)
 
 
 def wire_underlayer(pkt: Packet) -> WirePacket | None:

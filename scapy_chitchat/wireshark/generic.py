@@ -67,7 +67,7 @@ def dissector_of(layer: type[Packet], name: str = "", ports: Ports | None = None
     whole_name = f"{layer.__module__}:{layer.__name__}"
     written_by = f"`{COMMAND} --layer {whole_name}` of scapy-chitchat {__version__}"
     try:
-        if getattr(layer, "is_described", False):  # a WirePacket, as chitchat's layers are
+        if getattr(layer, "is_wire_layer", False):  # a WirePacket, as chitchat's layers are
             udp = ",".join(map(str, ports.udp))
             return Written(lua(DissectedProtocol(layer, name, title, name, udp, written_by)), ports, [], name, title)
         made = StockDissector(layer, name)

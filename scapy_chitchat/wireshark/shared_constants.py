@@ -10,13 +10,13 @@ LIMITS: dict[str, LuaValue] = {
     #
     # Seconds within which messages count as one burst. Too low splits a gossip round, or a nearby node's answer from
     # its request. Too high makes unrelated requests candidates for the same answer.
-    "TOGETHER": 0.05,
+    "BURST_WINDOW": 0.05,
     # Seconds within which identical bytes are a copy. Too low misses copies, and too high hides real repeats.
     "COPIED_WITHIN": 0.01,
     # The default for how many milliseconds an answer may take.
     "LATE_AFTER": 1000,
     # How many recent messages to search for a copy's original. More finds copies in busier captures, but is slower.
-    "MAX_BETWEEN": 16,
+    "COPY_LOOKBACK": 16,
     # Requests that can wait in one flow. This bounds the work per message, but older requests can't be linked any more.
     "MAX_WAITING": 64,
     # Seconds at the start of a capture in which an answer's request may simply predate it, and so proves no gap.
@@ -30,9 +30,9 @@ LIMITS: dict[str, LuaValue] = {
     "SILENT_AFTER": 3,
     # Seconds around a gap in which single missing answers are blamed on the capture. Too low blames healthy nodes, and
     # too high hides real packet loss.
-    "EXCUSES_LOSS": 60,
+    "GAP_LOSS_WINDOW": 60,
     # The same for a silent node. This is short so that one dropped frame can't hide a dead node.
-    "EXCUSES_SILENCE": 3.5,
+    "GAP_SILENCE_WINDOW": 3.5,
     #
     # Naming. The rules are at the top of lua/names.lua.
     #
@@ -51,7 +51,7 @@ LIMITS: dict[str, LuaValue] = {
     "LONGEST_VALUE": 40,  # bytes; a longer value is shown as "..."
     "KEY_HEAD": 24,  # bytes kept from the start of a long key
     "KEY_TAIL": 12,  # bytes kept from its end
-    "TELLING_KEY": "readiness",  # spelled out even when there are more than MAX_CHANGES keys
+    "PRIORITY_KEY": "readiness",  # spelled out even when there are more than MAX_CHANGES keys
     #
     # Protection against huge messages. Higher values show more of them, but take more time and memory.
     #
@@ -71,8 +71,8 @@ TEXTS = {
     "LATE_AFTER_MEANING": "How many milliseconds to wait before a response counts as late, or a request as unanswered",
     "FRAGMENTS_TITLE": "Chitchat Gossip, first fragments",
     "NO_LINK": " [not linked: messages are missing, or more than one matches]",
-    "LACKS_REQUEST": "the capture is missing the request for frame ",
-    "LACKS_ANSWERS": "the capture has no responses, although the node had read messages before frame ",
+    "MISSING_REQUEST_TEXT": "the capture is missing the request for frame ",
+    "NO_RESPONSES_TEXT": "the capture has no responses, although the node had read messages before frame ",
     "AFTER_NUL": " [continues after a NUL byte]",
 }
 """The strings that both dissectors show."""

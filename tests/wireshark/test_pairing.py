@@ -2,7 +2,7 @@
 """The rules at the top of pairing.lua, as stories for the dissectors in Lua and in C.
 
 A line is a frame: its time, its ends, the message, and after the bar what two passes must say of it. Times are in units
-of the limits: T (TOGETHER), C (COPIED_WITHIN) and L (LATE_AFTER). ``b2`` is an address of b that b does not advertise.
+of the limits: T (BURST_WINDOW), C (COPIED_WITHIN) and L (LATE_AFTER). ``b2`` is an address that b doesn't advertise.
 The number of a Syn or a SynAck is the heartbeat of a, and ``again 1`` has the bytes of frame 1. ``to 1`` is a link.
 Of ``Ack...``, the capture has only the first fragment.
 """
@@ -22,7 +22,7 @@ from scapy_chitchat.wireshark.shared_constants import LIMITS
 from tests.support.dissecting import column
 from tests.support.tsharks import Tshark, every_dissector
 
-UNITS = {"T": LIMITS["TOGETHER"], "C": LIMITS["COPIED_WITHIN"], "L": LIMITS["LATE_AFTER"] / 1000}
+UNITS = {"T": LIMITS["BURST_WINDOW"], "C": LIMITS["COPIED_WITHIN"], "L": LIMITS["LATE_AFTER"] / 1000}
 
 STORIES = {
     "1: a far node": """

@@ -24,7 +24,7 @@ from typing import Any
 
 from scapy_chitchat.wire import protocol as enums
 from scapy_chitchat.wire.fields import utf8_text
-from scapy_chitchat.wire.items import IPS_AND_PORTS, ODD, SOCKET_SIZES, StuckError, socket_bytes, unpackers
+from scapy_chitchat.wire.items import IPS_AND_PORTS, PARSE_ERRORS, SOCKET_SIZES, StuckError, socket_bytes, unpackers
 from scapy_chitchat.wire.packet import blank
 
 CHECKSUM = {checksum:#010x}

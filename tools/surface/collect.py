@@ -74,7 +74,7 @@ def _wireshark(dissector: str) -> Iterator[tuple[str, str]]:
         yield f"wireshark chitchat.{code.replace('-', '_')}", "finding"
     for name, form in re.findall(r"PREFS\.(\w+) = Pref\.(\w+)", dissector):
         yield f"wireshark preference {name}", form
-    for name in re.findall(r'= new_statistic\("(\w+)"', dissector):
+    for name in re.findall(r'name = "(\w+)", title = ', dissector):
         yield f"wireshark -z chitchat,{name}", "statistic"
 
 

@@ -44,7 +44,7 @@ class ViewsInWords(Views):
 
     def lag(self, node: NodeState) -> tuple[str, str]:
         """Return how many versions the furthest-behind observers are missing (``-`` if unknown), and their names."""
-        max_lag = self.most_lacking(node)
+        max_lag = self.max_versions_behind(node)
         if max_lag is None:
             return "-", ""
         if max_lag == 0:

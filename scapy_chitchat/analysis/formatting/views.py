@@ -64,7 +64,7 @@ class Views:
         node = self.nodes.get(id_of(replica))
         return max(0, node.max_version - replica.max_version) if node else 0
 
-    def most_lacking(self, node: NodeState) -> int | None:
+    def max_versions_behind(self, node: NodeState) -> int | None:
         """Return how many of a node's versions the furthest-behind observer is missing, or None without observers."""
         return max((self.lacks(replica) for _, replica in self.of[id_of(node)]), default=None)
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from scapy_chitchat.capture import notes
 from scapy_chitchat.capture.files.remote import is_remote
-from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code, want_extra, worker_errors
+from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code, require_extra, worker_errors
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions
 from scapy_chitchat.cli.options.shared import DEFAULT_JOBS, OUTPUT, FileOptions, Files, Jobs, check_names
@@ -94,7 +94,7 @@ class ExportOptions(FileOptions, DetectorOptions):
 
 def export(files: Files, options: ExportOptions) -> int:
     """Write the messages and events in captures as tables. Return the exit code."""
-    want_extra("an export", "export", "pyarrow")
+    require_extra("an export", "export", "pyarrow")
     from scapy_chitchat.cli.commands.export_distributed import export_in_steps
 
     code = None

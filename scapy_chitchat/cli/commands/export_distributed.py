@@ -15,7 +15,7 @@ from scapy_chitchat.capture import notes
 from scapy_chitchat.capture.files.reader import first_time
 from scapy_chitchat.capture.files.remote import is_remote
 from scapy_chitchat.capture.files.sources import is_pipe, name_of
-from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, CommandFailed, complain, want_extra
+from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, CommandFailed, complain, require_extra
 from scapy_chitchat.cli.printing.summary import show_tables
 from scapy_chitchat.cli.reading.file_input import FileInput
 from scapy_chitchat.export.schema import TABLES
@@ -37,7 +37,7 @@ def export_in_steps(files: Sequence[str], options: ExportOptions, on_deleting: C
 
     ``on_deleting`` is called before an earlier export's tables are deleted.
     """
-    want_extra("--scheduler" if options.scheduler else "an export to a URL", "distributed", "distributed", "fsspec")
+    require_extra("--scheduler" if options.scheduler else "an export to a URL", "distributed", "distributed", "fsspec")
     captures = FileInput(files, options).captures
     try:
         outcome = _run(_work(captures.files, options), options, on_deleting)
@@ -95,7 +95,7 @@ def _run(work: Work, options: ExportOptions, on_deleting: Callable[[], None]) ->
 
     from scapy_chitchat.export.distributed.dask import NoCluster, dask
     from scapy_chitchat.export.distributed.plan import ExportPlan, InlineExecutor, NotOurs
-    from scapy_chitchat.export.distributed.tasks import ReadOtherwise
+    from scapy_chitchat.export.distributed.tasks import CapturesChanged
 
     shown = one_line(options.output)
     try:
@@ -116,7 +116,7 @@ def _run(work: Work, options: ExportOptions, on_deleting: Callable[[], None]) ->
         raise CommandFailed(f"{shown}: {error}: choose another folder, or use --force to overwrite it") from None
     except NewerFormat as error:
         raise CommandFailed(f"{shown}: {error}, choose another folder, or use --force to overwrite it") from None
-    except (NoCluster, ReadOtherwise) as error:
+    except (NoCluster, CapturesChanged) as error:
         raise CommandFailed(str(error)) from None
     except ImportError as error:
         raise CommandFailed(

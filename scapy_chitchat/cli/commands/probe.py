@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 
 from scapy_chitchat.analysis.formatting.nodes import EARLIER
-from scapy_chitchat.cli.common import BAD_INPUT, MOST, CommandFailed, WrongUsage, complain, console, counted
+from scapy_chitchat.cli.common import BAD_INPUT, MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain, console, counted
 from scapy_chitchat.cli.declarations import Argument, Command, Option
 from scapy_chitchat.cli.options.shared import CLUSTER_ID, AllowRemote, Json, Key, Node
 from scapy_chitchat.cli.printing.tables import KEYS_FIT, print_table
@@ -61,17 +61,17 @@ class QueryOptions:
             autocompletion=PROTOCOLS.copy,
         ),
     ] = "auto"
-    timeout: Annotated[float, Option("--timeout SECONDS", "How long to wait for each answer.", min=0.001, max=MOST)] = (
-        0.5
-    )
-    tries: Annotated[int, Option("--tries N", "Send each request at most N times.", min=1, max=MOST)] = 4
+    timeout: Annotated[
+        float, Option("--timeout SECONDS", "How long to wait for each answer.", min=0.001, max=MAX_OPTION_VALUE)
+    ] = 0.5
+    tries: Annotated[int, Option("--tries N", "Send each request at most N times.", min=1, max=MAX_OPTION_VALUE)] = 4
     watch: Annotated[
         float,
         Option(
             "--watch SECONDS",
             "Query the node again after this long, to see which members are alive. Use 0 to skip the second query.",
             min=0,
-            max=MOST,
+            max=MAX_OPTION_VALUE,
         ),
     ] = 1.0
     allow_remote: AllowRemote = False
@@ -94,7 +94,7 @@ def probe(
             "--limit ROWS",
             "Print at most this many rows per table, and shorten long values. Use 0 to print everything.",
             min=0,
-            max=MOST,
+            max=MAX_OPTION_VALUE,
         ),
     ] = 200,
 ) -> int:

@@ -20,7 +20,7 @@ from scapy_chitchat.capture import CapturedMessage, CaptureSet
 from scapy_chitchat.cli.common import (
     BAD_INPUT,
     INTERRUPTED,
-    MOST,
+    MAX_OPTION_VALUE,
     CommandFailed,
     StatusLine,
     WrongUsage,
@@ -110,7 +110,7 @@ class TimingOptions:
     PANEL: ClassVar[str] = "Timing"
     speed: Speed = 1.0
     rate: Annotated[
-        float | None, Option("--rate N", "Send N messages per second, evenly spaced.", min=0.001, max=MOST)
+        float | None, Option("--rate N", "Send N messages per second, evenly spaced.", min=0.001, max=MAX_OPTION_VALUE)
     ] = None
     asap: Annotated[bool, Option("--asap", "Send as fast as the node answers.")] = False
     no_window: Annotated[
@@ -118,10 +118,21 @@ class TimingOptions:
     ] = False
     max_gap: Annotated[
         float | None,
-        Option("--max-gap SECONDS", "Shorten any longer pause in the capture to this many seconds.", min=0, max=MOST),
+        Option(
+            "--max-gap SECONDS",
+            "Shorten any longer pause in the capture to this many seconds.",
+            min=0,
+            max=MAX_OPTION_VALUE,
+        ),
     ] = None
     loop: Annotated[
-        int, Option("--loop N", "Send everything N times. Use 0 to repeat until --seconds or Ctrl-C.", min=0, max=MOST)
+        int,
+        Option(
+            "--loop N",
+            "Send everything N times. Use 0 to repeat until --seconds or Ctrl-C.",
+            min=0,
+            max=MAX_OPTION_VALUE,
+        ),
     ] = 1
     seconds: Seconds = 0
 
@@ -337,7 +348,8 @@ def _to_interface(plan: ReplayPlan, target: DestinationOptions) -> Replay:
 
 
 def _report_pause(seconds: float) -> None:
-    complain(f"the next message is due in {timedelta(seconds=round(min(seconds, MOST)))}; --max-gap shortens pauses")
+    pause = timedelta(seconds=round(min(seconds, MAX_OPTION_VALUE)))
+    complain(f"the next message is due in {pause}; --max-gap shortens pauses")
 
 
 def _progress(tally: Tally, seconds: float) -> str:

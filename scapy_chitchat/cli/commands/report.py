@@ -12,7 +12,7 @@ from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.verdict import Part
 from scapy_chitchat.capture import notes
-from scapy_chitchat.cli.common import BAD_INPUT, want_extra
+from scapy_chitchat.cli.common import BAD_INPUT, require_extra
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import OUTPUT, ClusterId, FileOptions, Files, Period
@@ -43,7 +43,7 @@ class ReportOptions(FileOptions, Times, DetectorOptions, Period):
 def report(files: Files, options: ReportOptions) -> int:
     """Write an HTML page about the clusters in captures. Return the exit code."""
     options.check_order()
-    want_extra("a report", "report", "jinja2", "plotly")
+    require_extra("a report", "report", "jinja2", "plotly")
     source = FileInput(files, options)
     cluster = Cluster(options.settings(follow=("*", "*"), follow_limit=MAX_FOLLOWED))
     collector = Collector(cluster)

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from scapy_chitchat.capture import notes
-from scapy_chitchat.cli.common import BAD_INPUT, CommandFailed, WrongUsage, complain, want_extra
+from scapy_chitchat.cli.common import BAD_INPUT, CommandFailed, WrongUsage, complain, require_extra
 from scapy_chitchat.cli.declarations import Command
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.live import LiveOptions
@@ -50,7 +50,7 @@ def watch(
         live.print_interfaces()
         return 0
     live.check_arguments(files, takes_files=True, reads_pipe="watch")
-    want_extra("watch", "watch", "textual")
+    require_extra("watch", "watch", "textual")
     from scapy_chitchat.watch.app import WatchApp
 
     sources = Sources([_moved_input() if file == "-" else file for file in files], as_given=options.as_given)

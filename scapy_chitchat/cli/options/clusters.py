@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Annotated, ClassVar, cast, get_args
 
 from scapy_chitchat.analysis.formatting.times import Zone
-from scapy_chitchat.cli.common import MOST, WrongUsage
+from scapy_chitchat.cli.common import MAX_OPTION_VALUE, WrongUsage
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.cli.options.shared import OUTPUT
 from scapy_chitchat.cluster import Settings
@@ -58,7 +58,7 @@ class DetectorOptions:
             "--interval SECONDS",
             "The time between gossip rounds. By default, it is measured from the traffic.",
             min=0,
-            max=MOST,
+            max=MAX_OPTION_VALUE,
         ),
     ] = 0.0
     initial_interval: Annotated[
@@ -68,7 +68,7 @@ class DetectorOptions:
             "The heartbeat interval that the failure detector assumes at first. The default is 5, unless it can be "
             "measured from the traffic.",
             min=0,
-            max=MOST,
+            max=MAX_OPTION_VALUE,
         ),
     ] = 0.0
     phi_threshold: Annotated[
@@ -83,7 +83,7 @@ class DetectorOptions:
             "--dead-grace SECONDS",
             "How long a dead node is remembered. By default, this is measured from the traffic.",
             min=0,
-            max=MOST,
+            max=MAX_OPTION_VALUE,
         ),
     ] = 0.0
     rules: Annotated[

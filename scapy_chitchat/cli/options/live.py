@@ -14,7 +14,7 @@ from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.capture.sniffing.backends import WAYS, LiveSettings, interface_list
 from scapy_chitchat.capture.sniffing.live import LiveSource
 from scapy_chitchat.capture.sniffing.packet_socket import interface_names
-from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage, complain
+from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.cli.options.shared import ReadingOptions, Seconds, Write
 from scapy_chitchat.util import shell
@@ -76,7 +76,12 @@ class LiveOptions:
     write: Write = ""
     file_size: Annotated[
         float,
-        Option("-C, --file-size MB", "With -w: start a new file after this many million bytes.", min=0, max=MOST),
+        Option(
+            "-C, --file-size MB",
+            "With -w: start a new file after this many million bytes.",
+            min=0,
+            max=MAX_OPTION_VALUE,
+        ),
     ] = 0.0
     file_count: Annotated[
         int,

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from scapy_chitchat.capture import Counters
-from scapy_chitchat.cli.common import CommandFailed, WrongUsage, complain, want_extra
+from scapy_chitchat.cli.common import CommandFailed, WrongUsage, complain, require_extra
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.net.addresses import split_address
 
@@ -56,7 +56,7 @@ class Metrics:
 
     def exporter(self, counters: Counters, poll: Poll | None = None) -> MetricsExporter:
         """Open the server's socket at the ``--metrics`` address. ``counters`` counts the frames read and lost."""
-        want_extra("--metrics", "metrics", "prometheus_client")
+        require_extra("--metrics", "metrics", "prometheus_client")
         from scapy_chitchat.metrics.exporter import MetricsExporter
         from scapy_chitchat.metrics.server import Server
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from scapy_chitchat.analysis.formatting.times import Moment, parse_moment
-from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage
+from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage
 from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.util.cpus import cores
 from scapy_chitchat.util.output_files import is_same, is_standard_output
@@ -146,14 +146,16 @@ def target_address(target: str, allow_remote: bool) -> Address:
 Files = Annotated[list[str], Argument("FILE", "Capture files or folders, or - for standard input.", role="captures")]
 _WRITE_HELP = "Save the packets to this pcapng file, or - for standard output."
 Write = Annotated[str, Option("-w, --write FILE", _WRITE_HELP, callback=check_output, role="output")]
-Count = Annotated[int, Option("-c, --count N", "Stop after N messages.", min=0, max=MOST)]
-Seconds = Annotated[float, Option("--seconds SECONDS", "Stop after this many seconds.", min=0, max=MOST)]
+Count = Annotated[int, Option("-c, --count N", "Stop after N messages.", min=0, max=MAX_OPTION_VALUE)]
+Seconds = Annotated[float, Option("--seconds SECONDS", "Stop after this many seconds.", min=0, max=MAX_OPTION_VALUE)]
 Json = Annotated[bool, Option("--json", "Print one JSON object per line.", panel=OUTPUT)]
 AsGiven = Annotated[bool, Option("--as-given", "Read the files one after the other instead of merging them by time.")]
 Jobs = Annotated[
     int, Option("--jobs N", "Use N processes, or auto for one per CPU.", parser=job_count, show_default=False)
 ]
-Speed = Annotated[float, Option("--speed N", "Play back at N times the original speed.", min=0.001, max=MOST)]
+Speed = Annotated[
+    float, Option("--speed N", "Play back at N times the original speed.", min=0.001, max=MAX_OPTION_VALUE)
+]
 
 To = Annotated[str, Option("--to HOST:PORT", "The node's gossip address. The port defaults to 7280.")]
 AllowRemote = Annotated[bool, Option("--allow-remote", "Allow sending to other machines.")]
@@ -335,7 +337,7 @@ class PrintingOptions:
             "--limit N",
             "With -v: don't expand messages that have more than N items. Use 0 for no limit.",
             min=0,
-            max=MOST,
+            max=MAX_OPTION_VALUE,
         ),
     ] = 2000
     json: Json = False

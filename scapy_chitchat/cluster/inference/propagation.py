@@ -27,7 +27,7 @@ from scapy_chitchat.cluster.base.settings import Settings
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import Version
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.util.text import each_of
+from scapy_chitchat.util.text import as_patterns
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.nodes.observer import Observer
@@ -257,7 +257,7 @@ class Propagation:
         if not fnmatchcase(version.key, key_pattern):
             return
         node_id = self._ids[subject].node_id
-        if not any(fnmatchcase(node_id, pattern) for pattern in each_of(node_patterns)):
+        if not any(fnmatchcase(node_id, pattern) for pattern in as_patterns(node_patterns)):
             return
         step = Step(
             cluster_id=self._cluster_id,

@@ -59,12 +59,12 @@ def place_before(work: Work, number: int) -> CapturePlace:
     return place
 
 
-class ReadOtherwise(Exception):
+class CapturesChanged(Exception):
     """The captures changed during the export, or can no longer be read. The error message is one line."""
 
 
 def _check(work: Work, part: CapturePart, number: int) -> None:
-    """Raise ReadOtherwise if a part of the captures has changed since ``walk`` read it.
+    """Raise CapturesChanged if a part of the captures has changed since ``walk`` read it.
 
     ``part``: the part as it was read now, to its end. ``number``: its index, from 0.
     """
@@ -72,7 +72,7 @@ def _check(work: Work, part: CapturePart, number: int) -> None:
     place = part.place
     if (expected.messages, expected.troubles) != (place.messages, place.troubles):
         new_errors = (error for error in place.troubles if error not in expected.troubles)
-        raise ReadOtherwise(next(new_errors, "the captures changed during the export"))
+        raise CapturesChanged(next(new_errors, "the captures changed during the export"))
 
 
 def walk(work: Work, number: int) -> None:

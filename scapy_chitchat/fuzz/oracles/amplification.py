@@ -47,7 +47,7 @@ class Amplification:
         size = target.prober.view.size - max(_written(target) - self._written_before, 0)
         if size > LARGEST_FACTOR * len(syn):
             yield replace(ANSWERS_SYN, shown_by=(syn,))
-        syn_ack = requests.telling_nothing(0)
+        syn_ack = requests.empty_syn_ack(0)
         limit = LARGEST_FACTOR * len(syn_ack)
         if size > limit and wanted(ANSWERS_SYN_ACK.group) and _answer_size(target, syn_ack) > limit:
             yield replace(ANSWERS_SYN_ACK, shown_by=(syn_ack,))

@@ -113,7 +113,7 @@ class Prober:
                 answer = self._sockets.ask(self.question(), wait, self._is_answer, self._has_crashed)
             except OSError:  # nothing is listening, at least not yet
                 answer = None
-                time.sleep(min(wait, requests.LOOK_UP))
+                time.sleep(min(wait, requests.POLL_INTERVAL))
             if answer is not None:
                 if is_repeat:  # our other probes may still be answered
                     self._sockets.change_probe_port()

@@ -8,7 +8,7 @@
  */
 
 #define MAX_CHANGES @MAX_CHANGES@ /* the number of key-values that the Info column spells out */
-#define TELLING_KEY "@TELLING_KEY@" /* the key that it spells out even if there are more */
+#define PRIORITY_KEY "@PRIORITY_KEY@" /* the key that it spells out even if there are more */
 
 /* A key-value, and the name of its node. */
 typedef struct {
@@ -36,7 +36,7 @@ struct checks {
     wmem_map_t *receiver_entries; /* the receiver's last digest, by generation; only needed for resets */
     unsigned keys; /* the number of key-values in all sections */
     changes_t changes; /* the first few, not counting deletions */
-    changes_t highlighted; /* the first few for TELLING_KEY */
+    changes_t highlighted; /* the first few for PRIORITY_KEY */
     bool has_deletion; /* in the current section */
     uint64_t latest_version; /* in the current section */
 
@@ -289,7 +289,7 @@ static void note_change(reader_t *reader, struct checks *checks, text_t node_id,
     checks->keys++;
     if (op->status != STATUS_DELETE) {
         const change_t change = { node_id, op->key, op->value };
-        const text_t highlighted_key = { (const uint8_t *)TELLING_KEY, sizeof TELLING_KEY - 1 };
+        const text_t highlighted_key = { (const uint8_t *)PRIORITY_KEY, sizeof PRIORITY_KEY - 1 };
         add_change(&checks->changes, change);
         if (is_same_text(op->key, highlighted_key))
             add_change(&checks->highlighted, change);

@@ -18,7 +18,7 @@
 
 /* Messages at most this many seconds apart count as sent together. Too low, and a nearby node's answer no longer looks
  * prompt. Too high, and more requests compete for each answer, so fewer are linked. */
-#define TOGETHER @TOGETHER@
+#define BURST_WINDOW @BURST_WINDOW@
 
 /* The number of requests that can wait in a flow. It bounds the work per answer; older requests can't be linked. */
 #define MAX_WAITING @MAX_WAITING@
@@ -209,7 +209,7 @@ static double seconds_between(const sighting_t *earlier, const sighting_t *later
 
 static bool are_together(const sighting_t *earlier, const sighting_t *later)
 {
-    return seconds_between(earlier, later) <= TOGETHER;
+    return seconds_between(earlier, later) <= BURST_WINDOW;
 }
 
 static bool are_within(const sighting_t *one, const sighting_t *other, double seconds)

@@ -34,7 +34,7 @@
 /* A copy follows its original within this many seconds and messages. Too low, and copies look like unanswered requests.
  * Too high, and a message that really was sent twice is mistaken for a copy. */
 #define COPIED_WITHIN @COPIED_WITHIN@
-#define MAX_BETWEEN @MAX_BETWEEN@
+#define COPY_LOOKBACK @COPY_LOOKBACK@
 
 /* For this many seconds at the start, an answer may be for a request from before the capture, so it proves no gap. */
 #define WARM_UP @WARM_UP@
@@ -52,11 +52,11 @@ static sighting_t *first_sighting, *last_sighting;
 static sighting_t *last_of_ended_frames; /* `last_sighting` as it was when the previous frame ended */
 static bool capture_has_answers;
 
-/* A ring buffer of the latest messages, for finding copies. The newest is at `recent_count % MAX_BETWEEN`. */
+/* A ring buffer of the latest messages, for finding copies. The newest is at `recent_count % COPY_LOOKBACK`. */
 static struct {
     sighting_t *sighting;
     text_t bytes;
-} recent[MAX_BETWEEN];
+} recent[COPY_LOOKBACK];
 static unsigned recent_count;
 
 static void forget_sightings(void)
@@ -239,8 +239,8 @@ static void link_answer(flow_t *flow, const candidates_t *candidates, sighting_t
  * the message must not be the answer that another request is waiting for. */
 static sighting_t *find_original(const sighting_t *sighting, text_t bytes)
 {
-    for (unsigned age = 0; age < MIN(recent_count, MAX_BETWEEN); age++) {
-        const unsigned slot = (recent_count - age) % MAX_BETWEEN;
+    for (unsigned age = 0; age < MIN(recent_count, COPY_LOOKBACK); age++) {
+        const unsigned slot = (recent_count - age) % COPY_LOOKBACK;
         sighting_t *earlier = recent[slot].sighting;
         if (seconds_between(earlier, sighting) > COPIED_WITHIN)
             return NULL;
@@ -260,7 +260,7 @@ static sighting_t *find_original(const sighting_t *sighting, text_t bytes)
 static void remember_bytes(sighting_t *sighting, text_t bytes)
 {
     recent_count++;
-    const unsigned slot = recent_count % MAX_BETWEEN;
+    const unsigned slot = recent_count % COPY_LOOKBACK;
     wmem_free(wmem_file_scope(), (void *)recent[slot].bytes.bytes);
     recent[slot].sighting = sighting;
     recent[slot].bytes = keep_text(bytes);

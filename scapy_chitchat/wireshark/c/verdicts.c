@@ -9,8 +9,8 @@
 
 /* How many seconds away a gap can be and still explain one missing answer, or a whole silence. Higher values hide real
  * failures, and lower ones blame nodes for packets that only the capture lost. */
-#define EXCUSES_LOSS @EXCUSES_LOSS@
-#define EXCUSES_SILENCE @EXCUSES_SILENCE@
+#define GAP_LOSS_WINDOW @GAP_LOSS_WINDOW@
+#define GAP_SILENCE_WINDOW @GAP_SILENCE_WINDOW@
 
 /* --- whether the capture lost an answer (rule 7 in pairing.c) --- */
 
@@ -53,8 +53,8 @@ static const sighting_t *sign_of_capture_loss(const sighting_t *request)
         return receiver->first_syn_after_reading;
     /* Random loss doesn't explain a whole silence. That takes a gap close by, in the silent node's own messages. */
     if (went_to_silent_node(request))
-        return gap_near(receiver->gaps, request, EXCUSES_SILENCE);
-    return gap_near(gaps, request, EXCUSES_LOSS);
+        return gap_near(receiver->gaps, request, GAP_SILENCE_WINDOW);
+    return gap_near(gaps, request, GAP_LOSS_WINDOW);
 }
 
 /* --- results --- */
@@ -82,7 +82,7 @@ static bool are_linked(const sighting_t *request, const sighting_t *response)
     if (!is_late || !response->is_guessed)
         return true;
     /* Near a gap, what looks like a late answer may be a prompt answer to a request that wasn't captured. */
-    return !gap_near(gaps, response, EXCUSES_LOSS);
+    return !gap_near(gaps, response, GAP_LOSS_WINDOW);
 }
 
 /* Returns the response time in seconds if the response was late, or else 0. */
@@ -132,6 +132,6 @@ static const char *why_not_captured(wmem_allocator_t *pool, const sighting_t *re
 {
     if (request->evidence)
         return wmem_strdup_printf(pool, "%s%u", request->evidence, request->evidence_frame);
-    const char *reason = capture_has_answers ? "@LACKS_REQUEST@" : "@LACKS_ANSWERS@";
+    const char *reason = capture_has_answers ? "@MISSING_REQUEST_TEXT@" : "@NO_RESPONSES_TEXT@";
     return wmem_strdup_printf(pool, "%s%u", reason, sign_of_capture_loss(request)->frame);
 }

@@ -7,7 +7,7 @@ local Constants = require("constants")
 local Sightings = require("sightings")
 
 local min = math.min
-local BURST_WINDOW = Constants.TOGETHER
+local BURST_WINDOW = Constants.BURST_WINDOW
 
 local ANSWERED_TYPE = {} -- maps the type of an answer to the type of its request, such as SynAck to Syn
 local IS_REQUEST = {} -- the message types that expect an answer

@@ -7,8 +7,8 @@ local Constants = require("constants")
 
 local abs, floor = math.abs, math.floor
 local SYN = Constants.SYN
-local GAP_LOSS_WINDOW = Constants.EXCUSES_LOSS
-local GAP_SILENCE_WINDOW = Constants.EXCUSES_SILENCE
+local GAP_LOSS_WINDOW = Constants.GAP_LOSS_WINDOW
+local GAP_SILENCE_WINDOW = Constants.GAP_SILENCE_WINDOW
 
 local all_gaps -- in frame order
 local capture_has_answers
@@ -88,7 +88,7 @@ end
 
 -- Describes excuse_for(request), which must exist, to the user.
 local function describe_excuse(request)
-  local text = capture_has_answers and Constants.LACKS_REQUEST or Constants.LACKS_ANSWERS
+  local text = capture_has_answers and Constants.MISSING_REQUEST_TEXT or Constants.NO_RESPONSES_TEXT
   return text .. excuse_for(request).frame
 end
 

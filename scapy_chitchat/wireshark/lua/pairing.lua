@@ -71,9 +71,9 @@ local flow_of, end_burst, end_burst_if_over = Flows.flow_of, Flows.end_burst, Fl
 local may_be_answered = Sightings.may_be_answered
 
 local SYN, SYN_ACK = Constants.SYN, Constants.SYN_ACK
-local BURST_WINDOW = Constants.TOGETHER
+local BURST_WINDOW = Constants.BURST_WINDOW
 local COPIED_WITHIN = Constants.COPIED_WITHIN
-local COPY_LOOKBACK = Constants.MAX_BETWEEN
+local COPY_LOOKBACK = Constants.COPY_LOOKBACK
 local MAX_SKEW = Constants.MAX_SKEW
 local MAX_WAITING = Constants.MAX_WAITING
 local WARM_UP = Constants.WARM_UP

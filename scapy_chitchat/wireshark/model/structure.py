@@ -79,7 +79,7 @@ class Structure:
         self.messages = [root, *dict.fromkeys(self.bodies.values())]
         self.items = list(dict.fromkeys(self._items_in(self.messages)))
         for layer in (*self.messages, *self.items):
-            if not getattr(layer, "is_described", False):
+            if not getattr(layer, "is_wire_layer", False):
                 raise CannotDescribeError(f"{layer.__name__}: is not a WirePacket")
         self.lists: list[Any] = []
         """All the fields that are lists of items."""

@@ -13,7 +13,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.export.distributed.plan import ExportPlan, NotOurs
-from scapy_chitchat.export.distributed.tasks import ReadOtherwise
+from scapy_chitchat.export.distributed.tasks import CapturesChanged
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.export.schema import TABLES
 from tests.support import PCAPS
@@ -97,7 +97,7 @@ def test_captures_that_change_meanwhile_are_not_exported_in_silence(tmp_path: Pa
     with pytest.raises(KeyboardInterrupt):
         run_plan(work, Here(1))
     ring[0].write_bytes(ring[0].read_bytes()[:-1000])
-    with pytest.raises(ReadOtherwise, match="the capture is cut off after frame"):
+    with pytest.raises(CapturesChanged, match="the capture is cut off after frame"):
         run_plan(work, Here())
     assert not list((tmp_path / "tables").rglob("*.parquet"))
 

@@ -10,7 +10,7 @@ from typing import Annotated
 
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.commands.fuzz.options import CaseOptions, with_own_exit_code
-from scapy_chitchat.cli.common import MOST, StatusLine, WrongUsage, counted
+from scapy_chitchat.cli.common import MAX_OPTION_VALUE, StatusLine, WrongUsage, counted
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.shared import Json, Write
 from scapy_chitchat.fuzz import Case, cases
@@ -21,7 +21,9 @@ from scapy_chitchat.util.closed_output import only_printing
 @with_own_exit_code
 def generate(
     options: CaseOptions,
-    count: Annotated[int, Option("-c, --count N", "Number of cases to generate.", min=1, max=MOST, former="-n")] = 1000,
+    count: Annotated[
+        int, Option("-c, --count N", "Number of cases to generate.", min=1, max=MAX_OPTION_VALUE, former="-n")
+    ] = 1000,
     write: Write = "",
     json: Json = False,
     receiver: Annotated[

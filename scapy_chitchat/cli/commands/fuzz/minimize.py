@@ -13,7 +13,15 @@ from scapy_chitchat.cli.commands.fuzz.options import (
     RetryOptions,
     with_own_exit_code,
 )
-from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, StatusLine, WrongUsage, complain, counted
+from scapy_chitchat.cli.common import (
+    BAD_INPUT,
+    INTERRUPTED,
+    MAX_OPTION_VALUE,
+    StatusLine,
+    WrongUsage,
+    complain,
+    counted,
+)
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.fuzz.findings.trial import (
     require_reproduced,
@@ -31,7 +39,8 @@ def minimize(
     folder: FindingFolder,
     options: RetryOptions,
     seconds: Annotated[
-        float, Option("--seconds SECONDS", "Stop after this many seconds.", min=1.0, max=MOST, former="--time")
+        float,
+        Option("--seconds SECONDS", "Stop after this many seconds.", min=1.0, max=MAX_OPTION_VALUE, former="--time"),
     ] = 120.0,
 ) -> int:
     """Make the case of the finding in ``folder`` smaller for at most ``seconds``, and save it. Return the exit code."""

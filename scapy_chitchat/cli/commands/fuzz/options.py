@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Annotated, ClassVar, ParamSpec
 
 from scapy_chitchat.capture import CaptureError, notes
-from scapy_chitchat.cli.common import MOST, CommandFailed, NoTarget, WrongUsage, complain
+from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, NoTarget, WrongUsage, complain
 from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.cli.options.shared import CLUSTER_ID, AllowRemote, AsGiven, ReadingOptions, To, target_address
 from scapy_chitchat.cli.reading.captures import Sources
@@ -131,14 +131,17 @@ Timeout = Annotated[
         "--timeout SECONDS",
         "Count it as a failure if the node doesn't answer for this long.",
         min=0.1,
-        max=MOST,
+        max=MAX_OPTION_VALUE,
         former="--patience",
     ),
 ]
 TIMEOUT = PATIENCE
 """The default of ``--timeout``."""
 StartTimeout = Annotated[
-    float, Option("--start-timeout SECONDS", "How long to wait for the node to start answering.", min=0.1, max=MOST)
+    float,
+    Option(
+        "--start-timeout SECONDS", "How long to wait for the node to start answering.", min=0.1, max=MAX_OPTION_VALUE
+    ),
 ]
 
 

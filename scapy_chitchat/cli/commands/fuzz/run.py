@@ -25,7 +25,15 @@ from scapy_chitchat.cli.commands.fuzz.options import (
     with_own_exit_code,
 )
 from scapy_chitchat.cli.commands.fuzz.summary import fitted, lines_reached, status_line, summary
-from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, NO_TARGET, StatusLine, WrongUsage, complain
+from scapy_chitchat.cli.common import (
+    BAD_INPUT,
+    INTERRUPTED,
+    MAX_OPTION_VALUE,
+    NO_TARGET,
+    StatusLine,
+    WrongUsage,
+    complain,
+)
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.shared import OUTPUT, AllowRemote, To
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
@@ -64,16 +72,16 @@ class TargetOptions:
             "--seconds SECONDS",
             "Stop after this many seconds. By default, run until Ctrl-C.",
             min=0.0,
-            max=MOST,
+            max=MAX_OPTION_VALUE,
             former="--time",
             panel=LIMITS,
         ),
     ] = 0.0
     count: Annotated[
-        int, Option("-c, --count N", "Stop after N cases.", min=0, max=MOST, former="-n", panel=LIMITS)
+        int, Option("-c, --count N", "Stop after N cases.", min=0, max=MAX_OPTION_VALUE, former="-n", panel=LIMITS)
     ] = 0
     rate: Annotated[
-        float, Option("--rate N", "Send at most N messages per second.", min=1.0, max=MOST, panel=LIMITS)
+        float, Option("--rate N", "Send at most N messages per second.", min=1.0, max=MAX_OPTION_VALUE, panel=LIMITS)
     ] = 20_000.0
     timeout: Timeout = TIMEOUT
     start_timeout: StartTimeout = START_SECONDS
