@@ -4,8 +4,8 @@
     Stage      Used if                      Wait after each step
     ---------  ---------------------------  ----------------------------------------------------------
     JOINING    the node starts quickly      none
-    QUICK      always                       QUICK_WAIT, or up to TIMER_WAIT in a run with a time limit
-    TIMER      the run has a time limit     TIMER_WAIT
+    QUICK      always                       QUICK_WAIT, or up to TIMER_WAIT if there is no case limit
+    TIMER      the run has no case limit    TIMER_WAIT
     SLOW       the campaign is patient      SLOWEST
 
 If we can't restart the node, we only use the last of the stages that apply. Such a node keeps every member that it has
@@ -29,7 +29,7 @@ MAX_WITHOUT_RESTART = 200
 class StagePolicy:
     """Creates the ``schedule`` according to the table above, and advances the deviations that pass a test.
 
-    ``max_deviations`` is None if the run has a time limit instead.
+    ``max_deviations`` is None if the run has no case limit.
     """
 
     def __init__(
@@ -37,13 +37,13 @@ class StagePolicy:
     ) -> None:
         self._player = player
         self._tester = tester
-        self._has_time_limit = max_deviations is None
+        self._has_case_limit = max_deviations is not None
 
         stages = []
         if player.is_start_quick:  # this stage fills the node with members, so it costs an extra restart
             stages.append(Stage.JOINING)
         stages.append(Stage.QUICK)
-        if self._has_time_limit:
+        if not self._has_case_limit:
             stages.append(Stage.TIMER)
         if is_patient:
             stages.append(Stage.SLOW)
@@ -56,7 +56,7 @@ class StagePolicy:
 
     def wait_for(self, stage: Stage) -> float:
         """Return the wait for the next test in a stage. Only QUICK adapts to the application."""
-        is_adaptive = stage is Stage.QUICK and self._has_time_limit and bool(self._player.real.values)
+        is_adaptive = stage is Stage.QUICK and not self._has_case_limit and bool(self._player.real.values)
         if not is_adaptive:
             return standard_wait(stage)
         if not self._tester.lags:
@@ -65,7 +65,7 @@ class StagePolicy:
 
     def record_pass(self, stage: Stage, test: Test) -> None:
         """Move the deviations of a test that has passed on to their next stage."""
-        if stage is Stage.SLOW and not self._has_time_limit:
+        if stage is Stage.SLOW and self._has_case_limit:
             self.schedule.drop(self.schedule.sent)  # a run with a case limit only gets one slow test
         elif stage is Stage.QUICK and test.wait >= standard_wait(Stage.TIMER):
             self.schedule.advance(test.deviations, passed=Stage.TIMER)  # it waited long enough to count for both

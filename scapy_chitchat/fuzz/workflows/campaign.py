@@ -162,8 +162,7 @@ class Campaign:
         # The application mustn't see the oracles' witness, so we turn them on with a restart after its tests. If we
         # can't restart the node, they have to be on from the beginning.
         restarts_after_keys = KEYS in self._strategies and bool(target.launcher.command)
-        start = partial(self._start, with_oracles=not restarts_after_keys)
-        start()
+        self._start(with_oracles=not restarts_after_keys)
         self._restart_clock()
         if is_reachable(target.launcher.address):
             self._warn("other machines can reach the node: make it listen on 127.0.0.1 only")
@@ -173,7 +172,7 @@ class Campaign:
             captured = on_loopback(captured, str(target.launcher.address[0]))
         target.prober.context = with_captured(target.prober.context, captured)
         if self._explorer:
-            self._explorer.prepare(start)
+            self._explorer.prepare(partial(self._start, with_oracles=KEYS not in self._strategies))
 
     def _start(self, *, with_oracles: bool = True) -> None:
         """Start a fresh node. The time this takes is added to ``narrowing``, which is all time without cases."""
