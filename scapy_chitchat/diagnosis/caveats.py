@@ -9,7 +9,7 @@ from math import inf
 from operator import attrgetter
 
 from scapy_chitchat.cluster.inference.loss_accounting import MAX_COUNTED
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.problem import duration, extent, names, short
@@ -30,7 +30,7 @@ def proof(clusters: Sequence[Reach], start: float = -inf) -> str:
         members = [member for member in reach.past.members if _was_live_after(member, start)]
         seen += len({member.node_id for member in members})
         live += len({member.node_id for member in members if not member.is_gone})
-        joined_by = max(start, reach.began) + longest_pause(reach.interval)
+        joined_by = max(start, reach.began) + pause_threshold(reach.interval)
         if any(member.first > joined_by or member.is_gone for member in members):
             is_steady = False
 
@@ -69,7 +69,7 @@ def doubts(reach: Reach, messages: int, start: float = -inf, end: float = inf) -
 def _silent_at_end(reach: Reach, end: float) -> Iterator[str]:
     latest_generations = {member.node_id: member for member in sorted(reach.past.members, key=attrgetter("last"))}
     present = [member for member in latest_generations.values() if not member.is_gone and not member.is_dropped]
-    cutoff = min(end, reach.ended - longest_pause(reach.interval))
+    cutoff = min(end, reach.ended - pause_threshold(reach.interval))
     silent = [member for member in present if member.last <= cutoff]
     if silent:
         who = names(sorted(member.node_id for member in silent))

@@ -21,7 +21,7 @@ import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.reachability import Isolated, Reach
 from scapy_chitchat.cluster.traffic.requests import RECENT
 from scapy_chitchat.diagnosis.episode import MIN_REPEATS, Episode
@@ -95,7 +95,7 @@ def _as_strangers(episode: Episode, split: Split, reach: Reach) -> Episode:
     )
     # It takes two groups to be apart, and the second one may have started during the capture.
     starts = sorted(_first_start(side, reach) for side in split.sides)
-    if starts[1] > split.since + longest_pause(reach.interval):
+    if starts[1] > split.since + pause_threshold(reach.interval):
         return replace(episode, since=starts[1], from_start=False)
     return episode
 

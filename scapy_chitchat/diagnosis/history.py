@@ -23,7 +23,7 @@ from typing import Literal, NamedTuple
 from msgspec.structs import replace
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.episode import DETECTION_LAG, Episode
@@ -88,7 +88,7 @@ def possibly_cut_off(reach: Reach, unheard: Sequence[Lifetime], since: int, unti
     """
     if all(member.is_captured for member in unheard):
         return []
-    pause = longest_pause(reach.interval)
+    pause = pause_threshold(reach.interval)
     present = [member for member in reach.past.members if member.lived and member.last >= since]
 
     def fell_silent_too(member: Lifetime) -> bool:
@@ -109,7 +109,7 @@ class OutageHistory:
     def __init__(self, reach: Reach, now: int) -> None:
         self._reach = reach
         self._now = now
-        self._pause = longest_pause(reach.interval)
+        self._pause = pause_threshold(reach.interval)
         members = reach.past.members
 
         generations_by_name: defaultdict[str, list[Lifetime]] = defaultdict(list)

@@ -21,7 +21,8 @@ A Deployment's pods come back under new names, so for those we can only compare 
     two of three exit, and only one new one starts          _partly_replaced       warning
     two exited before the capture, and two are younger      _gone_before_capture   warning, since it may be a rollout
 
-These severities are proposals. ``Diagnosis._judge`` has the steps that can still change them.
+A claim gives the kind of problem and then its severity. The "removed" kind covers replacements, shutdowns and drains.
+The severities are only proposals. ``Diagnosis._judge`` has the steps that can still change them.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.outage_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import Episode, Period
 from scapy_chitchat.diagnosis.facts import ClusterFacts
@@ -71,16 +72,20 @@ class OutageRules:
         self.episodes = list(self._apply_rules())
 
     def _apply_rules(self) -> Iterator[Episode]:
+        # Each rule must run to its end before the next one starts, because it claims outages as it goes.
+        # These go first, so that the other rules don't take their outages for ordinary exits.
         yield from self._moved()
         yield from self._came_back()
         yield from self._capturing_node_cut_off()
 
+        # The most serious explanation comes first, and _routine_exits takes what is left.
         yield from self._repeated_restarts()
         yield from self._repeated_replacements()
         yield from self._slow_restarts()
         yield from self._slow_replacements()
         yield from self._routine_exits()
 
+        # A node only counts as lost if no earlier rule explains why it is gone.
         yield from self._announced_shutdowns()
         yield from self._long_drains()
         yield from self._gone_before_capture()
@@ -112,7 +117,11 @@ class OutageRules:
             yield self._pool.claim_silence("warning", outages)
 
     def _capturing_node_cut_off(self) -> Iterator[Episode]:
-        """Report a capturing node that never hears from anyone. We can't say what became of the others in that case."""
+        """Report a capturing node that never hears from anyone. We can't say what became of the others in that case.
+
+        For example, a capture on searcher-0 shows its Syns, which list two peers, but their heartbeats never increase.
+        Both peers look gone, yet it may be searcher-0 that is cut off. So we report searcher-0 instead of them.
+        """
         live_nodes = {member.node_id for member in self._reach.past.members if member.lived}
         gone = self._pool.unclaimed("gone")
         unheard = [outage for outage in gone if not outage.member.lived and not outage.member.announced]
@@ -228,7 +237,7 @@ class OutageRules:
     def _long_drains(self) -> Iterator[Episode]:
         """Report nodes that kept running after announcing a shutdown, for too long or with nobody to take over.
 
-        A draining node still gossips, so the pool has no outage for it. This is the only rule that makes its own.
+        A draining node still gossips, so the pool has no outage for it. We create one instead.
         """
         for member in self._reach.past.members:
             if not member.announced or not member.lived:
@@ -251,6 +260,8 @@ class OutageRules:
         maybe_replaced: list[Outage] = []
         for gone in self._gone_by_role():
             rollout = self.history.turnover.rollout_before_capture(_members(gone))
+            if not rollout.old_nodes:
+                continue  # Nothing suggests a rollout, so leave these to the later rules.
             outages = [outage for outage in gone if outage.member in rollout.old_nodes]
             if rollout.is_complete:
                 maybe_replaced += outages
@@ -300,7 +311,7 @@ class OutageRules:
 
     def _simultaneous(self, outages: Iterable[Outage]) -> Iterator[list[Outage]]:
         """Group the outages that began within five rounds of each other, and that one sentence can describe."""
-        window = longest_pause(self._reach.interval)
+        window = pause_threshold(self._reach.interval)
         for similar in _grouped(outages, attrgetter("from_start", "has_bad_id", "member.fatal")).values():
             group: list[Outage] = []
             for outage in similar:

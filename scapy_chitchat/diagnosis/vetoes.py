@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 import scapy_chitchat.diagnosis.veto_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.traffic.requests import SLOW
@@ -117,7 +117,7 @@ def with_vetoes(
 def _apply(veto: _Veto, incidents: list[Incident], facts: ClusterFacts, period: Period) -> None:
     """Take the three steps in the module's docstring for one kind of occurrence, and update ``incidents``."""
     start, end = period
-    reported = _Reported(incidents, slack=longest_pause(facts.reach.interval))
+    reported = _Reported(incidents, slack=pause_threshold(facts.reach.interval))
     by_node: defaultdict[str, list[Occurrence]] = defaultdict(list)
     for occurrence in veto.occurrences:
         by_node[occurrence.node_id].append(occurrence)
@@ -242,7 +242,7 @@ def _silences(reach: Reach) -> Iterator[Occurrence]:
 
 def _loss_bursts(reach: Reach) -> Iterator[Occurrence]:
     """Yield each time that ten requests to or from a node were lost within five rounds."""
-    window = longest_pause(reach.interval)
+    window = pause_threshold(reach.interval)
     for node_id, losses in _losses_by_node(reach).items():
         times = [loss.time for loss in losses]
         runs_of_ten = zip(times, times[MANY_REQUESTS - 1 :], strict=False)

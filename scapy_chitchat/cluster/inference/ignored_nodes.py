@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause, longest_silence
+from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.digests import Digest
@@ -44,7 +44,7 @@ class IgnoredRun:
 
     def is_proven(self, interval: int) -> bool:
         """Return whether the run is too long to be a coincidence."""
-        return self.has_lasted(longest_silence(interval))
+        return self.has_lasted(absence_threshold(interval))
 
     def has_lasted(self, nanoseconds: int) -> bool:
         """Return whether the node has been ignored for this long, and was demonstrably running."""
@@ -73,7 +73,7 @@ class IgnoredNodes:
             if not is_still_behind:
                 del self._runs[generation]
             return
-        if not interval or now - asker.last_digest_at > longest_pause(interval):
+        if not interval or now - asker.last_digest_at > pause_threshold(interval):
             return  # the Syn may have come from another node, which has taken over the address
         if run and asker.heartbeat < run.heartbeat and not run.is_proven(interval):
             run = None  # the node has only now restarted, so the earlier answers had some other reason
@@ -89,11 +89,11 @@ class IgnoredNodes:
             )
             self._runs[generation] = run
         # For a few rounds after a restart, the last heartbeats of the previous run are still spreading.
-        if peers_heartbeat > run.stale_heartbeat > 0 and now - run.since > longest_pause(interval):
+        if peers_heartbeat > run.stale_heartbeat > 0 and now - run.since > pause_threshold(interval):
             run.is_late = True
         run.last, run.heartbeat = now, asker.heartbeat
         run.stale_heartbeat = max(run.stale_heartbeat, peers_heartbeat)
-        if run.has_lasted(longest_pause(interval)):
+        if run.has_lasted(pause_threshold(interval)):
             self._owners.distrust_heartbeat(generation, run.stale_heartbeat, run.heartbeat, now, interval)
 
     def current(self, now: int, interval: int) -> Iterator[tuple[int, IgnoredRun]]:
@@ -107,7 +107,7 @@ class IgnoredNodes:
         """Return whether the last answer of a run is so old that its node must have stopped, or been accepted."""
         # A capture on one of its peers only shows the node when it happens to pick that peer.
         rounds_between_contacts = max(1, run.cluster_size // _PEERS_PER_ROUND)
-        return self._owners.idle.watched(run.last, now) >= longest_silence(interval) * rounds_between_contacts
+        return self._owners.idle.watched(run.last, now) >= absence_threshold(interval) * rounds_between_contacts
 
     def forget(self, generations: set[int]) -> None:
         """Forget generations that are gone from the cluster."""

@@ -199,7 +199,7 @@ class LossAccounting:
         """Count and report a message that an observer has skipped, if that is proven (rule 4)."""
         if observer.inbox.take_unexplained_read():
             return  # the frames are out of order, and the node had read the message before we saw it
-        first_digest = self._lives[observer.generation].first_statement
+        first_digest = self._lives[observer.generation].restarts.first_digest
         started_at = first_digest.time if first_digest else 0
         if message.time < started_at:
             return  # it went to an earlier generation

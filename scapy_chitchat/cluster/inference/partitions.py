@@ -29,7 +29,7 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.hearing import HeartbeatHistory, Unheard, connected_groups
 from scapy_chitchat.cluster.inference.timing import Timing
 from scapy_chitchat.cluster.nodes.life import Life
-from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state, longest_pause, longest_silence
+from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, counts_in_state, pause_threshold
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.peers import RecentPairs
@@ -164,7 +164,7 @@ class Splits:
         for split in self._ongoing:
             until = self._last_with_two_sides(split)
             silence = self._owners.idle.watched(until, self._clock.time)
-            if silence > longest_silence(self._timing.interval):
+            if silence > absence_threshold(self._timing.interval):
                 # Only one side is left. Show the split as over, but keep it in case another side comes back.
                 yield msgspec.structs.replace(split, until=until)
             else:
@@ -185,12 +185,12 @@ class Splits:
         """Return the generations that have been running for so long that every node ought to be hearing them."""
         interval = self._timing.interval
         spread_time = _SPREAD_ROUNDS * interval
-        cutoff = now - longest_silence(interval) - spread_time
+        cutoff = now - absence_threshold(interval) - spread_time
         if cutoff >= self._clock.began:
             # At the start of a capture, the nodes appear one by one. Admit them together, or a split that is already
             # under way would be reported without those that appeared a moment later.
             cutoff = max(cutoff, self._clock.began + spread_time)
-        max_silence = longest_pause(interval)
+        max_silence = pause_threshold(interval)
         active = set()
         for generation, life in live.items():
             if life.active_since > cutoff or now - life.last_rise > max_silence:
@@ -210,7 +210,7 @@ class Splits:
             if observer is None or not counts_in_state(observer.last_digest_at, now, interval):
                 continue
             # These heartbeats are so old that they must have reached the observer, unless it is cut off.
-            expected = self._heartbeats.as_of(observer.last_digest_at - longest_silence(interval))
+            expected = self._heartbeats.as_of(observer.last_digest_at - absence_threshold(interval))
             if expected:
                 heartbeat_of = observer.last_digest.heartbeat_of
                 unheard[generation] = {other for other in active if heartbeat_of(other) < expected.get(other, 0)}
@@ -251,7 +251,7 @@ class Splits:
             return
         since = last_contact or self._clock.began
         for split in self._ongoing:
-            if abs(split.since - since) <= longest_pause(self._timing.interval):
+            if abs(split.since - since) <= pause_threshold(self._timing.interval):
                 split.replace_sides(all_groups, _node_ids(all_groups, self._ids))
                 return
         split = Split(
@@ -326,7 +326,7 @@ class Splits:
         between the sides.
         """
         answered_at = self._last_answer_between(split.side_generations)
-        split.note_last_answer(answered_at, recently=now - longest_silence(self._timing.interval))
+        split.note_last_answer(answered_at, recently=now - absence_threshold(self._timing.interval))
 
         have_sides_merged = any(len(split.sides_of(group)) > 1 for group in groups)
         if have_sides_merged:

@@ -133,7 +133,8 @@ class Tracker:
         if observer.last_digest_at < self.owners.idle.resumed:
             self._explain_idle_period(observer, heartbeat)
 
-        # It continues the sender's last round, or shows that the round is over.
+        # It continues the sender's last round, or shows that the round is over. The verdicts for that round must
+        # be calculated before we apply the messages that the sender has read since.
         begins_round = is_syn and heartbeat != observer.rounds.heartbeat
         if is_syn and not begins_round:
             observer.rounds.continued(sent.to, now)
@@ -145,7 +146,7 @@ class Tracker:
             self._settle_inbox(observer, sent, answered, begins_round)
         else:
             life.first_spoke(heartbeat, now)
-            read = observer.stated_first_heartbeat(heartbeat, answered)
+            read = observer.settle_first_inbox(heartbeat, answered)
             self._apply_messages(observer, read)
 
         # Its entries show what the sender really has.
@@ -165,9 +166,9 @@ class Tracker:
         """Take a shortcut for a Syn that repeats its round's digest. Return False if it needs ``take_digest``."""
         observer = self.observers.get(generation)
         if observer is None or observer.last_digest is not syn.digest:
-            return False
+            return False  # the digest is new, so it may tell us something
         if observer.heartbeat != observer.rounds.heartbeat:
-            return False
+            return False  # no round has begun with this heartbeat yet
         observer.repeated_digest(syn.to, syn.time)
         self.owners.lives[generation].spoke(syn.time, syn.frame)
         return True
@@ -258,6 +259,7 @@ class Tracker:
         _, gc_version_before, version_before = before or (0, 0, 0)
         _, gc_version, version = stated
         if version != version_before:
+            # ``sent_digest`` only stored the numbers of this entry. This also updates which versions are unknown.
             observer.model.correct_replica(generation, version_before, stated)
         if before is None:
             return
@@ -287,7 +289,7 @@ class Tracker:
             sender_version = max(section.max_version, senders_view.max_version_of(subject))
             sender_versions.append(sender_version)
             if subject not in lives:
-                self.owners.add_generations({subject: 0}, now)
+                self.owners.add_generations({subject: 0}, now)  # like a digest's places, but only the key is used
             life = lives[subject]
             if subject != sender and sender_version > life.versions.claimed:
                 life.versions.other_claimed(sender_version, self.clock.frame, now)

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass
 
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.traffic.digests import Digest
 
 _MAX_PERIODS = 100
@@ -61,7 +61,7 @@ class IdlePeriods:
         """Record that the capture has a digest of the cluster. After a pause, this ends an idle period."""
         since = self._last_digest_at
         self._last_digest_at = now
-        if since and now - since > longest_pause(interval):
+        if since and now - since > pause_threshold(interval):
             self.all.append(IdlePeriod(since, now, ends_with_start=is_syn and len(digest) == 1))
             self.resumed = now
 

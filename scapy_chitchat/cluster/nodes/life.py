@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Follows the life of one generation: its heartbeat, its pauses and restarts, and the versions reported for it.
+"""Follows the life of one generation: when it showed signs of life, and what happened in between.
 
 Every digest repeats the highest heartbeat that its sender knows for each node. So we can tell that a generation is
 running even if none of its own messages are captured: its heartbeat keeps increasing in someone's digests.
@@ -9,17 +9,11 @@ second, and we hear nothing for 20 seconds after its heartbeat 500. If its next 
 
 - 520 or more, it kept running its rounds. It was cut off, or the capture missed it.
 - 501, it did nothing in the meantime. It *stalled*, perhaps because its process was suspended.
-- 2, it restarted without changing its generation_id. A heartbeat never decreases otherwise, although a late message
-  can make it look that way (see ``Life.heartbeat_fell``).
+- 2, it restarted without changing its generation_id. restarts.py tells this apart from a late message.
 
-A generation's max_version and last_gc_version never decrease either, and nobody can have a higher max_version for it
-than it has itself. Anything else is reported as a contradiction.
-
-``Life`` records periods without a higher heartbeat at three lengths (see liveness_rules.py for the thresholds)::
-
-    pause      a few missed rounds           only the last is kept, until we know whether it was a stall
-    silence    over ``longest_pause``        all are kept, whatever their cause
-    absence    at least ``longest_silence``  all are kept for the diagnosis, along with stalls and restarts
+Once the heartbeat has stood still for more than a few rounds, we call that period a *pause*, whatever its cause. A
+pause that is worth reporting is also recorded as an ``Absence``. That is the case if it is long enough for the node to
+count as gone, or if it turns out to be a stall of a few seconds. Every restart is an absence as well.
 """
 
 from __future__ import annotations
@@ -28,20 +22,18 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT, longest_pause, longest_silence
+from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT, absence_threshold, pause_threshold
+from scapy_chitchat.cluster.nodes.restarts import OwnHeartbeat, RestartDetector
+from scapy_chitchat.cluster.nodes.stated_versions import StatedVersions
 from scapy_chitchat.cluster.traffic.digests import Numbers
 from scapy_chitchat.cluster.traffic.inbox import Inbox
-from scapy_chitchat.cluster.traffic.requests import MAX_DATAGRAM_DELAY
 
-_MIN_PAUSE = 3 * SECOND
+_MIN_STALL = 3 * SECOND
 """The shortest stall that is recorded as an absence. A lower limit would report harmless hiccups, and a higher one
 would hide real freezes."""
 _STALL_FACTOR = 2
 """A node has stalled if its heartbeat increased less than once per this many gossip intervals. A running node manages
 at least once per interval, so 1 would leave no margin. A higher value would miss short stalls."""
-_RESTART_SPEEDUP = 4
-"""How many times faster than before we believe that a heartbeat can increase after a restart. If this is too low,
-restarts are mistaken for late messages, and if it is too high, late messages are mistaken for restarts."""
 
 
 class Absence(NamedTuple):
@@ -55,13 +47,6 @@ class Absence(NamedTuple):
     """Whether the node started again with the same generation_id."""
 
 
-class _OwnHeartbeat(NamedTuple):
-    """The heartbeat that a generation reported for itself at some time."""
-
-    time: int
-    heartbeat: int
-
-
 class _Pause(NamedTuple):
     """A period in which a heartbeat didn't increase in any digest, and the value at which it was stuck."""
 
@@ -71,63 +56,11 @@ class _Pause(NamedTuple):
 
 
 @dataclass(slots=True, eq=False)
-class StatedVersions:
-    """The max_versions that a generation has reported for itself, and those that other nodes claim it has."""
-
-    first_seen: int
-    own_since: int = 0
-    """When the generation first reported its current max_version."""
-    early: int = 0
-    """The highest max_version seen in its first ten seconds in the capture. Higher ones were written since then."""
-    claimed: int = 0
-    """The highest max_version that other nodes have stated for the generation."""
-    claimed_frame: int | None = None
-    claimed_at: int = 0
-    _is_claim_reported: bool = False
-
-    def owner_stated(self, version: int, now: int) -> None:
-        """Record that the generation has stated a higher max_version than before."""
-        self.own_since = now
-        self._note_early(version, now)
-
-    def other_claimed(self, version: int, frame: int | None, now: int) -> None:
-        """Record that another node has stated this max_version for the generation."""
-        if version > self.claimed:
-            self.claimed = version
-            self.claimed_frame = frame
-            self.claimed_at = now
-            self._note_early(version, now)
-
-    def _note_early(self, version: int, now: int) -> None:
-        if now - self.first_seen < MAX_DATAGRAM_DELAY:
-            self.early = max(self.early, version)
-
-    def restarted(self) -> None:
-        """Discard the claims, because the generation counts its versions from 0 again."""
-        self.claimed = 0
-
-    def check_claim(self, own_version: int, now: int, is_conclusive: bool) -> str | None:
-        """Describe the contradiction if others have long claimed more than ``own_version``. Each is only returned once.
-
-        ``is_conclusive`` is False if a late digest or a restart could explain the low ``own_version``.
-        """
-        if self.claimed <= own_version:
-            self._is_claim_reported = False
-            return None
-        if self._is_claim_reported or not is_conclusive:
-            return None
-        if now - self.claimed_at <= MAX_DATAGRAM_DELAY:
-            return None  # the generation's digest may be older than the claim
-        self._is_claim_reported = True
-        claim = f"another node had its version {self.claimed} (frame {self.claimed_frame})"
-        return f"{claim}, but it is only at {own_version}"
-
-
-@dataclass(slots=True, eq=False)
 class Life:
     """The signs of life of a generation, and what is known about its identity."""
 
     first_seen: int
+    """When it first appeared in any message. Other nodes also list dead nodes, so this isn't a sign of life."""
     last_rise: int
     """When the heartbeat last increased in any digest."""
     active_since: int
@@ -142,27 +75,25 @@ class Life:
     heartbeat: int = 0
     """The highest heartbeat seen in any digest."""
     stale_heartbeat: int = 0
-    """A heartbeat from an earlier run with the same generation_id that other nodes still repeat, or 0."""
+    """A heartbeat from an earlier run with the same generation_id that other nodes still repeat, or 0.
+    ``Owners.distrust_heartbeat`` sets it."""
     lives_since: int = 0
-    """When it first showed a sign of life, or 0 if it never has."""
+    """When it first showed a sign of life, or came back after being replaced. This is 0 if it has never shown one."""
 
     # Periods without a sign of life
     absences: list[Absence] = field(default_factory=list)
     """The long outages, stalls and restarts, which a diagnosis reports."""
-    silences: list[tuple[int, int]] = field(default_factory=list)
-    """The start and end of each period longer than ``longest_pause`` without a higher heartbeat, for any reason."""
+    past_pauses: list[tuple[int, int]] = field(default_factory=list)
+    """The start and end of each pause, except for those of a second or less."""
     stalled: tuple[int, int] = (0, 0)
     """The start and end of the last stall."""
     pause: _Pause | None = None
     """The last pause, kept until the generation's own next digest shows whether it was a stall."""
-    _is_doubted: bool = False
+    _is_declared_dead: bool = False
     """Whether an observer has declared it dead, and we are waiting for its next heartbeat to show if it stalled."""
 
     # Restarts with the same generation_id
-    first_statement: _OwnHeartbeat | None = None
-    """The generation's first digest since it last started."""
-    _lower_heartbeat: _OwnHeartbeat | None = None
-    """A digest whose heartbeat went backwards, kept until we know whether it was late or followed a restart."""
+    restarts: RestartDetector = field(default_factory=RestartDetector)
     starts: int = 1
     """How many times it has started. This is more than 1 if the node reuses its generation_id."""
 
@@ -191,7 +122,7 @@ class Life:
 
     def first_spoke(self, heartbeat: int, now: int) -> None:
         """Record the generation's first digest since its last start."""
-        self.first_statement = _OwnHeartbeat(now, heartbeat)
+        self.restarts.first_digest = OwnHeartbeat(now, heartbeat)
 
     def spoke(self, now: int, frame: int | None) -> None:
         """Record that the generation itself has sent a digest."""
@@ -217,8 +148,9 @@ class Life:
         """Record the generation's entry in its own digest, and return a description of each contradiction in it.
 
         ``before`` is its entry in its previous digest, if there was one. Don't call this for a late digest.
+        A generation's max_version and last_gc_version never decrease, so it is a contradiction if one of them does.
         """
-        self._lower_heartbeat = None
+        self.restarts.undecided = None  # the heartbeat has continued, so any lower one came in a late message
         heartbeat, gc_version, version = stated
         heartbeat_before, gc_version_before, version_before = before or (0, 0, 0)
         if version > version_before:
@@ -249,21 +181,22 @@ class Life:
 
     def heartbeat_rose(self, heartbeat: int, now: int, interval: int, capture_resumed: int) -> None:
         """Record a new highest heartbeat. ``capture_resumed`` is the end of the cluster's last idle period."""
-        silence = now - self.last_rise
-        is_long = silence > longest_pause(interval)
+        quiet_for = now - self.last_rise
+        is_long = quiet_for > pause_threshold(interval)
         capture_kept_running = capture_resumed <= self.last_rise
         if not self.lives_since or (is_long and capture_kept_running):
             self.active_since = now
 
-        has_missed_rounds = interval > 0 and silence > ROUNDS_UNTIL_SILENT * interval
+        # Unlike is_long, this has no minimum of a second, and is never true while the interval is unknown.
+        has_missed_rounds = interval > 0 and quiet_for > ROUNDS_UNTIL_SILENT * interval
         if self.lives_since and has_missed_rounds:
             self.pause = _Pause(self.last_rise, now, self.heartbeat)
             if is_long:
-                self.silences.append((self.last_rise, now))
+                self.past_pauses.append((self.last_rise, now))
         elif not self.pause:
-            self._is_doubted = False
+            self._is_declared_dead = False  # there is no pause, so no stall can explain the observer's verdict
 
-        if interval and silence >= longest_silence(interval):
+        if interval and quiet_for >= absence_threshold(interval):
             self.absences.append(Absence(self.last_rise, now))
         self.heartbeat, self.last_rise = heartbeat, now
 
@@ -272,80 +205,58 @@ class Life:
 
         Return True if the node has restarted. Return False if the message is late, or we can't tell yet.
         """
-        delay = self._delay_if_late(heartbeat, heartbeat_before, stated_at, now)
-        if delay is None:
-            return False
-
-        if delay <= MAX_DATAGRAM_DELAY:
-            # The message could be late. It's only a restart if the heartbeat keeps counting up from the low value.
-            low = self._lower_heartbeat or _OwnHeartbeat(now, heartbeat)
-            keeps_counting = heartbeat > low.heartbeat and now - low.time >= SECOND
-            if not keeps_counting:
-                self._lower_heartbeat = low
-                return False
-
-        self._record_restart(heartbeat, stated_at, now)
-        return True
-
-    def _delay_if_late(self, heartbeat: int, heartbeat_before: int, stated_at: int, now: int) -> int | None:
-        """Estimate how late a message with a lower heartbeat would have to be, if the node hasn't restarted.
-
-        Return None if it must be late, because a restarted node couldn't have reached this heartbeat yet.
-        """
-        first = self.first_statement or _OwnHeartbeat(now, heartbeat_before)
-        increase = heartbeat_before - first.heartbeat
-        if increase <= 0:
-            return now - first.time
-        # So far, the heartbeat has grown at a rate of increase / uptime.
-        uptime = stated_at - first.time
-        silence = now - stated_at
-        is_too_high_for_restart = heartbeat * uptime > _RESTART_SPEEDUP * increase * (silence + SECOND)
-        if is_too_high_for_restart:
-            return None
-        return silence + (heartbeat_before - heartbeat) * uptime // increase
+        has_restarted = self.restarts.detect(heartbeat, heartbeat_before, stated_at, now)
+        if has_restarted:
+            self._record_restart(heartbeat, stated_at, now)
+        return has_restarted
 
     def _record_restart(self, heartbeat: int, silent_since: int, now: int) -> None:
         self.starts += 1
         self.versions.restarted()
-        self._lower_heartbeat = None
         self.pause = None
         self.absences.append(Absence(silent_since, now, has_restarted=True))
         self.heartbeat, self.last_rise = heartbeat, now
 
     # --- its pauses ---
 
-    def doubted(self) -> None:
+    def declared_dead(self) -> None:
         """Record that an observer considers the generation dead, although nothing proves yet that it is silent."""
-        self._is_doubted = True
+        self._is_declared_dead = True
 
     def spoke_after_pause(self, interval: int) -> Absence | None:
-        """Decide whether the last pause was a stall. If it was, and an observer declared the node dead, return it.
+        """Decide whether the last pause was a stall, and record it if so.
+
+        The stall is only returned if an observer declared the node dead, so that the caller can report the cause.
 
         Only the generation's own digest can prove a stall. After an outage, the heartbeat that others have for it may
         be as old as the outage.
         """
         assert self.pause is not None
         since, until, heartbeat_before = self.pause
-        was_doubted = self._is_doubted
+        was_declared_dead = self._is_declared_dead
         self.pause = None
-        self._is_doubted = False
+        self._is_declared_dead = False
         increase = self.heartbeat - heartbeat_before
         kept_running = _STALL_FACTOR * increase * interval >= until - since
         if kept_running:
             return None
+        stall = self._record_stall(since, until)
+        return stall if was_declared_dead else None
+
+    def _record_stall(self, since: int, until: int) -> Absence:
         self.stalled = since, until
         self.active_since = until
         stall = Absence(since, until, has_stalled=True)
-        if until - since >= _MIN_PAUSE:
+        if until - since >= _MIN_STALL:
             if self.absences and self.absences[-1].since == since:
                 self.absences.pop()  # heartbeat_rose recorded the same period, before we knew its cause
             self.absences.append(stall)
-        return stall if was_doubted else None
+        return stall
 
     def forget_absences(self, before: int) -> None:
-        """Forget the absences and silences that ended before this time."""
+        """Forget the absences and pauses that ended before this time."""
         self.absences = [absence for absence in self.absences if absence.until >= before]
-        self.silences = [(since, until) for since, until in self.silences if until >= before]
+        self.past_pauses = [(since, until) for since, until in self.past_pauses if until >= before]
 
     # --- its node_id and address ---
 

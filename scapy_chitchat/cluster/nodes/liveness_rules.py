@@ -41,12 +41,12 @@ _MIN_SUMMARY_SILENCE = 10 * SECOND
 """The shortest silence after which summaries omit an observer, however short its rounds are."""
 
 
-def longest_silence(interval: int) -> int:
+def absence_threshold(interval: int) -> int:
     """Return for how many nanoseconds a heartbeat may stop before the node counts as gone."""
     return max(_MIN_SILENCE, _ROUNDS_UNTIL_GONE * interval)
 
 
-def longest_pause(interval: int) -> int:
+def pause_threshold(interval: int) -> int:
     """Return for how many nanoseconds a live node's heartbeat may stop before the node counts as paused."""
     return max(ROUNDS_UNTIL_SILENT * interval, SECOND)
 
@@ -83,7 +83,7 @@ def is_dead_in_state(count_votes: Callable[[], Votes], last_spoke: int | None, n
 
 def is_dead_in_metrics(votes: Votes, silence: int, interval: int) -> bool:
     """Return whether metrics count a node as dead whose heartbeat has not risen for ``silence`` nanoseconds."""
-    return silence >= longest_pause(interval) and votes.half_say_dead
+    return silence >= pause_threshold(interval) and votes.half_say_dead
 
 
 def is_dead_in_diagnosis(
@@ -93,9 +93,9 @@ def is_dead_in_diagnosis(
 
     ``is_replaced``: another generation has its node_id. ``has_lived``: its heartbeat rose during the capture.
     """
-    if is_replaced or silence >= longest_silence(interval):
+    if is_replaced or silence >= absence_threshold(interval):
         return True
-    return has_lived and silence > longest_pause(interval) and count_votes().all_say_dead
+    return has_lived and silence > pause_threshold(interval) and count_votes().all_say_dead
 
 
 # --- does an observer still count? ---
@@ -103,7 +103,7 @@ def is_dead_in_diagnosis(
 
 def counts_in_state(last_digest_at: int, now: int, interval: int) -> bool:
     """Return whether an observer counts in a state, for a followed version, and as a witness of a partition."""
-    return now - last_digest_at <= longest_pause(interval)
+    return now - last_digest_at <= pause_threshold(interval)
 
 
 def counts_in_summaries(last_digest_at: int, now: int, interval: int) -> bool:

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.settings import RulesName
 from scapy_chitchat.cluster.nodes.failure_detector import FailureDetector
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_silence
+from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings
 from scapy_chitchat.cluster.nodes.replica_model import Misprediction, ReplicaModel, SectionEffect
 from scapy_chitchat.cluster.nodes.rounds import Rounds
@@ -23,9 +23,9 @@ from scapy_chitchat.cluster.traffic.inbox import Delivered, Inbox, InboxResult
 from scapy_chitchat.cluster.traffic.peers import Peer
 
 _MAX_OWN_VERSIONS = 16
-"""How many samples of a node's own max_version to keep. They must reach back further than ``longest_silence``."""
+"""How many samples of a node's own max_version to keep. They must reach back further than ``absence_threshold``."""
 _VERSIONS_PER_SILENCE = 12
-"""How many of those samples to take per ``longest_silence``. It must be less than ``_MAX_OWN_VERSIONS``."""
+"""How many of those samples to take per ``absence_threshold``. It must be less than ``_MAX_OWN_VERSIONS``."""
 _MAX_DROPPED = 64
 """How many dropped subjects to remember, or as many as the digest has entries if that is more. A higher limit costs
 memory when nodes come and go, and a lower one forgets subjects that the real node still knows."""
@@ -68,7 +68,7 @@ class Observer:
         """Record that the observer has sent from this address, and so reads the messages that wait there."""
         self.inbox = peer.inbox
 
-    def stated_first_heartbeat(self, heartbeat: int, answered: Delivered | None) -> list[Delivered]:
+    def settle_first_inbox(self, heartbeat: int, answered: Delivered | None) -> list[Delivered]:
         """Record the heartbeat in the observer's first digest, and return the messages that it had read by then.
 
         ``answered`` is the Syn that the digest answers. Without one, there is no proof that it read any message.
@@ -137,7 +137,7 @@ class Observer:
     def began_round(self, to: str, now: int, last_stall: tuple[int, int], interval: int) -> None:
         """Record that the last digest began a round, and sample the observer's max_version to track its write rate."""
         self.rounds.began(self.heartbeat, to, now, last_stall)
-        spacing = longest_silence(interval) // _VERSIONS_PER_SILENCE
+        spacing = absence_threshold(interval) // _VERSIONS_PER_SILENCE
         if not self.own_versions or now - self.own_versions[-1].time >= spacing:
             self.own_versions.append(OwnVersion(now, self.last_digest.max_version_of(self.generation)))
 

@@ -21,7 +21,7 @@ from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.idle_periods import IdlePeriods
 from scapy_chitchat.cluster.nodes.life import Life
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause, longest_silence
+from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
 from scapy_chitchat.cluster.traffic.addresses import why_unreachable
 from scapy_chitchat.cluster.traffic.digests import Numbers, Places
 from scapy_chitchat.cluster.traffic.inbox import Inbox
@@ -89,7 +89,7 @@ class Owners:
         """
         lives = {generation: self.lives[generation] for generation in sorted(self._active) if generation in self.lives}
         latest_rise = max((life.last_rise for life in lives.values()), default=0)
-        cutoff = latest_rise - longest_silence(interval)
+        cutoff = latest_rise - absence_threshold(interval)
         recent = {generation: life for generation, life in lives.items() if life.last_rise > cutoff}
         self._active = set(recent)
         return {generation: life for generation, life in recent.items() if not life.replaced_at}
@@ -136,7 +136,7 @@ class Owners:
         """Record a new highest heartbeat. ``is_own`` is True if it came from the generation itself."""
         life.heartbeat_rose(heartbeat, now, interval, self.idle.resumed)
         self._active.add(generation)
-        patience = longest_pause(interval)
+        patience = pause_threshold(interval)
         if life.replaced_at and not is_own and now - life.replaced_at < patience:
             return  # the last heartbeats that it sent before it was replaced are still spreading
         if life.replaced_at or not life.lives_since:
@@ -164,7 +164,7 @@ class Owners:
         elif silence:
             self._emit_silence(subject, "subject", now - silence, now)
         else:
-            self.lives[subject].doubted()
+            self.lives[subject].declared_dead()
 
     def _emit_silence(self, generation: int, who: str, since: int, now: int) -> None:
         if self._reported_silences.get(generation, 0) != since:

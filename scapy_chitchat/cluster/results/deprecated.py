@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from msgspec import structs
 
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.coverage import PairCoverage, pair_coverage
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.quickwit_keys import has_start_as_id
@@ -103,7 +103,7 @@ def with_former_fields(reach: Reach, tracker: Tracker, peers: Peers) -> Reach:
 
 def _silent(members: list[Lifetime], interval: int) -> dict[str, int]:
     """Return the last sign of life of each member that has paused, but isn't gone yet."""
-    cutoff = max((member.last for member in members), default=0) - longest_pause(interval)
+    cutoff = max((member.last for member in members), default=0) - pause_threshold(interval)
     present = (member for member in members if not (member.is_gone or member.is_dropped))
     return {member.node_id: member.last for member in present if member.last < cutoff}
 

@@ -12,7 +12,7 @@ import msgspec
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredRun
 from scapy_chitchat.cluster.nodes.life import Absence, Life
-from scapy_chitchat.cluster.nodes.liveness_rules import Votes, is_dead_in_diagnosis, longest_pause, longest_silence
+from scapy_chitchat.cluster.nodes.liveness_rules import Votes, absence_threshold, is_dead_in_diagnosis, pause_threshold
 from scapy_chitchat.cluster.results.quickwit_keys import YEAR, newest_value
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures
 from scapy_chitchat.cluster.traffic.peers import Peers
@@ -121,7 +121,7 @@ def _lifetime(tracker: Tracker, generation: int, *, is_gone: bool, is_dropped: b
     node_id, generation_id, address = tracker.ids[generation]
     last = _last_sign_of_life(life)
     watched = tracker.owners.idle.watched
-    pause = longest_pause(tracker.interval)
+    pause = pause_threshold(tracker.interval)
 
     status = newest_value(tracker, generation, "ingester.status")
     is_leaving = status.value.lower() in _LEAVING
@@ -143,7 +143,7 @@ def _lifetime(tracker: Tracker, generation: int, *, is_gone: bool, is_dropped: b
         announced=status.since if is_leaving else 0,
         turned_ready=tracker.key_values.turned_ready.get(generation, 0),
         fatal=fatal if stopped_at_fatal_message else "",
-        silences=[(since, until) for since, until in life.silences if watched(since, until) > pause],
+        silences=[(since, until) for since, until in life.past_pauses if watched(since, until) > pause],
     )
 
 
@@ -158,7 +158,7 @@ def _is_real(tracker: Tracker, absence: Absence) -> bool:
     """Return whether an absence is more than just a gap in the capture."""
     if absence.has_stalled or absence.has_restarted:
         return True
-    return tracker.owners.idle.watched(absence.since, absence.until) >= longest_silence(tracker.interval)
+    return tracker.owners.idle.watched(absence.since, absence.until) >= absence_threshold(tracker.interval)
 
 
 def _seems_gone(tracker: Tracker, generation: int, observers: list[Observer], latest: int) -> bool:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import History
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.inference.tracker import Tracker
@@ -42,7 +42,7 @@ def is_known(tracker: Tracker, generation: int, key: str) -> bool:
     history = tracker.key_values.histories.get(generation) or History()
     versions = tracker.lives[generation].versions
     max_version = versions.claimed
-    is_still_spreading = tracker.time - versions.claimed_at < longest_pause(tracker.interval)
+    is_still_spreading = tracker.time - versions.claimed_at < pause_threshold(tracker.interval)
     if is_still_spreading and history.order:
         max_version = history.order[-1]  # we can't expect to have captured the very latest versions yet
     return history.is_current(history.newest(key), max_version)

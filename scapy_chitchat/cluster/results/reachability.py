@@ -23,7 +23,7 @@ import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_silence
+from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold
 from scapy_chitchat.cluster.results import quickwit_keys, replication
 from scapy_chitchat.cluster.results.coverage import GenerationPair
 from scapy_chitchat.cluster.results.member_history import Past, ignored_nodes, past
@@ -139,7 +139,7 @@ def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
     living = tracker.owners.live(tracker.interval)
     observers = still_speaking(tracker, living, tracker.time)
     pairs = tracker.recent_pairs.at(tracker.time)
-    silence = longest_silence(tracker.interval)
+    silence = absence_threshold(tracker.interval)
     links = _links(tracker, pairs, living)
     not_ready = quickwit_keys.nodes_with_value(tracker, living, "readiness", "not_ready")
     if with_past:

@@ -306,7 +306,7 @@ def _node(
 
 def _heartbeat_rate(life: Life, observer: Observer | None) -> float | None:
     """Return how much a generation's heartbeat increased per second, between its first and its last digest."""
-    first = life.first_statement
+    first = life.restarts.first_digest
     if first is None or observer is None or observer.last_digest_at <= first.time:
         return None
     return (observer.heartbeat - first.heartbeat) * SECOND / (observer.last_digest_at - first.time)
