@@ -17,7 +17,10 @@ The shortage is never made up. Since e could have replaced either b or c, both o
 
 An end is *seen* if the capture shows the node alive (``Lifetime.lived``). Otherwise the node ended before the capture,
 and we assume the latest possible time: when the capture first lists it. With an earlier time, a node that ran
-alongside it for hours could pass for its successor. If there aren't enough starts for all, seen ends come first.
+alongside it for hours could pass for its successor.
+
+Such an *unseen* end can take the start that a seen end needs. So if a seen end is left missing, we match again with the
+seen ends first, and use that result if it is convincing (``_match_seen_ends_first``).
 """
 
 from __future__ import annotations
@@ -39,6 +42,8 @@ nodes. If it is too long, a scale-up excuses a later crash."""
 _SAME_AGE = 10 * SECOND
 """Nodes that start within this time were deployed together, so one isn't a replacement for the other. If this is too
 short, a node's sibling excuses its crash. If it is too long, a node that fails at once seems to have no successor."""
+_DISCOVERY_TIME = 10 * SECOND
+"""How long a new node may take to appear in the capture. If it took longer, we assume that it predates the capture."""
 
 
 class RoleCount(NamedTuple):
@@ -88,8 +93,7 @@ class Turnover:
         self._starts: defaultdict[Role, list[Lifetime]] = defaultdict(list)
         for generations in generations_by_name:
             first, last = generations[0], generations[-1]
-            is_in_stateful_set = roles.pod(first).number is not None
-            if is_in_stateful_set:
+            if self._is_in_stateful_set(first):
                 continue
             if first.started:
                 self._starts[roles.of(first)].append(first)
@@ -98,9 +102,7 @@ class Turnover:
 
         for role in self._ends.keys() - {UNKNOWN}:
             self._match_role(role)
-        # A capture has the keys of new nodes, but often not those of old ones. An end with an unknown role may
-        # therefore have been replaced by a start of any role.
-        self._starts[UNKNOWN] = self._leftover_starts()
+        self._leftovers = self._leftover_starts()
         self._match_role(UNKNOWN)
 
     def count(self, ends: Sequence[Lifetime]) -> RoleCount:
@@ -113,26 +115,42 @@ class Turnover:
 
         role_ends = self._ends[role]
         fewest = 0
-        if all(end.lived for end in ends):
+        all_are_seen = all(end.lived for end in ends)
+        if all_are_seen:
             role_ends = [end for end in role_ends if not self._went_missing_before_capture(end)]  # reported separately
             if role != UNKNOWN:
                 fewest = self._roles.fewest(role, min(end_times), until)
         ended = sum(since <= end.last <= until for end in role_ends)
-        started = sum(since <= start.started <= until for start in self._starts[role])
+        started = sum(since <= start.started <= until for start in self._candidates(role))
         return RoleCount(role, ended, started, fewest)
 
     def rollout_before_capture(self, ends: Sequence[Lifetime]) -> PossibleRollout:
         """Look for younger nodes that may have replaced these missing ones, which must all have the same role."""
         role = self._roles.of(ends[0])
-        taken = {start for end, start in self.matched_start.items() if not self._went_missing_before_capture(end)}
-        starts = [start for start in self._starts[role] if start.lived and start not in taken]
-        unseen = [end for end in ends if not end.lived and self._roles.pod(end).number is None]
-        old_nodes = [end for end in unseen if any(_is_younger(start, end) for start in starts)]
+        successors = self._possible_successors(role)
+        unseen = [end for end in ends if not end.lived and not self._is_in_stateful_set(end)]
+        old_nodes = [end for end in unseen if any(_is_younger(start, end) for start in successors)]
         return PossibleRollout(
             old_nodes,
-            successor_count=_count_successors(starts, old_nodes),
-            may_be_several=_count_successors([*starts, *old_nodes], old_nodes) == len(old_nodes),
+            successor_count=_count_successors(successors, old_nodes),
+            may_be_several=_count_successors([*successors, *old_nodes], old_nodes) == len(old_nodes),
         )
+
+    def _candidates(self, role: Role) -> list[Lifetime]:
+        """Return the starts that may have replaced an end in this role.
+
+        A capture has the keys of new nodes, but often not those of old ones. An end with an unknown role may therefore
+        have been replaced by a start of any role, as long as that role didn't need the start itself.
+        """
+        return self._leftovers if role == UNKNOWN else self._starts[role]
+
+    def _possible_successors(self, role: Role) -> list[Lifetime]:
+        """Return the live candidates that are still free to replace a node that went missing before the capture."""
+        taken = {start for end, start in self.matched_start.items() if not self._went_missing_before_capture(end)}
+        return [start for start in self._candidates(role) if start.lived and start not in taken]
+
+    def _is_in_stateful_set(self, member: Lifetime) -> bool:
+        return self._roles.pod(member).number is not None
 
     def _went_missing_before_capture(self, end: Lifetime) -> bool:
         return not end.lived and end in self.missing
@@ -144,7 +162,7 @@ class Turnover:
         return [start for start in starts if start not in taken and not self._roles.pod(start).workload]
 
     def _match_role(self, role: Role) -> None:
-        starts, ends = self._starts[role], self._ends[role]
+        starts, ends = self._candidates(role), self._ends[role]
         matching = _match(starts, ends)
         if any(end.lived for end in matching.missing):
             matching = _match_seen_ends_first(starts, ends) or matching
@@ -172,6 +190,8 @@ class _Matcher:
         if not self._shortages:
             self._spares.append(start)
             return
+        # Use the latest shortage, or else a rollout would excuse a much earlier crash. Within a shortage, we assume
+        # that nodes are replaced in the order in which they left.
         latest = self._shortages[-1]
         self._matched_start[latest.unmatched.popleft()] = start
         if not latest.unmatched:
@@ -235,7 +255,10 @@ def _match(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Matching:
 
 
 def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Matching | None:
-    """Give each seen end a start, and the ends from before the capture what is left. Return None if that fails."""
+    """Give each seen end a start, and the ends from before the capture what is left.
+
+    Return None if a seen end still gets no start, or if the result could hide a crash.
+    """
     seen = [end for end in ends if end.lived]
     unseen = [end for end in ends if not end.lived]
     seen_matching = _match(starts, seen)
@@ -243,18 +266,35 @@ def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime])
         return None
     taken = set(seen_matching.matched_start.values())
     leftovers = [start for start in starts if start not in taken]
-
-    # A node that started before the capture may just as well have replaced one of the earlier ends. It only excuses
-    # a later end if the earlier ones have other successors, or else a crash soon after a rollout would go unreported.
-    relies_on_earlier_start = any(start.started < start.first - _SAME_AGE for start in taken)
-    if relies_on_earlier_start:
-        live = [start for start in leftovers if start.lived]
-        newer = [start for start in live if all(_is_younger(start, end) for end in seen)]
-        if _count_successors(newer, unseen) < len(unseen):
-            return None
-
+    if _could_hide_crash(taken, leftovers, seen, unseen):
+        return None
     unseen_matching = _match(leftovers, unseen)
     return _Matching(seen_matching.matched_start | unseen_matching.matched_start, unseen_matching.missing)
+
+
+def _could_hide_crash(
+    taken: set[Lifetime], leftovers: list[Lifetime], seen: list[Lifetime], unseen: list[Lifetime]
+) -> bool:
+    """Return whether the ``seen`` ends have ``taken`` a start that may really have replaced an ``unseen`` end.
+
+    For example::
+
+        -50 s   c starts
+          0 s   the capture begins, and a is already gone
+         40 s   b ends
+
+    Here c could be b's replacement. But it may just as well have replaced a, in which case b has crashed. So c only
+    excuses b if there is another successor for a among the ``leftovers``.
+    """
+    if not any(_started_before_capture(start) for start in taken):
+        return False
+    live = [start for start in leftovers if start.lived]
+    successors = [start for start in live if all(_is_younger(start, end) for end in seen)]
+    return _count_successors(successors, unseen) < len(unseen)
+
+
+def _started_before_capture(member: Lifetime) -> bool:
+    return member.started < member.first - _DISCOVERY_TIME
 
 
 def _count_successors(starts: Iterable[Lifetime], ends: Iterable[Lifetime]) -> int:

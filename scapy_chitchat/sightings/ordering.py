@@ -61,6 +61,8 @@ class Releaser:
         """Append a sighting's message to ``output`` with the time ``sent_at``, after any that must precede it."""
         message = sighting.message
         sender = sighting.direction.sender
+
+        # Even a sighting that we drop below has to leave ``held``, so this comes before the filters.
         if sighting.heartbeat:
             # Remove it first. With corrupt messages, the rules can go in a circle and would release it again.
             sender.held.remove(sighting)
@@ -68,11 +70,15 @@ class Releaser:
                 if not self._release_early(sender.held[0], sent_at, output):
                     break
 
-        if self._clocks.is_comparing and not self._clocks.admit(message.datagram.capture, sighting.time):
-            return
+        # Drop it if it is too far in the past, or is a copy. Both filters also record what they let through.
+        if self._clocks.is_comparing:
+            is_admitted = self._clocks.admit(message.datagram.capture, sighting.time)
+            if not is_admitted:
+                return
         if self._copies.exist and self._copies.detect(sighting):
             return
 
+        # Rules 2 to 5 count requests and answers, so they must only see the messages that we keep.
         if sighting.heartbeat:
             sender.released_heartbeat = sighting.heartbeat
             sender.released_heartbeat_at = sighting.time
@@ -91,7 +97,9 @@ class Releaser:
             message = _rewrite(message, sighting.direction, sent_at)
         output.append(message)
 
-    # The rules below use loops because a sighting that is released early may be dropped as a copy.
+    # Each rule below is a loop that releases held sightings until the rule is satisfied, or no more can be released.
+    # ``_release_early`` calls ``release``, which updates the counters that the loop tests. One attempt isn't always
+    # enough, because the sighting may be dropped as a copy.
 
     def _order_syn_ack(self, syn_ack: Sighting, sent_at: int, output: list[CapturedMessage]) -> None:
         """Apply rule 2, and count the Syn as answered."""
@@ -109,7 +117,7 @@ class Releaser:
     def _order_ack(self, ack: Sighting, sent_at: int, output: list[CapturedMessage]) -> None:
         """Apply rules 5 and 3, and count the SynAck as answered."""
         sender = ack.direction.sender
-        # If the last heartbeat was released early, it may already include this Ack.
+        # Rule 5. We skip it if the last heartbeat was released early, because that may already include this Ack.
         if ack.time >= sender.released_heartbeat_at:
             while sender.held:
                 next_message = sender.held[0]
@@ -121,6 +129,7 @@ class Releaser:
                     break
             sender.acks_since_heartbeat += 1
 
+        # Rule 3.
         back = ack.direction.back
         if ack.time > back.last_syn_ack_at + ACK_TIMEOUT:
             back.unanswered_syn_acks = 0
