@@ -11,7 +11,8 @@ With ``a`` and ``b`` for messages:
     [1.0]                  no cases
     iter([a, 1.0, b])      three cases, because we don't look ahead in an iterator
 
-A Case or a finding is used as it is, whether it is passed on its own or in a list.
+A Case or a finding is used as it is, whether it is passed on its own or in a list. Inside a Case, a pause is a
+``Pause``. That is a subclass of ``bytes``, so pauses and messages can share one tuple.
 """
 
 from __future__ import annotations
@@ -80,9 +81,13 @@ def _read_item(given: Any) -> bytes:
     """Convert a number to a Pause, and a message to bytes."""
     if isinstance(given, (int, float)):
         check_number("a pause in cases", given, 0, _MAX_PAUSE_SECONDS)
-        return Pause(round(1000 * given))
+        return _pause_of(given)
     check_type("each message in cases", given, _MESSAGE_TYPES, "bytes or layers")
-    return restore_pause(bytes(given))
+    return restore_pause(bytes(given))  # bytes() turns a Pause into plain bytes, which would be sent
+
+
+def _pause_of(seconds: float) -> Pause:
+    return Pause(round(1000 * seconds))
 
 
 def given_case(messages: CaseMessages) -> Case:
@@ -137,14 +142,23 @@ def _without_pulse(messages: CaseMessages) -> Iterator[bytes]:
     """
     live: tuple[ChitchatId, ...] = ()
     for step, seconds in steps_of(messages):
-        earlier, last = step[:-1], step[-1:]
-        for item in with_grouped_heartbeats(earlier):
+        all_but_last = step[:-1]
+        for item in with_grouped_heartbeats(all_but_last):
             if isinstance(item, Heartbeats):
                 live = item.live_after(live)
-        ends_with_pulse = seconds == PULSE and list(with_grouped_heartbeats(last)) == [Heartbeats(live, 1)]
-        yield from earlier if ends_with_pulse else step
+
+        if seconds == PULSE and _ends_with_heartbeat(step, live):
+            yield from all_but_last
+        else:
+            yield from step
         if seconds:
-            yield Pause(round(1000 * seconds))
+            yield _pause_of(seconds)
+
+
+def _ends_with_heartbeat(step: CaseMessages, members: tuple[ChitchatId, ...]) -> bool:
+    """Return True if the last message of a step is a heartbeat for exactly these members."""
+    single_heartbeat = Heartbeats(members, 1)
+    return list(with_grouped_heartbeats(step[-1:])) == [single_heartbeat]
 
 
 def _with_guessed_pauses(messages: CaseMessages) -> Iterator[bytes]:
@@ -154,8 +168,12 @@ def _with_guessed_pauses(messages: CaseMessages) -> Iterator[bytes]:
         "CASE from case.py instead of MESSAGES",
         stacklevel=2,
     )
-    # Consecutive heartbeats for the same members have equal keys, so they end up in one group.
-    for item, series in groupby(messages, lambda message: next(with_grouped_heartbeats([message]))):
+    for item, series in groupby(messages, _series_key):
         yield from series
         if isinstance(item, Heartbeats):
-            yield Pause(round(1000 * LONGEST_JOINING))
+            yield _pause_of(LONGEST_JOINING)
+
+
+def _series_key(message: bytes) -> object:
+    """Return a value that is equal for all heartbeats for the same members, so that they form one series."""
+    return next(with_grouped_heartbeats([message]))

@@ -7,6 +7,9 @@
     the test's own, with pauses            sent by the campaign, and again at the end with longer pauses
     anything else                          sent by the campaign
 
+A replay doesn't check the node's state, so if there are oracles, the campaign sends a case with live members as well.
+A case that contains other machines' addresses normally mustn't be sent. The campaign only counts it as kept back.
+
 The campaign records a failure as a finding, which ``assert_survives`` reports afterwards. A replay raises
 AssertionError straight away. Either way, the test is left with a running node.
 """
@@ -58,19 +61,24 @@ class GivenRun:
         for case in cases:
             if isinstance(case, CampaignFinding):
                 self._replay_finding(case)
-            elif case.strategy != GIVEN:
-                yield case
-            elif simulated_members(case.messages) and self._target.may_send(case.messages):
+            elif self._needs_member_replay(case):
                 finding = as_finding(case.messages, self._target)
-                if self._target.oracles:  # the replay doesn't check the node's state, so the campaign has to
+                if self._target.oracles:
                     yield case
                 self._replay_members(finding)
+            elif _needs_slow_repeat(case):
+                to_repeat_slowly.append(case.messages)
+                yield case
             else:
-                if _has_pause_and_more(case.messages):
-                    to_repeat_slowly.append(case.messages)
                 yield case
         for messages in to_repeat_slowly:
             yield self._slow_version(messages)
+
+    def _needs_member_replay(self, case: Case) -> bool:
+        """Return True for a test's own case with live members, unless it has to be left for the campaign to count."""
+        if case.strategy != GIVEN or not simulated_members(case.messages):
+            return False
+        return self._target.may_send(case.messages)
 
     def _slow_version(self, messages: CaseMessages) -> Case:
         """Return a case with pauses that are long enough for any timer, and with members that are new to the node."""
@@ -85,8 +93,9 @@ class GivenRun:
         """Replay a test's own case with live members, which ``as_finding`` has wrapped in a finding."""
         target = self._target
         failure = next(try_again(target, finding, 1, is_started=True))
-        is_usable = not failure and target.launcher.process
-        if not is_usable or target.oracles:  # the oracles have no baseline for a node that the replay started
+        has_healthy_node = not failure and bool(target.launcher.process)
+        needs_baseline = bool(target.oracles)  # the oracles have none for a node that the replay started
+        if not has_healthy_node or needs_baseline:
             target.start()
         self._assert_passed(finding, failure)
 
@@ -98,7 +107,7 @@ class GivenRun:
         try:
             with closing(self._replay_target(finding)) as replay_target:
                 failure = _first_failure(replay_target, finding)
-        except TargetDownError:
+        except TargetDownError:  # not a ``finally``, which would also start a node after Ctrl-C
             self._target.start()
             raise
         self._target.start()
@@ -149,6 +158,6 @@ def _describe_replay(finding: CampaignFinding, failure: Failure) -> str:
     return "\n  ".join(map(printable, lines))
 
 
-def _has_pause_and_more(messages: CaseMessages) -> bool:
-    """Return True if a case has a pause, and isn't just that pause."""
-    return len(messages) > 1 and pause_seconds(messages) > 0
+def _needs_slow_repeat(case: Case) -> bool:
+    """Return True for a test's own case that has a pause, and isn't just that pause."""
+    return case.strategy == GIVEN and len(case.messages) > 1 and pause_seconds(case.messages) > 0

@@ -85,7 +85,11 @@ def confirm_finding(
 
 
 def _keep_unfinished(trial: Trial, history: CaseMessages) -> None:
-    """Record what the trial had established when time ran out, so that ``fuzz minimize`` can continue from there."""
+    """Record what the trial had established when time ran out, so that ``fuzz minimize`` can continue from there.
+
+    If confirming hadn't begun, the counts show how far we got: 1 of 1 if some case has reproduced the failure, 0 of 1
+    if the cases so far have passed, and 0 of 0 if nothing has been established.
+    """
     finding = trial.finding
     finding.unfinished = True
     finding.stderr = trial.stderr or finding.stderr
@@ -120,7 +124,7 @@ class _Narrowing:
         """Return the cases to confirm, smallest first. The larger ones are fallbacks in case that one is flaky."""
         finding = self._finding
         failing_case = self._reproduce(history)
-        # Only panics get a second chance. Given enough time, a node may exit or hang for reasons of its own.
+        # Only panics are retried with a wait. Given enough time, a node may exit or hang for reasons of its own.
         if failing_case is None and finding.kind == "panic":
             failing_case = self._reproduce_delayed_panic(history)
         if failing_case is None:
@@ -135,25 +139,27 @@ class _Narrowing:
             if not self._fails(case):
                 continue
             # A busy node's state changes by itself, so a failure that an oracle reports has to occur twice.
-            if self._finding.kind in FATAL_KINDS or self._fails(case):
+            must_fail_twice = _node_keeps_running(self._finding)
+            if not must_fail_twice or self._fails(case):
                 return case
         return None
 
     def _reproduce_delayed_panic(self, history: CaseMessages) -> CaseMessages | None:
         """Look for a failing case again, this time with a wait after it. Record how long later tries should wait."""
         trial, finding = self._trial, self._finding
-        trial.waits = LONGEST_WAIT
+        trial.final_wait = LONGEST_WAIT
         for case in filter(None, (finding.messages, history)):
             if self._fails(case):
-                finding.waits = trial.waits = min(with_margin(trial.last_delay), LONGEST_WAIT)
+                finding.waits = trial.final_wait = min(with_margin(trial.last_delay), LONGEST_WAIT)
                 return case
-        finding.waits = trial.waits = 0.0
+        finding.waits = trial.final_wait = 0.0
         return None
 
     def _reduce(self, case: CaseMessages) -> list[CaseMessages]:
         """Shrink a failing case. Return the distinct results of the Reducer's stages, smallest first."""
         finding = self._finding
-        reducer = Reducer(case, self._fails, self._ask_for_another_try, writes=finding.kind not in FATAL_KINDS)
+        may_keep_writing_keys = _node_keeps_running(finding)
+        reducer = Reducer(case, self._fails, self._ask_for_another_try, writes=may_keep_writing_keys)
         try:
             reducer.reduce()
         finally:
@@ -173,9 +179,14 @@ class _Narrowing:
 
     @property
     def _patience(self) -> float:
-        if self._finding.kind not in FATAL_KINDS or self._finding.is_restart:
+        if _node_keeps_running(self._finding) or self._finding.is_restart:
             return self._trial.target.prober.patience  # the oracles need an answer, and a busy node answers late
         return NARROW_PATIENCE if self._finding.is_silence else PANIC_PATIENCE
+
+
+def _node_keeps_running(finding: CampaignFinding) -> bool:
+    """Return True for a failure that an oracle or a check has to detect, as opposed to a panic, an exit or a hang."""
+    return finding.kind not in FATAL_KINDS
 
 
 def _candidates(finding: CampaignFinding, history: CaseMessages) -> Iterator[CaseMessages]:
@@ -187,7 +198,7 @@ def _candidates(finding: CampaignFinding, history: CaseMessages) -> Iterator[Cas
         yield bombs
     yield finding.messages
     yield finding.messages  # a second chance, because not every failure occurs on every start
-    if finding.kind not in FATAL_KINDS:
+    if _node_keeps_running(finding):  # its own writes may have overtaken the versions in the case
         yield raise_numbers(finding.messages, VERSION_LEAD)
     yield history
 
@@ -209,7 +220,7 @@ def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, show: 
     # An exit proves nothing about the case if the node also exits when it is left alone.
     needs_control = finding.confirmed and finding.kind == "exit" and not has_simulated_members(finding)
     if needs_control and trial.fails_alone(trial.last_duration, FIRM_TRIES):
-        finding.reproduced = 0
+        finding.reproduced = 0  # none of those exits counts as a reproduction
     if trial.stderr:
         finding.stderr = trial.stderr
 
@@ -223,7 +234,8 @@ def _count_failures(trial: Trial, deadline: float, show: Callable[[str], None], 
         if trial.fails(finding.messages, trial.target.prober.patience):
             finding.reproduced += 1
         finding.tries += 1
-        if has_fallback and not finding.confirmed:
+        has_failed_every_time = finding.confirmed
+        if has_fallback and not has_failed_every_time:
             return
         if time.monotonic() > deadline or not trial.has_time:
             return

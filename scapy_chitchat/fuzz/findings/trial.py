@@ -59,12 +59,12 @@ class Trial:
         self._deadline = deadline
 
         # Settings, which callers may change between tries.
-        self.waits = finding.waits
-        """Seconds to wait for a failure after the last message."""
+        self.final_wait = finding.waits
+        """Seconds to wait for a failure after the last message. A stored finding calls this ``waits``."""
         self.backtraces = target.launcher.backtraces
         """Whether the nodes should log backtraces."""
         self.is_started = False
-        """True to use the running node instead of starting a fresh one."""
+        """True to use the running node instead of a fresh one. A caller that tries again has to reset it first."""
 
         # Results of the tries so far.
         self.has_sent_case = False
@@ -88,7 +88,7 @@ class Trial:
     def seconds(self) -> float:
         """Roughly how long one try of the finding's case takes if the node passes."""
         start = max(self.target.starter.start_seconds, self.finding.startup.least_age)
-        return start + pause_seconds(self.finding.messages) + self.waits
+        return start + pause_seconds(self.finding.messages) + self.final_wait
 
     @property
     def _uses_oracles(self) -> bool:
@@ -143,7 +143,7 @@ class Trial:
 
     def fails(self, messages: CaseMessages, patience: float) -> bool:
         """Run one try, and return True if the node fails in the same way as the finding."""
-        return self._run_and_compare(messages, patience, self.waits)
+        return self._run_and_compare(messages, patience, self.final_wait)
 
     def fails_alone(self, seconds: float, tries: int = 1) -> bool:
         """Run a control: return True if the failure occurs within ``seconds`` even without messages, in any try."""
@@ -151,7 +151,7 @@ class Trial:
 
     def try_stored_case(self) -> Failure | None:
         """Run one try of the finding's own case, and return any failure, even one that doesn't match the finding."""
-        return self._run(self.finding.messages, None, self.waits)
+        return self._run(self.finding.messages, None, self.final_wait)
 
     def _run_and_compare(self, messages: CaseMessages, patience: float, final_wait: float) -> bool:
         """Run one try, record its failure, and return True if that matches the finding."""
@@ -166,7 +166,10 @@ class Trial:
         return True
 
     def _run(self, messages: CaseMessages, patience: float | None, final_wait: float) -> Failure | None:
-        """Run one try, and return how the node failed, or None. Raises TimeUpError and TargetDownError."""
+        """Run one try, and return how the node failed, or None. Raises TimeUpError and TargetDownError.
+
+        If ``patience`` is None, the target's own patience applies.
+        """
         if not self.has_time:
             raise TimeUpError
         self.target.waiter.require_time()
@@ -175,9 +178,11 @@ class Trial:
 
         adapted = self._for_this_node(messages)
         if not self.target.may_send(adapted):
-            # A candidate that can't be sent is simply skipped, but the finding's own case must not appear to pass.
+            # A candidate that can't be sent is simply skipped, but the finding's own case must not appear to pass,
+            # unless an earlier try has already shown that the bug is still there.
             is_stored_case = messages is self.finding.messages
-            if is_stored_case and not self.last_failing:
+            has_reproduced = bool(self.last_failing)
+            if is_stored_case and not has_reproduced:
                 raise TargetDownError(
                     "the case was not sent because it contains other machines' addresses: see --allow-remote"
                 )
@@ -267,7 +272,7 @@ def require_reproduced(finding: CampaignFinding) -> None:
         )
 
 
-def failing_form(
+def with_failing_timing(
     target: Target, finding: CampaignFinding, others: list[Failure] | None = None, *, is_started: bool = False
 ) -> CampaignFinding | None:
     """Run the patient trials. Return a copy of the finding with the timing that made it fail, or None if all passed.
@@ -277,11 +282,17 @@ def failing_form(
     for number, trial in enumerate(patient_trials(target, finding)):
         trial.is_started = is_started and number == 0
         if trial.fails(trial.finding.messages, target.prober.patience):
-            waits = finding.waits
-            if trial.last_delay > MIN_WAIT:  # store enough to cover the delay, but no more than this trial allowed
-                needed = max(finding.waits, with_margin(trial.last_delay))
-                waits = min(trial.waits, needed)
-            return structs.replace(trial.finding, waits=waits, stderr=trial.stderr)
+            final_wait = _final_wait_to_store(trial, finding.waits)
+            return structs.replace(trial.finding, waits=final_wait, stderr=trial.stderr)
         if others is not None:
             others += trial.other_failures
     return None
+
+
+def _final_wait_to_store(trial: Trial, original_wait: float) -> float:
+    """Return a wait that covers the failure which a patient trial has just seen, without slowing every later try."""
+    was_delayed = trial.last_delay > MIN_WAIT
+    if not was_delayed:
+        return original_wait
+    needed = max(original_wait, with_margin(trial.last_delay))
+    return min(trial.final_wait, needed)

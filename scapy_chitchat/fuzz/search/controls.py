@@ -2,8 +2,8 @@
 """Runs the *control* for a failed test: the same test with only plain members, and at least as much time.
 
 If the control passes, the failure really depends on a deviation. If it fails too, no deviation is to blame, and we have
-a bigger problem: every test includes plain members, so this failure would end all later tests and hide every other bug.
-``handle_failure`` works out what is going on, and how to steer around it:
+a bigger problem: ``Tester.run`` adds plain members to every test, so this failure would end all later tests and hide
+every other bug. ``handle_failure`` works out what is going on, and how to steer around it:
 
     What we find                                      What we do
     ------------------------------------------------  ---------------------------------------------------------
@@ -28,7 +28,7 @@ from typing import NamedTuple
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
-from scapy_chitchat.fuzz.findings.trial import Trial, failing_form
+from scapy_chitchat.fuzz.findings.trial import Trial, with_failing_timing
 from scapy_chitchat.fuzz.search.bisection import first_culprit
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
@@ -51,6 +51,9 @@ it cover more of the later failures."""
 LATE_KEYS_FRACTION = 1 / 3
 """The fraction of a short campaign that we may spend waiting for late keys before we blame plain members. Waiting less
 leaves more time for testing, but risks blaming members that were just missing a key."""
+
+IDLE_MARGIN = 1
+"""A node without members is watched for this many seconds longer than the failed control took."""
 
 
 class Lead(NamedTuple):
@@ -89,153 +92,154 @@ class Controls:
         return control_failure
 
     def _control_for(self, failed: FailedTest) -> Test:
-        plain_test = failed.test._replace(deviations=[LATE])  # the Tester adds two more plain members
+        """Return a thorough control on a fresh node, or just a quick one if a thorough one has already passed."""
+        quick_test = failed.test._replace(deviations=[LATE])  # the Tester adds two more plain members
 
         wait = _control_wait(failed)
         last_step = failed.test.last_step
         if wait <= CONTROL_WAIT_UNIT and self.last_safe_step is not None:
             # Extra steps are cheap at this wait, and let the control cover later failures at those steps as well.
             last_step = max(last_step, min(LifeStep.CHANGE, self.last_safe_step))
-        thorough_test = plain_test._replace(last_step=last_step, wait=wait, needs_fresh_node=True)
+        thorough_test = quick_test._replace(last_step=last_step, wait=wait, needs_fresh_node=True)
 
         # There is no need to repeat a thorough control. We can't skip the control altogether, though: a real value,
         # such as a lease, may have expired since then, and would now make plain members fail.
         if any(passed.covers(thorough_test) for passed in self._passed_controls):
-            return plain_test
+            return quick_test
         return thorough_test
 
     # --- when a control fails ---
 
-    def handle_failure(self, failed: FailedTest) -> Lead | None:
+    def handle_failure(self, failed_control: FailedTest) -> Lead | None:
         """Work out why a control failed, and keep that from ending every later test. See the table above.
 
         If the members turn out not to have been plain, this may return a lead, which the caller should bisect.
         """
-        finding = self._tester.make_finding(failed)
-        if self.outdated_keys(failed):
-            return self._test_outdated_keys(failed)
-
+        finding = self._tester.make_finding(failed_control)
+        if self.outdated_keys(failed_control):
+            return self._test_outdated_keys(failed_control)
         self._findings.retract_causes(finding.group)  # they relied on plain members passing
-        has_watched_idle_node = self._await_late_keys()
-        if self.outdated_keys(failed):  # the wait has turned up new keys
-            return self._test_outdated_keys(failed)
 
-        fails_alone = self._try_without_members(
-            finding, failed.seconds + 1, has_watched_idle_node=has_watched_idle_node
-        )
-        if not fails_alone:
-            self._handle_fatal_members(failed)
-        elif finding.kind in COST_KINDS:
-            self._stop_measuring_costs(finding)
+        # The members may be missing a key that the node only sets later, so watch an idle node for a while.
+        is_idle_node_running = self._player.await_late_keys(self._seconds_for_late_keys)
+        if self.outdated_keys(failed_control):
+            return self._test_outdated_keys(failed_control)
+
+        # The members were plain, as far as we can tell. Does the failure need them at all?
+        seconds = failed_control.seconds + IDLE_MARGIN
+        is_cost_failure = finding.kind in COST_KINDS
+        if is_idle_node_running and not is_cost_failure:  # the idle node's CPU and memory use weren't being measured
+            fails_alone = self._keep_watching_idle_node(finding, seconds)
         else:
-            self._stop_before(failed)
+            fails_alone = Trial(self._target, finding).fails_alone(seconds)
+
+        if not fails_alone:
+            self._handle_fatal_members(failed_control)
+        elif is_cost_failure:
+            self._tester.stop_measuring_costs()
+            self._findings.withdraw(self._findings.in_group(finding.group) or finding)
+        else:
+            self._stop_before(failed_control)
         return None
 
-    def _handle_fatal_members(self, failed: FailedTest) -> None:
+    def _handle_fatal_members(self, failed_control: FailedTest) -> None:
         """Report that plain members make the node fail. Avoid the key that does it, or else the whole step."""
-        explained = self._blame_plain_members(failed)
+        explained = self._blame_plain_members(failed_control)
         if explained is None:
-            self._stop_before(failed)
+            self._stop_before(failed_control)
             return
 
-        # If the failure needed a node with some uptime, let later nodes run that long before they are tested.
+        # If the failure needed a node with some uptime, have the Starter wait that long whenever it starts a node.
         self._target.starter.startup.least_age = explained.startup.least_age
-        fatal_key = self._blame_single_key(failed, explained)
+        fatal_key = self._blame_single_key(failed_control, explained)
         if fatal_key is None:
-            self._stop_before(failed)
+            self._stop_before(failed_control)
         else:
             self._omit_key(fatal_key)
-
-    def withdraw_verdicts(self) -> bool:
-        """Forget which failures we blamed on plain members, because the real keys have changed since.
-
-        Tests then go through all steps again, and every failing check counts. Return True if either had been limited.
-        """
-        had_verdicts = bool(self._limiting_groups) or not self._tester.checks.while_live
-        for group in self._limiting_groups:
-            self._findings.retract_causes(group)
-        self._limiting_groups.clear()
-        self.last_safe_step = LifeStep.CHECK
-        self._tester.restore_check()
-        return had_verdicts
 
     # --- were the members really plain? ---
 
     def outdated_keys(self, failed: FailedTest) -> list[Deviation]:
-        """Return how the plain members of a failed test deviate from the real keys that we know now."""
+        """Return how the plain members of any failed test deviate from the real keys that we know now."""
         return self._player.real.outdated_in(failed.test.keys or {})
 
-    def _await_late_keys(self) -> bool:
-        """Give the node time to set any remaining keys. Return True if that left an idle node running."""
+    @property
+    def _seconds_for_late_keys(self) -> float:
+        """How long a node has to run before we assume that it has set all of its keys."""
         campaign_seconds = self._findings.plan.seconds or math.inf
-        return self._player.await_late_keys(min(LONGEST_START, LATE_KEYS_FRACTION * campaign_seconds))
+        return min(LONGEST_START, LATE_KEYS_FRACTION * campaign_seconds)
 
-    def _test_outdated_keys(self, failed: FailedTest) -> Lead | None:
+    def _test_outdated_keys(self, failed_control: FailedTest) -> Lead | None:
         """Give each outdated key its own member, whose other keys are up to date. Return a lead if they fail."""
-        outdated = self.outdated_keys(failed)
+        outdated = self.outdated_keys(failed_control)
         latest_keys = dict(self._player.real.values)
-        new_failure = self._tester.run(failed.test._replace(deviations=outdated, keys=latest_keys))
+        new_failure = self._tester.run(failed_control.test._replace(deviations=outdated, keys=latest_keys))
         if new_failure is None:
             return None
         return Lead(new_failure, outdated)
 
     # --- what does it take to make the node fail? ---
 
-    def _try_without_members(self, finding: CampaignFinding, seconds: float, *, has_watched_idle_node: bool) -> bool:
-        """Leave a node alone for ``seconds`` after it has started. Return True if it fails like the finding."""
-        trial = Trial(self._target, finding)
-        # If the running node has never had members, the time that it has already survived counts. That doesn't work
-        # for CPU and memory use, which weren't being measured.
-        if has_watched_idle_node and finding.kind not in COST_KINDS:
-            starter = self._target.starter
-            survived = starter.age - max(starter.ready_age, finding.startup.least_age)
-            seconds = max(seconds - survived, QUICK_WAIT)
-            trial.is_started = True
-        return trial.fails_alone(seconds)
+    def _keep_watching_idle_node(self, finding: CampaignFinding, seconds: float) -> bool:
+        """Return True if the running node, which has never had members, fails like the finding within ``seconds``.
 
-    def _blame_plain_members(self, failed: FailedTest) -> CampaignFinding | None:
+        The time that it has already survived counts. If we need 12 s and it has been idle for 10, we watch for 2 more.
+        """
+        trial = Trial(self._target, finding)
+        trial.is_started = True
+        starter = self._target.starter
+        age_when_testable = max(starter.ready_age, finding.startup.least_age)
+        idle_seconds = starter.age - age_when_testable
+        return trial.fails_alone(max(seconds - idle_seconds, QUICK_WAIT))
+
+    def _blame_plain_members(self, failed_control: FailedTest) -> CampaignFinding | None:
         """Find the fewest plain members that reproduce the failure. Save and return that finding, if there is one."""
         make_finding = self._tester.make_finding
-        # Start with the member that arrived at the failing step.
-        candidates = (LATE, PLAIN) if failed.test.last_step is LifeStep.CHANGE else (PLAIN, LATE)
+        # Start with the member that arrived at the failing step. LATE only joins at CHANGE.
+        candidates = (LATE, PLAIN) if failed_control.test.last_step is LifeStep.CHANGE else (PLAIN, LATE)
         for member in candidates:
-            if finding := self._save_if_reproducible(make_finding(failed, [member])):
+            if finding := self._save_if_reproducible(make_finding(failed_control, [member])):
                 return finding
 
         # Before claiming that it takes two members, rule out that one is enough but needs more time.
-        if slower_finding := failing_form(self._target, make_finding(failed, [PLAIN])):
+        if slower_finding := with_failing_timing(self._target, make_finding(failed_control, [PLAIN])):
             return self._save_if_reproducible(slower_finding)
-        return self._save_if_reproducible(make_finding(failed, PLAIN_PAIR))
+        return self._save_if_reproducible(make_finding(failed_control, PLAIN_PAIR))
 
-    def _blame_single_key(self, failed: FailedTest, explained: CampaignFinding) -> str | None:
-        """Try to narrow a plain member down to one of its keys. If that works, save the cause and return the key."""
+    def _blame_single_key(self, failed_control: FailedTest, explained: CampaignFinding) -> str | None:
+        """Try to narrow a plain member down to one of its keys. If that works, save the cause and return the key.
+
+        We give each real key a member that has no other keys, and bisect those members. The tests use ``run_exactly``,
+        because the plain members that ``run`` adds would fail every time.
+        """
         if len(explained.deviations) != 1:
             return None  # it takes two members
         if len(self._player.real.values) <= 1:
             return None  # there is nothing to narrow down
 
-        # These tests use run_exactly, because the plain members that ``run`` adds would fail every time.
-        latest_failure = failed
+        control = failed_control.test
+        group = failed_control.failure.group
+        real_keys = control.keys or {}
+        one_key_members = [KEYLESS._replace(key=key, value=value) for key, value in real_keys.items()]
+        if self._tester.run_exactly(control._replace(deviations=[KEYLESS], wait=waiting.SLOWEST)):
+            return None  # any member will do, even one without keys
+
+        latest_failure = failed_control
 
         def fails(deviations: list[Deviation]) -> bool:
             nonlocal latest_failure
-            new_failure = self._tester.run_exactly(failed.test._replace(deviations=deviations))
-            if new_failure is None or new_failure.failure.group != failed.failure.group:
+            new_failure = self._tester.run_exactly(control._replace(deviations=deviations))
+            if new_failure is None or new_failure.failure.group != group:
                 return False
             latest_failure = new_failure
             return True
 
-        real_keys = failed.test.keys or {}
-        one_key_members = [KEYLESS._replace(key=key, value=value) for key, value in real_keys.items()]
-        if self._tester.run_exactly(failed.test._replace(deviations=[KEYLESS], wait=waiting.SLOWEST)):
-            return None  # any member will do, even one without keys
         if not fails(one_key_members):
             return None  # no key is enough on its own
-
-        culprit = first_culprit(one_key_members, fails, failed.seconds, self._target.starter.start_seconds)
+        culprit = first_culprit(one_key_members, fails, failed_control.seconds, self._target.starter.start_seconds)
         if not self._save_if_reproducible(self._tester.make_finding(latest_failure, [culprit])):
             return None
-        self._tester.culprits_by_group[failed.failure.group].append(culprit)
+        self._tester.record_culprits(group, [culprit])
         return culprit.key
 
     def _save_if_reproducible(self, finding: CampaignFinding) -> CampaignFinding | None:
@@ -247,20 +251,30 @@ class Controls:
 
     # --- steering around the failure ---
 
-    def _stop_measuring_costs(self, finding: CampaignFinding) -> None:
-        self._tester.checks = self._tester.checks._replace(costs=False)
-        self._findings.withdraw(self._findings.in_group(finding.group) or finding)
-
     def _omit_key(self, key: str) -> None:
+        """Leave a key out of all later members, and stop testing deviations of it."""
         omitted_keys = self._player.real.leave_out(key)
         scheduled = (*self._schedule.sent, *self._schedule.unfinished)
         self._schedule.drop([deviation for deviation in scheduled if deviation.key in omitted_keys])
         self._schedule.repeat()  # every result so far was obtained with that key present
 
-    def _stop_before(self, failed: FailedTest) -> None:
-        """End every later test before the step at which this one failed."""
-        self._limiting_groups.add(failed.failure.group)
-        self.last_safe_step = failed.test.last_step.previous
+    def _stop_before(self, failed_control: FailedTest) -> None:
+        """End every later test before the step at which this control failed."""
+        self._limiting_groups.add(failed_control.failure.group)
+        self.last_safe_step = failed_control.test.last_step.previous
+
+    def lift_limits(self) -> bool:
+        """Forget which failures we blamed on plain members, because the real keys have changed since.
+
+        Tests then go through all steps again, and every failing check counts. Return True if either had been limited.
+        """
+        had_limits = bool(self._limiting_groups) or not self._tester.checks.while_live
+        for group in self._limiting_groups:
+            self._findings.retract_causes(group)
+        self._limiting_groups.clear()
+        self.last_safe_step = LifeStep.CHECK
+        self._tester.restore_check()
+        return had_limits
 
 
 def _control_wait(failed: FailedTest) -> float:

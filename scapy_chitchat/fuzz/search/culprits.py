@@ -20,7 +20,8 @@ A passing test has to sit through all of its waits, and a failing one costs a re
 approach first:
 
 1. If this failure already has a culprit, and some suspects resemble it, assume the same bug. Defer those, and stop.
-2. Bisect, with waits only as long as the application has seemed to need.
+2. Bisect, with waits only as long as the application has seemed to need. If the failure came after the members died,
+   first check whether it was just a slow reaction to an earlier step.
 3. If that proves nothing, reproduce the failure with the longest waits, and bisect again, allowing for a timer.
 4. If that proves nothing either, look for two members that fail together, always with the longest waits.
 5. Give up. The finding keeps its unknown cause, and the suspects aren't tested again.
@@ -118,12 +119,13 @@ class _BisectionTests:
     def _wait(self) -> float:
         """Return a wait that is short, but probably long enough to reproduce the latest failure."""
         if self._allows_for_timer:
-            minimum = TIMER_WAIT
+            minimum = TIMER_WAIT  # the application may only look at its members every few seconds
         elif self._last_step is LifeStep.JOIN and self._player.is_start_quick:
             minimum = 0.0  # this is a key listener, which runs as soon as the message arrives
         elif self._last_step <= LifeStep.LIVE:
-            minimum = self._tester.usual_wait
+            minimum = self._tester.usual_wait  # JOIN and LIVE share one wait, so this test has no later one
         else:
+            # This test has several waits. If they are too short, a failure is blamed on the step after the real one.
             minimum = max(self._tester.usual_wait, QUICK_WAIT)
         wait = max(minimum, LAG_MARGIN * self._longest_lag)
         return min(wait, waiting.SLOWEST)
@@ -193,9 +195,10 @@ class CulpritSearch:
         # Suspect everyone, including members that earlier tests left in the node: this may be a late reaction to them.
         suspects = [*self._sorted_suspects(failed, failed.test.deviations), *failed.earlier]
         suspects = suspects[: self._player.max_members]
+        last_safe_step = self._controls.last_safe_step
         slow_test = failed.test._replace(
             deviations=suspects,
-            last_step=self._controls.last_safe_step or LifeStep.JOIN,
+            last_step=LifeStep.JOIN if last_safe_step is None else last_safe_step,
             wait=waiting.SLOWEST,
             needs_fresh_node=True,
         )
@@ -223,7 +226,7 @@ class CulpritSearch:
                 return result
 
         # No suspect fails on its own. Before trying harder, check that the original failure needs a deviation at all.
-        has_control_passed = self._run_control(failed)
+        has_control_passed = self._run_control_and_follow_up(failed)
         return SearchResult.UNSOLVED if has_control_passed else SearchResult.CONTROL_FAILED
 
     def _search_for_pair(self, failed: FailedTest) -> SearchResult:
@@ -290,7 +293,7 @@ class CulpritSearch:
         if not has_failed_again:
             return SearchResult.UNSOLVED
         # The control goes second because it normally passes, which leaves a running node for the next test.
-        has_control_passed = self._run_control(failed)
+        has_control_passed = self._run_control_and_follow_up(failed)
         if not has_control_passed:
             return SearchResult.CONTROL_FAILED
 
@@ -298,8 +301,12 @@ class CulpritSearch:
         self._retire(culprits, failed.failure.group)
         return SearchResult.CULPRIT_FOUND
 
-    def _run_control(self, failed: FailedTest) -> bool:
-        """Run the control for a failed test. Return True if it passes. Otherwise, deal with its failure first."""
+    def _run_control_and_follow_up(self, failed: FailedTest) -> bool:
+        """Run the control for a failed test. Return True if it passes.
+
+        If it fails, that failure takes priority over the one that we were explaining. So we deal with it here, which
+        can take a whole bisection of its own. However that ends, the original suspects aren't to blame.
+        """
         control_failure = self._controls.run(failed)
         if control_failure is None:
             return True
@@ -313,7 +320,7 @@ class CulpritSearch:
 
     def _retire(self, culprits: Sequence[Deviation], group: str) -> None:
         """Record the culprits of a failure, and keep them and their closest relatives out of the next tests."""
-        self._tester.culprits_by_group[group].extend(culprits)
+        self._tester.record_culprits(group, culprits)
         self._schedule.drop(culprits)
         for culprit in culprits:
             self._schedule.defer_similar(culprit, [culprit])

@@ -127,10 +127,10 @@ class KeySearch:
     def _schedule_new_keys(self, deviations: list[Deviation], are_late: bool) -> None:
         """Add the deviations for newly learned keys. If the node set them late, repeat the tests that missed them."""
         if self._can_restart:
-            has_withdrawn = False
+            had_limits = False
             if deviations:
-                has_withdrawn = self._controls.withdraw_verdicts()
-            if are_late or has_withdrawn:
+                had_limits = self._controls.lift_limits()
+            if are_late or had_limits:
                 self.schedule.repeat()
         node = self._target.prober.context.receiver
         self.schedule.add([*deviations, *life_deviations(node, self.real.values)])

@@ -18,7 +18,7 @@ from msgspec import structs
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
-from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, patient_trials, with_members
+from scapy_chitchat.fuzz.findings.trial import Trial, patient_trials, with_failing_timing, with_members
 from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
 from scapy_chitchat.fuzz.search.bisection import QUICK_START, first_culprit, joint_culprits
 from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, TIMER_WAIT
@@ -75,7 +75,7 @@ class StoredCaseSearch:
         for culprits in self._guesses():
             if not culprits:
                 continue
-            reproduced = failing_form(self._target, self._prepare_try(culprits), self._other_failures)
+            reproduced = with_failing_timing(self._target, self._prepare_try(culprits), self._other_failures)
             if len(culprits) == 1:
                 # A member hasn't really passed if a different failure ended its try.
                 self.needs_several = not reproduced and not self._other_failures
@@ -98,7 +98,7 @@ class StoredCaseSearch:
     def _try_quickly(self, names: list[str]) -> bool:
         """Try some members with the short wait, on the running node if possible. Return True if it fails."""
         trial = Trial(self._target, self._prepare_try(names))
-        trial.waits -= self._finding.waits - self._short_wait
+        trial.final_wait -= self._finding.waits - self._short_wait
         trial.is_started = bool(self._members_in_node)
         members_in_node = [*names, *self._members_in_node]
         has_failed = self._run_trial(trial, members_in_node)
@@ -112,7 +112,7 @@ class StoredCaseSearch:
         return self._run_trial(Trial(self._target, self._prepare_try(names)), names)
 
     def _try_patiently(self, names: list[str]) -> bool:
-        return failing_form(self._target, self._prepare_try(names)) is not None
+        return with_failing_timing(self._target, self._prepare_try(names)) is not None
 
     def _run_trial(self, trial: Trial, members_in_node: list[str]) -> bool:
         """Return True if a trial fails like the finding. In that case, narrow ``best`` down to ``members_in_node``."""

@@ -29,7 +29,7 @@ from scapy_chitchat.fuzz.targets.readiness import Startup
 from scapy_chitchat.fuzz.targets.target import Target
 
 PLAIN_PAIR = (PLAIN, SECOND_PLAIN)
-"""These members are added to every test, so that ``fuzz minimize`` can build a control from the saved case alone."""
+"""``run`` adds these members to every test, so that ``fuzz minimize`` can build a control from the saved case."""
 
 STARTUP_WAIT_FRACTION = 1 / 3
 """While we know little about the application's lag, wait this fraction of its startup time after each step. A failure
@@ -79,6 +79,10 @@ class Tester:
         """Return True if the most recent test that a deviation passed included the given step."""
         return deviation in self._passed_up_to and self._passed_up_to[deviation] >= step
 
+    def record_culprits(self, group: str, culprits: Sequence[Deviation]) -> None:
+        """Remember that these deviations have been blamed for a group of failures."""
+        self.culprits_by_group[group].extend(culprits)
+
     # --- running tests ---
 
     def run(self, test: Test) -> FailedTest | None:
@@ -111,6 +115,10 @@ class Tester:
         is_self_contained = not failed.earlier and PLAIN in test.deviations
         self._findings.save(self.make_finding(failed), may_improve=is_self_contained)
         return failed
+
+    def stop_measuring_costs(self) -> None:
+        """Stop counting high CPU or memory use as a failure."""
+        self.checks = self.checks._replace(costs=False)
 
     # --- false alarms from the user's check ---
 

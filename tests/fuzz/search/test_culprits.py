@@ -73,7 +73,7 @@ def test_a_fixed_bug_passes_only_if_its_case_has_failed_before():
 @pytest.mark.parametrize(
     ("verdict", "change"),
     [
-        ("wrong cause", (CulpritSearch, "_run_control", lambda *_: True)),
+        ("wrong cause", (CulpritSearch, "_run_control_and_follow_up", lambda *_: True)),
         ("unfixed bug passes", (reproduction, "patient_trials", lambda target, finding: [Trial(target, finding)])),
     ],
 )
