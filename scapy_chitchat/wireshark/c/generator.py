@@ -43,7 +43,7 @@ def written(tables: Tables) -> dict[str, str]:
             for key, names in tables.names.items()
         ),
         "FIELDS": " \\\n".join(f"    FIELD({key}, {_registration(shown)})" for key, shown in tables.shown.items()),
-        "BRANCHES": " ".join(f"BRANCH({key})" for key, shown in tables.shown.items() if shown.form == "none"),
+        "BRANCHES": " ".join(f"BRANCH({key})" for key, shown in tables.shown.items() if shown.type == "none"),
         "KIND_IDS": ", ".join(constant("KIND", tables.key(layer)) for layer in tables.items),
         "LIST_IDS": ", ".join(constant("LIST", name) for name in lists),
         "ITEMS": "\n".join(f"{_struct(tables, [layer])} {tables.key(layer)}_t;" for layer in tables.items),
@@ -80,13 +80,13 @@ def _registration(shown: ShownField) -> str:
 
 def _display(shown: ShownField) -> str:
     """Return a field's C type, display base and value names."""
-    if shown.form in FORMS:
-        return FORMS[shown.form]
-    field_type = f"FT_{shown.form.upper()}"
+    if shown.type in FORMS:
+        return FORMS[shown.type]
+    field_type = f"FT_{shown.type.upper()}"
     if shown.counts_bytes:
         return f"{field_type}, BASE_DEC | BASE_UNIT_STRING, &BYTES_UNIT"
     base = "BASE_HEX" if shown.is_hexadecimal else "BASE_DEC"
-    names = f"VALS(NAMES_{shown.names})" if shown.names else "NULL"
+    names = f"VALS(NAMES_{shown.value_names_key})" if shown.value_names_key else "NULL"
     return f"{field_type}, {base}, {names}"
 
 
@@ -186,7 +186,7 @@ def _field_pointers(keys: Sequence[str]) -> str:
 
 def _kind_initializer(tables: Tables, layer: Layer) -> str:
     """Return the kind_t for a layer that is used as a list item."""
-    facts = tables.facts(layer)
+    facts = tables.describe_item(layer)
     summaries = [_summary_initializer(tables, layer, summary) for summary in facts["summaries"]]
     return _braces(
         _literal(facts["name"]),
@@ -223,7 +223,7 @@ def _list_initializer(tables: Tables, row: Row) -> str:
     field_keys = [key]
     for layer in tables.items:
         if tables.key(layer) in item_keys:
-            field_keys += tables.keys(layer)
+            field_keys += tables.keys_shown_in(layer)
 
     # KIND_COUNT means "no kind".
     tag_count = max(by_tag, default=-1) + 1

@@ -7,6 +7,7 @@
  *
  * 1. The sender is the entry that advertises the packet's source address. If none does (behind NAT, say), it is the
  *    only entry whose heartbeat has increased in every digest, since a node increases its own before sending each one.
+ *    If several entries advertise the address, we prefer the newest one whose heartbeat has increased.
  * 2. Until an address sends something, its owner is the latest generation that other nodes list there (*hearsay*).
  * 3. An address loses its owner whenever another node may have taken it over. No name is better than a wrong one.
  * 4. What an answer reveals about its sender also applies back to the time of the request.
@@ -64,7 +65,7 @@ static void clear_owner(speaker_t *speaker, uint32_t frame)
 {
     set_owner(speaker, NULL, frame);
     speaker->ignores_hearsay = true;
-    speaker->has_lost_owner_since = true;
+    speaker->must_reread_digest = true;
 }
 
 /* Rules 2 and 3: some digest lists a new generation at the speaker's address. */
@@ -273,7 +274,7 @@ static bool follows_pause(const message_t *message, const speaker_t *speaker)
 }
 
 /* Rule 3: a digest from the speaker didn't show who sent it. Clears the owner if the digest should have. */
-static void doubt_owner(const message_t *message, speaker_t *speaker, bool is_provisional)
+static void doubt_owner(const message_t *message, speaker_t *speaker, bool resumes_after_pause)
 {
     const bool fails_to_confirm = speaker->provisional_since && has_truncated_digest(message);
     if (fails_to_confirm) {
@@ -282,12 +283,13 @@ static void doubt_owner(const message_t *message, speaker_t *speaker, bool is_pr
     }
     /* An ordinary truncated digest proves nothing, because the owner may be in the missing part. */
     const bool is_owner_missing = speaker->owner && message->error == NO_FINDING;
-    if (is_provisional || is_owner_missing)
+    if (resumes_after_pause || is_owner_missing)
         clear_owner(speaker, message->pinfo->num);
 }
 
-/* Sets or clears a speaker's owner from a digest that it sent. See the top of the file for `is_provisional`. */
-static void update_owner(const message_t *message, speaker_t *speaker, const digest_t *digest, bool is_provisional)
+/* Sets or clears a speaker's owner from a digest that it sent. `resumes_after_pause` makes the owner provisional. */
+static void update_owner(const message_t *message, speaker_t *speaker, const digest_t *digest,
+                         bool resumes_after_pause)
 {
     const uint32_t frame = message->pinfo->num;
     update_own_index(message, speaker, digest);
@@ -295,15 +297,15 @@ static void update_owner(const message_t *message, speaker_t *speaker, const dig
         speaker->ignores_hearsay = true;
         set_owner(speaker, digest->entries[speaker->own_index].generation, frame);
     } else {
-        doubt_owner(message, speaker, is_provisional);
+        doubt_owner(message, speaker, resumes_after_pause);
     }
-    speaker->provisional_since = is_provisional ? frame : 0;
+    speaker->provisional_since = resumes_after_pause ? frame : 0;
 }
 
 static void remember_digest(const message_t *message, speaker_t *speaker, const digest_t *digest, text_t bytes)
 {
     speaker->has_sent_digest = true;
-    speaker->has_lost_owner_since = false;
+    speaker->must_reread_digest = false;
     wmem_free(wmem_file_scope(), (void *)speaker->last_bytes.bytes);
     speaker->last_bytes = (text_t){ wmem_memdup(wmem_file_scope(), bytes.bytes, bytes.size), bytes.size };
     free_digest(&speaker->digest);
@@ -316,14 +318,14 @@ static const entry_t *identify_sender(const message_t *message, speaker_t *speak
     const bool is_truncated = has_truncated_digest(message);
     if (digest->count == 0 && !is_truncated)
         return NULL;
-    const bool is_provisional = is_truncated && follows_pause(message, speaker);
+    const bool resumes_after_pause = is_truncated && follows_pause(message, speaker);
     speaker->last_time = message->pinfo->abs_ts;
 
     /* A node sends the same Syn to several peers in each round. Only the first one tells us anything. */
     const text_t bytes = captured_bytes(message);
     const bool is_repeat = speaker->has_sent_digest && is_same_text(speaker->last_bytes, bytes);
-    if (!is_repeat || is_provisional || speaker->has_lost_owner_since) {
-        update_owner(message, speaker, digest, is_provisional);
+    if (!is_repeat || resumes_after_pause || speaker->must_reread_digest) {
+        update_owner(message, speaker, digest, resumes_after_pause);
         remember_digest(message, speaker, digest, bytes);
     }
     if (speaker->own_index == NO_INDEX || (unsigned)speaker->own_index >= digest->count)

@@ -28,7 +28,7 @@
  *
  * lua/pairing.lua implements the same rules under the same numbers. Change both files together:
  * tests/wireshark/test_pairing.py runs each of its scenarios against both dissectors. They also share the values of
- * their constants, which are in LIMITS in wireshark/dissector.py.
+ * their constants, which are in wireshark/shared_constants.py.
  */
 
 /* A copy follows its original within this many seconds and messages. Too low, and copies look like unanswered requests.
@@ -225,6 +225,7 @@ static void link_answer(flow_t *flow, const candidates_t *candidates, sighting_t
         mark_in_doubt(flow->burst.passed_over);
         flow->burst.passed_over = flow->burst.passed_over->next_passed_over;
     }
+    /* An endless burst would make each answer slower than the last. */
     if (flow->burst.count > MAX_WAITING) {
         drop_oldest_requests(flow, count);
         clear_burst(flow);
@@ -291,8 +292,8 @@ static bool is_outdated(const sighting_t *syn)
 
 /* --- rule 4: other addresses --- */
 
-/* Returns the flow in which an answer's request should be waiting. If nothing was sent to the answer's source address,
- * we try the address that its sender advertises. */
+/* Returns the flow in which an answer's request should be waiting. If nothing is waiting at the answer's source
+ * address, we try the address that its sender advertises. A copy doesn't get that second chance. */
 static flow_t *select_request_flow(const sighting_t *answer)
 {
     flow_t *flow = opposite_flow(answer);

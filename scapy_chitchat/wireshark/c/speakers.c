@@ -90,7 +90,7 @@ struct speaker {
 
     /* The last message with a digest that it sent. */
     bool has_sent_digest;
-    bool has_lost_owner_since; /* if so, even a repeat of that message is worth examining */
+    bool must_reread_digest; /* it has lost its owner since, so even a repeat of that message is worth examining */
     text_t last_bytes;
     nstime_t last_time;
     digest_t digest; /* empty unless the whole digest was read */

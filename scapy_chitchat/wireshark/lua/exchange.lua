@@ -146,7 +146,7 @@ end
 
 -- Reports that `responder` answered late, after `seconds`, or that its answer is missing.
 local function report_response(message, tree, sighting, code, responder, seconds)
-  local generation = History.value_at(responder.generations, sighting.frame) or NOTHING
+  local generation = History.value_at(responder.owner_history, sighting.frame) or NOTHING
   local finding = { code = code, item = tree, node = generation.name or responder.address }
   if seconds then
     finding.suffix = duration_text(seconds)

@@ -2,6 +2,11 @@
 --
 -- Collects evidence that the capture is missing messages (rule 7 in pairing.lua), so that we don't blame a node for an answer
 -- that it probably did send. A gap is represented by the sighting that proves it.
+--
+-- Answers that are missing within GAP_LOSS_WINDOW seconds of a gap are blamed on the capture. A silent node needs stronger
+-- evidence: the gap must be within GAP_SILENCE_WINDOW seconds, and the missing request must be that node's own.
+--
+-- A capture with no answers at all has a gap if a node's heartbeat increases by more than one between rounds.
 
 local Constants = require("constants")
 

@@ -100,7 +100,7 @@ def layers_module(tables: Tables, checks: Checks) -> str:
 
 def _proto_field(shown: ShownField) -> str:
     """Return the Lua expression that declares a field to Wireshark."""
-    function = "framenum" if shown.form in ("response", "request") else shown.form
+    function = "framenum" if shown.type in ("response", "request") else shown.type
     arguments = [quoted(shown.name), quoted(shown.label)]
     display = _display_arguments(shown)
     if display:
@@ -112,19 +112,19 @@ def _proto_field(shown: ShownField) -> str:
 
 def _display_arguments(shown: ShownField) -> str:
     """Return the ``ProtoField`` arguments that say how a field's value is displayed."""
-    if shown.form in FORMS:
-        return FORMS[shown.form]
+    if shown.type in FORMS:
+        return FORMS[shown.type]
     if shown.counts_bytes:
         return _BYTES
     base = "base.HEX" if shown.is_hexadecimal else "base.DEC"
-    names = f"NAMES.{shown.names}" if shown.names else "nil"
+    names = f"NAMES.{shown.value_names_key}" if shown.value_names_key else "nil"
     return f"{base}, {names}, nil"
 
 
 def _leaves(tables: Tables, layer: Layer) -> list[str]:
     """Return the keys of a message layer's own fields, without its lists."""
     lists = {row["key"] for row in tables.rows(layer) if row["kind"] in ("blocks", "items")}
-    return [key for key in tables.keys(layer) if key and key not in lists]
+    return [key for key in tables.keys_shown_in(layer) if key and key not in lists]
 
 
 def _header_is_known(tables: Tables) -> str:

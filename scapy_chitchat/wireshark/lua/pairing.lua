@@ -13,7 +13,9 @@
 -- Terms
 --
 --   speaker    an IP address and port (names.lua)
---   sighting   what we remember about one message (sightings.lua)
+--   owner      the generation of the node that runs at a speaker, if we know it (names.lua)
+--   peer       what these rules remember about a speaker. A flow's `sender` and `receiver` are peers (flows.lua).
+--   sighting   what we remember about one message (sightings.lua). Its `from` and `to` are speakers.
 --   flow       the messages of one type from one speaker to another, with a queue of waiting requests (flows.lua)
 --   burst      the answers to one flow that follow each other within BURST_WINDOW seconds. They belong to the first requests
 --              in the queue. Those stay in the queue until the burst ends, because another answer can still change the links.
@@ -22,26 +24,13 @@
 --
 -- Rules
 --
--- 1. Candidates. A SynAck's digest echoes the initiator's heartbeat, so it answers the waiting Syns that have that heartbeat.
---    Without such a match, the candidates are the requests from the last BURST_WINDOW seconds. Older requests count too,
---    unless the node has already answered a later one, because a node reads its messages in order. Older Syns only count if
---    there is neither an echoed heartbeat nor a recent Syn.
--- 2. Links. If there are as many answers as candidates, they are linked in order. Otherwise all the candidates are in doubt.
---    Each surplus answer also casts doubt on one of the older requests that rule 1 skipped.
--- 3. Copies. The same bytes sent to the same destination at most COPIED_WITHIN seconds later are a copy, which needs no answer
---    of its own (find_original() has the exceptions). A copied answer from the same source is never linked. One from another
---    source, as behind NAT, can only answer a request that was sent to that address. A merged capture can repeat a message up
---    to MAX_SKEW seconds later, so a Syn is also in doubt if its heartbeat is no higher than that of a Syn just answered.
--- 4. Other addresses. A node may answer from a different address than the one it was asked at. Until we know which node uses
---    that address, the answer casts doubt on its receiver's last round of Syns.
--- 5. Signs. An Ack proves that there was a SynAck, and the first fragment of an Ack counts as an Ack. The first fragment of a
---    SynAck is not enough, because only an Ack shows that the other fragments arrived.
--- 6. Silence. A node is silent once it has left SILENT_AFTER requests in a row unanswered, for longer than the `late_after`
---    preference.
--- 7. Gaps. An answer without a request proves a gap. Answers that are missing within GAP_LOSS_WINDOW seconds of it are blamed
---    on the capture. Silence needs stronger evidence: the gap must be within GAP_SILENCE_WINDOW seconds, and the missing
---    request must be the silent node's own. A capture with no answers at all has a gap if a node's heartbeat increases by
---    more than one between rounds, because that node must have read messages.
+-- 1. Candidates. A SynAck that echoes a waiting Syn's heartbeat is for that Syn. Otherwise, timing decides.
+-- 2. Links. If a burst has as many answers as candidates, they are linked in order. If not, all are in doubt.
+-- 3. Copies. The same bytes sent to the same destination a moment later are a copy, which needs no answer of its own.
+-- 4. Other addresses. A node may answer from a different address than the one it was asked at.
+-- 5. Signs. An Ack proves that there was a SynAck, even if the capture doesn't have it.
+-- 6. Silence. A node that leaves SILENT_AFTER requests in a row unanswered, for longer than `late_after`, is silent.
+-- 7. Gaps. An answer without a request proves that the capture loses packets, which can explain missing answers nearby.
 --
 -- Example: b is paused for a while, and loses the first Syn.
 --
@@ -56,8 +45,8 @@
 -- verdicts.lua then reports frame 1 as unanswered, and the answer to frame 2 as late. If both SynAcks had come before the Ack,
 -- it would have had two candidates. They would both be in doubt, unless a second Ack joined the burst and completed the links.
 --
--- This file applies rules 1 to 5 during Wireshark's first pass; start reading at note_message(). Rule 6 is in silence.lua and
--- rule 7 in gaps.lua. The trade-offs behind the limits are described in shared_constants.py.
+-- This file runs during Wireshark's first pass; start reading at note_message(). Each rule has its own section, except for
+-- rule 6, which is in silence.lua. The trade-offs behind the limits are described in shared_constants.py.
 
 local Constants = require("constants")
 local Flows = require("flows")
@@ -102,6 +91,9 @@ local function mark_in_doubt(request)
 end
 
 -- Rule 1: candidates ------------------------------------------------------------------------------------------------------
+--
+-- A SynAck's digest echoes the initiator's heartbeat, so its candidates are the waiting Syns that have that heartbeat. Without
+-- such a match, they are the requests from the last BURST_WINDOW seconds, and the older ones that count_too_old() allows.
 
 -- Returns how many of the waiting Syns come before those whose heartbeat is `echoed`, and how many have that heartbeat.
 local function count_by_heartbeat(waiting, echoed)
@@ -122,12 +114,13 @@ local function count_too_old(waiting, last, answer, echoed)
   local newest_is_recent = answer.time - newest.time <= BURST_WINDOW
   -- An old Syn may have been sent before any node ran at that address, so it only counts if there is nothing else to go on.
   local only_recent = newest.kind == SYN and (echoed or newest_is_recent)
-  local last_answered_frame = answer.flow.sender.last_answered_frame
+  local responder = answer.flow.sender
+  local last_answered_frame = responder.last_answered_frame
 
   for index = last, 1, -1 do
     local request = waiting[index]
     local is_old = answer.time - request.time > BURST_WINDOW
-    local was_overtaken = request.frame < last_answered_frame
+    local was_overtaken = request.frame < last_answered_frame -- a node reads its messages in order
     if is_old and (only_recent or was_overtaken) then
       return index
     end
@@ -193,7 +186,7 @@ local function link(flow, count, answer, may_link)
     answers[index].request = is_certain and waiting[index] or nil
   end
 
-  if #answers > count and flow.skipped then
+  if #answers > count and flow.skipped then -- a surplus answer may be for a request that rule 1 found too old
     mark_in_doubt(table.remove(flow.skipped))
     if #flow.skipped == 0 then
       flow.skipped = nil
@@ -205,6 +198,10 @@ local function link(flow, count, answer, may_link)
 end
 
 -- Rule 3: copies ----------------------------------------------------------------------------------------------------------
+--
+-- A copy follows its original within COPIED_WITHIN seconds. A copied answer from the same source is never linked. One from
+-- another source, as behind NAT, can only answer a request that was sent to that address. A merged capture can repeat a
+-- message much later, up to MAX_SKEW seconds, so we recognize those Syns by their heartbeat instead.
 
 -- Whether the sender of a message owes its receiver an answer of this type.
 local function is_expected_answer(sighting)
@@ -255,7 +252,7 @@ end
 -- Whether a Syn looks like a merged capture's repeat of one that has already been answered.
 local function is_outdated(syn, flow)
   local answered = flow.newest_answered
-  if not answered or flow.answered_generation ~= syn.from.generation then
+  if not answered or flow.answered_generation ~= syn.from.owner then
     return false -- a restarted node counts its heartbeats from the beginning
   end
   return syn.heartbeat <= answered.heartbeat and abs(syn.time - answered.time) <= MAX_SKEW
@@ -271,11 +268,11 @@ local function open_request_flow(answer)
   local request_type = ANSWERED_TYPE[answer.kind]
   local flow = flow_of(requester, responder, request_type)
   end_burst_if_over(flow, answer.time)
-  if flow.waiting[1] or not responder.generation or answer.original then
+  if flow.waiting[1] or not responder.owner or answer.original then
     return flow
   end
 
-  local advertised = responder.generation.speaker or responder
+  local advertised = responder.owner.speaker or responder
   flow = flow_of(requester, advertised, request_type)
   end_burst_if_over(flow, answer.time)
   return flow
@@ -285,7 +282,7 @@ end
 -- addresses.
 local function doubt_last_round(answer)
   for _, syn in ipairs(answer.flow.receiver.round) do
-    local both_are_known = answer.from.generation and syn.to.generation
+    local both_are_known = answer.from.owner and syn.to.owner
     if not both_are_known then
       mark_in_doubt(syn)
     end
@@ -307,6 +304,9 @@ local function add_to_round(sender, syn)
 end
 
 -- Rule 5: signs -----------------------------------------------------------------------------------------------------------
+--
+-- The first fragment of an Ack is as good a sign as the whole Ack. The first fragment of a SynAck is not enough, because only
+-- an Ack shows that the other fragments arrived.
 
 -- Returns the newest request of a flow if nothing suggests that it was answered, and otherwise nil.
 local function newest_if_unanswered(flow)
@@ -360,7 +360,7 @@ end
 
 -- Unless an Ack closely follows `syn_ack` (which may be nil), it may be the answer to a SynAck that the capture missed. Records
 -- it as a sign for the Syn, and returns true if a SynAck is indeed missing.
-local function note_ack_as_sign(ack, syn_ack)
+local function note_missed_syn_ack(ack, syn_ack)
   if syn_ack and ack.time - syn_ack.time <= BURST_WINDOW then
     return false
   end
@@ -368,6 +368,8 @@ local function note_ack_as_sign(ack, syn_ack)
 end
 
 -- Rule 7: gaps ------------------------------------------------------------------------------------------------------------
+--
+-- Here we only detect a missing request. gaps.lua decides which missing answers that explains.
 
 -- Whether the capture must have missed the request for an answer. The counts are those from find_candidates().
 local function request_was_missed(flow, answer, too_old, candidates)
@@ -391,31 +393,38 @@ local function note_answered(request, flow, answer, echoed)
   end
   if request.heartbeat and not is_outdated(request, flow) then
     flow.newest_answered = request
-    flow.answered_generation = request.from.generation
+    flow.answered_generation = request.from.owner
   end
   local responder = answer.flow.sender
   responder.last_answered_frame = max(responder.last_answered_frame, request.frame)
 end
 
+-- Finds the requests that an answer may be for, and links them or marks them as in doubt.
 local function note_answer(answer, echoed)
-  local flow = open_request_flow(answer)
+  local request_flow = open_request_flow(answer)
   Gaps.note_answer_seen()
-  Silence.reset(flow)
-  local too_old, candidates = find_candidates(flow.waiting, answer, echoed)
-  local newest_request = flow.waiting[too_old + candidates]
+  Silence.reset(request_flow)
+  local too_old, candidates = find_candidates(request_flow.waiting, answer, echoed)
+  local newest_request = request_flow.waiting[too_old + candidates]
 
+  -- Look for gaps first, because request_was_missed() needs the burst as it was before link() adds this answer.
   local is_ack = ANSWERED_TYPE[answer.kind] == SYN_ACK
-  local syn_ack_was_missed = is_ack and note_ack_as_sign(answer, newest_request)
-  if syn_ack_was_missed or request_was_missed(flow, answer, too_old, candidates) then
+  local syn_ack_was_missed = false
+  if is_ack then
+    syn_ack_was_missed = note_missed_syn_ack(answer, newest_request)
+  end
+  if syn_ack_was_missed or request_was_missed(request_flow, answer, too_old, candidates) then
     Gaps.note_gap(answer)
   end
 
   if candidates > 0 then
     if too_old > 0 then
-      skip_requests(flow, too_old)
+      skip_requests(request_flow, too_old)
     end
-    note_answered(flow.waiting[1], flow, answer, echoed)
-    link(flow, candidates, answer, not syn_ack_was_missed)
+    local oldest_candidate = request_flow.waiting[1] -- the requests that were too old have now left the queue
+    local may_link = not syn_ack_was_missed -- otherwise the Ack may be for the SynAck that we don't have
+    note_answered(oldest_candidate, request_flow, answer, echoed)
+    link(request_flow, candidates, answer, may_link)
   elseif too_old > 0 then
     mark_in_doubt(newest_request) -- it looks too old, but nothing else explains the answer
   elseif not is_ack and not answer.original then -- a copy is explained by its original
@@ -423,6 +432,7 @@ local function note_answer(answer, echoed)
   end
 end
 
+-- Adds a request to the queue of its flow, where it waits for an answer.
 local function note_request(request, flow)
   local waiting = flow.waiting
   end_burst_if_over(flow, request.time)
@@ -446,8 +456,8 @@ local function note_request(request, flow)
   if request.kind == SYN then
     add_to_round(flow.sender, request)
   end
-  local sender = request.from.generation
-  if sender and sender == request.to.generation then
+  local is_to_itself = request.from.owner and request.from.owner == request.to.owner
+  if is_to_itself then
     mark_in_doubt(request) -- a node's answer to itself may never pass the point of capture
   end
   Silence.note_request(request, flow)
@@ -458,6 +468,7 @@ end
 local function note_message(message, from, to, time, heartbeat)
   local kind = message.values.type
   local flow = flow_of(from, to, kind)
+  -- The flow's metatable supplies `kind`, `from`, `to` and `flow`, which are the same for all its sightings.
   -- `response = nil` reserves a slot, so that the table doesn't have to grow later.
   local sighting = setmetatable({ frame = message.frame, time = time, response = nil }, flow.sighting_metatable)
   if kind == SYN then

@@ -54,7 +54,7 @@ local function note_request(request, flow)
       request.silent_since = original.silent_since
     end
   elseif not request.is_in_doubt then
-    local generation = request.to.generation
+    local generation = request.to.owner
     local silent_to_everyone = extend(flow.receiver.silence, request, generation)
     local silent_to_sender = extend(flow.silence, request, generation)
     local since = silent_to_everyone or silent_to_sender

@@ -8,6 +8,39 @@ structure.py finds the layers and shown.py describes how Wireshark shows them. T
 field has a *key*, such as ``node_digest_port``, and a *row* that says how to read it::
 
     {"name": "port", "kind": "number", "key": "node_digest_port", "size": 2}
+
+Every row has a ``name``, a ``kind`` and a ``key``. The other entries depend on the kind, and are left out unless they
+apply. That includes flags that are false.
+
+=================  ===================================================================================================
+Kind               Entries
+=================  ===================================================================================================
+any of NUMBERS     ``size`` in bytes.
+magic              ``expected``: its value. ``room``: how many bytes a node requires before it checks the value.
+known (an enum)    ``names``: the key of its value names. ``breaks``: an unknown value makes the rest unreadable.
+                   ``is_tag``: it says which layer an item belongs to.
+text, packed       ``size_from``: the field with its length.
+address            ``size_from``: the field with its IP version.
+items (a list)     ``size_from``: the field with the item count. ``blocks``: the field with the stream that it's in.
+                   ``only``: the key of its items' layer, or ``by_tag``: the keys of several layers, by their tags.
+blocks (a stream)  ``holds``: the list inside it. ``only``: the key of the block layer.
+                   ``type``, ``size_from``, ``data``: the names of that layer's type, length and data fields.
+                   ``last``, ``compressed``: the block types that end the stream, and that hold zstd.
+=================  ===================================================================================================
+
+A delta, for example, is a list inside a stream, so it takes two rows::
+
+    {"name": "delta_blocks", "kind": "blocks", "key": "delta_blocks", "holds": "delta", "only": "block",
+     "type": "type", "size_from": "len", "data": "data", "last": 0, "compressed": 1, "refused_as": "bad-zstd"}
+    {"name": "delta", "kind": "items", "key": "delta", "blocks": "delta_blocks", "refused_as": "bad-tag",
+     "by_tag": {0: "node_op", 1: "key_value_op", 2: "set_max_version_op"}}
+
+These entries aren't tied to one kind:
+
+- ``refused_as``, ``short_as``: the finding codes for an invalid value, and for a message that ends inside the field.
+- ``only_if``, ``unless``: the condition under which the field is present, as a field name and a value.
+- ``time``: the key of the field that shows this one as a date.
+- ``repeated``: its position, counting from 1, among the fields that the rest of the section repeats.
 """
 
 from __future__ import annotations
@@ -24,10 +57,10 @@ from scapy_chitchat.wireshark.model.structure import NUMBERS, CannotDescribeErro
 __all__ = ["NUMBERS", "CannotDescribeError", "Layer", "Row", "ShownField", "Tables"]
 
 Row: TypeAlias = dict[str, Any]
-"""What a dissector needs to know to read a field. ``Tables.row`` lists the keys."""
+"""What a dissector needs to know to read a field. The top of this file lists the entries."""
 
 ItemFacts: TypeAlias = dict[str, Any]
-"""What a dissector needs to know about a kind of list item. ``Tables.facts`` lists the keys."""
+"""What a dissector needs to know about the items of one layer. ``Tables.describe_item`` lists the entries."""
 
 
 class Tables(Structure):
@@ -40,14 +73,14 @@ class Tables(Structure):
     def __init__(self, root: Layer, prefix: str, extra: Mapping[str, tuple[str, str, str]] | None = None) -> None:
         super().__init__(root)
         self._shown_fields = ShownFields(self, prefix, extra or {})
-        self.names = self._shown_fields.names
+        self.names = self._shown_fields.value_names
         """The value names of enumerated fields, under the key of the first field that uses them."""
         self.shown = self._shown_fields.by_key
         """Every field that Wireshark knows, by its key."""
 
-    def keys(self, layer: Layer) -> list[str]:
+    def keys_shown_in(self, layer: Layer) -> list[str]:
         """Return the keys of the item ``layer`` and of all fields that Wireshark shows in it."""
-        return self._shown_fields.keys(layer)
+        return self._shown_fields.keys_shown_in(layer)
 
     def summaries(self, layer: Layer) -> list[Summary]:
         """Return the variants of an item's label, of which the last is the default."""
@@ -61,8 +94,8 @@ class Tables(Structure):
                 codes += [row[name] for name in ("refused_as", "short_as") if name in row]
         return list(dict.fromkeys(codes))
 
-    def facts(self, layer: Layer) -> ItemFacts:
-        """Describe a kind of list item.
+    def describe_item(self, layer: Layer) -> ItemFacts:
+        """Describe a layer whose packets are list items, such as NodeDigest.
 
         - ``name``: its class name.
         - ``key``, ``summaries``, ``since``: the results of the methods with those names.
@@ -74,7 +107,7 @@ class Tables(Structure):
         facts: ItemFacts = {
             "key": self.key(layer),
             "name": layer.__name__,
-            "shows": self.keys(layer),
+            "shows": self.keys_shown_in(layer),
             "section_fields": self._repeated_keys(layer),
             "summaries": self.summaries(layer),
             "noun": getattr(layer, "counted_as", ""),
@@ -96,24 +129,7 @@ class Tables(Structure):
         return [self.row(layer, field) for field in layer.fields_desc]
 
     def row(self, layer: Layer, conditional: Any) -> Row:
-        """Describe a field, which may be wrapped in a ConditionalField.
-
-        Every row has a ``name``, a ``kind`` and a ``key``. The other entries are left out unless they apply, and that
-        includes flags that are false:
-
-        - ``size``, or ``size_from``: its size, or the field that has its length, item count or IP version.
-        - ``refused_as``, ``short_as``: the finding codes for an invalid value, and for a message that ends inside it.
-        - ``only_if``, ``unless``: the condition under which it is present, as a field name and a value.
-        - ``expected``, ``room``: a magic number's value, and how many bytes a node requires before it checks that.
-        - ``names``, ``breaks``, ``is_tag``: for an enumeration, the key of its value names, whether an unknown value
-          makes the rest unreadable, and whether it is the tag that identifies an item.
-        - ``only``, ``by_tag``: the key of a list's only kind of item, or the keys of its kinds by their tags.
-        - ``blocks``, ``holds``: the field with the stream that a list is in, and the reverse.
-        - ``type``, ``data``: for blocks, the names of the fields with a block's type and its data.
-        - ``last``, ``compressed``: the block types that end the stream, and that hold zstd.
-        - ``time``: the key of the field that shows this one as a date.
-        - ``repeated``: its position, counting from 1, among the fields that the rest of the section repeats.
-        """
+        """Return the row for a field, which may be wrapped in a ConditionalField."""
         field: Any = inner(conditional)
         row: Row = {"name": field.name, "kind": kind_of(field), "key": self.key(layer, field.name)}
         row |= self._entries_for_kind(layer, field)
@@ -125,6 +141,7 @@ class Tables(Structure):
                 row["repeated"] = repeated.index(field.name) + 1
         if conditional is not field:
             row |= self._condition(layer, conditional)
+        # None and False mean that an entry doesn't apply. A 0 is a real value, such as a block type.
         return {name: value for name, value in row.items() if value is not None and value is not False}
 
     def _entries_for_kind(self, layer: Layer, field: Any) -> Row:
@@ -137,7 +154,7 @@ class Tables(Structure):
         if kind == "magic":
             row |= {"expected": field.default, "room": field.room}
         elif kind == "known":
-            row["names"] = self._shown_fields.intern_names(self.key(layer, field.name), field)
+            row["names"] = self.shown[self.key(layer, field.name)].value_names_key
             row["breaks"] = field.breaks
             row["is_tag"] = self._is_tag(layer, field)
         elif kind in ("text", "packed"):
@@ -177,15 +194,17 @@ class Tables(Structure):
     def _block_entries(self, field: Any) -> Row:
         """Return the entries in the row of a ``blocks`` field that describe a single block."""
         data = next(member for member in self.fields(field.block) if kind_of(member) == "packed")
+        # ``packings`` maps each block type to the function that unpacks its data. ``packed_as`` is the type's field.
         type_by_unpacker = {unpack: int(value) for value, unpack in data.packings.items() if unpack is not as_is}
-        zstd_type = type_by_unpacker.pop(decompress_block, None)
-        has_other_compression = bool(type_by_unpacker)
-        type_marks_last_block = field.last.field == data.packed_as
+        zstd_type = type_by_unpacker.get(decompress_block)
+        has_other_compression = any(unpack is not decompress_block for unpack in type_by_unpacker)
+        end_condition = field.last  # such as OnlyIf("type", 0)
+        type_marks_last_block = end_condition.field == data.packed_as
         if has_other_compression or not type_marks_last_block:
             raise CannotDescribeError(f"{field.block.__name__}.{data.name}: the dissectors only support zstd")
         return {
             "type": data.packed_as,
-            "last": int(field.last.equals),
+            "last": int(end_condition.equals),
             "compressed": zstd_type,
             "data": data.name,
             "size_from": data.length_from,

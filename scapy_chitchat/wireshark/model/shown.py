@@ -1,5 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Describe what Wireshark shows for the layers: the fields that it registers, and the labels of list items."""
+"""Describe what Wireshark shows for the layers: the fields that it registers, and the labels of list items.
+
+Wireshark needs to know every field before it reads the first packet. ``ShownFields`` collects them, each under a *key*
+that the generated code uses as its identifier. For example, the key ``node_digest_port`` has::
+
+    ShownField(type="uint16", name="chitchat.node_digest.port", label="Port", meaning="The UDP port that ...")
+
+``summaries`` is independent of that. It describes the one-line label of a list item, such as ``k = v (version 1)``.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +33,14 @@ TIMES = {"generation_id": "generation_time"}
 class ShownField(NamedTuple):
     """A field as Wireshark shows it: name, label, type and explanation."""
 
-    form: str
-    """Its type: uint8, string, none and so on; ``response`` and ``request`` are frames."""
+    type: str
+    """Its Wireshark type, such as uint8 or string. ``request`` and ``response`` mean a link to another frame."""
     name: str
     """The name in display filters."""
     label: str
     meaning: str = ""
-    names: str = ""
-    """The key in ``Tables.names`` of the names of its values, if they have names."""
+    value_names_key: str = ""
+    """For an enumeration, the key under which ``Tables.names`` has the names of its values."""
     is_hexadecimal: bool = False
     counts_bytes: bool = False
 
@@ -56,14 +64,14 @@ class ShownFields:
     def __init__(self, structure: Structure, prefix: str, extra: Mapping[str, tuple[str, str, str]]) -> None:
         self._structure = structure
         self._prefix = prefix
-        self.names: dict[str, dict[int, str]] = {}
+        self.value_names: dict[str, dict[int, str]] = {}
         """The value names of enumerated fields, under the key of the first field that uses them."""
         self.by_key: dict[str, ShownField] = {}
         for key, shown in self._all_shown({**ALWAYS, **extra}):
             if self.by_key.setdefault(key, shown) != shown:
                 raise CannotDescribeError(f"{key}: two different fields have this name")
 
-    def keys(self, layer: Layer) -> list[str]:
+    def keys_shown_in(self, layer: Layer) -> list[str]:
         """Return the keys of the item ``layer`` and of all fields that Wireshark shows in it."""
         return [self._structure.key(layer), *(key for key, _ in self._shown_in(layer))]
 
@@ -76,54 +84,71 @@ class ShownFields:
                 yield self._structure.key(layer), ShownField("none", name, item_label(layer), first_line)
             yield from self._shown_in(layer)
         on_wire = {field.name for layer in self._structure.messages for field in self._structure.fields(layer)}
-        for name, (form, text, meaning) in extra.items():
+        for name, (wireshark_type, field_label, meaning) in extra.items():
             if name in on_wire:  # if a new message type has a node_id, say, the computed values share that field
                 continue
-            yield name.replace(".", "_"), ShownField(form, f"{self._prefix}.{name}", text, meaning)
+            yield name.replace(".", "_"), ShownField(wireshark_type, f"{self._prefix}.{name}", field_label, meaning)
 
     def _shown_in(self, layer: Layer) -> Iterator[tuple[str, ShownField]]:
         """Yield the key and the description of each field that Wireshark shows in a layer.
 
-        An item in a section also shows fields of the section's first item, such as its node_id.
+        An item in a section starts with some fields of the item that opened the section. A KeyValueOp, for example,
+        shows the node_id and generation_id of its NodeOp.
         """
-        section = self._structure.section(layer)
-        fields = [(section or layer, field) for field in self._structure.repeated_fields(section)]
-        fields += [(layer, field) for field in self._structure.fields(layer)]
-        prefix = ".".join(filter(None, (self._prefix, self._structure.key(layer))))
-        for owner, field in fields:
-            key = self._structure.key(layer, field.name)
-            kind = kind_of(field)
-            shown = ShownField(
-                form=WIRESHARK_TYPES.get(kind, f"uint{field.sz * 8}"),
-                name=f"{prefix}.{field.name}",
-                label=getattr(owner, "field_labels", {}).get(field.name) or label(field.name),
-                meaning=_meaning(owner, field),
-                names=self.intern_names(key, field),
-                is_hexadecimal=kind == "magic",
-                counts_bytes=bool(getattr(field, "length_of", None)),
-            )
-            yield key, shown
-            if kind == "address":
-                yield f"{key}v6", ShownField("ipv6", f"{shown.name}v6", f"{shown.label}v6", shown.meaning)
-            if field.name in TIMES and layer in self._structure.items and owner is layer:
-                time_name = TIMES[field.name]
-                number = title(field.name, inside=True)
-                meaning = f"The {number} as a date, if it looks like a Unix time in seconds or nanoseconds."
-                date = ShownField("absolute_time", f"{prefix}.{time_name}", label(time_name), meaning)
-                yield self._structure.key(layer, time_name), date
+        opening_item = self._structure.section(layer)
+        for field in self._structure.repeated_fields(opening_item):
+            yield from self._describe_field(layer, field, declared_in=opening_item or layer)
+        for field in self._structure.fields(layer):
+            yield from self._describe_field(layer, field, declared_in=layer)
 
-    def intern_names(self, key: str, field: Any) -> str:
-        """Return the key of a field's value names in ``self.names``, or "" if it has none.
+    def _describe_field(self, layer: Layer, field: Any, declared_in: Layer) -> Iterator[tuple[str, ShownField]]:
+        """Yield the Wireshark fields for one Scapy field. An address or a timestamp needs two."""
+        key = self._structure.key(layer, field.name)
+        kind = kind_of(field)
+        shown = ShownField(
+            type=WIRESHARK_TYPES.get(kind, f"uint{field.sz * 8}"),
+            name=self._filter_name(layer, field.name),
+            label=getattr(declared_in, "field_labels", {}).get(field.name) or label(field.name),
+            meaning=_meaning(declared_in, field),
+            value_names_key=self._store_value_names(key, field),
+            is_hexadecimal=kind == "magic",
+            counts_bytes=bool(getattr(field, "length_of", None)),
+        )
+        yield key, shown
 
-        Equal sets of names are stored once. ``__init__`` adds them all, so later calls find them already there.
+        if kind == "address":  # a Wireshark field is either IPv4 or IPv6, never both
+            yield f"{key}v6", ShownField("ipv6", f"{shown.name}v6", f"{shown.label}v6", shown.meaning)
+        is_own_field_of_item = layer in self._structure.items and declared_in is layer
+        if field.name in TIMES and is_own_field_of_item:
+            yield self._describe_date(layer, field)
+
+    def _describe_date(self, layer: Layer, field: Any) -> tuple[str, ShownField]:
+        """Return the key and description of the field that shows one of the ``TIMES`` as a date."""
+        date_name = TIMES[field.name]
+        number = title(field.name, inside=True)
+        meaning = f"The {number} as a date, if it looks like a Unix time in seconds or nanoseconds."
+        date = ShownField("absolute_time", self._filter_name(layer, date_name), label(date_name), meaning)
+        return self._structure.key(layer, date_name), date
+
+    def _filter_name(self, layer: Layer, field_name: str) -> str:
+        """Return a name such as ``chitchat.block.type``, or ``chitchat.type`` for a field that isn't in an item."""
+        layer_prefix = ".".join(filter(None, (self._prefix, self._structure.key(layer))))
+        return f"{layer_prefix}.{field_name}"
+
+    def _store_value_names(self, key: str, field: Any) -> str:
+        """Add a field's value names to ``value_names`` and return their key, or "" if it isn't an enumeration.
+
+        Fields with the same names, such as the tags of all delta operations, share one entry.
         """
         enumeration = getattr(field, "i2s", None)
         if not enumeration:
             return ""
         names = {int(value): str(name) for value, name in enumeration.items()}
-        shared_key = next((other_key for other_key, other in self.names.items() if other == names), key)
-        self.names[shared_key] = names
-        return shared_key
+        for earlier_key, earlier_names in self.value_names.items():
+            if earlier_names == names:
+                return earlier_key
+        self.value_names[key] = names
+        return key
 
 
 def item_label(layer: Layer) -> str:
@@ -134,25 +159,37 @@ def item_label(layer: Layer) -> str:
 def summaries(layer: Layer) -> list[Summary]:
     """Return the variants of an item's label.
 
-    The template ``"Key: {key}"`` becomes ``{"texts": ["Key: ", ""], "fields": ["key"]}``. Every variant but the last
-    also has a condition, ``when``, which is a field name and the value that it must have.
+    A layer's ``item_summaries`` maps conditions to templates, and has its default template under None::
+
+        {OnlyIf("status", 1): "{key} [deleted]", None: "{key} = {value}"}
+
+    Each template is split into its fields and the text around them. The default always comes last::
+
+        [{"texts": ["", " [deleted]"], "fields": ["key"], "when": ("status", 1)},
+         {"texts": ["", " = ", ""], "fields": ["key", "value"]}]
     """
     kinds = {field.name: kind_of(field) for field in Structure.fields(layer)}
-    strings = ", ".join(f"{{{name}}}" for name, kind in kinds.items() if kind == "text")
-    fallback = ": ".join(filter(None, (item_label(layer), strings)))
     templates = dict(getattr(layer, "item_summaries", {}))
-    templates[None] = templates.pop(None, fallback)  # moves the unconditional variant to the end
+    default = templates.pop(None, _fallback_template(layer, kinds))
 
     variants = []
     for when, template in templates.items():
         variant = _parse_summary(layer, template, kinds)
-        if when:
-            variant["when"] = (when.field, int(when.equals))
+        variant["when"] = (when.field, int(when.equals))
         variants.append(variant)
+    variants.append(_parse_summary(layer, default, kinds))
     return variants
 
 
+def _fallback_template(layer: Layer, kinds: Mapping[str, str]) -> str:
+    """Return a template for a layer that has no default: its label and its strings, as in ``Pair: {key}, {value}``."""
+    placeholders = ["{" + name + "}" for name, kind in kinds.items() if kind == "text"]
+    parts = (item_label(layer), ", ".join(placeholders))
+    return ": ".join(part for part in parts if part)
+
+
 def _parse_summary(layer: Layer, template: str, kinds: Mapping[str, str]) -> Summary:
+    """Split a template into its fields and the text around them. There is always one more text than fields."""
     texts = [""]
     fields = []
     for text, name, _, _ in Formatter().parse(template):
@@ -168,6 +205,7 @@ def _parse_summary(layer: Layer, template: str, kinds: Mapping[str, str]) -> Sum
 
 def _meaning(layer: Layer, field: Any) -> str:
     """Return the sentence that explains a field to users of Wireshark."""
+    # The header's version and type are documented in the message layers that follow it.
     for described in (layer, *payloads(layer).values()):
         if field.name in described.field_docs:
             return str(described.field_docs[field.name])
