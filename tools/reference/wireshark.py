@@ -55,6 +55,6 @@ def _with_constants(dissector: str) -> str:
 def _fields() -> Iterator[tuple[str, ...]]:
     tables = Tables(CHITCHAT.root, CHITCHAT.filter, CHITCHAT.own_fields)
     for field in tables.shown.values():
-        values = ", ".join(f"{number} = {name}" for number, name in tables.names.get(field.names, {}).items())
+        values = ", ".join(f"{number} = {name}" for number, name in tables.names.get(field.value_names_key, {}).items())
         meaning = f"{field.meaning} Values: {values}." if values else field.meaning
-        yield code(field.name), field.label, _TYPES.get(field.form, field.form), meaning
+        yield code(field.name), field.label, _TYPES.get(field.type, field.type), meaning

@@ -14,7 +14,7 @@ static unsigned stream_limit = @STREAM_LIMIT@;
 static int decompress(text_t packed, uint8_t *into, unsigned room, decompress_error_t *failure);
 
 /* Makes room for `more` bytes, and returns where they go. */
-static uint8_t *grow(const message_t *message, stream_t *stream, size_t more)
+static uint8_t *grow(const message_t *message, block_stream_t *stream, size_t more)
 {
     if (stream->size + more > stream->capacity) {
         stream->capacity = 2 * stream->capacity + more;
@@ -26,7 +26,7 @@ static uint8_t *grow(const message_t *message, stream_t *stream, size_t more)
 /* Adds a block's contents to its stream. `start` is the block's offset, for error messages. */
 static void append_block(reader_t *reader, const field_t *blocks, text_t data, bool is_compressed, unsigned start)
 {
-    stream_t *stream = &reader->message->streams[blocks->holds];
+    block_stream_t *stream = &reader->message->streams[blocks->holds];
     const char *list = LISTS[blocks->holds].name;
     if (stream->is_stopped)
         return;
@@ -59,7 +59,7 @@ static void append_block(reader_t *reader, const field_t *blocks, text_t data, b
 }
 
 /* Returns a buffer through which Wireshark can show a stream's bytes. */
-static tvbuff_t *stream_tvb(const message_t *message, const stream_t *stream, const char *name)
+static tvbuff_t *stream_tvb(const message_t *message, const block_stream_t *stream, const char *name)
 {
     const int size = (int)stream->size;
     const bool is_verbatim_in_message = stream->blocks == 1 && !stream->is_compressed && !stream->is_stopped;
@@ -76,7 +76,7 @@ static tvbuff_t *stream_tvb(const message_t *message, const stream_t *stream, co
 static bool read_stream_items(reader_t *reader, list_id_t list)
 {
     message_t *message = reader->message;
-    const stream_t *stream = &message->streams[list];
+    const block_stream_t *stream = &message->streams[list];
     if (!decompress_streams)
         return true;
     message->was_read[list] = true;
@@ -118,7 +118,7 @@ static bool read_blocks(reader_t *reader, const field_t *blocks)
     proto_tree *tree = reader->tree;
     const unsigned start = reader->at;
     const list_t *list = &LISTS[blocks->list];
-    reader->message->streams[blocks->holds] = (stream_t){ .is_present = true };
+    reader->message->streams[blocks->holds] = (block_stream_t){ .is_present = true };
     proto_tree *branch = NULL;
     if (tree && is_wanted(reader->message, list->fields))
         branch = open_branch(reader, *list->field, *list->branch);

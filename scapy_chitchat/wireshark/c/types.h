@@ -94,7 +94,7 @@ typedef struct {
     bool is_closed; /* the closing block was read */
     bool is_compressed; /* at least one block was compressed */
     unsigned raw_offset; /* where the last uncompressed block's data is in the message */
-} stream_t;
+} block_stream_t;
 
 /* Everything about the message that is being dissected. */
 typedef struct {
@@ -124,7 +124,7 @@ typedef struct {
 
     /* What has been read. */
     values_t values;
-    stream_t streams[LIST_COUNT];
+    block_stream_t streams[LIST_COUNT];
     bool was_read[LIST_COUNT];
     bool was_read_completely[LIST_COUNT];
     unsigned ends[LIST_COUNT]; /* the offset in the message where each list ends */
