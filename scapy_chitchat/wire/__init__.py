@@ -20,7 +20,7 @@ Terms
 - A *computed field* is a length, a count, an IP version or a list of blocks. It is computed from another field, whose
   value is its *basis*.
 - A *gap* is a Malformed or NotDissected packet in a list that doesn't have exactly the bytes of the missing items, so
-  the list can't be re-encoded. It has nothing to do with a gap in a capture. blocks.py has examples.
+  the list can't be re-encoded. It has nothing to do with a gap in a capture. partial_streams.py has examples.
 - A *draw* is a copy of a packet in which every random value is replaced by one outcome: ``next(iter(pkt))``.
 - A *bare* field is a field without its ConditionalField wrapper: ``inner(field)``.
 - A *node* is a real chitchat process. A message is malformed if a node would drop it.
@@ -51,6 +51,7 @@ The modules
 - The format: layers.py and protocol.py. headers.py, stream.py and items.py work on bytes, and don't need Scapy.
 - Packets: packet.py, whose docstring lists the modules that do its work.
 - Fields: fields.py, conditions.py, lists.py (items) and blocks.py. The last two share elements.py.
+  partial_streams.py protects blocks that were only partly dissected.
 - Speed: generated.py reads and writes well-formed items in one go, and checksum.py makes sure that it is up to date.
 - Hooks into Scapy: binding.py, late_binding.py, pairing.py (``sr()``), fuzzing.py (``fuzz()``) and pickling.py.
 """
