@@ -123,7 +123,7 @@ class _Encapsulation(NamedTuple):
 
 _NO_ENCAPSULATION = _Encapsulation()
 
-_Packet: TypeAlias = "tuple[bytes, bytes, int, int, _Encapsulation]"
+_PacketId: TypeAlias = "tuple[bytes, bytes, int, int, _Encapsulation]"
 """Identifies an IP packet across its fragments: (source, destination, identification or 0, protocol, encapsulation).
 
 It is a plain tuple because one is created for each frame on the general path, and a NamedTuple is slower to create.
@@ -179,7 +179,8 @@ class DatagramReader:
     def read(self, frame: Frame) -> Datagram | None:
         """Return the datagram that a frame contains or completes, or None.
 
-        If Linux coalesced several datagrams into the frame (GRO), this returns None, and ``take_joined`` returns them.
+        After None, call ``take_joined``, because Linux may have coalesced several datagrams into the frame (GRO).
+        Returning a list here instead would slow down every ordinary frame.
         """
         number, time, decimals, linktype, data, wire_length, interface, capture = frame
         size = len(data)
@@ -198,9 +199,11 @@ class DatagramReader:
             is_complete = size >= ip_at + ip_length and not fragment_field & FRAGMENT_BITS
             if is_plain_udp and is_complete and ip_length == udp_length + IPV4_HEADER_SIZE:
                 payload = data[data_at : ip_at + ip_length]
-                # The magic number must be at the start and nowhere else, since a second one could mean GRO. So we look
-                # for its last occurrence: first by its second byte alone, and then in full if that byte recurs.
-                has_single_magic = payload.rfind(_MAGIC_SECOND_BYTE) == 1 or payload.rfind(_MAGIC) == 0
+                # The magic number must be at the start and nowhere else, since a second one could mean GRO. In other
+                # words, its last occurrence must be at offset 0. The one-byte search is only a faster way to see that.
+                has_single_magic = payload.rfind(_MAGIC_SECOND_BYTE) == 1  # this doesn't check the first byte
+                if not has_single_magic:
+                    has_single_magic = payload.rfind(_MAGIC) == 0
                 if has_single_magic and payload[0] == _MAGIC_FIRST_BYTE:
                     counters.datagrams += 1
                     self._previous_frame = frame
@@ -227,7 +230,7 @@ class DatagramReader:
         if type(frame) is DatagramFrame:
             return self._given_datagram(frame)
 
-        # The general path.
+        # The general path. An opener is the function that reads one kind of header, and says what follows it.
         is_cut = wire_length > size
         if is_cut:
             counters.cut_frames += 1
@@ -278,7 +281,7 @@ class DatagramReader:
         return self._datagram(frame, ends, given.data, given.cut, 0, _Encapsulation(given.tunnel, given.network))
 
     def _skip_headers(
-        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, outer: _Packet | None = None, *, is_cut: bool
+        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, outer: _PacketId | None = None, *, is_cut: bool
     ) -> Datagram | None:
         """Read one header after another up to an IP packet, and return the datagram in it, or None.
 
@@ -326,7 +329,7 @@ class DatagramReader:
                 return None
             header_size = (first_byte & 0x0F) * 4
             start = at + header_size
-            length = at + total_length - start if total_length else len(data) - start
+            length = total_length - header_size if total_length else len(data) - start
         elif version == 6:
             length, protocol, source, destination = unpack_ipv6(data, at)
             start = at + IPV6_HEADER_SIZE
@@ -336,27 +339,27 @@ class DatagramReader:
         else:
             return None
 
-        packet = (source, destination, ident, protocol, encapsulation)
+        packet_id = (source, destination, ident, protocol, encapsulation)
         if fragment_field & FRAGMENT_BITS:
-            return self._fragment(frame, packet, fragment_field, length, data[start : start + length])
+            return self._fragment(frame, packet_id, fragment_field, length, data[start : start + length])
         if protocol != PROTOCOL_UDP:
-            return self._read_payload(frame, packet, data[start : start + length], length)
+            return self._read_payload(frame, packet_id, data[start : start + length], length)
         if version == 4:
             # Npcap can see a whole datagram before the network card splits it, with the IP length of the first part.
             _, _, udp_length = unpack_udp(data, start)
             if length < udp_length <= len(data) - start:
                 length = udp_length
         payload = data[start : start + length]
-        return self._udp(frame, packet, payload, is_cut=len(payload) < length)
+        return self._udp(frame, packet_id, payload, is_cut=len(payload) < length)
 
     def _read_payload(
-        self, frame: Frame, packet: _Packet, payload: bytes, length: int, *, had_fragment_header: bool = False
+        self, frame: Frame, packet_id: _PacketId, payload: bytes, length: int, *, had_fragment_header: bool = False
     ) -> Datagram | None:
         """Skip any extension headers in an IP payload, and return the datagram that it contains or completes.
 
         ``length``: the size of the payload on the wire. ``had_fragment_header``: whether we have already read one.
         """
-        source, destination, ident, protocol, encapsulation = packet
+        source, destination, ident, protocol, encapsulation = packet_id
         is_cut = len(payload) < length
         at = 0
         while protocol in EXTENSION_HEADERS:
@@ -367,23 +370,23 @@ class DatagramReader:
                 had_fragment_header = True
                 ipv6_field, ident = unpack_fragment_header(payload, at)
                 at += FRAGMENT_HEADER_SIZE
-                packet = (source, destination, ident, next_protocol, encapsulation)
+                packet_id = (source, destination, ident, next_protocol, encapsulation)
                 if ipv6_field & IPV6_FRAGMENT_BITS:  # otherwise the packet is in one piece after all
-                    return self._fragment(frame, packet, ipv4_fragment_field(ipv6_field), length - at, payload[at:])
+                    return self._fragment(frame, packet_id, ipv4_fragment_field(ipv6_field), length - at, payload[at:])
             else:
                 at += extension_header_size(protocol, length_field=payload[at + 1])
             protocol = next_protocol
 
         if protocol == PROTOCOL_UDP:
-            return self._udp(frame, packet, payload[at:], is_cut=is_cut)
+            return self._udp(frame, packet_id, payload[at:], is_cut=is_cut)
         tunnel_openers = OVER_IPV4 if len(source) == 4 else OVER_IPV6
         opener = tunnel_openers.get(protocol)
         if opener is None:
             return None
-        return self._skip_headers(frame, opener, payload, at, packet, is_cut=is_cut)
+        return self._skip_headers(frame, opener, payload, at, packet_id, is_cut=is_cut)
 
     def _fragment(
-        self, frame: Frame, packet: _Packet, fragment_field: int, length: int, payload: bytes
+        self, frame: Frame, packet_id: _PacketId, fragment_field: int, length: int, payload: bytes
     ) -> Datagram | None:
         """Return the datagram that a fragment completes, or None. ``fragment_field``: flags and offset, as in IPv4."""
         now = frame.time / 10**frame.decimals
@@ -397,46 +400,53 @@ class DatagramReader:
         if length < 0:  # a corrupt header
             length = 0
         piece = Piece(offset, more, length, payload, self._packet_frames, now)
-        whole = self._reassembler.add(packet, piece, confirmed_time)
+        whole = self._reassembler.add(packet_id, piece, confirmed_time)
         if whole is None:
             return None
-        self._packet_frames = whole.frames
-        return self._read_payload(frame, packet, whole.data, whole.length, had_fragment_header=True)
+        self._packet_frames = whole.frames  # so that _datagram stores all the fragments, and not just this one
+        return self._read_payload(frame, packet_id, whole.data, whole.length, had_fragment_header=True)
 
-    def _udp(self, frame: Frame, packet: _Packet, payload: bytes, *, is_cut: bool) -> Datagram | None:
+    def _udp(self, frame: Frame, packet_id: _PacketId, payload: bytes, *, is_cut: bool) -> Datagram | None:
         """Return the datagram in an IP payload, or the one tunnelled in it. ``is_cut``: the payload is truncated."""
-        source, destination, ident, _, encapsulation = packet
+        source, destination, ident, _, encapsulation = packet_id
         source_port, destination_port, length = unpack_udp(payload)
         end = length if length >= UDP_HEADER_SIZE else None  # a jumbogram has length 0
         data = payload[UDP_HEADER_SIZE:end]
 
-        if data[:2] != _MAGIC:  # gossip may use a tunnel's port
+        if data[:2] != _MAGIC:  # test this first, because gossip may use a tunnel's port
             opener = PORTS.get(destination_port) or PORTS.get(source_port)
             if opener is None and data[:4] == VXLAN_START:
                 opener = vxlan_on_any_port
             if opener is not None and _is_tunnel(opener, data):
-                return self._skip_headers(frame, opener, data, 0, packet, is_cut=is_cut or len(payload) < length)
+                is_tunnel_cut = is_cut or len(payload) < length
+                return self._skip_headers(frame, opener, data, 0, packet_id, is_cut=is_tunnel_cut)
 
         ends = (source, source_port, destination, destination_port)
-        missing = max(length - UDP_HEADER_SIZE - len(data), 0) if is_cut else False
+        missing: int = False  # as in Datagram.cut, where it counts as 0
+        if is_cut:
+            stated_size = length - UDP_HEADER_SIZE
+            missing = max(stated_size - len(data), 0)  # a jumbogram doesn't state its size, so it never counts as cut
         # A second magic number suggests GRO, but only in a datagram that came in one frame.
-        if data.find(_MAGIC, 2) > 0 and length <= frame.length:
+        has_second_magic = data.find(_MAGIC, 2) > 0
+        if has_second_magic and length <= frame.length:
             part_size = joined_size(source + destination, payload)
             if part_size is None:  # it has several messages, but we can't tell whether GRO is the reason
                 self.counters.several_messages += 1
             elif part_size > 0:
-                self._split_joined(frame, packet, ends, data, missing, part_size)
+                self._split_joined(frame, packet_id, ends, data, missing, part_size)
                 return None  # the caller gets the parts from ``take_joined``
         return self._datagram(frame, ends, data, missing, ident, encapsulation)
 
     def _split_joined(
-        self, frame: Frame, packet: _Packet, ends: RawEnds, data: bytes, missing: int, part_size: int
+        self, frame: Frame, packet_id: _PacketId, ends: RawEnds, data: bytes, missing: int, part_size: int
     ) -> None:
         """Split what GRO coalesced, and keep the datagrams for ``take_joined``. ``missing``: the bytes truncated."""
-        _, _, first_ident, _, encapsulation = packet
+        _, _, first_ident, _, encapsulation = packet_id
         for index, start in enumerate(range(0, len(data), part_size)):
             part = data[start : start + part_size]
-            part_missing = min(missing, part_size - len(part)) if missing else missing
+            part_missing = missing
+            if missing:  # only the last part can be short, and by no more than it takes to fill it
+                part_missing = min(missing, part_size - len(part))
             ident = first_ident + index if first_ident else 0  # assume that the original packets were consecutive
             datagram = self._datagram(frame, ends, part, part_missing, ident, encapsulation)
             if datagram:

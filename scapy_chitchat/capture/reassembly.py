@@ -8,7 +8,8 @@ Two things make this harder for a capture than for a kernel:
 
 - Timestamps can be wrong. So in a file, time alone never expires a packet: we only give up on one when a limit is
   reached, or when a fragment with the same identification arrives much later. One frame with a bad timestamp does no
-  harm. A live capture also calls ``give_up_before``, to report losses while it runs.
+  harm, unless it is the one that would complete its packet. A live capture also calls ``give_up_before``, to report
+  losses while it runs.
 - A copy of a fragment can arrive after its packet is complete. It would look like the start of a packet that never
   completes, and be reported as a loss. So we remember the checksums of recently completed packets.
 """
@@ -130,7 +131,7 @@ class _PartialPacket:
             self.cost += sum(len(frame.data) + FRAME_COST for frame in piece.frames)
         return True
 
-    def contradicts(self, piece: Piece) -> bool:
+    def has_other_bytes_at(self, piece: Piece) -> bool:
         """Return True if we already have a fragment at this offset, and its bytes are different."""
         known = self.pieces.get(piece.offset)
         return known is not None and known.data != piece.data
@@ -194,7 +195,7 @@ class Reassembler:
         elif now - packet.since > FRAGMENT_TIMEOUT:
             # Either the identification has been reused, or this timestamp is wrong. Look for more evidence.
             has_expired = confirmed_time - packet.since > FRAGMENT_TIMEOUT
-            if has_expired or packet.is_dropped or packet.contradicts(piece):
+            if has_expired or packet.is_dropped or packet.has_other_bytes_at(piece):
                 packet = self._restart(packet_id, now)
         if packet.is_dropped:
             return None
@@ -202,7 +203,9 @@ class Reassembler:
         fits = self._add_piece(packet, piece)
         is_final = not fits or packet.bitmap == packet.complete_bitmap
         if is_final and now - packet.since > FRAGMENT_TIMEOUT:
-            # We can't wait for a later frame to disprove the timestamp. Believe it, rather than mix two packets.
+            # Say a first fragment arrived an hour ago, and this last one is the first frame since. It may belong to a
+            # new packet with the same ID, and we can't wait for another frame to confirm its timestamp. So believe
+            # it, rather than mix two packets.
             packet = self._restart(packet_id, now)
             fits = self._add_piece(packet, piece)
 
@@ -278,6 +281,7 @@ class Reassembler:
             self._completed.popitem(last=False)
 
     def _give_up(self, packet_id: Hashable) -> None:
+        """Stop waiting for a packet, and report it as lost unless it was only copies or was already reported."""
         packet = self._forget(packet_id)
         if not packet.is_repeat and not packet.is_dropped:
             self.counters.incomplete += 1
@@ -291,6 +295,7 @@ class Reassembler:
             self.on_loss(first.data if first else None, packet.since)
 
     def _forget(self, packet_id: Hashable) -> _PartialPacket:
+        """Remove and return a waiting packet, without counting or reporting anything."""
         packet = self._waiting.pop(packet_id)
         self._cost -= packet.cost
         return packet

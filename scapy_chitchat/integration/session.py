@@ -69,7 +69,7 @@ buffers.raise_default_size()  # on import, since it only affects the sockets tha
 @cache
 def _register_links() -> None:
     """Register an empty layer for each link type that Scapy does not know, so that packets keep their link type."""
-    known = conf.l2types.num2layer
+    known = conf.l2types.num2layer  # not a copy, so it includes what we register below
     for linktype in LINKS:
         if linktype not in known:
             conf.l2types.register(linktype, type(f"LinkFrame{linktype}", (Packet,), {"__module__": __name__}))
@@ -120,7 +120,7 @@ class ChitchatSession(DefaultSession):
     def recv(self, sock: SuperSocket) -> Iterator[Packet]:
         """Yield the messages in the next packet of a socket: several if Linux joined datagrams in one packet."""
         is_packet_socket = _is_packet_socket(sock)
-        self._warn_of_drops(sock, is_packet_socket=is_packet_socket)
+        self._check_socket(sock, is_packet_socket=is_packet_socket)
         needs_frame_size = is_packet_socket or isinstance(sock, RawPcapReader)
         try:
             packet = sock.recv(_LONGEST_FRAME) if needs_frame_size else sock.recv()
@@ -144,19 +144,24 @@ class ChitchatSession(DefaultSession):
         self._joined = packets[1:]
         return packets[0] if packets else None
 
-    def _warn_of_drops(self, sock: SuperSocket, *, is_packet_socket: bool) -> None:
-        """Warn once if a live capture has dropped packets. A packet socket is also set up here, on its first use."""
+    def _check_socket(self, sock: SuperSocket, *, is_packet_socket: bool) -> None:
+        """Set up a packet socket on its first use, and warn once if a live capture has dropped packets."""
         if buffers.libpcap_drops(sock):
             self._warn_once(_DROPPED_BY_LIBPCAP)
         if not is_packet_socket:
             return
         receiver = sock.ins
         if receiver not in self._harmless_drops:
-            self._harmless_drops[receiver] = buffers.drops_while_opening(receiver)
-            buffers.enlarge(receiver)
-            _skip_outgoing_on_loopback(sock)
+            self._set_up_socket(sock)
         if buffers.drops(receiver) > self._harmless_drops[receiver]:
             self._warn_once(_DROPPED)
+
+    def _set_up_socket(self, sock: SuperSocket) -> None:
+        """Prepare a packet socket for capturing. Scapy opens the socket itself, so we can't do this any earlier."""
+        receiver = sock.ins
+        self._harmless_drops[receiver] = buffers.drops_while_opening(receiver)
+        buffers.enlarge(receiver)
+        _skip_outgoing_on_loopback(sock)
 
     def _warn_of_truncation(self, sock: SuperSocket, *, is_packet_socket: bool) -> None:
         """Warn once if a live capture has truncated a message. The advice wouldn't help with a capture file."""
@@ -197,7 +202,10 @@ class ChitchatSession(DefaultSession):
 
 
 class BytesSession(ChitchatSession):
-    """A session like ChitchatSession that returns each message as Raw bytes after IP and UDP."""
+    """A session like ChitchatSession that returns each message as Raw bytes after IP and UDP.
+
+    The answering machine (node/answering_machine.py) uses it, because it only needs the bytes, and dissecting is slow.
+    """
 
     payload = Raw
 
@@ -207,7 +215,7 @@ class BytesSession(ChitchatSession):
             yield from super().recv(sock)
             return
         is_packet_socket = _is_packet_socket(sock)
-        self._warn_of_drops(sock, is_packet_socket=is_packet_socket)
+        self._check_socket(sock, is_packet_socket=is_packet_socket)
         layer, data, seconds = sock.recv_raw(_LONGEST_FRAME) if is_packet_socket else sock.recv_raw()
         if layer is None or not data:
             return
@@ -228,7 +236,8 @@ def _is_packet_socket(sock: SuperSocket) -> bool:
 def _skip_outgoing_on_loopback(sock: SuperSocket) -> None:
     """Make a packet socket return each loopback packet once, instead of both when it is sent and when it arrives."""
     _, _, _, hardware, *_ = sock.ins.getsockname()
-    if hardware == LOOPBACK_HARDWARE and getattr(sock, "outs", sock.ins) is None:
+    is_receive_only = hasattr(sock, "outs") and sock.outs is None
+    if hardware == LOOPBACK_HARDWARE and is_receive_only:
         sock.outs = sock.ins  # Scapy skips outgoing packets only if a socket has this
 
 
