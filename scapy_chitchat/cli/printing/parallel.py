@@ -51,8 +51,8 @@ class DatagramBatch:
     """With ``-w``, the frames of each datagram. They stay in the main process, which writes the file."""
     clusters: list[str | None] = field(default_factory=list)
     """With ``--cluster``, the cluster ID of each datagram."""
-    error_count: int = 0
-    """How many of the pending errors from reading the captures to print after the batch's last message."""
+    errors: list[str] = field(default_factory=list)
+    """Errors from reading the captures, to be printed after the batch's last message."""
 
 
 class BatchOutput(NamedTuple):
@@ -69,24 +69,31 @@ def show_with_workers(
 ) -> Generator[tuple[Frame, ...]]:
     """Print the messages that pass the filters, using worker processes. With ``-w``, yield the frames of each message.
 
-    The caller must iterate even without ``-w``, when nothing is yielded: this prints the messages.
+    This stands in for ``Output.show``, so it is a generator too, and only prints while the caller iterates over it.
     """
-    pending_errors: list[str] = []
+    unprinted: list[DatagramBatch] = []  # oldest first; reading runs several batches ahead of printing
     try:
         with worker_errors(), Workers(Worker(BatchPrinter, options) for _ in range(options.jobs)) as workers:
-            for batch, result in workers.in_order(_tasks(sources, output, options, period, pending_errors)):
+            for batch, result in workers.in_order(_tasks(sources, output, options, period, unprinted)):
                 output.add(result.totals)
-                for piece in _pieces(result.text):
-                    sys.stdout.buffer.write(piece)
-                for _ in range(batch.error_count):
-                    sys.stdout.flush()
-                    complain(pending_errors.pop(0))
+                _print_batch(batch, result.text)
+                unprinted.pop(0)
                 if options.write:
                     yield from (batch.frames[position] for position in result.passed)
     finally:
-        # Reading runs ahead of printing. If we stop early, its errors still affect the exit code, so report them.
-        for error in pending_errors:
-            complain(error)
+        # If we stop early, the errors that have already been found still affect the exit code, so report them.
+        for batch in unprinted:
+            for error in batch.errors:
+                complain(error)
+
+
+def _print_batch(batch: DatagramBatch, text: bytes) -> None:
+    """Print a batch's messages, and then its errors. Each error is removed, so that it can't be reported twice."""
+    for piece in _pieces(text):
+        sys.stdout.buffer.write(piece)
+    while batch.errors:
+        sys.stdout.flush()
+        complain(batch.errors.pop(0))
 
 
 def _pieces(text: bytes) -> Iterator[memoryview]:
@@ -103,21 +110,15 @@ def _pieces(text: bytes) -> Iterator[memoryview]:
 
 
 def _tasks(
-    sources: CaptureSet, output: Output, options: ReadOptions, period: TimeRange, pending_errors: list[str]
+    sources: CaptureSet, output: Output, options: ReadOptions, period: TimeRange, unprinted: list[DatagramBatch]
 ) -> Iterator[Callable[[Worker], tuple[DatagramBatch, BatchOutput]]]:
-    """Yield one task per batch. Given a worker, a task returns its batch together with the worker's output.
-
-    Errors in the captures are appended to ``pending_errors`` as soon as they are found.
-    """
+    """Yield one task per batch. Given a worker, a task returns its batch together with the worker's output."""
     learns = Selection(options.criteria()).learns
     learned: Future[Learned] = Future()
     learned.set_result(Learned())
-    for batch in _batches(sources, output, options, pending_errors):
+    for batch in _batches(sources, output, options, unprinted):
         if period:
-            # Called for its side effects: it resolves relative times such as +10, and counts the messages. Workers
-            # can't do this for us, because they only get a copy of the period.
-            for datagram in batch.datagrams:
-                period.holds(datagram.nanoseconds)
+            _count_in_period(batch, period)
         if learns:
             learned_before, learned = learned, Future()
             yield partial(_learn_and_show, batch, period, learned_before, learned)
@@ -125,7 +126,18 @@ def _tasks(
             yield partial(_show, batch, period)
 
 
+def _count_in_period(batch: DatagramBatch, period: TimeRange) -> None:
+    """Count a batch's messages in ``period``. The very first message also resolves relative times such as +10.
+
+    Workers can't do this for us, because they only get a copy of the period. It's safe to keep counting while another
+    thread makes that copy: a worker only needs the two ends, which don't change once they are resolved.
+    """
+    for datagram in batch.datagrams:
+        period.holds(datagram.nanoseconds)
+
+
 def _show(batch: DatagramBatch, period: TimeRange, worker: Worker) -> tuple[DatagramBatch, BatchOutput]:
+    """Have a worker filter and format a batch."""
     return batch, worker.ask(BatchPrinter.show_bundle.__name__, bundled(batch.datagrams), period, batch.clusters)
 
 
@@ -147,23 +159,27 @@ def _learn_and_show(
 
 
 def _batches(
-    sources: CaptureSet, output: Output, options: ReadOptions, pending_errors: list[str]
+    sources: CaptureSet, output: Output, options: ReadOptions, unprinted: list[DatagramBatch]
 ) -> Iterator[DatagramBatch]:
-    """Yield the datagrams of ``sources`` in batches, and count them in ``output``. An error in a file ends a batch."""
+    """Yield the datagrams of ``sources`` in batches, and count them in ``output``. An error in a file ends a batch.
+
+    Each batch is appended to ``unprinted`` as soon as it is started, so that no error is lost if we stop early.
+    """
     cluster_of = cluster_finder() if options.cluster else None
     batch = DatagramBatch()
+    unprinted.append(batch)
 
-    def report(error: str) -> None:
-        pending_errors.append(error)
-        batch.error_count += 1  # ``batch`` is whichever one is being filled when the error occurs
+    def add_to_current_batch(error: str) -> None:
+        batch.errors.append(error)
 
-    frames = sources.frames(report=report)
+    frames = sources.frames(report=add_to_current_batch)
     keep_frames = bool(options.write)
     size = 0
     for datagram in options.reading_settings().datagrams(frames, output.counters, keep_frames=keep_frames):
-        if size > MAX_BYTES or batch.error_count:
+        if size > MAX_BYTES or batch.errors:
             yield batch
             batch = DatagramBatch()
+            unprinted.append(batch)
             size = 0
         if keep_frames:
             batch.frames.append(datagram.frames)
@@ -206,12 +222,7 @@ class BatchPrinter:
     def _show(
         self, messages: Iterator[CapturedMessage], period: TimeRange, learned: Learned, clusters: list[str | None]
     ) -> BatchOutput:
-        cluster_ids = iter(clusters)
-
-        def next_cluster_id(_: CapturedMessage) -> str | None:
-            return next(cluster_ids)  # the selection asks once per message, in order
-
-        cluster_of = next_cluster_id if self._options.cluster else None
+        cluster_of = _prepared_cluster_finder(clusters) if self._options.cluster else None
         selection = Selection(self._options.criteria(), learned, cluster_of, period)
         output = Output(self._options)
         passed = []
@@ -219,14 +230,27 @@ class BatchPrinter:
             if self._options.write:
                 position = output.totals.messages - 1  # the count includes this message and those that didn't pass
                 passed.append(position)
+        return BatchOutput(self._take_text(), output.totals, passed)
+
+    def _take_text(self) -> bytes:
+        """Return everything that has been printed since the last call, and empty the buffer."""
         sys.stdout.flush()
         text = self._text.getvalue()
         self._text.seek(0)
         self._text.truncate()
-        return BatchOutput(text, output.totals, passed)
+        return text
 
     def _captured(self, bundle: bytes) -> Iterator[CapturedMessage]:
         return (CapturedMessage(datagram, self._options.stream_bytes) for datagram in unbundled(bundle))
+
+
+def _prepared_cluster_finder(clusters: list[str | None]) -> Callable[[CapturedMessage], str | None]:
+    """Return a stand-in for ``cluster_finder()`` that hands out the cluster IDs that the main process has found.
+
+    It doesn't need to look at the message, because ``Selection.keeps`` asks exactly once per message, in order.
+    """
+    remaining = iter(clusters)
+    return lambda _message: next(remaining)
 
 
 class _OutputBuffer(io.TextIOWrapper):
