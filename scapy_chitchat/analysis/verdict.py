@@ -3,7 +3,16 @@
 
 A part reports every problem that overlaps it. Say the user asks for +60 to +90, and a node is down from +50 to +120.
 The engine needs the messages before +60 to see how the outage began, and those after +90 to see when it ended. So it
-reads on past the part, but only messages within the part are counted.
+reads on past the part, but only messages within the part are counted::
+
+    +0              +60            +90                            +120 or later
+    |--- context ---|---- part ----|--------- read-ahead ---------|
+    origin          period.start   period.end                     the problems have ended
+
+``reader.first_time`` and ``reader.last_time`` are the times of the first and last messages within the part.
+
+The read-ahead changes the engine's state, so whatever describes the end of the part must be saved before it begins.
+``_record_end`` does that when the first later message arrives, or when reading stops if there is no such message.
 
 To use a ``Part``, first call ``read`` or consume ``events``. Then call ``problems``, and pass the result to ``verdict``
 for each set of clusters. If there are no problems, all_clear.py decides whether the capture proves that all is well.
@@ -49,6 +58,13 @@ class PartVerdict(NamedTuple):
     """What the all-clear doesn't cover."""
 
 
+def _is_one_named_file(source: MessageSource) -> bool:
+    """Return False for several files, or for a folder or pattern. Those are treated as a rotating capture."""
+    captures = source.captures
+    first_argument = captures.arguments[:1]
+    return captures.files == first_argument  # a folder or pattern would have expanded to other names
+
+
 class Part:
     """Diagnoses the messages of a source in a period, or all of them if the period has no ends."""
 
@@ -57,7 +73,7 @@ class Part:
         source: MessageSource,
         cluster: Cluster,
         period: TimeRange,
-        capture: str,
+        capture_words: str,
         *,
         is_rotated: bool = False,
         poll: Poll | None = None,
@@ -66,25 +82,25 @@ class Part:
     ) -> None:
         """Prepare to read ``source``.
 
-        ``capture``: how suggested commands should refer to the captures.
+        ``capture_words``: the arguments that name the captures in suggested commands, such as ``gossip.pcap``.
         ``is_rotated``: old files get deleted, so suggested commands need dates instead of offsets such as +60.
         ``on_message``: called with each message of the part, before the engine gets it.
         ``at_end``: called once, when the engine has seen the part's last message and nothing later.
         """
         self.period = period
         self._implied_end = period.implied_end()
-        # Several files, or a folder or pattern that expands to files, are treated as a rotating capture too.
-        is_one_named_file = source.captures.files == source.captures.arguments[:1]
-        self._is_rotated = is_rotated or not is_one_named_file
+        """When the command started, if the user asked for "the last N minutes". Otherwise 0."""
+        self._suggests_dates = is_rotated or not _is_one_named_file(source)
         self._at_end = at_end
-        self._has_ended = False
+        self._is_end_recorded = False
         self._reach_at_end: dict[str, Reach] = {}
-        """Who had been heard from in each cluster when the part ended, before the read-ahead changed it."""
+        """For each cluster ID, the engine's facts at the end of the part, such as which nodes it had heard from."""
         self._next_check = 0
-        self._diagnosis = Diagnosis(cluster, capture)
+        """The capture time at which the read-ahead next checks whether the problems have ended."""
+        self._diagnosis = Diagnosis(cluster, capture_words)
         self._feed = EngineFeed(cluster, self._diagnosis, poll)
         origin = source.skip_far_files(period, NEAR)
-        window = WindowWithContext(period, self._keep_reading)
+        window = WindowWithContext(period, self._on_later_message)
         self.reader = EngineReader(source, self._feed, window, origin=origin, on_message=on_message)
 
     def events(self) -> Iterator[Event]:
@@ -101,20 +117,25 @@ class Part:
 
     def _record_end(self) -> None:
         """Save the state at the end of the part, and call ``at_end``. Only the first call has any effect."""
-        if self._has_ended:
+        if self._is_end_recorded:
             return
         self._reach_at_end = self.reader.cluster.facts()
-        self._has_ended = True
+        self._is_end_recorded = True
         self._at_end(self.reader)
 
-    def _keep_reading(self, time: int) -> bool:
+    def _on_later_message(self, time: int) -> bool:
         """Handle a message from after the part: record the part's end, and return whether the engine still needs it."""
         self._record_end()
-        if time < max(self._next_check, self.period.end + _MIN_READ_AHEAD):
+        check_time = max(self._next_check, self.period.end + _MIN_READ_AHEAD)
+        if time < check_time:
             return True
         self._next_check = time + _CHECK_EVERY
         if time >= self.period.end + MAX_READ_AHEAD:
             return False
+        return self._has_unsettled_problem()
+
+    def _has_unsettled_problem(self) -> bool:
+        """Return True if later messages could still change one of the part's problems."""
         # A note isn't settled even if it has ended, because a short episode is more serious if it repeats.
         return any(problem.until is None or problem.severity == "note" for problem in self.problems())
 
@@ -124,7 +145,9 @@ class Part:
         period = (self.period.start, self.period.end)
         if not reader.messages:
             return []
-        return self._diagnosis.problems(reader.last_time, origin=reader.origin, period=period, dates=self._is_rotated)
+        return self._diagnosis.problems(
+            reader.last_time, origin=reader.origin, period=period, dates=self._suggests_dates
+        )
 
     def clock(self, zone: Zone) -> Clock:
         """Return the clock for times. Seconds become dates if the user typed a date, or if the captures span days."""
@@ -136,18 +159,18 @@ class Part:
 
     def verdict(self, problems: Sequence[Problem], cluster_ids: Sequence[str], zone: Zone) -> PartVerdict:
         """Return the verdict on the named clusters, or on all if none is named. ``problems`` may include any others."""
-        own = [problem for problem in problems if is_selected(problem.cluster_id, cluster_ids)]
-        if any(problem.severity != "note" for problem in own):
-            return PartVerdict(own)
-        self._record_end()
+        selected = [problem for problem in problems if is_selected(problem.cluster_id, cluster_ids)]
+        if any(problem.severity != "note" for problem in selected):
+            return PartVerdict(selected)
+        self._record_end()  # normally done by now, but Ctrl-C may have interrupted it
         evidence = Evidence(self.reader, self._feed, self.period, self._reach_at_end, cluster_ids)
         if why := evidence.why_not_judged():
-            return PartVerdict(own, why_not_judged=why)
+            return PartVerdict(selected, why_not_judged=why)
         skipped_earlier_files = self._feed.first_time - self.reader.origin > NEAR
         all_clear, caveats = evidence.all_clear(
-            self._span(zone), has_notes=bool(own), skipped_earlier_files=skipped_earlier_files
+            self._span(zone), has_notes=bool(selected), skipped_earlier_files=skipped_earlier_files
         )
-        return PartVerdict(own, all_clear=all_clear, caveats=caveats)
+        return PartVerdict(selected, all_clear=all_clear, caveats=caveats)
 
     def shortfall(self, zone: Zone, capture_end: int = 0) -> str:
         """Return a sentence if the messages don't cover the whole requested period, or else "".
@@ -158,9 +181,10 @@ class Part:
         if not reader.messages:
             return ""
         requested_end = capture_end or self._implied_end or self.period.end
-        # An end that the user left open is infinite, and never counts as uncovered.
-        starts_late = -inf < self.period.start < reader.first_time - _TOLERANCE
-        ends_early = reader.last_time + _TOLERANCE < requested_end < inf
+        has_start = self.period.start > -inf  # an end that the user left open is infinite
+        has_end = requested_end < inf
+        starts_late = has_start and self.period.start < reader.first_time - _TOLERANCE
+        ends_early = has_end and reader.last_time + _TOLERANCE < requested_end
         if starts_late or ends_early:
             return f"The messages only cover part of the requested period: {self._span(zone)}."
         return ""

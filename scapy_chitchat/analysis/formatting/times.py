@@ -3,6 +3,8 @@
 
 A typed time is a ``Moment``. Some forms, such as ``+10m`` or ``15:04``, only get their meaning from the capture, so a
 ``TimeRange`` resolves its two moments when it sees the first message. ``Clock`` goes the other way, from time to text.
+
+Resolving a time of day may open the capture files, to find out which days they cover.
 """
 
 from __future__ import annotations
@@ -176,7 +178,7 @@ class TimeRange:
         self._files = files
         self.start: float = -inf
         self.end: float = inf
-        """The ends in nanoseconds since 1970, or infinite if open. They are known after the first call of ``holds``."""
+        """The ends in nanoseconds since 1970, or infinite if open. ``begin`` sets them."""
         self.inside = self.outside = 0
         """The number of messages for which ``holds`` has returned True, and False."""
         self.latest = 0
@@ -218,14 +220,19 @@ class TimeRange:
             self.latest = max(_first_times(self._files).values(), default=0)
         if self._since:
             self.start = self._since.since_epoch(first, self._files)
-        if not self._until:
-            return
-        if self._since and self._until.counts_from == "midnight":
-            self.end = _occurrence_after(self._until.nanoseconds, self.start)
-            if self.end >= first:
-                return
-            # That period would be over before the captures begin, so choose the end's day without regard to the start.
-        self.end = self._until.since_epoch(first, self._files)
+        if self._until:
+            self.end = self._resolve_end(self._until, first)
+
+    def _resolve_end(self, until: Moment, first: int) -> float:
+        """Return the end of the period, once its start is known.
+
+        A time of day gets its date from the start, unless the period would then be over before the ``first`` message.
+        """
+        if self._since and until.counts_from == "midnight":
+            end = _occurrence_after(until.nanoseconds, self.start)
+            if end >= first:
+                return end
+        return until.since_epoch(first, self._files)
 
     def note(self) -> str:
         """Return a line to print at the end if a guessed time zone or date may have misled the user, or else "".
