@@ -8,6 +8,10 @@ array. Arrow expands the indices into full columns at the end.
 For example, the first digest that lists nodes a, b and c stores three rows, and caches the indices [0, 1, 2] under the
 digest's *layout*: which nodes it lists, in which order. Each later digest with that layout only appends [0, 1, 2] and
 its own heartbeats and versions. Delta sections are cached in the same way, by their bytes.
+
+Those caches work on a message's *outline*, a partly decoded form (records/outlines.py). This is the fast path, and
+nearly all messages take it. If a message is invalid, or isn't written the way a node would write it, columns.py decodes
+it fully and calls the ``add_json`` methods instead. Both paths produce the same rows.
 """
 
 from __future__ import annotations
@@ -16,7 +20,7 @@ from array import array
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -32,6 +36,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster import Event
     from scapy_chitchat.records.base import JsonObject
     from scapy_chitchat.records.checks import Finding
+    from scapy_chitchat.records.columns import Layout
 
 
 def _kinds(table: str, names: Sequence[str]) -> dict[str, Kind]:
@@ -135,27 +140,32 @@ class MessageRows:
 class _ListRows:
     """The base for tables that have any number of rows per message.
 
-    ``message_index`` is always the message's row in the messages table, as returned by ``MessageRows.add``.
+    ``message_index`` is always the message's row in the messages table, as returned by ``MessageRows.add``. Say
+    message 0 has the rows a and b, message 1 has none, and message 2 has b. Then we store::
+
+        distinct.indices    [0, 1, 1]    one per row; a is distinct row 0, and b is distinct row 1
+        _message_indices    [0, 2]       one per message that has rows
+        _starts             [0, 2]       where the rows of each of those messages begin
+
+    From these, ``columns`` works out each row's message, [0, 0, 2], and its position in that message, [0, 1, 0].
     """
 
     def __init__(self, size: GatheredSize, kinds: dict[str, Kind]) -> None:
         self.size = size
-        self.rows = DistinctRows(kinds)
-        self._messages = array("i")
-        """The ``message_index`` of each message that has rows in this table."""
+        self.distinct = DistinctRows(kinds)
+        self._message_indices = array("i")
         self._starts = array("i")
-        """For each of those messages, the position of its first row in this table."""
 
     def __len__(self) -> int:
-        return len(self.rows.indices)
+        return len(self.distinct.indices)
 
     def add_indices(self, message_index: int, indices: Iterable[int]) -> None:
-        """Append a message's rows, given as the indices that ``self.rows.intern`` returned."""
+        """Append a message's rows, given as the indices that ``self.distinct.intern`` returned."""
         start = len(self)
-        self.rows.indices.extend(indices)
+        self.distinct.indices.extend(indices)
         count = len(self) - start
         if count:
-            self._messages.append(message_index)
+            self._message_indices.append(message_index)
             self._starts.append(start)
             self.size.rows += count
 
@@ -167,11 +177,11 @@ class _ListRows:
             """Repeat each message's value for all of its rows: [7, 9] becomes [7, 7, 9] if ``ends`` is [2, 3]."""
             return pc.run_end_decode(pa.RunEndEncodedArray.from_arrays(ends, wrap_numbers(per_message)))
 
-        message_indices = per_row(self._messages)
+        message_indices = per_row(self._message_indices)
         copied = {name: message_columns[name].take(message_indices) for name in _COPIED_FROM_MESSAGE}
         row_numbers = wrap_numbers(array("i", range(len(self))))
         positions = pc.subtract(row_numbers, per_row(self._starts)).cast(pa.uint64())
-        return {**copied, "position": positions, **self.rows.columns()}
+        return {**copied, "position": positions, **self.distinct.columns()}
 
 
 class EntryRows(_ListRows):
@@ -179,8 +189,8 @@ class EntryRows(_ListRows):
 
     def __init__(self, size: GatheredSize) -> None:
         super().__init__(size, _GENERATION)
-        self._layouts: dict[object, array[int]] = {}
-        """The row indices for each digest layout."""
+        self._layouts: dict[Layout, array[int]] = {}
+        """For each digest layout, the indices of its nodes in ``distinct``."""
         self._counter_columns = tuple(array("Q") for _ in NUMBERS)
         """The heartbeats and versions. They keep changing, so they aren't deduplicated."""
 
@@ -189,17 +199,20 @@ class EntryRows(_ListRows):
         layout, values = digest
         indices = self._layouts.get(layout)
         if indices is None:
-            indices = self._layouts[layout] = array("i", [self.rows.intern(head) for head in layout.heads])
-            self.size.bytes += sum(len(head.node_id) for head in layout.heads)
+            generations = layout.heads  # each entry's node ID, generation ID and address
+            indices = array("i", [self.distinct.intern(generation) for generation in generations])
+            self._layouts[layout] = indices
+            self.size.bytes += sum(len(generation.node_id) for generation in generations)
         self.add_indices(message_index, indices)
-        # ``values`` has the counters of all entries in one sequence, and each slice picks out one column.
+        # ``values`` is flat: (a's ID, heartbeat, last_gc_version, max_version, b's ID, heartbeat, ...). The layout has
+        # one slice for each of the NUMBERS, such as [1::4] for the heartbeats.
         for column_slice, counter_column in zip(layout.slices, self._counter_columns, strict=True):
             counter_column.extend(values[column_slice])
 
     def add_json(self, message_index: int, entries: Sequence[JsonObject]) -> None:
         """Add a digest from a message's JSON form."""
         generations = [tuple(map(entry.get, _GENERATION)) for entry in entries]
-        self.add_indices(message_index, [self.rows.intern(generation) for generation in generations])
+        self.add_indices(message_index, [self.distinct.intern(generation) for generation in generations])
         self.size.bytes += sum(len(entry["node_id"]) for entry in entries)
         for name, counter_column in zip(NUMBERS, self._counter_columns, strict=True):
             counter_column.extend(entry[name] for entry in entries)
@@ -212,13 +225,26 @@ class EntryRows(_ListRows):
         return columns
 
 
+class _InternedSection(NamedTuple):
+    """A delta section whose rows have been stored."""
+
+    generation: tuple[str, int, str]
+    """The node ID, generation ID and address of the node that the section is about."""
+    indices: array[int]
+    """The index of each operation in ``distinct``."""
+
+
 class OperationRows(_ListRows):
-    """Collects the rows of the operations table, one per operation in a message's delta."""
+    """Collects the rows of the operations table, one per operation in a message's delta.
+
+    The fast path takes two steps, ``intern_delta`` and then ``add_indices``. An outline's delta hasn't been validated
+    yet, so the caller needs to find out whether it is valid before adding the message to any table.
+    """
 
     def __init__(self, size: GatheredSize) -> None:
         super().__init__(size, _OPERATION)
-        self._sections: dict[tuple[bytes, int], tuple[object, array[int]]] = {}
-        """A section's generation and row indices, by its bytes and protocol version."""
+        self._sections: dict[tuple[bytes, int], _InternedSection] = {}
+        """The sections that we have seen, by their bytes and protocol version."""
 
     def intern_delta(self, delta: Iterable[bytes], protocol: int) -> list[array[int]]:
         """Store a delta's new rows, and return each section's indices for ``add_indices``. This is the fast path.
@@ -227,17 +253,17 @@ class OperationRows(_ListRows):
         """
         sections = [self._sections.get((data, protocol)) or self._decode(data, protocol) for data in delta]
         if len(sections) > 1:
-            generations = {generation for generation, _ in sections}
+            generations = {section.generation for section in sections}
             if len(generations) < len(sections):
                 raise ValueError("a generation has two sections")
-        return [indices for _, indices in sections]
+        return [section.indices for section in sections]
 
-    def _decode(self, data: bytes, protocol: int) -> tuple[object, array[int]]:
-        """Decode and cache a section that we haven't seen before. Return its generation and row indices."""
+    def _decode(self, data: bytes, protocol: int) -> _InternedSection:
+        """Decode a section that we haven't seen before, store its rows, and cache the result."""
         items = [item.as_dict() for item in operations(data, protocol)]
         node_op = items[0]
         generation = node_op["node_id"], node_op["generation_id"], node_op["gossip_advertise_addr"]
-        section = generation, array("i", self._intern_operations(items))
+        section = _InternedSection(generation, array("i", self._intern_operations(items)))
         self._sections[data, protocol] = section
         return section
 
@@ -249,7 +275,7 @@ class OperationRows(_ListRows):
             self.size.bytes += len(item.get("key", "")) + len(item.get("value", ""))
             values = {**item, "gossip_advertise_addr": address}
             row = tuple(map(values.get, _OPERATION))
-            yield self.rows.intern(row)
+            yield self.distinct.intern(row)
 
     def add_json(self, message_index: int, delta: Sequence[JsonObject]) -> None:
         """Add a delta from a message's JSON form."""
@@ -265,7 +291,7 @@ class FindingRows(_ListRows):
         for finding in findings:
             self.size.bytes += len(finding.detail)
             row = finding.code, finding.severity, finding.offset, finding.stream, finding.text, finding.detail or None
-            indices.append(self.rows.intern(row))
+            indices.append(self.distinct.intern(row))
         self.add_indices(message_index, indices)
 
 
