@@ -106,7 +106,9 @@ class SpreadingChart(msgspec.Struct):
     """The chart of how long changes took to reach all nodes, with a LadderChart for each of the slowest versions."""
 
     edges: list[float]
+    """The upper bound of each bar of the histogram, in seconds."""
     counts: list[int]
+    """The number of versions in each bar. There is one more bar than edges, for everything slower."""
     ladders: list[LadderChart]
     ladders_left_out: int
 
@@ -157,20 +159,26 @@ def charts(
     ``state`` is the cluster at the end of the capture, and ``collected`` has its statistics over time. ``steps`` are
     key versions, with the time when each observer received them. ``problems`` are marked in the members chart.
     """
-    load = _traffic(collected, names, clock)
+    traffic = _traffic(collected, names, clock)
+    short_forms = {
+        **short_names([*traffic.senders, *traffic.receivers], SHORT_NAME),
+        **short_names([prefix for prefix, _, _ in traffic.prefixes], SHORT_NAME),
+        **names.short_labels(),
+    }
+    members = _members(state, collected.liveness.samples, problems, names, clock)
+    phi = _phi(collected.liveness, names, clock)
+    matrix = _matrix(Views(state), names)
+    spreading = _spreading(collected.spreading, steps, names)
+    digest = _digest(collected.traffic.digests, clock)
     return Charts(
-        names=names.labels,
-        short={
-            **short_names([*load.senders, *load.receivers], SHORT_NAME),
-            **short_names([prefix for prefix, _, _ in load.prefixes], SHORT_NAME),
-            **names.short_labels(),
-        },
-        members=_members(state, collected.liveness.samples, problems, names, clock),
-        phi=_phi(collected.liveness, names, clock),
-        matrix=_matrix(Views(state), names),
-        spread=_spreading(collected.spreading, steps, names),
-        load=load,
-        digest=_digest(collected.traffic.digests, clock),
+        names=names.labels,  # complete only now, because a chart adds any generation that doesn't have a number yet
+        short=short_forms,
+        members=members,
+        phi=phi,
+        matrix=matrix,
+        spread=spreading,
+        load=traffic,
+        digest=digest,
     )
 
 
@@ -203,10 +211,7 @@ def _members(
     affected = _affected_generations(state, problems)
     generations = [id_of(node) for node in state.nodes]
     with_problems = {generation for generation, _ in affected}
-    notable = [subject for subject in generations if subject in with_problems or _is_notable(stretches[subject])]
-    # Notable generations get rows first, and the spare rows go to those at the top of the list.
-    spare_rows = max(0, MAX_ROWS - len(notable))
-    drawn = sorted({*notable[:MAX_ROWS], *generations[:spare_rows]})
+    drawn = _generations_to_draw(generations, with_problems, stretches)
 
     edges = [clock.place(samples.start + number * samples.width) for number in range(len(samples) + 1)]
     segments = []
@@ -227,6 +232,15 @@ def _members(
         left_out=len(generations) - len(drawn),
         marks_left_out=max(0, len(marks) - _MAX_MARKS),
     )
+
+
+def _generations_to_draw(
+    generations: list[ChitchatId], with_problems: set[ChitchatId], stretches: defaultdict[ChitchatId, list[Stretch]]
+) -> list[ChitchatId]:
+    """Choose the rows. Notable generations come first, and any spare rows go to those at the top of the list."""
+    notable = [subject for subject in generations if subject in with_problems or _is_notable(stretches[subject])]
+    spare_rows = max(0, MAX_ROWS - len(notable))
+    return sorted({*notable[:MAX_ROWS], *generations[:spare_rows]})
 
 
 def _stretches(samples: Bins[Sample]) -> defaultdict[ChitchatId, list[Stretch]]:
