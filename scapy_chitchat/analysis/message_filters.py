@@ -199,7 +199,7 @@ FILTERS = (
         lambda _, captured: (finding.code for finding in captured.findings),
     ),
 )
-"""All filters, in the order they are tested. The ones that don't need to decode the message come first."""
+"""All filters, in the order they are tested. Testing stops at the first filter that a message fails."""
 
 
 def filters_of(criteria: Criteria) -> list[Filter]:

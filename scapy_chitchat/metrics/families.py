@@ -184,7 +184,10 @@ def _captured(coverage: list[tuple[str, Coverage]]) -> Iterator[Family]:
 
 
 def state_of(node: NodeFigures, now: int = FOREVER, interval: int = 0) -> str:
-    """Return "dead" or "alive", or "unknown" if no observer has a verdict. Without ``now``, only verdicts count."""
+    """Return "dead" or "alive", or "unknown" if no observer has a verdict.
+
+    ``now`` tells us how long ago the node was last heard from. With the default, only the verdicts count.
+    """
     if not (node.alive or node.dead):
         return "unknown"
     votes = Votes(node.alive, node.dead)

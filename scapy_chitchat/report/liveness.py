@@ -6,8 +6,8 @@ per *pair* of observer and subject. But 100 nodes have 9,900 pairs, which would 
 has more than MAX_PAIRS, a new pair only gets a curve if:
 
 - its phi is *notable*, meaning more than half the threshold at which a node is considered dead; or
-- it is the observer's example of an ordinary pair, for comparison. The example is chosen by position, so an observer
-  can gain another when the membership changes.
+- it is the observer's example of an ordinary pair, for comparison. The nth observer's example is its nth subject, so
+  an observer can gain another when the membership changes.
 """
 
 from __future__ import annotations

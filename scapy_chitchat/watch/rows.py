@@ -29,7 +29,7 @@ from scapy_chitchat.util.text import counted, printable, short_names, without_mi
 from scapy_chitchat.wire.protocol import DeletionStatus, MessageType
 
 COLUMNS = {
-    "members": (
+    "members": (  # in the same order as the cells in _member; the stars only keep the formatter from adding lines
         *("node", "considered\nalive by", "versions\nbehind", "state", "phi", "max\nversion", "keys"),
         *("heartbeats\nper second", "considered\ndead by", "who is\nbehind", "generation", "address"),
     ),
@@ -134,12 +134,12 @@ def problems(found: Iterable[Problem], clock: Clock, names: ShortNames) -> list[
     return rows
 
 
-def first_lines(coverage: str, current: Sequence[Problem], width: int, max_lines: int, names: ShortNames) -> Text:
-    """Return the text above the tables: the ``coverage`` sentence about missing traffic, and the ``current`` problems.
+def first_lines(caveats: str, current: Sequence[Problem], width: int, max_lines: int, names: ShortNames) -> Text:
+    """Return the text above the tables: the ``caveats``, such as missing traffic, and the ``current`` problems.
 
     The worst problem is always shown in full, even if that takes more than ``max_lines``.
     """
-    lines = [Text(line, "dim") for line in wrap(coverage, width, break_on_hyphens=False)]
+    lines = [Text(line, "dim") for line in wrap(caveats, width, break_on_hyphens=False)]
     for index, problem in enumerate(current):
         text = f"{problem.severity:<{_SEVERITY_WIDTH}}{shorten(problem.text, names)}"
         indent = " " * _SEVERITY_WIDTH
@@ -181,7 +181,7 @@ def members(state: ClusterState, current: Iterable[Problem], names: ShortNames) 
 
 def _member(node: NodeState, problems: list[Problem], views: ViewsInWords, names: ShortNames) -> Row:
     """Return the row for a generation. ``problems``: its node's current problems, worst first."""
-    state, style = _state_and_style(node, problems)
+    condition, style = _state_and_style(node, problems)
     alive_by, dead_by = views.alive(node)
     lag, who_is_behind = views.lag(node)
     phi = views.phi(node)
@@ -194,7 +194,7 @@ def _member(node: NodeState, problems: list[Problem], views: ViewsInWords, names
         (Text(names.get(name, name), style, no_wrap=True), node.node_id),
         (alive_by, alive_by),
         (lag, _number(lag)),
-        (state, state),
+        (condition, condition),
         (phi, _number(phi)),
         (f"{node.max_version:,}", node.max_version),
         (keys, _number(keys.rstrip("+"))),

@@ -70,7 +70,7 @@ class Watcher:
 
     @property
     def can_rewind(self) -> bool:
-        """False if the frames come from a pipe."""
+        """Whether a playback could go back in time, which pipes rule out. This means nothing for live traffic."""
         return not self._source.has_pipes
 
     # --- for the view: none of these methods waits, except join ---
@@ -133,7 +133,10 @@ class Watcher:
         return self._stopped or self._playback.must_rewind
 
     def _read(self) -> None:
-        """Read the source from its start, until it ends or the user cancels."""
+        """Read the source from its start, until it ends or the user cancels.
+
+        The decoder pulls its frames from ``_paced_frames``, so that is where we wait, and where we stop if cancelled.
+        """
         try:
             for message in self._source.messages(self._paced_frames(), self.counters):
                 self._playback.reached(message.datagram.nanoseconds)
@@ -198,10 +201,10 @@ class Watcher:
             self._model.forget(playback.position - FORGOTTEN_AFTER)
         shown_time = max(idle_time or 0, playback.position)
         snapshot = self._model.snapshot(shown_time, states_at=idle_time, with_steps=self._requests.with_steps)
-        losses = (self._source.news(), *notes(self.counters), *snapshot.losses)
+        notices = (self._source.news(), *notes(self.counters), *snapshot.losses)
         self.latest = snapshot._replace(
             first=playback.first,
-            losses=tuple(filter(None, losses)),
+            losses=tuple(filter(None, notices)),
             dropped=self._source.dropped(),
             playing=playback.is_playing,
             ended=self.at_end,

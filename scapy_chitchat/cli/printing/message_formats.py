@@ -207,6 +207,7 @@ class LinePrinter(Printer):
         datagram = captured.datagram
         number, time, decimals, source, source_port, destination, destination_port, data, cut, _, _, _, _, _ = datagram
 
+        # ``cut`` is the number of bytes missing from the capture. It affects the description, so it is in the key.
         description = self._descriptions.get((data, cut))
         if description is None:
             if len(self._descriptions) >= MAX_RECENT:
@@ -291,6 +292,7 @@ def _contents(values: JsonObject, *, is_complete: bool) -> dict[str, str]:
     """Summarize each field of a message's body, as in ``{"digest": "digest=3"}``.
 
     If the message could only be partly decoded, its last list may have more entries, so that count says "at least".
+    In that case the entries of the lists are dicts, whereas a valid message has records.
     """
     summaries = {"cluster_id": ""}  # reserves the first position, although the cluster ID comes last on the wire
     last_list = "delta" if "delta" in values else "digest"
@@ -299,7 +301,6 @@ def _contents(values: JsonObject, *, is_complete: bool) -> dict[str, str]:
         if name == "digest":
             summaries[name] = f"digest={at_least}{len(value)}"
         elif name == "delta":
-            # A valid message has records, and a partly decoded one has dicts.
             ops = [op["op"] if isinstance(op, dict) else op.__struct_config__.tag for op in value]
             nodes = counted(ops.count("Node"), "node")
             keys = counted(ops.count("KeyValue"), "key")

@@ -9,7 +9,7 @@ The captures are split into numbered parts (capture_parts.py), and each part goe
       |            |            |
     events 0 --> events 1 --> events 2       in order, because the engine is handed from part to part
 
-Steps communicate only through small files in the output folder, called *notes* (notes.py). A finished step leaves one,
+Steps communicate only through files in the output folder, called *notes* (notes.py). A finished step leaves one,
 such as ``_parts/rows-000002``, so an interrupted export resumes by skipping the steps that already have theirs.
 ``_how_to_start`` decides how much of an interrupted export can be reused.
 """
@@ -74,10 +74,7 @@ _OLDEST_REUSABLE_FORMAT = 2
 
 
 def source_hash() -> str:
-    """Return a hash of this package's source. An export that was started with a different hash is only partly reused.
-
-    Its pickles are deleted unread, so pickled classes may move and change. Only ``_Identity.options`` must not.
-    """
+    """Return a hash of this package's source. An export started with a different hash is only partly reused."""
     package = Path(str(resources.files("scapy_chitchat")))
     files = sorted(package.rglob("*.py"))
     return sha256(b"".join(path.read_bytes() for path in files)).hexdigest()
@@ -88,7 +85,12 @@ class NotOurs(Exception):
 
 
 class _Identity(NamedTuple):
-    """What tells one export from another. It is saved in a note, with one line per field."""
+    """What tells one export from another. It is saved in a note, with one line per field.
+
+    If only the source hash differs, the export's pickles are deleted without being read, so you are free to move or
+    change pickled classes. But ``options`` must stay the same from one version to the next, or an unfinished export
+    can't be resumed after an upgrade.
+    """
 
     format: str
     options: str

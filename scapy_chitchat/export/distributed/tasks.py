@@ -36,7 +36,10 @@ TableSizes: TypeAlias = dict[str, tuple[int, int]]
 
 @dataclass(frozen=True)
 class Work:
-    """The input and output of a shared export: the captures, the tables, and their folder and format."""
+    """The input and output of a shared export: the captures, the tables, and their folder and format.
+
+    Its repr identifies an unfinished export (plan.py), so don't rename or reorder its fields, or those of its parts.
+    """
 
     captures: Captures
     folder: str
