@@ -18,6 +18,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from itertools import cycle, islice
 from typing import NamedTuple, cast
 
@@ -35,7 +36,7 @@ from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS, ProtocolVersion
 
 MAX_ANSWERS = 4096
-"""We give up after this many answers, in case the node keeps sending new members and keys forever."""
+"""We give up if the node is still sending new members and keys after this many answers, since it may never stop."""
 
 MAX_FRUITLESS = 3
 """How many answers in a row may contain nothing new before we give up."""
@@ -141,6 +142,15 @@ class _Reply(NamedTuple):
     """True if it answers an earlier request, so that its digest is out of date."""
 
 
+class _RequestType(Enum):
+    """The two ways to ask a node for more."""
+
+    SYN = auto()  # the answer is a SynAck, which has the node's digest
+    SYN_ACK = auto()  # the answer is an Ack, which has more room for key-values
+
+
+# Two of the values of Answer.trouble
+_NO_TROUBLE = ""
 _STOPPED = "it stopped answering"
 
 
@@ -169,7 +179,7 @@ class _Probe:
 
         # How to ask
         self.version = versions[0]  # the last one that worked
-        self.ignores_syns = False  # from a Syn that goes unanswered until the next SynAck arrives
+        self.ignores_syns = False  # set when a Syn goes unanswered, and cleared when one is answered
         self.expects_acks = False  # an Ack is only a valid answer once we have sent a SynAck
 
         # Clues for explaining a failure
@@ -211,31 +221,31 @@ class _Probe:
         )
 
     def _fetch_and_watch(self, watch: float) -> str:
-        """Send all the requests of the probe. Return why the result is incomplete, or an empty string."""
+        """Send all the requests of the probe. Return why the result is incomplete, or _NO_TROUBLE."""
         self._ask_first()
         trouble = self._fetch_rest()
         if not watch or not self.digest_times:  # without a digest, there are no heartbeats to compare
             return trouble
         time.sleep(watch)
-        if self._exchange(by_syn=True):
+        if self._request_with_retries(_RequestType.SYN) is not None:
             return self._fetch_rest()
-        return trouble or _STOPPED
+        return _STOPPED if trouble == _NO_TROUBLE else trouble
 
     def _ask_first(self) -> None:
         """Get a first answer, falling back to a SynAck if the node ignores Syns. Raises ProbeError."""
-        if self._exchange(by_syn=True):
+        if self._request_with_retries(_RequestType.SYN) is not None:
             return
         if self.invalid_answer or self.other_sender:
             raise self._explain_silence()
         self._check_other_versions()
         self.ignores_syns = True
-        if not self._exchange(by_syn=False, tries=min(self.tries, 2)):
+        if self._request_with_retries(_RequestType.SYN_ACK, tries=min(self.tries, 2)) is None:
             raise self._explain_silence()
 
     def _check_other_versions(self) -> None:
         """Raise NoAnswerError with a hint if the node answers a protocol version that the caller has ruled out."""
         for version in set(VERSIONS) - set(self.versions):
-            if any(self._ask(version, by_syn=True) for _ in range(2)):
+            if any(self._request_once(version, _RequestType.SYN) for _ in range(2)):
                 raise NoAnswerError(
                     f"no answer from {self.name} to {counted(self.tries, 'Syn')} in V{self.versions[0]}, but it "
                     f"does answer V{version}: nodes older than 0.12 only support V0, and a node that is set to V1 "
@@ -243,50 +253,53 @@ class _Probe:
                 )
 
     def _fetch_rest(self) -> str:
-        """Keep asking until nothing is missing. Return why we had to stop early, or an empty string.
+        """Keep asking until nothing is missing. Return why we had to stop early, or _NO_TROUBLE.
 
         What we send next depends on what came back::
 
             no answer to a Syn           a SynAck, because the node's answer may have been too large to send
+            no answer to another Syn     give up, unless a Syn has been answered in between
             no answer to a SynAck        give up
-            an answer with new data      the same kind of request again
-            an answer without new data   see _change_approach
+            an answer with new data      the same type of request again
+            an answer without new data   see _after_nothing_new
         """
-        by_syn = not self.ignores_syns
-        # Unlike ignores_syns, this starts out False, so a node that ignored our first Syns gets one more chance.
-        has_fallen_back = False
-        fruitless = 0
+        request_type = _RequestType.SYN_ACK if self.ignores_syns else _RequestType.SYN
+        # This starts out True even if the node ignored our very first Syns, which gives it one more chance.
+        may_fall_back = True
+        fruitless_answers = 0
         while not self.collected.has_digest or self.collected.has_more_to_fetch:
-            reply = self._exchange(by_syn=by_syn)
+            reply = self._request_with_retries(request_type)
             if reply is None:
-                if not by_syn or has_fallen_back:
+                if request_type is _RequestType.SYN_ACK or not may_fall_back:
                     return self._why_incomplete()
-                by_syn = False
-                has_fallen_back = True
+                request_type = _RequestType.SYN_ACK
+                may_fall_back = False
                 self.ignores_syns = True
                 continue
-            got_syn_ack = isinstance(reply.message, SynAck)
-            if got_syn_ack:
-                has_fallen_back = False
+
+            answered_a_syn = isinstance(reply.message, SynAck)
+            if answered_a_syn:
+                may_fall_back = True
             if reply.has_new_data:
                 if self.answers > MAX_ANSWERS:
                     return "it never stopped sending new members and keys"
-                fruitless = 0
-                by_syn = got_syn_ack
+                fruitless_answers = 0
+                request_type = _RequestType.SYN if answered_a_syn else _RequestType.SYN_ACK
             else:
-                fruitless += 1
-                if fruitless > MAX_FRUITLESS:
+                fruitless_answers += 1
+                if fruitless_answers > MAX_FRUITLESS:
                     return "its answers stopped containing anything new"
-                by_syn = self._change_approach(reply.message)
-        return ""
+                request_type = self._after_nothing_new(reply.message)
+        return _NO_TROUBLE
 
-    def _change_approach(self, message: SynAck | Ack) -> bool:
-        """React to an answer that had nothing new. Return True if the next request should be a Syn."""
+    def _after_nothing_new(self, message: SynAck | Ack) -> _RequestType:
+        """Choose the next request after an answer that had nothing new, giving up on a member if it is stuck."""
         if isinstance(message, SynAck):
-            return False  # the next key-value may only fit in an Ack
-        if self.collected.mark_stuck_member(message):  # not even an Ack has room, so move on to the other members
-            return not self.ignores_syns
-        return True  # our copy of the node's digest may be missing or out of date
+            return _RequestType.SYN_ACK  # the next key-value may only fit in an Ack
+        found_stuck_member = self.collected.mark_stuck_member(message)
+        if found_stuck_member:  # not even an Ack has room, so move on to the other members in the usual way
+            return _RequestType.SYN_ACK if self.ignores_syns else _RequestType.SYN
+        return _RequestType.SYN  # our copy of the node's digest may be missing or out of date
 
     def _why_incomplete(self) -> str:
         if self.is_request_too_large:
@@ -316,31 +329,32 @@ class _Probe:
 
     # --- a single request ---
 
-    def _exchange(self, *, by_syn: bool, tries: int = 0) -> _Reply | None:
-        """Send a Syn if ``by_syn``, or else a SynAck, up to ``tries`` times (0: ``self.tries``). Return the answer."""
+    def _request_with_retries(self, request_type: _RequestType, *, tries: int = 0) -> _Reply | None:
+        """Send a request until it is answered, at most ``tries`` times (0: ``self.tries``), alternating versions."""
         ordered = sorted(self.versions, key=lambda version: version != self.version)  # the last one that worked first
         for version in islice(cycle(ordered), tries or self.tries):
-            reply = self._ask(version, by_syn=by_syn)
+            reply = self._request_once(version, request_type)
             if reply is not None:
                 return reply
         return None
 
-    def _ask(self, version: int, *, by_syn: bool) -> _Reply | None:
-        """Send one request, and wait for its answer."""
+    def _request_once(self, version: int, request_type: _RequestType) -> _Reply | None:
+        """Send one request, and merge what arrives until we have its answer. Return None if there is none."""
         digest = self.collected.digest()
-        request = syn(version, self.cluster_id, digest) if by_syn else empty_syn_ack(version, digest)
+        is_syn = request_type is _RequestType.SYN
+        request = syn(version, self.cluster_id, digest) if is_syn else empty_syn_ack(version, digest)
         self.is_request_too_large = len(request) > MAX_DATAGRAM
         if self.is_request_too_large:
             return None
-        if not by_syn:
+        if not is_syn:
             self.expects_acks = True
         sent_at = time.monotonic()
-        reply = ask(self.line, request, self.timeout, self._accept)
+        reply = ask(self.line, request, self.timeout, self._merge_datagram)
         if reply is not None:
-            self._record(reply, sent_at)
+            self._update_after_reply(reply, sent_at)
         return reply
 
-    def _record(self, reply: _Reply, sent_at: float) -> None:
+    def _update_after_reply(self, reply: _Reply, sent_at: float) -> None:
         """Update the statistics, and remember which way of asking has worked."""
         now = time.monotonic()
         self.version = reply.message.version
@@ -355,7 +369,7 @@ class _Probe:
             if not reply.is_late:
                 self.digest_times.append(now)
 
-    def _accept(self, data: bytes, sender: Address) -> _Reply | None:
+    def _merge_datagram(self, data: bytes, sender: Address) -> _Reply | None:
         """Add a datagram to what we have collected. Return None if we should keep waiting for the answer."""
         message = self._decode_answer(data, sender)
         if message is None:

@@ -3,7 +3,7 @@
 
 An answer only has what fits in a datagram, and the state can change between answers. We merge them the way a node
 merges deltas: a section either continues where the previous one ended or, if deleted keys were garbage-collected in the
-meantime, replaces our copy of the member.
+meantime, is a *reset* that replaces our copy of the member.
 
 Each request has a digest of what we have so far, and that digest must not change anything on the node. A higher
 heartbeat than the node knows would count as a sign of life, so we always send 0. The node would also add any member it
@@ -72,19 +72,19 @@ class _KnownMember:
         if entry.last_gc_version <= self.told_up_to:  # otherwise we have missed deletions, and need a replacement
             self._collect_garbage(entry.last_gc_version)
 
-    def is_replaced_by(self, opening: NodeOp) -> bool:
-        """Return True if a section replaces all known key-values. ``opening``: the section's first operation."""
+    def is_reset_by(self, opening: NodeOp) -> bool:
+        """Return True if a section is a reset, replacing all known key-values. ``opening``: its first operation."""
         known = max(self.told_up_to, self.last_gc_version)
         return opening.from_version_excluded == 0 and opening.last_gc_version > known
 
     def is_ahead_of(self, opening: NodeOp) -> bool:
         """Return True if a section begins with changes that are known. ``opening``: the section's first operation."""
-        return opening.from_version_excluded < self.told_up_to and not self.is_replaced_by(opening)
+        return opening.from_version_excluded < self.told_up_to and not self.is_reset_by(opening)
 
     def take_section(self, section: Section) -> bool:
         """Add the key-values from the member's section of a delta. Return True if something in it was new."""
         opening = section.node
-        if self.is_replaced_by(opening):
+        if self.is_reset_by(opening):
             self._forget_key_values()
         if opening.from_version_excluded > self.told_up_to:
             return False  # a gap
