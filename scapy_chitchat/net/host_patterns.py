@@ -11,8 +11,9 @@ import re
 
 # --- building blocks ---
 
-# A word starts at the start of the string or after one of these separators, and ends likewise. "Not next to anything
-# but a separator" covers both cases in one assertion.
+# A word starts at the start of the string or after a separator, and ends at the end or before one. "Not next to
+# anything but a separator" covers both cases in one assertion. A host can follow "@" and be followed by "/", as in
+# me@db:5432/orders, but not the other way round. Don't add ":" to _WORD_START: _move_in_key relies on its absence.
 _WORD_START = r"(?<![^\s,;|=@\"'\[(])"
 _WORD_END = r"(?![^\s,;|=/\"'\])])"
 
@@ -32,7 +33,17 @@ _NAME = f"(?:{_NAME_WITH_LETTER}|{_POD_NAME}|{_NUMERIC_CONTAINER_ID})"
 
 SIGNS = (
     re.compile(rb"\.\d{1,3}\.\d{1,3}\.\d"),  # an IPv4 address
-    re.compile(rb":(?://|:[0-9a-fA-F]|(?:[0-9a-fA-F]{1,4}:){4}|80|443|[1-9]\d{3})"),  # a URL, IPv6 address or port
+    re.compile(
+        rb"""
+        :(?:
+            //                          # a URL
+          | :[0-9a-fA-F]                # an IPv6 address with "::"
+          | (?:[0-9a-fA-F]{1,4}:){4}    # an IPv6 address written in full
+          | 80 | 443 | [1-9]\d{3}       # a port
+        )
+        """,
+        re.VERBOSE,
+    ),
     re.compile(rb'": ?"'),  # a JSON field
 )
 """Traces that a host leaves in a string. Each starts with a fixed character, which makes searching for it fast."""

@@ -16,19 +16,21 @@ treat a value as a host. For example::
     limits         cpu:4000              cpu:4000             no hint, and not a well-known port
     pci_address    0000:c5:00.0          0000:c5:00.0         another kind of address
 
-The regular expressions are in host_patterns.py. ``fuzz generate`` uses the cruder one in lookalikes.py instead.
+The regular expressions are in host_patterns.py. The output of ``fuzz generate`` must never change, so it keeps using
+cruder rules (``lookalikes=True``). Those have a section of their own below, and their pattern is in lookalikes.py.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from functools import partial
 from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 
 from scapy_chitchat.net import host_patterns as patterns
-from scapy_chitchat.net import lookalikes as frozen
+from scapy_chitchat.net import lookalikes as crude_patterns
 
-HOST_KEY = frozen.HOST_KEY
+HOST_KEY = crude_patterns.HOST_KEY
 """Matches the end of a key whose value ``fuzz generate`` treats as a host."""
 
 _SERVICE_PORTS = {80, 443, 2379, 3306, 4222, 5432, 5672, 6379, 7280, 7281, 8080, 8443, 9092, 9200, 11211, 27017, 50051}
@@ -42,11 +44,6 @@ _CONTEXT = 40
 def may_have_host(data: bytes) -> bool:
     """Return False if ``has_other_host`` can't find anything in these bytes. This is much faster than decoding them."""
     return any(sign.search(data) for sign in patterns.SIGNS)
-
-
-def has_host(value: str) -> bool:
-    """Return True if a value contains a host, even this machine, according to the cruder rules of ``fuzz generate``."""
-    return value == "localhost" or frozen.LOOKALIKE.search(value) is not None
 
 
 def to_loopback(key: str, value: str, *, lookalikes: bool = False) -> tuple[str, str]:
@@ -74,12 +71,17 @@ def _move_evident_hosts(key: str, value: str, lookalikes: bool) -> tuple[str, st
     move = _move_lookalikes if lookalikes else partial(_move_hosts, key)
     new_key, new_value = key, value
     if may_have_host(key.encode()):
-        # A key such as shard:2048 isn't a name with a port. Names and IPv6 addresses don't match right after a colon,
-        # so we put one in front of the key while moving. A leading IPv4 address is still moved.
-        new_key = move(f":{key}")[1:]
+        new_key = _move_in_key(key, move)
     if may_have_host(value.encode()):
         new_value = move(value)
     return new_key, new_value
+
+
+def _move_in_key(key: str, move: Callable[[str], str]) -> str:
+    """Apply ``move`` to a key, without taking the start of the key for a host name or an IPv6 address."""
+    # A key such as shard:2048 isn't a name with a port. The patterns for names and IPv6 addresses don't match right
+    # after a colon (see _WORD_START), so a temporary colon hides the first word from them.
+    return move(f":{key}")[1:]
 
 
 def _move_hosts(key: str, text: str) -> str:
@@ -93,16 +95,16 @@ def _move_hosts(key: str, text: str) -> str:
 
 
 def _move_leading_host(key: str, value: str) -> str:
-    """Move the host that a value starts with. ``key``: the key or JSON field name, such as "db_host"."""
+    """Move the host that a value starts with. ``key``: text that ends in its key or JSON field name."""
     if _is_other_address(key, value) or patterns.QUANTITY.fullmatch(value):
         return value
     first_word = re.split("[/, ]", value)[0]
     if _parse_ip(first_word):  # _replace_ip handles it; the "fd00" of fd00::1 isn't a name
         return value
-    # In first.last@db, either side could be the host, so both are moved. The first pass gives localhost@db. That has
-    # no dot before the "@", so the second pass takes it for a login and gives localhost@localhost.
-    moved = patterns.LEADING_HOST.sub(_replace_host, value)
-    return patterns.LEADING_HOST.sub(_replace_host, moved)
+    # In first.last@db, either side could be the host, so both are moved. LEADING_HOST skips a login, but only if it
+    # has no dots, so this takes two steps.
+    first_part_moved = patterns.LEADING_HOST.sub(_replace_host, value)  # first.last@db -> localhost@db
+    return patterns.LEADING_HOST.sub(_replace_host, first_part_moved)  # localhost@db -> localhost@localhost
 
 
 def _is_other_address(key: str, value: str) -> bool:
@@ -110,10 +112,6 @@ def _is_other_address(key: str, value: str) -> bool:
     if patterns.MAC_OR_WALLET_KEY.search(key) and patterns.OPAQUE_ID.fullmatch(value):
         return True
     return bool(patterns.ENDS_IN_ADDRESS.search(key) and patterns.OTHER_ADDRESS.fullmatch(value))
-
-
-def _move_lookalikes(text: str) -> str:
-    return frozen.LOOKALIKE.sub(_replace_lookalike, text)
 
 
 # --- callbacks for re.sub, which each return the replacement for one match ---
@@ -124,6 +122,7 @@ def _replace_host(match: re.Match[str]) -> str:
 
 
 def _replace_name_with_port(key: str, match: re.Match[str]) -> str:
+    """Replace the name in NAME:PORT, unless it is a plain word and nothing else suggests that it is a host."""
     name, port = match["name"], int(match["port"])
     if port > _MAX_PORT:
         return name
@@ -134,9 +133,11 @@ def _replace_name_with_port(key: str, match: re.Match[str]) -> str:
 
 
 def _replace_field(match: re.Match[str]) -> str:
-    # The match only starts at the "address" of "pci_address", so the rest of the field's name comes before it.
-    field_name = _text_before(match) + match["start"].partition('"')[0]
-    return match["start"] + _move_leading_host(field_name, match["value"])
+    # In {"pci_address": "...", the match only starts at "address". We don't look for the start of the name, because
+    # the patterns that are applied to it only care how it ends.
+    end_of_name = match["start"].partition('"')[0]
+    text_ending_in_name = _text_before(match) + end_of_name
+    return match["start"] + _move_leading_host(text_ending_in_name, match["value"])
 
 
 def _replace_ip(match: re.Match[str]) -> str:
@@ -146,15 +147,27 @@ def _replace_ip(match: re.Match[str]) -> str:
     return _loopback(match[0])
 
 
+def _text_before(match: re.Match[str]) -> str:
+    return match.string[max(match.start() - _CONTEXT, 0) : match.start()]
+
+
+# --- the cruder rules of fuzz generate ---
+
+
+def has_host(value: str) -> bool:
+    """Return True if a value contains a host, even this machine, according to the cruder rules of ``fuzz generate``."""
+    return value == "localhost" or crude_patterns.LOOKALIKE.search(value) is not None
+
+
+def _move_lookalikes(text: str) -> str:
+    return crude_patterns.LOOKALIKE.sub(_replace_lookalike, text)
+
+
 def _replace_lookalike(match: re.Match[str]) -> str:
     if match["ip"] and not _parse_ip(match["ip"]):
         return match[0]
     host = match["ip"] or match["named"] or match["name"]
     return (match["before"] or "") + _loopback(host)
-
-
-def _text_before(match: re.Match[str]) -> str:
-    return match.string[max(match.start() - _CONTEXT, 0) : match.start()]
 
 
 # --- IP addresses ---

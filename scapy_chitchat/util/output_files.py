@@ -5,7 +5,7 @@
 the cases where a rename would behave differently from ``>``. There are three ways to write:
 
 - *Rename*, the normal case. The target ends up either complete or unchanged.
-- *Copy* the finished file into the target, if replacing it would lose its hard links, owner or attributes, or isn't
+- *Copy* the finished file into the target, if replacing it would lose its hard links, owner or mode, or isn't
   allowed, as for a mount point. Only a failure during that copy leaves the target incomplete.
 - *In place*, for pipes, devices, dangling links and files in read-only folders. This gives no protection.
 """
@@ -141,11 +141,11 @@ def open_output(path: FilePath, mode: str = "wb") -> BinaryIO:
 def whole_file(path: FilePath) -> Iterator[BinaryIO]:
     """Yield a temporary file to write, which replaces ``path`` if the ``with`` block succeeds. Raises OSError.
 
-    The file keeps its owner, group, mode and extended attributes. The module's docstring lists the cases in which it is
-    written in place or copied. On macOS and Windows, an existing file is always copied.
+    The file keeps its owner, group and mode, and any extended attributes that we are allowed to copy. The module's
+    docstring says when it is written in place or copied. On macOS and Windows, an existing file is always copied.
     """
     target = _rename_target(path)  # the same file as path, but with links resolved
-    if target is None:
+    if target is None:  # write in place
         with naming("standard output" if path == "-" else path), open_output(path) as file:
             yield file
         return
@@ -196,6 +196,7 @@ def _copy_metadata(new: int, target: str) -> bool:
         return True
     if not hasattr(os, "listxattr"):  # Python can only copy extended attributes, which include ACLs, on Linux
         return False
+    # Extended attributes are copied where possible. Unlike the mode and the owner, losing one doesn't prevent a rename.
     with suppress(OSError):
         os.removexattr(new, "system.posix_acl_access")  # inherited from the folder
     with suppress(OSError):
@@ -207,7 +208,7 @@ def _copy_metadata(new: int, target: str) -> bool:
         os.fchown(new, old.st_uid, old.st_gid)  # last: it clears set-user-ID and capabilities, as a write does
     except OSError:
         return False
-    return old.st_nlink == 1
+    return old.st_nlink == 1  # any other hard links would keep the old content
 
 
 def _rename(complete: str, target: str, path: FilePath) -> None:

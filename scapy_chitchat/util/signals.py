@@ -191,7 +191,10 @@ def on_signals(names: Iterable[str], action: Callable[[], None]) -> Iterator[Non
 
 @contextmanager
 def without_interrupts() -> Iterator[None]:
-    """Make processes started in the ``with`` block ignore Ctrl-C, SIGTERM and SIGHUP, which this process handles."""
+    """Shield processes started in the ``with`` block from the interrupts that this process handles.
+
+    On Windows, they ignore Ctrl-C. Elsewhere, they start with SIGINT, SIGTERM and SIGHUP blocked.
+    """
     if sys.platform == "win32":
         import ctypes
 
