@@ -269,8 +269,10 @@ def _has_restarted(tally: Tally, guard: ClusterGuard) -> bool:
             syn = decode(tally.answered_syn)
             if isinstance(syn, Syn):
                 cluster_id = syn.cluster_id
+    if cluster_id is None:
+        return False
     first = tally.first_syn_ack or guard.first_answer
-    if cluster_id is None or not first:
+    if not first:
         return False
     return has_restarted(guard.address, cluster_id, first, tally.answers["SynAck"])
 

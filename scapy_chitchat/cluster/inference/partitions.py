@@ -47,7 +47,7 @@ that gets no ARP replies sends nothing at all. Until then, the split is checked 
 class Split(msgspec.Struct, eq=False):
     """A period in which groups of running nodes don't hear each other."""
 
-    side_generations: list[set[int]]
+    groups: list[set[int]]
     """The generations of each side, including those that have joined it since."""
     sides: list[list[str]]
     """The node_ids of each side at the start, the largest side first."""
@@ -75,15 +75,15 @@ class Split(msgspec.Struct, eq=False):
         """In a one-way split, the generations that don't receive the other side's messages. Otherwise empty."""
         if self.lost_from is None:
             return set()
-        return self.side_generations[1 - self.lost_from]
+        return self.groups[1 - self.lost_from]
 
     def sides_of(self, group: Collection[int]) -> tuple[int, ...]:
         """Return the indexes of the sides that contain any of these generations."""
-        return tuple(index for index, side in enumerate(self.side_generations) if not side.isdisjoint(group))
+        return tuple(index for index, side in enumerate(self.groups) if not side.isdisjoint(group))
 
     def replace_sides(self, groups: list[set[int]], sides: list[list[str]]) -> None:
         """Replace the sides, because the split turns out to have had more of them from the start."""
-        self.side_generations = groups
+        self.groups = groups
         self.sides = sides
         self.lost_from = None
 
@@ -91,7 +91,7 @@ class Split(msgspec.Struct, eq=False):
         """Extend each side with the current ``groups`` that overlap it."""
         for group in groups:
             for index in self.sides_of(group):
-                self.side_generations[index] = self.side_generations[index] | group
+                self.groups[index] = self.groups[index] | group
 
     def note_last_answer(self, time: int, recently: int) -> None:
         """Record the ``time`` of the last answer between the sides. It only counts if it is later than ``recently``."""
@@ -255,7 +255,7 @@ class Splits:
                 split.replace_sides(all_groups, _node_ids(all_groups, self._ids))
                 return
         split = Split(
-            side_generations=groups,
+            groups=groups,
             sides=_node_ids(groups, self._ids),
             since=since,
             frame=self._clock.frame,
@@ -325,7 +325,7 @@ class Splits:
         Heartbeats can take up to 13 rounds to prove that it has healed, so we date the end from the first answers
         between the sides.
         """
-        answered_at = self._last_answer_between(split.side_generations)
+        answered_at = self._last_answer_between(split.groups)
         split.note_last_answer(answered_at, recently=now - absence_threshold(self._timing.interval))
 
         have_sides_merged = any(len(split.sides_of(group)) > 1 for group in groups)
@@ -345,7 +345,7 @@ class Splits:
         """Return the last time at which at least two of a split's sides showed signs of life."""
         lives = self._owners.lives
         last_sign_per_side = []
-        for side in split.side_generations:
+        for side in split.groups:
             signs = (lives[generation].last_rise for generation in side if generation in lives)
             last_sign_per_side.append(max(signs, default=0))
         second_latest = sorted(last_sign_per_side)[-2]
