@@ -184,7 +184,7 @@ class OutageHistory:
 
     def _final_exit(self, member: Lifetime) -> Outage:
         """Return the outage after a node's last generation."""
-        successor = self.turnover.matched_start.get(member)
+        successor = self.turnover.successor_of.get(member)
         if successor is None or member in self.turnover.missing:
             return self._outage(member, "gone", member.last, self._now, successor)
         return self._outage(member, "replaced", member.last, max(member.last, successor.first), successor)

@@ -2,25 +2,24 @@
 """Tell a rollout from a loss, by checking whether each role got as many new nodes as it lost.
 
 A Deployment's pods get new names in a rollout, and gossip doesn't show which node replaces which. So we simply match
-each *end* (a node that left for good) with one *start* (a node with a new name) in the same role. The pairs are only
-bookkeeping, and the user is just told the totals. Both ends and starts are represented by the node's ``Lifetime``.
+each *leaver* (a node that left for good) with one *joiner* (a node with a new name) in the same role. The pairs are
+only bookkeeping, and the user is just told the totals.
+
+Each node is a ``Lifetime``. It joins at ``started``, and leaves at ``last``, the time of its last sign of life.
 
 For example, take three searchers that have been running for hours:
 
-    100 s   d starts    nobody is missing, so d is a spare
-    105 s   a ends      matched with d, since rollouts often start the new node first
-    300 s   b ends      there is no spare, so a *shortage* begins
-    310 s   c ends      joins that shortage
-    320 s   e starts    matched with b
+    100 s   d joins     nobody is missing, so d is a *spare*
+    105 s   a leaves    matched with d, since rollouts often start the new node first
+    300 s   b leaves    there is no spare, so a *shortage* begins
+    310 s   c leaves    becomes part of that shortage
+    320 s   e joins     matched with b
 
 The shortage is never made up. Since e could have replaced either b or c, both of them count as ``missing``.
 
-An end is *seen* if the capture shows the node alive (``Lifetime.lived``). Otherwise the node ended before the capture,
-and we assume the latest possible time: when the capture first lists it. With an earlier time, a node that ran
-alongside it for hours could pass for its successor.
-
-Such an *unseen* end can take the start that a seen end needs. So if a seen end is left missing, we match again with the
-seen ends first, and use that result if it is convincing (``_match_seen_ends_first``).
+A leaver is *seen* if the capture shows it alive (``Lifetime.lived``). An *unseen* one left before the capture, and its
+``last`` is the latest possible time: when the capture first lists it. With an earlier time, a node that ran alongside
+it for hours could pass for its successor.
 """
 
 from __future__ import annotations
@@ -37,8 +36,11 @@ from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.roles import UNKNOWN, Role, Roles
 
 _OVERLAP = 120 * SECOND
-"""How long before an end a start still counts as its replacement. If this is too short, slow rollouts look like lost
-nodes. If it is too long, a scale-up excuses a later crash."""
+"""How far ahead of a leaver its replacement may join. If this is too short, slow rollouts look like lost nodes. If
+it is too long, a scale-up excuses a later crash."""
+_SHORTAGE_GAP = 120 * SECOND
+"""Nodes that leave within this time of each other are part of one shortage. If this is too short, we claim to know
+which of them was replaced. If it is too long, a rollout gets mixed up with an earlier crash."""
 _SAME_AGE = 10 * SECOND
 """Nodes that start within this time were deployed together, so one isn't a replacement for the other. If this is too
 short, a node's sibling excuses its crash. If it is too long, a node that fails at once seems to have no successor."""
@@ -73,242 +75,247 @@ class PossibleRollout(NamedTuple):
 
 
 class _Matching(NamedTuple):
-    """The result of matching starts with ends. The fields are those of ``Turnover``, for a single role."""
+    """The result of matching joiners with leavers. The fields are those of ``Turnover``, for a single role."""
 
-    matched_start: dict[Lifetime, Lifetime]
+    successor_of: dict[Lifetime, Lifetime]
     missing: set[Lifetime]
 
 
 class Turnover:
-    """The ends and starts in one cluster. A StatefulSet's pods are left out, because they return under their names."""
+    """The leavers and joiners in one cluster. A StatefulSet's pods don't count, since they keep their names."""
 
     def __init__(self, generations_by_name: Iterable[Sequence[Lifetime]], roles: Roles) -> None:
         """``generations_by_name`` has the generations of each node_id, oldest first."""
-        self.matched_start: dict[Lifetime, Lifetime] = {}
-        """The start that each end was matched with, if any."""
+        self.successor_of: dict[Lifetime, Lifetime] = {}
+        """The joiner that each leaver was matched with, if any."""
         self.missing: set[Lifetime] = set()
-        """The ends after which the role never got back to its former size. Some may have a matched start."""
+        """The leavers after which the role never got back to its former size. Some may have a successor."""
         self._roles = roles
-        self._ends: defaultdict[Role, list[Lifetime]] = defaultdict(list)
-        self._starts: defaultdict[Role, list[Lifetime]] = defaultdict(list)
+        self._leavers: defaultdict[Role, list[Lifetime]] = defaultdict(list)
+        joiners: defaultdict[Role, list[Lifetime]] = defaultdict(list)
         for generations in generations_by_name:
-            first, last = generations[0], generations[-1]
-            if self._is_in_stateful_set(first):
+            oldest, newest = generations[0], generations[-1]
+            if self._is_in_stateful_set(oldest):
                 continue
-            if first.started:
-                self._starts[roles.of(first)].append(first)
-            if last.is_gone:
-                self._ends[roles.of(last)].append(last)
+            if oldest.started:
+                joiners[roles.of(oldest)].append(oldest)
+            if newest.is_gone:
+                self._leavers[roles.of(newest)].append(newest)
 
-        for role in self._ends.keys() - {UNKNOWN}:
-            self._match_role(role)
-        self._leftovers = self._leftover_starts()
-        self._match_role(UNKNOWN)
+        for role in self._leavers.keys() - {UNKNOWN}:
+            self._match_role(role, joiners[role])
 
-    def count(self, ends: Sequence[Lifetime]) -> RoleCount:
-        """Return the totals for the role of these ends, over the time that they and their matched starts cover."""
-        role = self._roles.of(ends[0])
-        end_times = [end.last for end in ends]
-        start_times = [self.matched_start[end].started for end in ends if end in self.matched_start]
-        since = min(end_times + start_times)
-        until = max(end_times + start_times)
+        # A capture has the keys of new nodes, but often not those of old ones. A leaver with an unknown role may
+        # therefore have been replaced by a joiner of any role, so it goes last and gets whatever the others have left.
+        leftovers = self._leftovers(chain.from_iterable(joiners.values()))
+        self._match_role(UNKNOWN, leftovers)
 
-        role_ends = self._ends[role]
-        fewest = 0
-        all_are_seen = all(end.lived for end in ends)
-        if all_are_seen:
-            role_ends = [end for end in role_ends if not self._went_missing_before_capture(end)]  # reported separately
-            if role != UNKNOWN:
-                fewest = self._roles.fewest(role, min(end_times), until)
-        ended = sum(since <= end.last <= until for end in role_ends)
-        started = sum(since <= start.started <= until for start in self._candidates(role))
-        return RoleCount(role, ended, started, fewest)
+        self._candidates = joiners.copy()
+        """For each role, the joiners that may have replaced its leavers."""
+        self._candidates[UNKNOWN] = leftovers
 
-    def rollout_before_capture(self, ends: Sequence[Lifetime]) -> PossibleRollout:
+    def count(self, leavers: Sequence[Lifetime]) -> RoleCount:
+        """Return the totals for the role of these leavers, over the time that they and their successors span."""
+        role = self._roles.of(leavers[0])
+        leave_times = [leaver.last for leaver in leavers]
+        join_times = [self.successor_of[leaver].started for leaver in leavers if leaver in self.successor_of]
+        since = min(leave_times + join_times)
+        until = max(leave_times + join_times)
+        joined = sum(since <= joiner.started <= until for joiner in self._candidates[role])
+        left = [leaver for leaver in self._leavers[role] if since <= leaver.last <= until]
+
+        if not all(leaver.lived for leaver in leavers):
+            # This began before the capture, so we can't know how many nodes stayed in service.
+            return RoleCount(role, ended=len(left), started=joined, fewest=0)
+
+        # These nodes left during the capture. Any that were already missing by then are reported separately.
+        left = [leaver for leaver in left if not self._went_missing_before_capture(leaver)]
+        fewest = 0 if role == UNKNOWN else self._roles.fewest(role, min(leave_times), until)
+        return RoleCount(role, ended=len(left), started=joined, fewest=fewest)
+
+    def rollout_before_capture(self, leavers: Sequence[Lifetime]) -> PossibleRollout:
         """Look for younger nodes that may have replaced these missing ones, which must all have the same role."""
-        role = self._roles.of(ends[0])
+        role = self._roles.of(leavers[0])
         successors = self._possible_successors(role)
-        unseen = [end for end in ends if not end.lived and not self._is_in_stateful_set(end)]
-        old_nodes = [end for end in unseen if any(_is_younger(start, end) for start in successors)]
+        unseen = [leaver for leaver in leavers if not leaver.lived and not self._is_in_stateful_set(leaver)]
+        old_nodes = [leaver for leaver in unseen if any(_is_younger(joiner, leaver) for joiner in successors)]
         return PossibleRollout(
             old_nodes,
             successor_count=_count_successors(successors, old_nodes),
             may_be_several=_count_successors([*successors, *old_nodes], old_nodes) == len(old_nodes),
         )
 
-    def _candidates(self, role: Role) -> list[Lifetime]:
-        """Return the starts that may have replaced an end in this role.
-
-        A capture has the keys of new nodes, but often not those of old ones. An end with an unknown role may therefore
-        have been replaced by a start of any role, as long as that role didn't need the start itself.
-        """
-        return self._leftovers if role == UNKNOWN else self._starts[role]
-
     def _possible_successors(self, role: Role) -> list[Lifetime]:
         """Return the live candidates that are still free to replace a node that went missing before the capture."""
-        taken = {start for end, start in self.matched_start.items() if not self._went_missing_before_capture(end)}
-        return [start for start in self._candidates(role) if start.lived and start not in taken]
+        pairs = self.successor_of.items()
+        taken = {joiner for leaver, joiner in pairs if not self._went_missing_before_capture(leaver)}
+        return [joiner for joiner in self._candidates[role] if joiner.lived and joiner not in taken]
 
     def _is_in_stateful_set(self, member: Lifetime) -> bool:
         return self._roles.pod(member).number is not None
 
-    def _went_missing_before_capture(self, end: Lifetime) -> bool:
-        return not end.lived and end in self.missing
+    def _went_missing_before_capture(self, leaver: Lifetime) -> bool:
+        return not leaver.lived and leaver in self.missing
 
-    def _leftover_starts(self) -> list[Lifetime]:
-        """Return the unmatched starts of all roles, except for pods, which only replace pods in their workload."""
-        taken = set(self.matched_start.values())
-        starts = chain.from_iterable(self._starts.values())
-        return [start for start in starts if start not in taken and not self._roles.pod(start).workload]
+    def _leftovers(self, joiners: Iterable[Lifetime]) -> list[Lifetime]:
+        """Return the joiners that are still unmatched, except for pods, which only replace pods in their workload."""
+        taken = set(self.successor_of.values())
+        return [joiner for joiner in joiners if joiner not in taken and not self._roles.pod(joiner).workload]
 
-    def _match_role(self, role: Role) -> None:
-        starts, ends = self._candidates(role), self._ends[role]
-        matching = _match(starts, ends)
-        if any(end.lived for end in matching.missing):
-            matching = _match_seen_ends_first(starts, ends) or matching
-        self.matched_start.update(matching.matched_start)
+    def _match_role(self, role: Role, joiners: Sequence[Lifetime]) -> None:
+        """Match a role's leavers with these joiners, and add the result to ``successor_of`` and ``missing``."""
+        leavers = self._leavers[role]
+        matching = _match(joiners, leavers)
+        if any(leaver.lived for leaver in matching.missing):
+            # An unseen leaver may have taken the joiner that a seen one needs.
+            matching = _match_seen_first(joiners, leavers) or matching
+        self.successor_of.update(matching.successor_of)
         self.missing.update(matching.missing)
 
 
 class _Shortage(NamedTuple):
-    """Ends that came close together, and haven't all been matched yet."""
+    """Nodes that left close together, and haven't all been matched yet."""
 
-    ends: list[Lifetime]
+    leavers: list[Lifetime]
     unmatched: deque[Lifetime]
 
 
 class _Matcher:
-    """Matches starts with ends, which must be added in chronological order."""
+    """Matches joiners with leavers, which must be added in chronological order."""
 
     def __init__(self) -> None:
-        self._matched_start: dict[Lifetime, Lifetime] = {}
+        self._successor_of: dict[Lifetime, Lifetime] = {}
         self._spares: deque[Lifetime] = deque()
-        """The starts that came while nobody was missing, oldest first."""
+        """The nodes that joined while nobody was missing, oldest first."""
         self._shortages: list[_Shortage] = []
 
-    def add_start(self, start: Lifetime) -> None:
+    def add_joiner(self, joiner: Lifetime) -> None:
         if not self._shortages:
-            self._spares.append(start)
+            self._spares.append(joiner)
             return
         # Use the latest shortage, or else a rollout would excuse a much earlier crash. Within a shortage, we assume
         # that nodes are replaced in the order in which they left.
         latest = self._shortages[-1]
-        self._matched_start[latest.unmatched.popleft()] = start
+        self._successor_of[latest.unmatched.popleft()] = joiner
         if not latest.unmatched:
             self._shortages.pop()
 
-    def add_end(self, end: Lifetime) -> None:
-        spare = self._take_spare(end)
+    def add_leaver(self, leaver: Lifetime) -> None:
+        spare = self._take_spare(leaver)
         if spare:
-            self._matched_start[end] = spare
+            self._successor_of[leaver] = spare
             return
-        if not self._continues_shortage(end):
+        if not self._continues_shortage(leaver):
             self._shortages.append(_Shortage([], deque()))
         latest = self._shortages[-1]
-        latest.ends.append(end)
-        latest.unmatched.append(end)
+        latest.leavers.append(leaver)
+        latest.unmatched.append(leaver)
 
     def result(self) -> _Matching:
         missing: set[Lifetime] = set()
         for shortage in self._shortages:
-            missing.update(shortage.ends)
-            missing.update(self._interchangeable_with(shortage.ends[0]))
-        return _Matching(self._matched_start, missing)
+            missing.update(shortage.leavers)
+            missing.update(self._interchangeable_with(shortage.leavers[0]))
+        return _Matching(self._successor_of, missing)
 
-    def _take_spare(self, end: Lifetime) -> Lifetime | None:
-        """Remove and return the oldest spare that could have replaced this end."""
+    def _take_spare(self, leaver: Lifetime) -> Lifetime | None:
+        """Remove and return the oldest spare that could have replaced this leaver."""
         spares = self._spares
-        while spares and spares[0].started < end.last - _OVERLAP:
+        while spares and spares[0].started < leaver.last - _OVERLAP:
             spares.popleft()
         # If one spare is young enough, so are all the later ones, which lets us bisect.
-        index = bisect_left(spares, True, key=lambda start: _may_replace(start, end))
+        index = bisect_left(spares, True, key=lambda joiner: _may_replace(joiner, leaver))
         if index == len(spares):
             return None
         spare = spares[index]
         del spares[index]
         return spare
 
-    def _continues_shortage(self, end: Lifetime) -> bool:
+    def _continues_shortage(self, leaver: Lifetime) -> bool:
         if not self._shortages:
             return False
-        previous = self._shortages[-1].ends[-1]
-        return end.last - previous.last <= _OVERLAP
+        previous = self._shortages[-1].leavers[-1]
+        return leaver.last - previous.last <= _SHORTAGE_GAP
 
-    def _interchangeable_with(self, end: Lifetime) -> Iterator[Lifetime]:
-        """Yield the earlier ends that took a spare which would also fit this one. Either could be the missing node."""
-        for other, start in self._matched_start.items():
-            if start.started <= other.last <= end.last and _may_replace(start, end):
+    def _interchangeable_with(self, leaver: Lifetime) -> Iterator[Lifetime]:
+        """Yield the earlier leavers that took a spare which would also fit this one. Either could be missing."""
+        for other, joiner in self._successor_of.items():
+            was_spare = joiner.started <= other.last
+            left_earlier = other.last <= leaver.last
+            if was_spare and left_earlier and _may_replace(joiner, leaver):
                 yield other
 
 
-def _match(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Matching:
-    """Match starts with ends in chronological order."""
-    events = [(start.started, "start", start) for start in starts]
-    events += [(end.last, "end", end) for end in ends]
+def _match(joiners: Sequence[Lifetime], leavers: Sequence[Lifetime]) -> _Matching:
+    """Match joiners with leavers in chronological order."""
+    events = [(joiner.started, "joins", joiner) for joiner in joiners]
+    events += [(leaver.last, "leaves", leaver) for leaver in leavers]
     matcher = _Matcher()
     for _, event, member in sorted(events, key=itemgetter(0)):
-        if event == "start":
-            matcher.add_start(member)
+        if event == "joins":
+            matcher.add_joiner(member)
         else:
-            matcher.add_end(member)
+            matcher.add_leaver(member)
     return matcher.result()
 
 
-def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Matching | None:
-    """Give each seen end a start, and the ends from before the capture what is left.
+def _match_seen_first(joiners: Sequence[Lifetime], leavers: Sequence[Lifetime]) -> _Matching | None:
+    """Give each seen leaver a joiner, and the unseen ones what is left.
 
-    Return None if a seen end still gets no start, or if the result could hide a crash.
+    Return None if a seen leaver still gets no joiner, or if the result could hide a crash.
     """
-    seen = [end for end in ends if end.lived]
-    unseen = [end for end in ends if not end.lived]
-    seen_matching = _match(starts, seen)
+    seen = [leaver for leaver in leavers if leaver.lived]
+    unseen = [leaver for leaver in leavers if not leaver.lived]
+    seen_matching = _match(joiners, seen)
     if seen_matching.missing:
         return None
-    taken = set(seen_matching.matched_start.values())
-    leftovers = [start for start in starts if start not in taken]
+    taken = set(seen_matching.successor_of.values())
+    leftovers = [joiner for joiner in joiners if joiner not in taken]
     if _could_hide_crash(taken, leftovers, seen, unseen):
         return None
     unseen_matching = _match(leftovers, unseen)
-    return _Matching(seen_matching.matched_start | unseen_matching.matched_start, unseen_matching.missing)
+    return _Matching(seen_matching.successor_of | unseen_matching.successor_of, unseen_matching.missing)
 
 
 def _could_hide_crash(
     taken: set[Lifetime], leftovers: list[Lifetime], seen: list[Lifetime], unseen: list[Lifetime]
 ) -> bool:
-    """Return whether the ``seen`` ends have ``taken`` a start that may really have replaced an ``unseen`` end.
+    """Return whether the ``seen`` leavers have ``taken`` a joiner that may really have replaced an ``unseen`` leaver.
 
     For example::
 
-        -50 s   c starts
+        -50 s   c joins
           0 s   the capture begins, and a is already gone
-         40 s   b ends
+         40 s   b leaves
 
     Here c could be b's replacement. But it may just as well have replaced a, in which case b has crashed. So c only
-    excuses b if there is another successor for a among the ``leftovers``.
+    excuses b if there is another successor for a among the ``leftovers``. That node has to be younger than b as well.
+    If this is a rollout, b is one of the old nodes, and so is any node that is as old as b.
     """
-    if not any(_started_before_capture(start) for start in taken):
+    if not any(_started_before_capture(joiner) for joiner in taken):
         return False
-    live = [start for start in leftovers if start.lived]
-    successors = [start for start in live if all(_is_younger(start, end) for end in seen)]
+    live = [joiner for joiner in leftovers if joiner.lived]
+    successors = [joiner for joiner in live if all(_is_younger(joiner, leaver) for leaver in seen)]
     return _count_successors(successors, unseen) < len(unseen)
 
 
 def _started_before_capture(member: Lifetime) -> bool:
-    return member.started < member.first - _DISCOVERY_TIME
+    time_until_listed = member.first - member.started
+    return time_until_listed > _DISCOVERY_TIME
 
 
-def _count_successors(starts: Iterable[Lifetime], ends: Iterable[Lifetime]) -> int:
-    """Return how many of the ends can each be paired with a different, younger node."""
-    oldest_first = sorted(ends, key=attrgetter("started"))
+def _count_successors(joiners: Iterable[Lifetime], leavers: Iterable[Lifetime]) -> int:
+    """Return how many of the leavers can each be paired with a different, younger node."""
+    oldest_first = sorted(leavers, key=attrgetter("started"))
     paired = 0
-    for start in sorted(starts, key=attrgetter("started")):
-        if paired < len(oldest_first) and _is_younger(start, oldest_first[paired]):
+    for joiner in sorted(joiners, key=attrgetter("started")):
+        if paired < len(oldest_first) and _is_younger(joiner, oldest_first[paired]):
             paired += 1
     return paired
 
 
-def _may_replace(start: Lifetime, end: Lifetime) -> bool:
-    return _is_younger(start, end) and start.started >= end.last - _OVERLAP
+def _may_replace(joiner: Lifetime, leaver: Lifetime) -> bool:
+    return _is_younger(joiner, leaver) and joiner.started >= leaver.last - _OVERLAP
 
 
 def _is_younger(one: Lifetime, other: Lifetime) -> bool:
