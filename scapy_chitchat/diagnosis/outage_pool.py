@@ -37,7 +37,7 @@ class OutagePool:
         """Hide an outage from later rules."""
         self._unclaimed.pop(outage, None)
 
-    def claim(self, kind: ProblemKind, severity: Severity, outages: list[Outage], words: Wording) -> Episode:
+    def claim(self, outages: list[Outage], words: Wording, *, kind: ProblemKind, severity: Severity) -> Episode:
         """Take outages out of the pool, and return an episode that runs from the first of them to the last."""
         return self._claim(kind, severity, outages, partial(words, self._history, outages))
 
@@ -64,22 +64,22 @@ class OutagePool:
             words=words,
         )
 
-    def claim_series(self, kind: ProblemKind, severity: Severity, outages: list[Outage], words: Wording) -> Episode:
+    def claim_series(self, outages: list[Outage], words: Wording, *, kind: ProblemKind, severity: Severity) -> Episode:
         """Claim outages that happened at different times. The episode doesn't include the time between them."""
         began = self._facts.reach.began
         outages = sorted(outages, key=attrgetter("since"))
         spans = union((max(outage.since, began), max(outage.end, began)) for outage in outages)
-        episode = self.claim(kind, severity, outages, words)
+        episode = self.claim(outages, words, kind=kind, severity=severity)
         return replace(episode, spans=spans)
 
-    def claim_silence(self, severity: Severity, outages: list[Outage]) -> Episode:
+    def claim_silence(self, outages: list[Outage], *, severity: Severity) -> Episode:
         """Claim the outages of nodes that fell silent. If the capturing nodes may be cut off, report those instead."""
         first = outages[0]
         command = self._command_for(first)
         uncaptured = [outage for outage in outages if not outage.member.is_captured]
         # We only call a node dead if the capture would have shown anything that it sent.
         kind: ProblemKind = "dead" if first.outcome == "gone" and not uncaptured else "unreachable"
-        episode = self.claim(kind, severity, outages, partial(wording.gone, command))
+        episode = self.claim(outages, partial(wording.gone, command), kind=kind, severity=severity)
         if _have_evidently_exited(outages):
             return episode
 
@@ -91,7 +91,7 @@ class OutagePool:
         return replace(episode, nodes=capturing, others=unheard, words=partial(wording.not_heard, command, uncaptured))
 
     def claim_unheard(
-        self, severity: Severity, outages: list[Outage], capturing: list[str], words: UnheardWording
+        self, outages: list[Outage], capturing: list[str], words: UnheardWording, *, severity: Severity
     ) -> Episode:
         """Claim the outages of nodes that the ``capturing`` nodes don't hear, in an episode about the latter."""
         episode = self._claim("unreachable", severity, outages, partial(words, "state --wide", outages))

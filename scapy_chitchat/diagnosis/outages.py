@@ -21,7 +21,14 @@ A Deployment's pods come back under new names, so for those we can only compare 
     two of three exit, and only one new one starts          _partly_replaced       warning
     two exited before the capture, and two are younger      _gone_before_capture   warning, since it may be a rollout
 
-A claim gives the kind of problem and then its severity. The "removed" kind covers replacements, shutdowns and drains.
+Rules select outages by their *outcome*: gone, heard-again, stalled, restarted or replaced (see ``OutageEnd``). A claim
+turns them into one episode with a *kind*, which is what the user sees. There are four ways to claim:
+
+    claim           the episode runs from the first outage to the last
+    claim_series    the same, but it leaves out the time between the outages
+    claim_silence   the kind is "dead" if the nodes are gone and their traffic is captured, and otherwise "unreachable"
+    claim_unheard   the episode is about the capturing nodes, rather than the nodes that they don't hear
+
 The severities are only proposals. ``Diagnosis._judge`` has the steps that can still change them.
 """
 
@@ -106,15 +113,16 @@ class OutageRules:
                     by_new_cluster[cluster_id].append(outage)
         for cluster_id, outages in by_new_cluster.items():
             self.moves.add(frozenset((own, cluster_id)))
-            episode = self._pool.claim("other-cluster", "warning", outages, partial(wording.moved, own, cluster_id))
+            words = partial(wording.moved, own, cluster_id)
+            episode = self._pool.claim(outages, words, kind="other-cluster", severity="warning")
             yield replace(episode, others=[cluster_id])
 
     def _came_back(self) -> Iterator[Episode]:
         """Warn about nodes that were heard again without having restarted."""
         for outages in self._simultaneous(self._pool.unclaimed("stalled")):
-            yield self._pool.claim("paused", "warning", outages, wording.stalled)
+            yield self._pool.claim(outages, wording.stalled, kind="paused", severity="warning")
         for outages in self._simultaneous(self._pool.unclaimed("heard-again")):
-            yield self._pool.claim_silence("warning", outages)
+            yield self._pool.claim_silence(outages, severity="warning")
 
     def _capturing_node_cut_off(self) -> Iterator[Episode]:
         """Report a capturing node that never hears from anyone. We can't say what became of the others in that case.
@@ -132,23 +140,27 @@ class OutageRules:
         if not capturing:
             return
 
-        for mistaken in self._replaced_by_live_node():
-            self._pool.discard(mistaken)
-            unheard.append(first._replace(member=mistaken.member))  # It has been unheard for as long as the others.
+        unheard += self._undo_replacements(like=first)
 
         # In a cluster of one, the node also hears nobody if it has simply replaced its predecessor.
         if len(unheard) == 1 and self.history.turnover.rollout_before_capture([first.member]).successor_count > 0:
-            yield self._pool.claim_unheard("warning", unheard, capturing, wording.not_heard_or_replaced)
+            yield self._pool.claim_unheard(unheard, capturing, wording.not_heard_or_replaced, severity="warning")
         else:
             severity: Severity = "warning" if self._damage.may_be_scale_down(unheard) else "problem"
-            yield self._pool.claim_unheard(severity, unheard, capturing, wording.not_heard)
+            yield self._pool.claim_unheard(unheard, capturing, wording.not_heard, severity=severity)
 
-    def _replaced_by_live_node(self) -> list[Outage]:
-        """Return the outages whose successor the capture shows alive.
+    def _undo_replacements(self, like: Outage) -> list[Outage]:
+        """Take the peers that the only live node seems to have replaced out of the pool, and return them as unheard.
 
-        If the only such node is cut off, turnover.py has mistaken it for the successor of a peer that it can't hear.
+        Suppose that c starts during the capture, and never hears a or b. turnover.py sees a new node, and takes it for
+        a's successor. But a has been unheard for just as long as b, so it gets an outage ``like`` that of b.
         """
-        return [outage for outage in self._pool.unclaimed("replaced") if outage.successor and outage.successor.lived]
+        unheard = []
+        for outage in self._pool.unclaimed("replaced"):
+            if outage.successor and outage.successor.lived:
+                self._pool.discard(outage)
+                unheard.append(like._replace(member=outage.member))
+        return unheard
 
     # --- nodes that restarted or were replaced ---
 
@@ -184,7 +196,7 @@ class OutageRules:
     def _claim_faults(self, faults: list[RepeatedExits], kind: ProblemKind, words: Wording) -> Episode:
         outages = [outage for fault in faults for outage in fault.recovered + fault.down_again]
         severity: Severity = "problem" if any(fault.is_urgent for fault in faults) else "warning"
-        episode = self._pool.claim_series(kind, severity, outages, words)
+        episode = self._pool.claim_series(outages, words, kind=kind, severity=severity)
         if any(fault.is_ongoing for fault in faults):
             return replace(episode, until=None)
         return episode
@@ -194,7 +206,7 @@ class OutageRules:
         restarts = self._in_period(self._pool.unclaimed("restarted"))
         bad = [outage for outage in restarts if is_long(self._damage.downtime(outage)) or outage.has_bad_id]
         for outages in self._simultaneous(bad):
-            yield self._pool.claim("restarted", "warning", outages, wording.restarted)
+            yield self._pool.claim(outages, wording.restarted, kind="restarted", severity="warning")
 
     def _slow_replacements(self) -> Iterator[Episode]:
         """Warn about replacements that took long, or where we can't be sure that the new node has the same role."""
@@ -205,17 +217,17 @@ class OutageRules:
             if is_uncertain or is_long(max(map(self._damage.downtime, outages))):
                 bad += outages
         if bad:
-            yield self._pool.claim_series("removed", "warning", bad, wording.replaced)
+            yield self._pool.claim_series(bad, wording.replaced, kind="removed", severity="warning")
 
     def _routine_exits(self) -> Iterator[Episode]:
         """Make one note of all the remaining restarts during the capture, and one of all the replacements."""
         restarts = self._in_period(self._pool.unclaimed("restarted"))
         restarts = [outage for outage in restarts if outage.end > self._reach.began]
         if restarts:
-            yield self._pool.claim_series("restarted", "note", restarts, wording.restarted)
+            yield self._pool.claim_series(restarts, wording.restarted, kind="restarted", severity="note")
         replaced = self._in_period(self._pool.unclaimed("replaced"))
         if replaced:
-            yield self._pool.claim_series("removed", "note", replaced, wording.replaced)
+            yield self._pool.claim_series(replaced, wording.replaced, kind="removed", severity="note")
 
     # --- nodes that are leaving, or haven't come back ---
 
@@ -232,7 +244,7 @@ class OutageRules:
             shutdowns.append(outage._replace(outcome="shut-down", end=outage.since))
         shutdowns = self._in_period(shutdowns)
         if shutdowns:
-            yield self._pool.claim_series("removed", "note", shutdowns, wording.shut_down)
+            yield self._pool.claim_series(shutdowns, wording.shut_down, kind="removed", severity="note")
 
     def _long_drains(self) -> Iterator[Episode]:
         """Report nodes that kept running after announcing a shutdown, for too long or with nobody to take over.
@@ -244,9 +256,9 @@ class OutageRules:
                 continue
             drain = self._drain_of(member)
             if is_long(self._roles.time_vacant(member, drain.since, drain.end)):
-                yield self._pool.claim("removed", "problem", [drain], wording.draining)
+                yield self._pool.claim([drain], wording.draining, kind="removed", severity="problem")
             elif drain.length > _MAX_DRAIN:
-                yield self._pool.claim("removed", "warning", [drain], wording.draining)
+                yield self._pool.claim([drain], wording.draining, kind="removed", severity="warning")
 
     def _drain_of(self, member: Lifetime) -> Outage:
         """Return the time since a node announced its shutdown as an outage."""
@@ -269,10 +281,10 @@ class OutageRules:
             may_be_intended = rollout.may_be_several or self._damage.may_be_scale_down(outages)
             severity: Severity = "warning" if may_be_intended else "problem"
             words = partial(wording.too_few_younger, rollout.successor_count)
-            yield self._pool.claim("unreachable", severity, outages, words)
+            yield self._pool.claim(outages, words, kind="unreachable", severity=severity)
         if maybe_replaced:
             maybe_replaced.sort(key=attrgetter("since"))
-            yield self._pool.claim("unreachable", "warning", maybe_replaced, wording.gone_or_replaced)
+            yield self._pool.claim(maybe_replaced, wording.gone_or_replaced, kind="unreachable", severity="warning")
 
     def _partly_replaced(self) -> Iterator[Episode]:
         """Report roles that got fewer new nodes than they lost. We can't tell which of the old ones are missing."""
@@ -280,18 +292,18 @@ class OutageRules:
             # Until the role is back to its former size, even the nodes that were matched with a new one count as gone.
             if any(outage.successor for outage in outages):
                 severity: Severity = "problem" if self._damage.is_vacant_now(outages[0].member) else "warning"
-                yield self._pool.claim_silence(severity, outages)
+                yield self._pool.claim_silence(outages, severity=severity)
 
     def _lost_nodes(self) -> Iterator[Episode]:
         """Report the remaining nodes that are gone as a problem, unless a scale-down would explain it."""
         for outages in self._simultaneous(self._pool.unclaimed("gone")):
             if not self._damage.may_be_scale_down(outages):
-                yield self._pool.claim_silence("problem", outages)
+                yield self._pool.claim_silence(outages, severity="problem")
 
     def _possible_scale_downs(self) -> Iterator[Episode]:
         """Warn about the nodes that ``_lost_nodes`` has left in the pool."""
         for outages in self._gone_by_role():
-            yield self._pool.claim_silence("warning", outages)
+            yield self._pool.claim_silence(outages, severity="warning")
 
     # --- selecting and grouping outages ---
 
