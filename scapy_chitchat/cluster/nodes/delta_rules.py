@@ -31,7 +31,7 @@ class Rules(NamedTuple):
     """How one version of chitchat treats a section of a delta. The defaults are those of the latest version."""
 
     name: RulesName
-    creates: bool = False
+    creates_unknown_subjects: bool = False
     """Whether a section about an unknown generation creates a replica."""
     equal_resets: bool = False
     """Whether a last_gc_version equal to the replica's max_version is enough for a reset."""
@@ -39,14 +39,21 @@ class Rules(NamedTuple):
     """Whether even a section that starts above 0 can cause a reset, which loses the key-values up to its start."""
     set_max_version: bool = True
     """Whether SetMaxVersion counts without a reset, and a skipped deletion raises the replica's max_version."""
-    remembers: int = 5000
+    max_forgotten: int = 5000
     """The number of forgotten generations whose last heartbeat is kept, so that an older one cannot revive them."""
 
 
 RULES: dict[RulesName, Rules] = {
-    "0.9": Rules("0.9", creates=True, equal_resets=True, lossy_resets=True, set_max_version=False, remembers=0),
-    "0.10.0": Rules("0.10.0", equal_resets=True, remembers=500),
-    "0.10.1": Rules("0.10.1", remembers=500),
+    "0.9": Rules(
+        "0.9",
+        creates_unknown_subjects=True,
+        equal_resets=True,
+        lossy_resets=True,
+        set_max_version=False,
+        max_forgotten=0,
+    ),
+    "0.10.0": Rules("0.10.0", equal_resets=True, max_forgotten=500),
+    "0.10.1": Rules("0.10.1", max_forgotten=500),
     "0.11.2": Rules("0.11.2"),
 }
 """The rules by name, oldest first."""
@@ -54,16 +61,27 @@ DEFAULT: RulesName = "0.11.2"
 """The rules that we assume until a node's behaviour shows otherwise."""
 
 
-def versions_like(name: RulesName) -> set[RulesName]:
+def equivalent_versions(name: RulesName) -> set[RulesName]:
     """Return the chitchat versions that treat every section the same way as ``name``, including ``name`` itself."""
-    own = RULES[name]._replace(name=name, remembers=0)
-    return {other for other, rules in RULES.items() if rules._replace(name=name, remembers=0) == own}
+    own = RULES[name]._replace(name=name, max_forgotten=0)
+    return {other for other, rules in RULES.items() if rules._replace(name=name, max_forgotten=0) == own}
 
 
 def identify_version(possible: set[RulesName]) -> RulesName | None:
     """Return the oldest of the ``possible`` chitchat versions if they all behave alike, or None if they don't."""
     oldest = next(name for name in RULES if name in possible)
-    return oldest if possible <= versions_like(oldest) else None
+    return oldest if possible <= equivalent_versions(oldest) else None
+
+
+def all_rules_agree(section: ReadSection, replica_gc_version: int) -> bool:
+    """Return whether every chitchat version does the same with this section.
+
+    They only differ in resets, in sections without key-values, and in deletions that the replica has already collected.
+    A reset needs a sender that has collected more than the replica, and a collected deletion only matters at the end.
+    """
+    if not section.key_values:
+        return False
+    return section.last_gc_version <= replica_gc_version < section.max_version
 
 
 def outcome(rules: Rules, numbers: Numbers, section: ReadSection) -> tuple[Kind, Numbers]:

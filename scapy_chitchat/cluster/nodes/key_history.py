@@ -68,6 +68,19 @@ class CoveredRange(NamedTuple):
     """The range only holds for replicas that have reached this max_version."""
 
 
+class Cut(NamedTuple):
+    """A section that was cut short to fit in a datagram, or that followed such a section.
+
+    Suppose that a sender at 9 has overwritten version 2 with version 8, and its section is cut after version 5. The
+    receiver is then at 5, but has neither version of that key.
+    """
+
+    after: int
+    """The section brought the replica the versions above this one, up to where the next ``Cut`` starts."""
+    sender_version: int
+    """The sender's max_version, or NEVER if we don't know it."""
+
+
 class Gaps(NamedTuple):
     """The ways in which a replica may differ from what its numbers suggest. Most replicas have none."""
 
@@ -75,13 +88,8 @@ class Gaps(NamedTuple):
     """The versions that reached the replica in messages that weren't captured."""
     lost_up_to: int = 0
     """The version up to which the replica lost all its key-values in a reset. Only chitchat 0.9 does this."""
-    cuts: tuple[tuple[int, int], ...] = ()
-    """The sections that were cut short to fit in a datagram, as (start, sender_version). The sender_version is NEVER if
-    we don't know it.
-
-    Suppose that a sender at 9 has overwritten version 2 with version 8, and its section is cut after version 5. The
-    receiver is then at 5, but has neither version of that key.
-    """
+    cuts: tuple[Cut, ...] = ()
+    """The sections that the replica has applied since one was cut short, until it catches up with their senders."""
 
 
 NO_GAPS = Gaps()
@@ -217,7 +225,7 @@ class History:
                 continue
 
             cut_sender_version = _sender_version_of_cut(gaps, held.version) if gaps.cuts else 0
-            if cut_sender_version > max_version:  # the replica has only part of what its sender had (see Gaps.cuts)
+            if cut_sender_version > max_version:  # the replica has only part of what its sender had (see Cut)
                 if self._was_gone_at_sender(held, cut_sender_version):
                     continue
                 is_proven = held.alive_at >= cut_sender_version
@@ -324,7 +332,7 @@ class History:
 
 def _sender_version_of_cut(gaps: Gaps, version: int) -> int:
     """Return the sender_version of the cut-short section that brought a replica this version, or 0 if none did."""
-    for after, sender_version in reversed(gaps.cuts):
-        if after < version:
-            return sender_version
+    for cut in reversed(gaps.cuts):
+        if cut.after < version:
+            return cut.sender_version
     return 0

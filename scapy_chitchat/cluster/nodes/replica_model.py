@@ -10,6 +10,10 @@ sends a digest, we compare it with our prediction. A difference has one of two e
 - The observer runs a chitchat version with other rules (delta_rules.py). Whenever the rules disagree about a section,
   we keep each outcome as an *alternative*. If the digest matches one of them, we switch to its rules.
 
+``Gaps`` covers everything that the three numbers don't tell us about a replica's key-values. Besides missed versions,
+that includes sections that were *cut short* to fit in a datagram. We recognize one because it ends below the
+``sender_version``, which is the max_version of the sender's own replica. ``gaps_after`` has an example.
+
 We also count how many predictions were right, which measures the quality of both the capture and the model.
 """
 
@@ -21,13 +25,27 @@ from typing import NamedTuple
 import msgspec
 
 from scapy_chitchat.cluster.base.settings import RulesName
-from scapy_chitchat.cluster.nodes.delta_rules import DEFAULT, RULES, Kind, Rules, outcome, versions_like
-from scapy_chitchat.cluster.nodes.key_history import NEVER, NO_GAPS, Gaps
+from scapy_chitchat.cluster.nodes.delta_rules import (
+    DEFAULT,
+    RULES,
+    Kind,
+    Rules,
+    all_rules_agree,
+    equivalent_versions,
+    outcome,
+)
+from scapy_chitchat.cluster.nodes.key_history import NEVER, NO_GAPS, Cut, Gaps
 from scapy_chitchat.cluster.nodes.version_ranges import add_range
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
 from scapy_chitchat.cluster.traffic.inbox import Delivered
 
+# The positions in ``Numbers``, which is a plain tuple because we create so many.
+_HEARTBEAT = 0
+_GC_VERSION = 1
+_MAX_VERSION = 2
+
+_NO_REPLICA: Numbers = (0, 0, 0)
 _MAX_CUTS = 8
 """How many consecutive cut-short sections to remember per replica. Each one is searched for every key in a state, but
 once one is discarded, we no longer know which keys it left out."""
@@ -119,21 +137,24 @@ class ReplicaModel:
     def _read_section(self, subject: int, section: ReadSection, sender_version: int) -> SectionEffect | None:
         """Predict the observer's replica of a subject after it has read a section.
 
-        Return None if the section has nothing new, or is about the observer itself or an unknown subject.
+        Return None if the section has nothing new, or if the observer doesn't even consider it.
         """
-        if subject == self.generation:
+        if subject == self.generation:  # a node never takes its own state from others
             return None
         replicas = self.replicas
         place = replicas.places.get(subject)
         if place is None:
-            return self._apply_rules(subject, section, sender_version) if self.rules.creates else None
+            if not self.rules.creates_unknown_subjects:
+                return None
+            return self._apply_rules(subject, section, sender_version)
 
-        # Nearly every section simply continues the replica. All rules agree about those, so take a shortcut.
-        _, gc_version, start, key_values, end, _ = section
+        # Nearly every section simply continues the replica. This shortcut gives the same result as ``_apply_rules``
+        # for those, and has ``all_rules_agree`` inlined because it runs for every section.
         version = replicas.max_versions[place]
-        leaves_no_gap = start <= version
-        is_gc_irrelevant = gc_version <= replicas.gc_versions[place] < end
-        if leaves_no_gap and is_gc_irrelevant and key_values and subject not in self.gaps:
+        end = section.max_version
+        rules_agree = section.key_values and section.last_gc_version <= replicas.gc_versions[place] < end
+        continues_replica = section.from_version_excluded <= version
+        if rules_agree and continues_replica and subject not in self.gaps:
             if end <= version:
                 return None
             is_cut_short = end < sender_version
@@ -145,29 +166,26 @@ class ReplicaModel:
 
     def _apply_rules(self, subject: int, section: ReadSection, sender_version: int) -> SectionEffect | None:
         """Handle the general case of ``_read_section``, which includes resets and gaps."""
-        before = self.replicas.get(subject, (0, 0, 0))
+        before = self.replicas.get(subject, _NO_REPLICA)
         kind, after = outcome(self.rules, before, section)
         gaps = self.gaps.get(subject, NO_GAPS)
         self._try_other_rules(subject, before, gaps, section, sender_version, after)
         if kind == "old":
             return None
-        _, _, version_before = before
-        _, _, version_after = after
+        version_before = before[_MAX_VERSION]
         if kind in ("apply", "reset"):
             self.replicas[subject] = after
             self._set_gaps(subject, gaps_after(gaps, kind, section, sender_version, version_before))
             self.blocked.discard(subject)
         else:
             self.blocked.add(subject)
-        return SectionEffect(subject, section, kind, version_before, version_after)
+        return SectionEffect(subject, section, kind, version_before, after[_MAX_VERSION])
 
     def _try_other_rules(
         self, subject: int, before: Numbers, gaps: Gaps, section: ReadSection, sender_version: int, after: Numbers
     ) -> None:
         """Record an alternative for each chitchat version that wouldn't turn the numbers ``before`` into ``after``."""
-        _, gc_version, version_before = before
-        all_rules_agree = section.key_values and section.last_gc_version <= gc_version < section.max_version
-        if all_rules_agree or len(self.possible_rules) == 1:
+        if len(self.possible_rules) == 1 or all_rules_agree(section, before[_GC_VERSION]):
             return
         for name in self.possible_rules:
             kind, other_numbers = outcome(RULES[name], before, section)
@@ -175,7 +193,7 @@ class ReplicaModel:
                 continue
             other_gaps = gaps
             if kind in ("apply", "reset"):
-                other_gaps = gaps_after(gaps, kind, section, sender_version, version_before)
+                other_gaps = gaps_after(gaps, kind, section, sender_version, before[_MAX_VERSION])
             self.alternatives.setdefault(subject, []).append(_Alternative(RULES[name], other_numbers, other_gaps))
 
     def _set_gaps(self, subject: int, gaps: Gaps) -> None:
@@ -205,10 +223,11 @@ class ReplicaModel:
         wrong = []
         for subject in differing:
             stated = digest[subject]
+            predicted = replicas.get(subject, _NO_REPLICA)
+            predicted_version = predicted[_MAX_VERSION]
             is_known = subject in replicas.places
-            heartbeat, _, version = stated
-            predicted_heartbeat, _, predicted_version = replicas.get(subject, (0, 0, 0))
-            if is_known and predicted_heartbeat == heartbeat and predicted_version == version:
+            is_as_predicted = predicted[_HEARTBEAT] == stated[_HEARTBEAT] and predicted_version == stated[_MAX_VERSION]
+            if is_known and is_as_predicted:
                 # Only last_gc_version differs. Each node collects garbage in its own time, which we don't predict.
                 replicas[subject] = stated
                 continue
@@ -235,7 +254,7 @@ class ReplicaModel:
     def correct_replica(self, subject: int, predicted_version: int, stated: Numbers) -> None:
         """Set a replica to the ``stated`` numbers, and record any versions that we didn't see it receive as unknown."""
         self.replicas[subject] = stated
-        _, gc_version, version = stated
+        version = stated[_MAX_VERSION]
         gaps = self.gaps.get(subject, NO_GAPS)
         if version < predicted_version:
             # Treat this as a reset that we didn't see, after which the replica was refilled from scratch.
@@ -243,23 +262,24 @@ class ReplicaModel:
             predicted_version = 0
         if version > predicted_version:
             gaps = gaps._replace(unknown=add_range(gaps.unknown, predicted_version, version))
-        if gc_version > version:
-            # The replica is partway through being refilled, by a sender whose max_version we don't know.
-            gaps = gaps._replace(cuts=((0, NEVER),))
+        if stated[_GC_VERSION] > version:
+            # Only a reset leaves last_gc_version above max_version, so the replica is partway through being refilled.
+            # We treat all that it has as one section that was cut short, from a sender whose max_version we don't know.
+            gaps = gaps._replace(cuts=(Cut(after=0, sender_version=NEVER),))
         self._set_gaps(subject, gaps)
 
     def _matching_alternative(self, subject: int, stated: Numbers) -> _Alternative | None:
         """Return the first alternative that explains the ``stated`` numbers of a subject, if any does."""
-        heartbeat, _, version = stated
         for alternative in self.alternatives[subject]:
-            other_heartbeat, _, other_version = alternative.numbers
-            if other_version == version and other_heartbeat <= heartbeat:
+            numbers = alternative.numbers
+            # The observer may have read a higher heartbeat since we recorded the alternative.
+            if numbers[_MAX_VERSION] == stated[_MAX_VERSION] and numbers[_HEARTBEAT] <= stated[_HEARTBEAT]:
                 return alternative
         return None
 
     def _switch_rules(self, subject: int, stated: Numbers, alternative: _Alternative) -> None:
         """Adopt the rules of an alternative that turned out to be right, and rule out the current ones."""
-        self.possible_rules -= versions_like(self.rules.name)
+        self.possible_rules -= equivalent_versions(self.rules.name)
         self.rules = alternative.rules
         self.replicas[subject] = stated
         self._set_gaps(subject, alternative.gaps)
@@ -267,12 +287,15 @@ class ReplicaModel:
     def _rule_out(self, digest: Digest) -> None:
         """Rule out the chitchat versions whose alternatives the observer's digest contradicts."""
         for subject, alternatives in self.alternatives.items():
+            # The digest only counts as evidence where it lists the subject, and agrees with our own replica.
             if subject not in digest or digest[subject] != self.replicas.get(subject):
                 continue
+            stated_version = digest.max_version_of(subject)
             for alternative in alternatives:
-                _, _, version = alternative.numbers
-                if alternative.rules is not self.rules and version != digest.max_version_of(subject):
-                    self.possible_rules -= versions_like(alternative.rules.name)
+                if alternative.rules is self.rules:  # ``_switch_rules`` has just adopted these
+                    continue
+                if alternative.numbers[_MAX_VERSION] != stated_version:
+                    self.possible_rules -= equivalent_versions(alternative.rules.name)
         self.alternatives.clear()
 
     # --- subjects that are gone ---
@@ -282,10 +305,11 @@ class ReplicaModel:
         heartbeat = self.replicas.heartbeat_of(subject)
         del self.replicas[subject]
         self.gaps.pop(subject, None)
-        if self.rules.remembers:
+        if self.rules.max_forgotten:
             self.forgotten[subject] = heartbeat
-            while len(self.forgotten) > self.rules.remembers:
-                del self.forgotten[next(iter(self.forgotten))]
+            while len(self.forgotten) > self.rules.max_forgotten:
+                oldest = next(iter(self.forgotten))
+                del self.forgotten[oldest]
 
     def forget_generations(self, generations: set[int]) -> None:
         """Remove all traces of generations that are gone from the whole cluster."""
@@ -298,17 +322,25 @@ class ReplicaModel:
 
 
 def gaps_after(gaps: Gaps, kind: Kind, section: ReadSection, sender_version: int, version_before: int) -> Gaps:
-    """Return a replica's gaps after it has applied a section, or has been reset by it."""
-    start, end = section.from_version_excluded, section.max_version
+    """Return a replica's gaps after it has applied a section, or has been reset by it.
+
+    For example, an empty replica needs three datagrams to catch up with a sender at version 9::
+
+        section             cuts afterwards
+        versions 1 to 5     Cut(after=0, sender_version=9)
+        versions 6 to 7     the same, and Cut(after=5, sender_version=9)
+        versions 8 to 9     none, since the replica has caught up
+    """
     if kind == "reset":
-        gaps = NO_GAPS._replace(lost_up_to=start)
-        version_before = start
-    is_cut_short = end < sender_version
+        version_before = section.from_version_excluded
+        gaps = NO_GAPS._replace(lost_up_to=version_before)
+    is_cut_short = section.max_version < sender_version
     if not gaps.cuts and not is_cut_short:
         return gaps
-    cuts = [(after, version) for after, version in gaps.cuts if after < version_before]
-    cuts.append((version_before, sender_version))
+
+    # Drop any earlier cut that brought the replica no versions, such as an empty section that only reset it.
+    cuts = [cut for cut in gaps.cuts if cut.after < version_before]
+    cuts.append(Cut(version_before, sender_version))
     cuts = cuts[-_MAX_CUTS:]
-    # The cuts no longer matter once the replica has caught up with all of their senders.
-    has_caught_up = all(version <= end for _, version in cuts)
+    has_caught_up = all(cut.sender_version <= section.max_version for cut in cuts)
     return gaps._replace(cuts=() if has_caught_up else tuple(cuts))

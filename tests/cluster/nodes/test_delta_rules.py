@@ -66,7 +66,7 @@ def test_a_set_max_version_that_is_taken_rules_0_9_out() -> None:
 
 
 def test_of_how_many_forgotten_runs_the_heartbeat_is_kept() -> None:
-    assert {name: rules.remembers for name, rules in RULES.items()} == {
+    assert {name: rules.max_forgotten for name, rules in RULES.items()} == {
         "0.9": 0,
         "0.10.0": 500,
         "0.10.1": 500,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from scapy_chitchat.cluster.nodes.key_history import NEVER, Gaps, History
+from scapy_chitchat.cluster.nodes.key_history import NEVER, Cut, Gaps, History
 from scapy_chitchat.cluster.nodes.version_ranges import MAX_RANGES, add_range, subtract_range
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
@@ -50,14 +50,14 @@ def test_what_a_section_should_have_listed_and_did_not_is_gone() -> None:
 
 def test_a_section_cut_short_leaves_out_what_its_sender_had_replaced() -> None:
     made = history((0, 0, 1, [kv("k", 1)], 1), (0, 1, 9, [kv("k", 9)], 9), (4, 0, 3, [kv("l", 3)], 9))
-    cut = Gaps(cuts=((0, 9),))
+    cut = Gaps(cuts=(Cut(0, 9),))
     assert held(made, 4, 3, cut) == {"l": (3, True)}
     assert held(made, 0, 3) == {"k": (1, True), "l": (3, True)}
 
 
 def test_nothing_is_certain_where_nobody_knows_where_the_sender_stood() -> None:
     made = history((0, 0, 1, [kv("k", 1)], 1))
-    assert held(made, 9, 1, Gaps(cuts=((0, NEVER),))) == {"k": (1, False)}
+    assert held(made, 9, 1, Gaps(cuts=(Cut(0, NEVER),))) == {"k": (1, False)}
 
 
 def test_unknown_versions_above_make_uncertain_unless_a_sender_above_them_listed_it() -> None:
