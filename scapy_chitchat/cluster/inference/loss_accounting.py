@@ -10,7 +10,7 @@ How complete is the capture?
 
 1. It *has the traffic* of a node if it contains at least ``TRAFFIC_SHARE`` of the messages that the node has read.
 2. It is *whole* for a node if it contains all of them. The last ``WHOLE_AFTER`` are enough, as long as less than
-   ``MISSING_SHARE`` of the cluster's messages are missing. Only a whole capture proves that something didn't happen.
+   ``MISSING_SHARE`` of the cluster's messages are missing. The events in rules 4, 5 and 7 depend on this.
 
 When a node sends a digest:
 
@@ -20,8 +20,8 @@ When a node sends a digest:
    fit in a datagram.
 6. The unexplained steps are ``not-captured`` messages, except for those that may have been rounds without a Syn.
 
-So the unexplained steps are counted twice. ``Inbox.read_uncaptured_or_rounds`` has all that remain after rule 3, and
-is used where any doubt matters (rule 7). ``Inbox.read_uncaptured`` and ``not_captured`` have those left after rule 6.
+So each inbox counts the unexplained steps twice. ``possibly_missed`` has all that remain after rule 3, and is used
+where any doubt matters (rule 7). ``certainly_missed`` has those left after rule 6.
 
 When a request still has no answer after a few rounds (see traffic/timeouts.py):
 
@@ -75,15 +75,6 @@ class LostRequest(NamedTuple):
     receiver: int
 
 
-class _Proof(NamedTuple):
-    """Which ends of a request show that it has failed (rule 7). At least one does."""
-
-    by_sender: bool
-    """We captured everything that the sender has read since, so it got no answer."""
-    by_receiver: bool
-    """We captured everything that the receiver has read since, so we would expect to have its answer too."""
-
-
 class LossAccounting:
     """Counts one cluster's messages that were read, not read, not captured or lost.
 
@@ -111,6 +102,7 @@ class LossAccounting:
         """The number of captured messages that nodes have read."""
         self.not_read = 0
         self.not_captured = 0
+        """The cluster's total of ``Inbox.certainly_missed``."""
         self.lost_requests: deque[LostRequest] = deque(maxlen=MAX_COUNTED)
         self._had_traffic: dict[int, bool] = {}
         """The last result of ``has_traffic_of`` for the generations whose ``Observer`` was forgotten."""
@@ -130,11 +122,11 @@ class LossAccounting:
         if inbox.share >= TRAFFIC_SHARE:
             return True
         rounds = observer.rounds.count
-        return rounds > ROUNDS_UNTIL_SILENT and inbox.read_uncaptured * ROUNDS_PER_STRAY_READ <= rounds
+        return rounds > ROUNDS_UNTIL_SILENT and inbox.certainly_missed * ROUNDS_PER_STRAY_READ <= rounds
 
     def is_whole(self, inbox: Inbox) -> bool:
         """Return whether the capture has every message that a node reads (rule 2)."""
-        if not inbox.read_uncaptured:
+        if not inbox.certainly_missed:
             return True
         return inbox.captured_in_a_row >= WHOLE_AFTER and self.not_captured < MISSING_SHARE * self.read
 
@@ -148,7 +140,7 @@ class LossAccounting:
             observer = self._observers.get(generation)
             if observer is not None and observer.inbox.share >= TRAFFIC_SHARE:
                 captured += observer.inbox.read_captured
-                uncaptured += observer.inbox.read_uncaptured
+                uncaptured += observer.inbox.certainly_missed
         read = captured + uncaptured
         return captured / read if read else None
 
@@ -164,7 +156,7 @@ class LossAccounting:
         """
         inbox = observer.inbox
         unexplained = result.unexplained
-        if unexplained >= HANDSHAKE_MESSAGES and self._gossips_with_itself(observer, loopback):  # rule 3
+        if unexplained >= HANDSHAKE_MESSAGES and self._has_hidden_self_traffic(observer, loopback):  # rule 3
             unexplained %= HANDSHAKE_MESSAGES
         if unexplained:
             inbox.heartbeat_rose_unexplained(unexplained)  # before rule 4, which can use up these steps
@@ -182,7 +174,7 @@ class LossAccounting:
         if unexplained:  # rule 6 comes last, so that a gap leaves ``captured_in_a_row`` at 0
             self._count_not_captured(observer, unexplained, begins_round, interval)
 
-    def _gossips_with_itself(self, observer: Observer, loopback: Iterable[int]) -> bool:
+    def _has_hidden_self_traffic(self, observer: Observer, loopback: Iterable[int]) -> bool:
         """Return whether a node is probably sending messages to itself, which never leave its host (rule 3).
 
         A restarted node does this when it gossips with its earlier generation, which had the same address. So does any
@@ -193,7 +185,7 @@ class LossAccounting:
         sharing = self._peers.sharing_address(observer.generation)
         # An address can have many generations, and the latest are the likeliest to be in the digest.
         knows_earlier = len(sharing) > 1 and _knows_another(observer, reversed(sharing))
-        return knows_earlier and not self._peers.reaches_itself(observer.generation)
+        return knows_earlier and not self._peers.is_self_traffic_captured(observer.generation)
 
     def _count_not_read(self, observer: Observer, message: Delivered) -> None:
         """Count and report a message that an observer has skipped, if that is proven (rule 4)."""
@@ -225,7 +217,7 @@ class LossAccounting:
         if count <= 0:
             return
         inbox = observer.inbox
-        is_new_gap = not inbox.read_uncaptured or inbox.captured_in_a_row >= WHOLE_AFTER
+        is_new_gap = not inbox.certainly_missed or inbox.captured_in_a_row >= WHOLE_AFTER
         if is_new_gap:
             self._emit("not-captured", observer.generation, count=count)
         self.not_captured += count
@@ -238,45 +230,36 @@ class LossAccounting:
 
         ``now`` and ``frame`` are those of the current message, which may belong to another cluster.
         """
-        if pair.destination.cut_at >= request.time:
+        if pair.destination.last_truncated_at >= request.time:
             return  # the answer may be one of the messages that the capture truncated, so there is no outcome
         receiver = self._peers.generation_at(pair.destination)
-        proof = self._prove_failure(request, pair, receiver, interval)
-        if proof is None:
-            pair.record_outcome(request)
-            return
-
-        if proof.by_sender and self.is_whole(pair.source.inbox):
-            self._clock.move_to(now, frame, self._clock.decimals)  # the event takes its time from the clock
-            self._emit("unanswered", request.sender, to=request.to, type=request.kind)
-        if receiver is not None and self._was_alive(receiver, request.time, interval):
-            pair.record_outcome(request, is_lost=True, is_unread=proof.by_receiver)
-            self.lost_requests.append(LostRequest(request.time, request.sender, receiver))
-        else:
-            pair.record_outcome(request)
-
-    def _prove_failure(self, request: Delivered, pair: Pair, receiver: int | None, interval: int) -> _Proof | None:
-        """Return the proof that a request has failed, or None if it may have been answered after all (rule 7).
-
-        This also updates the counts of missing messages in both directions of ``pair``.
-        """
-        has_gap_at_sender = pair.source.inbox.read_uncaptured_or_rounds > request.uncaptured_at_sender
-        has_gap_at_receiver = pair.destination.inbox.read_uncaptured_or_rounds > request.uncaptured_at_receiver
+        has_gap_at_sender = pair.source.inbox.possibly_missed > request.uncaptured_at_sender
+        has_gap_at_receiver = pair.destination.inbox.possibly_missed > request.uncaptured_at_receiver
         if has_gap_at_sender:
             pair.back.message_missed()  # assume that what we missed was the answer
 
         # Either end can prove the failure, once it has had a round to read the message and has sent another digest.
         deadline = request.time + interval
-        by_sender = not has_gap_at_sender and self._has_spoken_after(request.sender, deadline)
-        by_receiver = not has_gap_at_receiver and self._has_spoken_after(receiver, deadline)
-        if not (by_sender or by_receiver):
-            return None
+        proven_by_sender = not has_gap_at_sender and self._has_spoken_after(request.sender, deadline)
+        proven_by_receiver = not has_gap_at_receiver and self._has_spoken_after(receiver, deadline)
+        if not (proven_by_sender or proven_by_receiver):
+            pair.record_outcome(request)
+            return
 
-        # We may have captured the answer without recognizing it.
+        # We may have captured the answer without recognizing it, such as a BadCluster from another address.
         had_unmatched_answer = pair.take_unmatched_answer(request)
         if had_unmatched_answer or pair.may_be_refused(request):
-            return None
-        return _Proof(by_sender, by_receiver)
+            pair.record_outcome(request)
+            return
+
+        if proven_by_sender and self.is_whole(pair.source.inbox):
+            self._clock.move_to(now, frame, self._clock.decimals)  # the event takes its time from the clock
+            self._emit("unanswered", request.sender, to=request.to, type=request.kind)
+        if receiver is not None and self._was_alive(receiver, request.time, interval):
+            pair.record_outcome(request, is_lost=True, is_unread=proven_by_receiver)
+            self.lost_requests.append(LostRequest(request.time, request.sender, receiver))
+        else:
+            pair.record_outcome(request)
 
     def _has_spoken_after(self, generation: int | None, time: int) -> bool:
         """Return whether a generation has sent a digest after this time, which shows what it had read by then."""

@@ -117,8 +117,8 @@ def _sentences(tracker: Tracker, nodes: list[str], captured: list[str], pairs: l
         yield "The frames have no timestamps, so there is no way to tell which nodes are alive."
 
     inboxes = [observer.inbox for observer in tracker.observers.values()]
-    read = sum(inbox.read_captured + inbox.read_uncaptured for inbox in inboxes)
-    uncaptured = sum(inbox.read_uncaptured for inbox in inboxes)
+    read = sum(inbox.read_captured + inbox.certainly_missed for inbox in inboxes)
+    uncaptured = sum(inbox.certainly_missed for inbox in inboxes)
     if len(nodes) < 2 or not read or uncaptured < MISSING_SHARE * read:
         return
 

@@ -324,7 +324,7 @@ def _isolated(
 def _is_alone(observer: Observer, contacts: _Contacts) -> bool:
     """Return whether a node knows nobody, and its attempts to join have certainly gone unanswered."""
     generation = observer.generation
-    may_have_had_answer = generation in contacts.answered or observer.inbox.read_uncaptured > 0
+    may_have_had_answer = generation in contacts.answered or observer.inbox.certainly_missed > 0
     has_tried = bool(contacts.unanswered[generation]) or generation in contacts.sends_to_itself
     return _knows_nobody(observer) and has_tried and not may_have_had_answer
 

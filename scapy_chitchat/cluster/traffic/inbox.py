@@ -67,7 +67,7 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
     overtaken: bool = False
     """Whether the message is probably lost: a later one was read, and this one has had time to arrive."""
     uncaptured_at_sender: int = 0
-    """The sender's ``Inbox.read_uncaptured_or_rounds`` when the message was sent. If that has increased since, the
+    """The sender's ``Inbox.possibly_missed`` when the message was sent. If that has increased since, the
     capture may have missed the answer."""
     uncaptured_at_receiver: int = 0
     """The same count for the receiver."""
@@ -92,8 +92,8 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
     def departed(self, sender: Inbox, receiver: Inbox, delay: int) -> None:
         """Record that the message is on its way between these two inboxes, and will take at least ``delay``."""
         self.arrives = self.time + delay
-        self.uncaptured_at_sender = sender.read_uncaptured_or_rounds
-        self.uncaptured_at_receiver = receiver.read_uncaptured_or_rounds
+        self.uncaptured_at_sender = sender.possibly_missed
+        self.uncaptured_at_receiver = receiver.possibly_missed
 
     def answered(self, now: int, *, is_certain: bool) -> None:
         """Record that an answer was captured. ``is_certain``: it cannot belong to another request."""
@@ -144,9 +144,9 @@ class Inbox:
         self._bytes = 0
         self.read_captured = 0
         """The number of captured messages that were read."""
-        self.read_uncaptured = 0
+        self.certainly_missed = 0
         """The number of messages that were read, but not captured."""
-        self.read_uncaptured_or_rounds = 0
+        self.possibly_missed = 0
         """The same, but including heartbeat increases that could also be rounds in which the node sent no Syn."""
         self._unexplained_reads = 0
         """How many of those could still turn out to be captured messages, for example if frames are out of order."""
@@ -156,7 +156,7 @@ class Inbox:
     @property
     def share(self) -> float:
         """The fraction of the messages read by the node that were captured."""
-        read = self.read_captured + self.read_uncaptured
+        read = self.read_captured + self.certainly_missed
         return self.read_captured / read if self.read_captured else 0.0
 
     def add_captured(self, count: int) -> None:
@@ -166,12 +166,12 @@ class Inbox:
 
     def add_uncaptured(self, count: int) -> None:
         """Count messages that the node has read, but that were not captured."""
-        self.read_uncaptured += count
+        self.certainly_missed += count
         self.captured_in_a_row = 0
 
     def heartbeat_rose_unexplained(self, rise: int) -> None:
         """Record that the node's heartbeat increased by ``rise`` more than captured messages and rounds explain."""
-        self.read_uncaptured_or_rounds += rise
+        self.possibly_missed += rise
         self._unexplained_reads += rise
 
     def take_unexplained_read(self) -> bool:

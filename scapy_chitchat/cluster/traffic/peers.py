@@ -50,7 +50,7 @@ class Peer:
     """The decoded form of ``last_syn_data``."""
     refused_at: int = 0
     """The time of the last BadCluster to here that we couldn't match with a Syn."""
-    cut_at: int = 0
+    last_truncated_at: int = 0
     """The time of the last message from here that was truncated in the capture."""
 
     def sent_syn(self, data: bytes, contents: MessageContents | None = None) -> None:
@@ -63,7 +63,7 @@ class Peer:
 
     def sent_truncated(self, now: int) -> None:
         """Record that a message from here was truncated in the capture."""
-        self.cut_at = now
+        self.last_truncated_at = now
 
     def got_unmatched_refusal(self, now: int) -> None:
         """Record that a BadCluster came here from an address to which no Syn went."""
@@ -165,7 +165,7 @@ class Peers:
             if sender != receiver:
                 yield sender, receiver, pair
 
-    def reaches_itself(self, generation: int) -> bool:
+    def is_self_traffic_captured(self, generation: int) -> bool:
         """Return whether the capture has messages from a generation to itself."""
         peer = self._peer_of.get(generation)
         return peer is not None and (peer, peer) in self._pairs

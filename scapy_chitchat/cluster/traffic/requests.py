@@ -263,7 +263,7 @@ class Pair:
 
     def _captured_all_since(self, request: Delivered) -> bool:
         """Return whether we have captured everything that a request's sender has read since, including all answers."""
-        return not self.missing and self.source.inbox.read_uncaptured_or_rounds == request.uncaptured_at_sender
+        return not self.missing and self.source.inbox.possibly_missed == request.uncaptured_at_sender
 
     def _take_answer(self, request: Delivered | None, now: int, *, is_certain: bool = True) -> Delivered | None:
         """Record an answer to ``request``, which is None if nothing matched, and return the request.
