@@ -14,7 +14,9 @@ Rule 5 needs an example. A node sends an Ack after reading a SynAck, and reading
 we have released B's Syn with heartbeat 101, an Ack from B is next, and B's SynAck with heartbeat 102 is still held. The
 step to 102 is explained by the Syn that this SynAck answers. So B hadn't read anything else, and sent the Ack later.
 
-Messages that no rule applies to stay in the order of their timestamps.
+Messages that no rule applies to stay in the order of their timestamps. One that is released early may be moved back in
+time, so that it doesn't come after the message that was waiting for it. ``sent_at`` is that final time, and goes into
+the output. The rules themselves always go by ``Sighting.time``, which isn't moved.
 """
 
 from __future__ import annotations
@@ -117,14 +119,17 @@ class Releaser:
     def _order_ack(self, ack: Sighting, sent_at: int, output: list[CapturedMessage]) -> None:
         """Apply rules 5 and 3, and count the SynAck as answered."""
         sender = ack.direction.sender
-        # Rule 5. We skip it if the last heartbeat was released early, because that may already include this Ack.
-        if ack.time >= sender.released_heartbeat_at:
+        # Rule 5. A heartbeat that was released ahead of this Ack may already include it, so then we skip the rule.
+        was_overtaken = ack.time < sender.released_heartbeat_at
+        if not was_overtaken:
             while sender.held:
                 next_message = sender.held[0]
-                # One step of the increase belongs to that message itself.
-                room_for_acks = next_message.heartbeat - sender.released_heartbeat - 1
-                if room_for_acks > sender.acks_since_heartbeat:
+                increase = next_message.heartbeat - sender.released_heartbeat
+                steps_taken = 1 + sender.acks_since_heartbeat  # by that message itself, and by the earlier Acks
+                has_room_for_ack = increase > steps_taken
+                if has_room_for_ack:
                     break
+                # Releasing it starts the count again from its heartbeat.
                 if not self._release_early(next_message, sent_at, output):
                     break
             sender.acks_since_heartbeat += 1
@@ -148,16 +153,16 @@ class Releaser:
         if back.unanswered_syns:
             back.unanswered_syns -= 1
 
-    def _release_early(self, sighting: Sighting | None, latest: int, output: list[CapturedMessage]) -> bool:
-        """Release a held sighting with a time no later than ``latest``. Return False if that isn't possible."""
+    def _release_early(self, sighting: Sighting | None, not_after: int, output: list[CapturedMessage]) -> bool:
+        """Release a held sighting with a time no later than ``not_after``. Return False if that isn't possible."""
         if sighting is None:
             return False
-        if sighting.time > latest + MAX_REORDERING or self._depth == MAX_NESTED:
+        if sighting.time > not_after + MAX_REORDERING or self._depth == MAX_NESTED:
             return False
         self.released_early.add(sighting.number)
         self._has_corrections = True
         self._depth += 1
-        self.release(sighting, min(latest, sighting.time), output)
+        self.release(sighting, min(not_after, sighting.time), output)
         self._depth -= 1
         return True
 

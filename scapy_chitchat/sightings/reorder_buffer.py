@@ -8,7 +8,8 @@ A held sighting is in up to two lists. ``Sightings._by_time`` has all of them, a
 or SynAck is also in its sender's ``Endpoint.held``, which is sorted by heartbeat, for the rules in ordering.py.
 
 Whenever we learn something new about clocks or addresses, we *rebuild* both lists, so that the correction also applies
-to the sightings that are still held.
+to the sightings that are still held. We compare the clocks in a periodic *review*, which also updates the hold time.
+Before the first review of a file comes the *warm-up*, in which we hold everything.
 """
 
 from __future__ import annotations
@@ -85,15 +86,18 @@ class Sightings:
         if self._clocks.is_comparing and sighting.heartbeat:
             self._clocks.offsets.add(sighting)  # needs the uncorrected time
         self._correct_time(sighting)
+        if sighting.heartbeat:  # clock_jumps.py compares the sender's next heartbeat with this one
+            sender = sighting.direction.sender
+            sender.heartbeat = sighting.heartbeat
+            sender.heartbeat_at = sighting.time
         self._held_bytes += len(message.datagram.data)
         self._hold(sighting)
 
         policy = self._policy
         if sighting.time >= policy.next_review:
-            clock_changes = self._clocks.compare()
-            policy.review(sighting.time, self._last_times.keys())
-            self._apply_corrections(clock_changes)
-        elif self._heartbeats.found_alias and not policy.is_warming_up:  # a warm-up ends with a review anyway
+            self._review(sighting.time)
+        elif self._heartbeats.found_alias and not policy.is_warming_up:
+            # Two addresses have turned out to be one node. In a warm-up, that can wait for the review at its end.
             self._rebuild({})
 
         until = self._newest_time - policy.hold_time
@@ -130,7 +134,7 @@ class Sightings:
     def _new_sighting(self, message: CapturedMessage) -> Sighting:
         """Return a sighting of the message, with its time not yet corrected."""
         datagram = message.datagram
-        direction = self._endpoints.directions.get(direction_key(datagram))
+        direction = self._endpoints.directions.get(direction_key(datagram))  # saves a call for a known direction
         if direction is None:
             direction = self._endpoints.direction(datagram)
 
@@ -140,7 +144,7 @@ class Sightings:
             # A node sends the same Syn to several peers, so we only need to parse it once.
             heartbeat = direction.sender.syn_heartbeat
         elif kind in _TYPES_WITH_DIGEST:
-            heartbeat, answered_heartbeat = self._heartbeats.read(message, direction, len(self._by_time))
+            heartbeat, answered_heartbeat = self._heartbeats.read(message, direction, held_count=len(self._by_time))
 
         self._sighting_count += 1
         number = self._sighting_count
@@ -163,10 +167,6 @@ class Sightings:
                 self._releaser.start_rewriting()
 
         self._last_times[capture] = sighting.time
-        if sighting.heartbeat:
-            sender = sighting.direction.sender
-            sender.heartbeat = sighting.heartbeat
-            sender.heartbeat_at = sighting.time
 
     def _hold(self, sighting: Sighting) -> None:
         """Add a sighting to both lists, and note whether it begins a round or reveals that the capture has copies."""
@@ -180,7 +180,7 @@ class Sightings:
             # A copy repeats a heartbeat, so with a clean capture we never pay for the search.
             if sighting.kind == SYN_ACK and (not is_highest or self._copies.exist):
                 self._copies.learn(sighting, sender.held)
-            if is_highest:
+            if is_highest:  # the usual case, in which we can skip the sorted insert
                 sender.held.append(sighting)
             else:
                 sender.hold(sighting)
@@ -192,6 +192,12 @@ class Sightings:
             insort(self._by_time, sighting, key=_TIME_ORDER)
 
     # --- applying new corrections to held sightings ---
+
+    def _review(self, now: int) -> None:
+        """Compare the clocks, choose a new hold time, and correct the held sightings."""
+        clock_changes = self._clocks.compare()
+        self._policy.review(now, self._last_times.keys())
+        self._apply_corrections(clock_changes)
 
     def _apply_corrections(self, clock_changes: Mapping[int, ClockChange]) -> None:
         """Rebuild the buffer if a clock's offset has changed, or if two addresses have turned out to be one node."""
@@ -226,7 +232,7 @@ class Sightings:
         direction = self._endpoints.direction(datagram)
         if direction is not sighting.direction and sighting.kind in _TYPES_WITH_DIGEST:
             # With different endpoints, different entries of the digest apply.
-            heartbeats = self._heartbeats.read(sighting.message, direction, len(self._by_time))
+            heartbeats = self._heartbeats.read(sighting.message, direction, held_count=len(self._by_time))
             sighting.heartbeat, sighting.answered_heartbeat = heartbeats
         sighting.direction = direction
 
