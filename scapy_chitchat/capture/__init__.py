@@ -8,8 +8,9 @@ if IP fragmented it. A *message* is a datagram that looks like chitchat. Reading
 
 1. files/ reads the frames of a file, and capture_set.py reads several files as one. sniffing/ yields live frames,
    and inputs.py makes frames from the packets and messages that a program has in memory.
-2. datagrams.py finds the UDP datagram in a frame. To do that, headers/ skips link layers and tunnels, reassembly.py
-   reassembles IP fragments, duplicates.py drops copies, and gro.py splits datagrams that Linux has coalesced.
+2. datagrams.py turns a frame into a UDP datagram. To do that, udp_finder.py skips link layers and tunnels (headers/)
+   and reassembles IP fragments (reassembly.py), gro.py splits datagrams that Linux has coalesced, and duplicates.py
+   drops copies.
 3. messages.py selects the datagrams that are messages, and decode_cache.py avoids decoding the same bytes twice.
 
 For example, a 4,000-byte SynAck crosses an Ethernet as three frames. ``DatagramReader.read`` returns None for the

@@ -1,19 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Extracts UDP datagrams from frames, looking through link layers, VLANs, tunnels and IP fragmentation.
+"""Turns frames into UDP datagrams.
 
 ``DatagramReader.read`` runs once per frame, so it has a fast path for the common case: a single, complete chitchat
 message in plain IPv4, whose headers are all read with one ``struct`` call. Every other frame takes the general path,
-which would give the same datagram for the common case too::
+which would give the same datagram for the common case too. It has three steps:
 
-    _skip_headers   skips link layers, VLAN tags and tunnel headers (see headers/ethertypes.py)
-    _ip             reads the IP header (see headers/ip_udp.py for the formats)
-    _fragment       waits until the packet is complete (see reassembly.py)
-    _read_payload   skips extension headers; for a tunnel such as GRE, goes back to _skip_headers
-    _udp            reads the UDP header; for a tunnel such as VXLAN, goes back to _skip_headers
-    _datagram       drops duplicates and builds the Datagram
-
-So a message in VXLAN goes through _ip, _udp, _skip_headers, _ip, _udp and _datagram. None of these methods checks
-whether enough bytes are left. They raise IndexError or struct.error, and ``read`` counts the frame as truncated.
+1. Find the UDP packet, looking through link layers, VLANs, tunnels and IP fragmentation (udp_finder.py).
+2. Split the packet if Linux has coalesced several datagrams into it, which is called GRO (gro.py).
+3. Drop duplicates if the caller asked for that (duplicates.py), and build the Datagram.
 
 Checksums aren't verified, because packets captured on the sending machine often don't have them yet.
 """
@@ -24,47 +18,28 @@ import marshal
 import struct
 from collections.abc import Iterable, Iterator
 from itertools import repeat
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
+
+from msgspec import Struct
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.duplicates import Duplicates, FrameSighting, RawEnds
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
-from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS, Opener, ip, unknown
-from scapy_chitchat.capture.headers.ip_udp import (
-    AUTHENTICATION,
-    EXTENSION_HEADERS,
-    FRAGMENT_BITS,
-    FRAGMENT_HEADER,
-    FRAGMENT_HEADER_SIZE,
-    FRAGMENT_OFFSET,
-    IP_ETHERTYPES,
-    IPV4_HEADER_SIZE,
-    IPV6_FRAGMENT_BITS,
-    IPV6_HEADER_SIZE,
-    MORE_FRAGMENTS,
-    PLAIN_LAYOUTS,
-    extension_header_size,
-    ipv4_fragment_field,
-    unpack_fragment_header,
-    unpack_ipv4,
-    unpack_ipv6,
-    unpack_udp,
-)
-from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
-from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
-from scapy_chitchat.capture.reassembly import LossHandler, Piece, Reassembler
+from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, IPV4_HEADER_SIZE, PLAIN_LAYOUTS
+from scapy_chitchat.capture.headers.link_types import USUAL_HEADERS
+from scapy_chitchat.capture.reassembly import LossHandler, Reassembler
+from scapy_chitchat.capture.udp_finder import MAGIC_BYTES, Encapsulation, UdpFinder, UdpPacket
 from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
-from scapy_chitchat.wire.protocol import MAGIC
 
 NO_FRAME = Frame(0, 0, 0, 0, b"", 0)
 """A placeholder for the previous frame until one has been read."""
-MAX_TUNNELS = 8
-"""The deepest nesting of tunnels that we follow. It limits the recursion that a crafted frame can cause."""
+_NOT_CUT: int = False
+"""The value of ``Datagram.cut`` when nothing is missing. It equals 0."""
 
 
-# If you add a field, also add it in DatagramReader.read and DatagramReader._datagram. They build the tuple directly,
+# If you add a field, also add it in DatagramReader.read and DatagramReader._build. They build the tuple directly,
 # so a default value would not be filled in.
 class Datagram(NamedTuple):
     """A UDP datagram, reassembled if it was fragmented."""
@@ -79,6 +54,7 @@ class Datagram(NamedTuple):
     destination: str
     destination_port: int
     data: bytes
+    # A truncated IPv6 jumbogram also has 0 here, because its headers don't state its size.
     cut: int
     """The number of bytes truncated from the end of the data: 0 if none were, or True if the number is unknown."""
     tunnel: tuple[str, ...] = ()
@@ -114,20 +90,15 @@ class DatagramFrame(Frame):
         return frame
 
 
-class _Encapsulation(NamedTuple):
-    """The tunnels and virtual networks that a packet was captured in, outermost first."""
+class _DatagramOrigin(Struct, gc=False):
+    """Where a datagram was found. Datagrams that GRO coalesced all have the same origin."""
 
-    tunnel: tuple[str, ...] = ()
-    network: str = ""
-
-
-_NO_ENCAPSULATION = _Encapsulation()
-
-_PacketId: TypeAlias = "tuple[bytes, bytes, int, int, _Encapsulation]"
-"""Identifies an IP packet across its fragments: (source, destination, identification or 0, protocol, encapsulation).
-
-It is a plain tuple because one is created for each frame on the general path, and a NamedTuple is slower to create.
-"""
+    frame: Frame
+    """The frame that completed the datagram."""
+    frames: tuple[Frame, ...]
+    """All the frames that carried it. Empty unless frames are kept."""
+    ends: RawEnds
+    encapsulation: Encapsulation
 
 
 class _EndpointCache(dict[bytes, tuple[str, int, str, int]]):
@@ -147,9 +118,8 @@ class _EndpointCache(dict[bytes, tuple[str, int, str, int]]):
 
 
 _ENDPOINTS = _EndpointCache()
-_MAGIC = MAGIC.to_bytes(2, "little")
-_MAGIC_FIRST_BYTE = _MAGIC[0]
-_MAGIC_SECOND_BYTE = _MAGIC[1:]
+_MAGIC_FIRST_BYTE = MAGIC_BYTES[0]
+_MAGIC_SECOND_BYTE = MAGIC_BYTES[1:]
 """This byte is rare in messages, and one byte is faster to search for than two."""
 _new = tuple.__new__
 """Creates a NamedTuple in half the time that calling its class takes. Every field must be given, in order."""
@@ -167,14 +137,14 @@ class DatagramReader:
     ) -> None:
         self.counters = counters or Counters()
         self._reassembler = Reassembler(self.counters)
+        self._finder = UdpFinder(self.counters, self._reassembler)
         self._duplicates = Duplicates() if drop_duplicates else None
         self._previous_frame = NO_FRAME
         # Finding duplicates takes the IP identification, which the fast path doesn't read.
         self._plain_layouts = {} if drop_duplicates else PLAIN_LAYOUTS
         self._keep_frames = keep_frames
-        self._packet_frames: tuple[Frame, ...] = ()
-        """The frames that carried the current packet. Empty unless frames are kept."""
         self._joined: list[Datagram] = []
+        """The datagrams that ``take_joined`` will return."""
 
     def read(self, frame: Frame) -> Datagram | None:
         """Return the datagram that a frame contains or completes, or None.
@@ -182,13 +152,12 @@ class DatagramReader:
         After None, call ``take_joined``, because Linux may have coalesced several datagrams into the frame (GRO).
         Returning a list here instead would slow down every ordinary frame.
         """
-        number, time, decimals, linktype, data, wire_length, interface, capture = frame
+        number, time, decimals, linktype, data, _, interface, capture = frame
         size = len(data)
         counters = self.counters
         counters.frames += 1
         counters.bytes += size
-        if self._keep_frames:
-            self._packet_frames = (frame,)
+        kept_frames = (frame,) if self._keep_frames else ()
 
         # The fast path. It is written out here because each function call would add noticeably to its cost.
         layout = self._plain_layouts.get(linktype)
@@ -199,12 +168,10 @@ class DatagramReader:
             is_complete = size >= ip_at + ip_length and not fragment_field & FRAGMENT_BITS
             if is_plain_udp and is_complete and ip_length == udp_length + IPV4_HEADER_SIZE:
                 payload = data[data_at : ip_at + ip_length]
-                # The magic number must be at the start and nowhere else, since a second one could mean GRO. In other
-                # words, its last occurrence must be at offset 0. The one-byte search is only a faster way to see that.
-                has_single_magic = payload.rfind(_MAGIC_SECOND_BYTE) == 1  # this doesn't check the first byte
-                if not has_single_magic:
-                    has_single_magic = payload.rfind(_MAGIC) == 0
-                if has_single_magic and payload[0] == _MAGIC_FIRST_BYTE:
+                # A second magic number could mean GRO. Searching for one byte is a faster way to rule that out, and
+                # is usually enough.
+                has_no_later_magic = payload.rfind(_MAGIC_SECOND_BYTE) == 1 or payload.rfind(MAGIC_BYTES) == 0
+                if has_no_later_magic and payload[0] == _MAGIC_FIRST_BYTE:
                     counters.datagrams += 1
                     self._previous_frame = frame
                     # Using ``*ends`` below instead of these four names makes reading a message 5 % slower.
@@ -218,9 +185,9 @@ class DatagramReader:
                         destination,
                         destination_port,
                         payload,
-                        False,  # cut
+                        _NOT_CUT,
                         (),  # tunnel
-                        self._packet_frames,
+                        kept_frames,
                         capture,
                         interface,
                         "",  # network
@@ -228,28 +195,8 @@ class DatagramReader:
                     return _new(Datagram, fields)
 
         if type(frame) is DatagramFrame:
-            return self._given_datagram(frame)
-
-        # The general path. An opener is the function that reads one kind of header, and says what follows it.
-        is_cut = wire_length > size
-        if is_cut:
-            counters.cut_frames += 1
-        try:
-            opener = LINKS[linktype]
-            if opener is ip:
-                return self._ip(frame, data, 0, _NO_ENCAPSULATION)
-            type_at, header_size = USUAL_HEADERS.get(linktype, (0, 0))
-            if header_size and data[type_at : type_at + 2] in IP_ETHERTYPES:  # a shortcut: IP follows directly
-                return self._ip(frame, data, header_size, _NO_ENCAPSULATION)
-            return self._skip_headers(frame, opener, data, is_cut=is_cut)
-        except (struct.error, IndexError):
-            counters.short += 1
-        except KeyError as error:  # from LINKS, either above or for the frame inside a wrapper such as PPI
-            counters.unreadable += 1
-            counters.unreadable_links.add(error.args[0])
-        finally:
-            self._previous_frame = frame
-        return None
+            return self._read_given(frame, kept_frames)
+        return self._read_general(frame, kept_frames)
 
     def take_joined(self) -> list[Datagram]:
         """Return the datagrams that Linux coalesced into the last frame, if any, and forget them."""
@@ -262,7 +209,8 @@ class DatagramReader:
 
     def has_lone_first_fragment(self, before: float) -> bool:
         """Return True if we have only the first fragment of a message from before this time (seconds since 1970)."""
-        return any(data[UDP_HEADER_SIZE:].startswith(_MAGIC) for data in self._reassembler.lone_first_fragments(before))
+        fragments = self._reassembler.lone_first_fragments(before)
+        return any(data[UDP_HEADER_SIZE:].startswith(MAGIC_BYTES) for data in fragments)
 
     def report_losses(self, handler: LossHandler) -> None:
         """Tell ``handler`` about each IP packet that can't be reassembled."""
@@ -272,216 +220,95 @@ class DatagramReader:
         """Count the packets that are still missing fragments. Call this at the end of the capture."""
         self._reassembler.finish()
 
-    def _given_datagram(self, frame: DatagramFrame) -> Datagram | None:
+    def _read_given(self, frame: DatagramFrame, kept_frames: tuple[Frame, ...]) -> Datagram | None:
         """Count and return a datagram that a program passed in, unless it is a duplicate."""
         given = frame.datagram
         ends = address_bytes(given.source), given.source_port, address_bytes(given.destination), given.destination_port
         if given.cut:
             self.counters.cut_frames += 1
-        return self._datagram(frame, ends, given.data, given.cut, 0, _Encapsulation(given.tunnel, given.network))
+        origin = _DatagramOrigin(frame, kept_frames, ends, Encapsulation(given.tunnel, given.network))
+        return self._build(origin, given.data, given.cut, ident=0)
 
-    def _skip_headers(
-        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, outer: _PacketId | None = None, *, is_cut: bool
-    ) -> Datagram | None:
-        """Read one header after another up to an IP packet, and return the datagram in it, or None.
-
-        ``opener``: reads the first header, at offset ``at`` of ``data``. ``data``: the frame, or a tunnel's payload.
-        ``outer``: the IP packet that carries that tunnel. ``is_cut``: whether ``data`` is truncated.
-        """
-        if outer:
-            outer_source, outer_destination, _, _, (tunnels, network) = outer
-            outer_ends = f" {address_text(outer_source)} > {address_text(outer_destination)}"
-        else:
-            tunnels, network = _NO_ENCAPSULATION
-            outer_ends = ""
-
-        for _step in range(MAX_STEPS):
-            next_header = opener(data, at)
-            if next_header is None:
-                return None
-            opener, at, tunnel, inner_network = next_header
-            if tunnel:
-                self.counters.tunnels += 1
-                if at == len(data) and not is_cut:  # an acknowledgement or a keepalive has no payload
-                    return None
-            if opener is unknown:
-                self.counters.unknown_inside[tunnel] = self.counters.unknown_inside.get(tunnel, 0) + 1
-                return None
-            if tunnel:
-                tunnels = (*tunnels, tunnel + outer_ends)
-                outer_ends = ""  # the addresses only belong to the first tunnel in the outer packet
-            if inner_network:
-                network = f"{network}, {inner_network}" if network else inner_network
-            if len(tunnels) > MAX_TUNNELS:
-                break
-            if opener is ip:
-                return self._ip(frame, data, at, _Encapsulation(tunnels, network))
-        self.counters.too_deep += 1
+    def _read_general(self, frame: Frame, kept_frames: tuple[Frame, ...]) -> Datagram | None:
+        """Read a frame on the general path. If it can't be read, count the reason and return None."""
+        counters = self.counters
+        if frame.length > len(frame.data):
+            counters.cut_frames += 1
+        try:
+            udp = self._finder.find(frame, self._previous_frame, kept_frames)
+            if udp is not None:
+                return self._read_udp(frame, udp)
+        except (struct.error, IndexError):
+            counters.short += 1
+        except KeyError as error:  # an unknown link type, of the frame itself or inside a wrapper such as PPI
+            counters.unreadable += 1
+            counters.unreadable_links.add(error.args[0])
+        finally:
+            self._previous_frame = frame
         return None
 
-    def _ip(self, frame: Frame, data: bytes, at: int, encapsulation: _Encapsulation) -> Datagram | None:
-        """Return the datagram that the IP packet at offset ``at`` of ``data`` contains or completes, or None."""
-        version = data[at] >> 4
-        # In both versions, the length is 0 if it was left for the network card to fill in.
-        if version == 4:
-            first_byte, total_length, ident, fragment_field, protocol, source, destination = unpack_ipv4(data, at)
-            if protocol != PROTOCOL_UDP and protocol not in OVER_IPV4 and protocol != AUTHENTICATION:
-                return None
-            header_size = (first_byte & 0x0F) * 4
-            start = at + header_size
-            length = total_length - header_size if total_length else len(data) - start
-        elif version == 6:
-            length, protocol, source, destination = unpack_ipv6(data, at)
-            start = at + IPV6_HEADER_SIZE
-            if not length:
-                length = len(data) - start
-            ident = fragment_field = 0  # IPv6 has these in an extension header
-        else:
+    def _read_udp(self, frame: Frame, udp: UdpPacket) -> Datagram | None:
+        """Return the datagram in a UDP packet. If there are several, keep them for ``take_joined`` and return None."""
+        ends = (udp.ip.source, udp.source_port, udp.ip.destination, udp.destination_port)
+        origin = _DatagramOrigin(frame, udp.ip.frames, ends, udp.ip.encapsulation)
+        part_size = self._check_for_gro(frame, udp)
+        if part_size:
+            self._split_joined(origin, udp, part_size)
             return None
+        return self._build(origin, udp.data, _bytes_cut(udp), udp.ip.ident)
 
-        packet_id = (source, destination, ident, protocol, encapsulation)
-        if fragment_field & FRAGMENT_BITS:
-            return self._fragment(frame, packet_id, fragment_field, length, data[start : start + length])
-        if protocol != PROTOCOL_UDP:
-            return self._read_payload(frame, packet_id, data[start : start + length], length)
-        if version == 4:
-            # Npcap can see a whole datagram before the network card splits it, with the IP length of the first part.
-            _, _, udp_length = unpack_udp(data, start)
-            if length < udp_length <= len(data) - start:
-                length = udp_length
-        payload = data[start : start + length]
-        return self._udp(frame, packet_id, payload, is_cut=len(payload) < length)
+    def _check_for_gro(self, frame: Frame, udp: UdpPacket) -> int:
+        """Return the size of the datagrams that GRO coalesced, or 0 to keep the packet whole. Count unclear cases."""
+        has_second_magic = udp.data.find(MAGIC_BYTES, 2) > 0
+        came_in_one_frame = udp.length <= frame.length
+        if not has_second_magic or not came_in_one_frame:
+            return 0
+        part_size = joined_size(udp.ip.source + udp.ip.destination, udp.segment)
+        if part_size is None:  # it has several messages, but we can't tell whether GRO is the reason
+            self.counters.several_messages += 1
+            return 0
+        return part_size
 
-    def _read_payload(
-        self, frame: Frame, packet_id: _PacketId, payload: bytes, length: int, *, had_fragment_header: bool = False
-    ) -> Datagram | None:
-        """Skip any extension headers in an IP payload, and return the datagram that it contains or completes.
-
-        ``length``: the size of the payload on the wire. ``had_fragment_header``: whether we have already read one.
-        """
-        source, destination, ident, protocol, encapsulation = packet_id
-        is_cut = len(payload) < length
-        at = 0
-        while protocol in EXTENSION_HEADERS:
-            next_protocol = payload[at]
-            if protocol == FRAGMENT_HEADER:
-                if had_fragment_header:  # a packet can only have one
-                    return None
-                had_fragment_header = True
-                ipv6_field, ident = unpack_fragment_header(payload, at)
-                at += FRAGMENT_HEADER_SIZE
-                packet_id = (source, destination, ident, next_protocol, encapsulation)
-                if ipv6_field & IPV6_FRAGMENT_BITS:  # otherwise the packet is in one piece after all
-                    return self._fragment(frame, packet_id, ipv4_fragment_field(ipv6_field), length - at, payload[at:])
-            else:
-                at += extension_header_size(protocol, length_field=payload[at + 1])
-            protocol = next_protocol
-
-        if protocol == PROTOCOL_UDP:
-            return self._udp(frame, packet_id, payload[at:], is_cut=is_cut)
-        tunnel_openers = OVER_IPV4 if len(source) == 4 else OVER_IPV6
-        opener = tunnel_openers.get(protocol)
-        if opener is None:
-            return None
-        return self._skip_headers(frame, opener, payload, at, packet_id, is_cut=is_cut)
-
-    def _fragment(
-        self, frame: Frame, packet_id: _PacketId, fragment_field: int, length: int, payload: bytes
-    ) -> Datagram | None:
-        """Return the datagram that a fragment completes, or None. ``fragment_field``: flags and offset, as in IPv4."""
-        now = frame.time / 10**frame.decimals
-        # A single timestamp that jumps ahead may be wrong, so only trust a time that the previous frame reached too.
-        previous = self._previous_frame
-        previous_time = previous.time / 10**previous.decimals if previous.number else now
-        confirmed_time = previous_time if previous_time < now else now
-
-        offset = (fragment_field & FRAGMENT_OFFSET) * 8  # the field counts units of 8 bytes
-        more = (fragment_field & MORE_FRAGMENTS) != 0
-        if length < 0:  # a corrupt header
-            length = 0
-        piece = Piece(offset, more, length, payload, self._packet_frames, now)
-        whole = self._reassembler.add(packet_id, piece, confirmed_time)
-        if whole is None:
-            return None
-        self._packet_frames = whole.frames  # so that _datagram stores all the fragments, and not just this one
-        return self._read_payload(frame, packet_id, whole.data, whole.length, had_fragment_header=True)
-
-    def _udp(self, frame: Frame, packet_id: _PacketId, payload: bytes, *, is_cut: bool) -> Datagram | None:
-        """Return the datagram in an IP payload, or the one tunnelled in it. ``is_cut``: the payload is truncated."""
-        source, destination, ident, _, encapsulation = packet_id
-        source_port, destination_port, length = unpack_udp(payload)
-        end = length if length >= UDP_HEADER_SIZE else None  # a jumbogram has length 0
-        data = payload[UDP_HEADER_SIZE:end]
-
-        if data[:2] != _MAGIC:  # test this first, because gossip may use a tunnel's port
-            opener = PORTS.get(destination_port) or PORTS.get(source_port)
-            if opener is None and data[:4] == VXLAN_START:
-                opener = vxlan_on_any_port
-            if opener is not None and _is_tunnel(opener, data):
-                is_tunnel_cut = is_cut or len(payload) < length
-                return self._skip_headers(frame, opener, data, 0, packet_id, is_cut=is_tunnel_cut)
-
-        ends = (source, source_port, destination, destination_port)
-        missing: int = False  # as in Datagram.cut, where it counts as 0
-        if is_cut:
-            stated_size = length - UDP_HEADER_SIZE
-            missing = max(stated_size - len(data), 0)  # a jumbogram doesn't state its size, so it never counts as cut
-        # A second magic number suggests GRO, but only in a datagram that came in one frame.
-        has_second_magic = data.find(_MAGIC, 2) > 0
-        if has_second_magic and length <= frame.length:
-            part_size = joined_size(source + destination, payload)
-            if part_size is None:  # it has several messages, but we can't tell whether GRO is the reason
-                self.counters.several_messages += 1
-            elif part_size > 0:
-                self._split_joined(frame, packet_id, ends, data, missing, part_size)
-                return None  # the caller gets the parts from ``take_joined``
-        return self._datagram(frame, ends, data, missing, ident, encapsulation)
-
-    def _split_joined(
-        self, frame: Frame, packet_id: _PacketId, ends: RawEnds, data: bytes, missing: int, part_size: int
-    ) -> None:
-        """Split what GRO coalesced, and keep the datagrams for ``take_joined``. ``missing``: the bytes truncated."""
-        _, _, first_ident, _, encapsulation = packet_id
-        for index, start in enumerate(range(0, len(data), part_size)):
-            part = data[start : start + part_size]
-            part_missing = missing
-            if missing:  # only the last part can be short, and by no more than it takes to fill it
-                part_missing = min(missing, part_size - len(part))
+    def _split_joined(self, origin: _DatagramOrigin, udp: UdpPacket, part_size: int) -> None:
+        """Split a packet that GRO coalesced, and keep its datagrams for ``take_joined``."""
+        cut = _bytes_cut(udp)
+        first_ident = udp.ip.ident
+        for index, start in enumerate(range(0, len(udp.data), part_size)):
+            part = udp.data[start : start + part_size]
+            # Only the last part can be short, and by no more than it takes to fill it.
+            part_cut = min(cut, part_size - len(part))
             ident = first_ident + index if first_ident else 0  # assume that the original packets were consecutive
-            datagram = self._datagram(frame, ends, part, part_missing, ident, encapsulation)
+            datagram = self._build(origin, part, part_cut, ident)
             if datagram:
                 self._joined.append(datagram)
 
-    def _datagram(
-        self, frame: Frame, ends: RawEnds, data: bytes, cut: int, ident: int, encapsulation: _Encapsulation
-    ) -> Datagram | None:
-        """Return a new Datagram, or None if it was captured before and the reader drops duplicates.
+    def _build(self, origin: _DatagramOrigin, data: bytes, cut: int, ident: int) -> Datagram | None:
+        """Count and return a new Datagram, or return None if it is a duplicate and the reader drops those.
 
         ``cut``: as in Datagram. ``ident``: the identification of the IP packet, or 0 if it has none.
         """
-        number, time, decimals, linktype, frame_data, _, interface, capture = frame
-        tunnel, network = encapsulation
+        number, time, decimals, linktype, frame_data, _, interface, capture = origin.frame
+        tunnel, network = origin.encapsulation
         if self._duplicates:
             _, header_size = USUAL_HEADERS.get(linktype, (0, 0))
             link = (interface, frame_data[:header_size])
             sighting = FrameSighting(time / 10**decimals, number, link, ident, tunnel, capture)
-            if self._duplicates.check_and_remember(ends, data, sighting):
+            if self._duplicates.check_and_remember(origin.ends, data, sighting):
                 self.counters.duplicates += 1
                 return None
         self.counters.datagrams += 1
-        source, source_port, destination, destination_port = ends
+        source, source_port, destination, destination_port = origin.ends
         text_ends = address_text(source), source_port, address_text(destination), destination_port
-        frames = self._packet_frames
-        fields = (number, time, decimals, *text_ends, data, cut, tunnel, frames, capture, interface, network)
+        fields = (number, time, decimals, *text_ends, data, cut, tunnel, origin.frames, capture, interface, network)
         return _new(Datagram, fields)
 
 
-def _is_tunnel(opener: Opener, data: bytes) -> bool:
-    """Return True if the data of a datagram begins with the header of the tunnel that ``opener`` reads."""
-    try:
-        return opener(data, 0) is not None
-    except (IndexError, struct.error):
-        return False
+def _bytes_cut(udp: UdpPacket) -> int:
+    """Return how many bytes the capture truncated from a UDP packet. A jumbogram doesn't state its size, so gets 0."""
+    if not udp.ip.is_cut:
+        return _NOT_CUT
+    stated_size = udp.length - UDP_HEADER_SIZE
+    return max(stated_size - len(udp.data), 0)
 
 
 def bundled(datagrams: Iterable[Datagram]) -> bytes:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Defines the formats of IP and UDP headers, for datagrams.py.
+"""Defines the formats of IP and UDP headers, for udp_finder.py and datagrams.py.
 
 Each ``struct`` format is written with one piece per header field. An ``x`` skips a field that we don't need.
 """
@@ -46,8 +46,6 @@ FRAGMENT_HEADER = 44
 """The protocol number of a fragment header."""
 FRAGMENT_HEADER_SIZE = 8
 """The size of a fragment header."""
-IPV6_FRAGMENT_BITS = 0xFFF9
-"""Like ``FRAGMENT_BITS``, for a fragment header. The offset is in the top 13 bits, and the flag is the lowest."""
 AUTHENTICATION = 51
 """The protocol number of IPsec's authentication header, which can also follow IPv4."""
 EXTENSION_HEADERS = frozenset(
@@ -87,7 +85,7 @@ def extension_header_size(protocol: int, length_field: int) -> int:
 
 def ipv4_fragment_field(ipv6_field: int) -> int:
     """Convert the offset and flag of a fragment header to the layout that they have in IPv4."""
-    offset = ipv6_field >> 3
+    offset = ipv6_field >> 3  # the top 13 bits
     has_more = ipv6_field & 1
     return offset | MORE_FRAGMENTS if has_more else offset
 

@@ -14,9 +14,9 @@ from scapy.sendrecv import sniff
 
 from scapy_chitchat import ChitchatSession, read_messages
 from scapy_chitchat.capture import Counters, notes
-from scapy_chitchat.capture.datagrams import MAX_TUNNELS
 from scapy_chitchat.capture.headers.link_types import LINKS, UNREAD
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, PORTS
+from scapy_chitchat.capture.udp_finder import MAX_TUNNELS
 from scapy_chitchat.integration.captures import CaptureSocket
 from tests.support.commands import output_of
 from tests.support.wrapped import SYN, Wrapped, inner4, links, outer, over_ip, tunnels
