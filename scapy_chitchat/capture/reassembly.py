@@ -7,9 +7,8 @@ drops the packet, as the receiving host would. The number and total size of inco
 Two things make this harder for a capture than for a kernel:
 
 - Timestamps can be wrong. So in a file, time alone never expires a packet: we only give up on one when a limit is
-  reached, or when a fragment with the same identification arrives much later. One frame with a bad timestamp does no
-  harm, unless it is the one that would complete its packet. A live capture also calls ``give_up_before``, to report
-  losses while it runs.
+  reached, or when a fragment with the same identification arrives much later. A live capture also calls
+  ``give_up_before``, to report losses while it runs.
 - A copy of a fragment can arrive after its packet is complete. It would look like the start of a packet that never
   completes, and be reported as a loss. So we remember the checksums of recently completed packets.
 """
@@ -18,6 +17,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator
+from enum import Enum, auto
 from itertools import takewhile
 from typing import NamedTuple, TypeAlias
 from zlib import crc32
@@ -74,17 +74,27 @@ class Piece(Struct, gc=False):
     """When its most recent copy arrived, in seconds since 1970."""
 
 
+class _PacketState(Enum):
+    """Why we are keeping an incomplete packet."""
+
+    ASSEMBLING = auto()
+    """It is waiting for fragments, and counts as lost if they don't arrive."""
+    COPIES = auto()
+    """All its fragments are copies from a packet that was already completed, so it never counts as lost. If every
+    fragment is copied, the packet is returned a second time, like an unfragmented packet that was captured twice."""
+    DROPPED = auto()
+    """It was already reported as lost, because its fragments overlap. It only stays to swallow the remaining ones."""
+
+
 class _PartialPacket:
     """The fragments of an IP packet that is not complete yet."""
 
-    __slots__ = ("bitmap", "complete_bitmap", "cost", "is_dropped", "is_repeat", "pieces", "since", "size")
+    __slots__ = ("bitmap", "complete_bitmap", "cost", "pieces", "since", "size", "state")
 
-    def __init__(self, since: float, is_repeat: bool, is_dropped: bool = False) -> None:
+    def __init__(self, since: float, state: _PacketState) -> None:
         self.since = since
-        self.is_repeat = is_repeat
-        """True if all fragments so far are copies from a packet that was already completed."""
-        self.is_dropped = is_dropped
-        """True if the packet was dropped for overlapping fragments. It stays here to swallow the remaining ones."""
+        """When its first fragment arrived, in seconds since 1970."""
+        self.state = state
         self.pieces: dict[int, Piece] = {}
         """The fragments by offset."""
         self.cost = PACKET_COST
@@ -107,12 +117,9 @@ class _PartialPacket:
             if is_last and end != self.size:
                 return False
 
-        # Only the last fragment may end partway through an 8-byte unit. In any other, those bytes are ignored.
-        end_unit = (end + 7) // 8
-        units = (piece.length + 7) // 8 if is_last else piece.length // 8
-        bits = ((1 << units) - 1) << (offset // 8)
+        bits = _bits_of(piece)
         overlap = self.bitmap & bits
-        if overlap == bits:  # a copy
+        if overlap == bits:  # nothing new: it is a copy, or too short to have any bits
             if offset in self.pieces:
                 self.pieces[offset] = structs.replace(self.pieces[offset], time=piece.time)
             return True
@@ -120,6 +127,7 @@ class _PartialPacket:
             return False
 
         if is_last:
+            end_unit = (end + 7) // 8
             if self.bitmap >> end_unit:  # we already have bytes beyond this end
                 return False
             self.size = end
@@ -159,6 +167,14 @@ class _PartialPacket:
         return Payload(bytes(data), self.size, tuple(frames))
 
 
+def _bits_of(piece: Piece) -> int:
+    """Return the bits that a fragment sets in ``_PartialPacket.bitmap``, one per 8-byte unit."""
+    # Only the last fragment may end partway through a unit. In any other, those bytes are ignored.
+    unit_count = piece.length // 8 if piece.more else (piece.length + 7) // 8
+    first_unit = piece.offset // 8
+    return ((1 << unit_count) - 1) << first_unit
+
+
 class _CompletedPacket(NamedTuple):
     time: float
     pieces: dict[int, int]
@@ -172,7 +188,18 @@ captured) and the time in seconds since 1970.
 
 
 class Reassembler:
-    """Reassembles IP packets from their fragments, and counts those that are complete or given up."""
+    """Reassembles IP packets from their fragments, and counts those that are complete or given up.
+
+    When a fragment arrives more than FRAGMENT_TIMEOUT after its packet began, either the sender has reused the
+    identification or the timestamp is wrong. We *restart* the packet (give it up and begin a new one) in these cases:
+
+    - The previous frame is also past the timeout, which confirms the timestamp.
+    - The packet has different bytes at the fragment's offset, or has already been dropped.
+    - The fragment would complete the packet or contradict it, so we can't wait for more evidence.
+
+    Otherwise the fragment joins the packet. So one timestamp that jumps forward is harmless, unless its fragment is the
+    last to arrive. One that jumps backward loses the packet if its fragment is the first to arrive.
+    """
 
     def __init__(self, counters: Counters) -> None:
         self.counters = counters
@@ -189,37 +216,45 @@ class Reassembler:
         """
         now = piece.time
         self.counters.fragments += 1
-        packet = self._waiting.get(packet_id)
-        if packet is None or packet.is_repeat:
-            packet = self._start_packet(packet_id, packet, now, piece)
-        elif now - packet.since > FRAGMENT_TIMEOUT:
-            # Either the identification has been reused, or this timestamp is wrong. Look for more evidence.
-            has_expired = confirmed_time - packet.since > FRAGMENT_TIMEOUT
-            if has_expired or packet.is_dropped or packet.has_other_bytes_at(piece):
-                packet = self._restart(packet_id, now)
-        if packet.is_dropped:
+        packet = self._packet_for(packet_id, piece, confirmed_time)
+        if packet.state is _PacketState.DROPPED:
             return None
 
         fits = self._add_piece(packet, piece)
         is_final = not fits or packet.bitmap == packet.complete_bitmap
         if is_final and now - packet.since > FRAGMENT_TIMEOUT:
-            # Say a first fragment arrived an hour ago, and this last one is the first frame since. It may belong to a
-            # new packet with the same ID, and we can't wait for another frame to confirm its timestamp. So believe
-            # it, rather than mix two packets.
+            # Believe the timestamp, rather than risk mixing two packets. If the piece did fit, the new packet inherits
+            # it, and adding it again changes nothing.
             packet = self._restart(packet_id, now)
             fits = self._add_piece(packet, piece)
 
         if not fits:
             self._drop(packet_id, now)
         elif packet.bitmap == packet.complete_bitmap:
-            self._forget(packet_id)
-            self._remember(packet_id, now, packet)
-            self.counters.reassembled += 1
-            return packet.assemble()
+            return self._complete(packet_id, now)
         while len(self._waiting) > MAX_WAITING or self._cost > MAX_WAITING_BYTES:
             oldest = next(iter(self._waiting))
             self._give_up(oldest)
         return None
+
+    def _packet_for(self, packet_id: Hashable, piece: Piece, confirmed_time: float) -> _PartialPacket:
+        """Return the packet that a fragment belongs to, starting a new one if necessary."""
+        packet = self._waiting.get(packet_id)
+        if packet is None:
+            is_copy = self._is_late_copy(packet_id, piece)
+            return self._start(packet_id, piece.time, _PacketState.COPIES if is_copy else _PacketState.ASSEMBLING)
+
+        if packet.state is _PacketState.COPIES:
+            if self._is_late_copy(packet_id, piece):
+                return packet
+            self._forget(packet_id)  # the sender has reused the identification
+            return self._start(packet_id, piece.time, _PacketState.ASSEMBLING)
+
+        if piece.time - packet.since > FRAGMENT_TIMEOUT:
+            is_timeout_confirmed = confirmed_time - packet.since > FRAGMENT_TIMEOUT
+            if is_timeout_confirmed or packet.state is _PacketState.DROPPED or packet.has_other_bytes_at(piece):
+                return self._restart(packet_id, piece.time)
+        return packet
 
     def _add_piece(self, packet: _PartialPacket, piece: Piece) -> bool:
         """Call ``packet.add``, and keep our total of the memory in use up to date."""
@@ -228,45 +263,39 @@ class Reassembler:
         self._cost += packet.cost - cost_before
         return fits
 
-    def _start_packet(
-        self, packet_id: Hashable, copies: _PartialPacket | None, now: float, piece: Piece
-    ) -> _PartialPacket:
-        """Return the packet to add a fragment to, when no real packet is waiting for it.
-
-        ``copies``: the packet that has been collecting late copies under this ID, if any. Another copy joins it.
-        """
-        is_repeat = self._repeats_complete_packet(packet_id, now, piece)
-        if copies is not None:
-            if is_repeat:
-                return copies
-            self._forget(packet_id)
-        packet = self._waiting[packet_id] = _PartialPacket(now, is_repeat)
+    def _start(self, packet_id: Hashable, since: float, state: _PacketState) -> _PartialPacket:
+        """Add an empty packet to the waiting ones, and return it."""
+        packet = self._waiting[packet_id] = _PartialPacket(since, state)
         self._cost += packet.cost
         return packet
 
     def _restart(self, packet_id: Hashable, now: float) -> _PartialPacket:
         """Give up on an expired packet, and return a new one that inherits its recent fragments."""
-        old = self._waiting[packet_id]
-        recent = old.take_recent(now)
+        recent = self._waiting[packet_id].take_recent(now)
         self._give_up(packet_id)
         since = min((piece.time for piece in recent), default=now)
-        packet = self._waiting[packet_id] = _PartialPacket(since, is_repeat=False)
+        packet = self._start(packet_id, since, _PacketState.ASSEMBLING)
         for piece in recent:
-            packet.add(piece)
-        self._cost += packet.cost
+            self._add_piece(packet, piece)
         return packet
+
+    def _complete(self, packet_id: Hashable, now: float) -> Payload:
+        """Stop waiting for a packet that has all its fragments, and return its payload."""
+        packet = self._forget(packet_id)
+        self._remember(packet_id, now, packet)
+        self.counters.reassembled += 1
+        return packet.assemble()
 
     def _drop(self, packet_id: Hashable, now: float) -> None:
         """Drop a packet because its fragments overlap. Later fragments of it are dropped, too (RFC 5722)."""
         self._report_loss(self._forget(packet_id))
         self.counters.overlapping += 1
-        packet = self._waiting[packet_id] = _PartialPacket(now, is_repeat=False, is_dropped=True)
-        self._cost += packet.cost
+        self._start(packet_id, now, _PacketState.DROPPED)
 
-    def _repeats_complete_packet(self, packet_id: Hashable, now: float, piece: Piece) -> bool:
-        """Return True if a fragment repeats one of a complete packet."""
+    def _is_late_copy(self, packet_id: Hashable, piece: Piece) -> bool:
+        """Return True if a fragment is a copy of one from a recently completed packet."""
         completed = self._completed.get(packet_id)
-        if completed is None or now - completed.time > FRAGMENT_TIMEOUT:
+        if completed is None or piece.time - completed.time > FRAGMENT_TIMEOUT:
             return False
         return completed.pieces.get(piece.offset) == crc32(piece.data)
 
@@ -283,7 +312,7 @@ class Reassembler:
     def _give_up(self, packet_id: Hashable) -> None:
         """Stop waiting for a packet, and report it as lost unless it was only copies or was already reported."""
         packet = self._forget(packet_id)
-        if not packet.is_repeat and not packet.is_dropped:
+        if packet.state is _PacketState.ASSEMBLING:
             self.counters.incomplete += 1
             if list(packet.pieces) == [0]:
                 self.counters.first_only += 1
@@ -308,7 +337,7 @@ class Reassembler:
     def lone_first_fragments(self, before: float) -> Iterator[bytes]:
         """Yield the data of each packet from before this time (seconds since 1970) that has only its first fragment."""
         for packet in takewhile(lambda packet: packet.since < before, self._waiting.values()):
-            if list(packet.pieces) == [0] and not packet.is_repeat:
+            if list(packet.pieces) == [0] and packet.state is _PacketState.ASSEMBLING:
                 yield packet.pieces[0].data
 
     def finish(self) -> None:
