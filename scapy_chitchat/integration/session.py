@@ -36,7 +36,7 @@ from scapy_chitchat.wire import binding  # noqa: F401  (it binds the layers)
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.pickling import keep_messages
 
-_CHECK_SEQUENCES = (0x24000000, 0x44000000)
+_FCS_FLAGS = (0x24000000, 0x44000000)
 """The upper bits of a link type that announce a 2- or 4-byte frame check sequence. Scapy doesn't mask them off."""
 
 _LONGEST_FRAME = 2**16 + 1024
@@ -73,7 +73,7 @@ def _register_links() -> None:
     for linktype in LINKS:
         if linktype not in known:
             conf.l2types.register(linktype, type(f"LinkFrame{linktype}", (Packet,), {"__module__": __name__}))
-        for bits in _CHECK_SEQUENCES:
+        for bits in _FCS_FLAGS:
             if bits | linktype not in known:
                 conf.l2types.register_num2layer(bits | linktype, known[linktype])
     conf.layers.ldict.pop(__name__, None)  # Scapy's explore() fails on layers outside of its own package
@@ -244,7 +244,11 @@ def _skip_outgoing_on_loopback(sock: SuperSocket) -> None:
 def _packet_for(pkt: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:
     """Return a packet for ``datagram``, with its data as ``data_layer``. ``pkt`` is the packet that completed it.
 
-    We keep as much of ``pkt`` as we can, so that the user still sees its link layer and IP header.
+    We keep as much of ``pkt`` as we can, so that the user still sees its link layer and IP header. The result is:
+
+    - a new packet, if Scapy didn't find the datagram's IP header, for example because it is in a tunnel;
+    - a copy of ``pkt``, if that has only a fragment of the datagram, or has several datagrams;
+    - otherwise ``pkt`` itself, whose UDP payload is replaced in place if Scapy dissected it as something else.
     """
     ip = pkt.getlayer(IP) or pkt.getlayer(IPv6)
     if ip is None or datagram.tunnel or (ip.src, ip.dst) != (datagram.source, datagram.destination):
