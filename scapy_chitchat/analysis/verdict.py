@@ -150,7 +150,7 @@ class Part:
         )
 
     def clock(self, zone: Zone) -> Clock:
-        """Return the clock for times. Seconds become dates if the user typed a date, or if the captures span days."""
+        """Return the clock for times. Seconds become dates if the period ``is_dated``, or if the captures span days."""
         reader = self.reader
         spans_days = max(self.period.latest, reader.last_time) - reader.origin > DAY
         if zone == "start" and (self.period.is_dated or spans_days):

@@ -6,7 +6,8 @@ A family is one metric with all of its series. Most functions here build a dict 
 
 Every counter is exported as 0 as soon as its cluster is known, because Prometheus would otherwise miss the first
 increase. Several clusters can share the label "other" (see ``ClusterLabels``), and their figures are then combined.
-Per-node metrics are the exception: if two of those clusters have a node with the same name, only the first is exported.
+Per-node metrics are the exception: if two of those clusters have a node with the same name, only the first is exported,
+although ``chitchat_node_problems`` counts the problems of both.
 """
 
 from __future__ import annotations

@@ -70,7 +70,7 @@ class Answer(AnswerUntold):  # the base class only adds a deprecated attribute
 
     address: str
     version: int
-    """The protocol version of the first request that was answered."""
+    """The protocol version of the first answer."""
     seconds: float
     """The round-trip time of the first request that was answered."""
     answers: int
@@ -82,7 +82,7 @@ class Answer(AnswerUntold):  # the base class only adds a deprecated attribute
     cluster: Membership
     """The cluster as the node knows it. Each member is a ToldMember."""
     trouble: str
-    """A one-line reason why the result is incomplete. Empty if it is complete, or if members are ``stuck``."""
+    """A one-line reason why the result is incomplete, or empty. A ``stuck`` member alone doesn't set it."""
 
     @property
     def members(self) -> list[ToldMember]:
@@ -260,7 +260,7 @@ class _Probe:
             no answer to a Syn           a SynAck, because the node's answer may have been too large to send
             no answer to another Syn     give up, unless a Syn has been answered in between
             no answer to a SynAck        give up
-            an answer with new data      the same type of request again
+            an answer with new data      the type of request that it answers: a Syn for a SynAck, a SynAck for an Ack
             an answer without new data   see _after_nothing_new
         """
         request_type = _RequestType.SYN_ACK if self.ignores_syns else _RequestType.SYN

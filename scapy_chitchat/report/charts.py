@@ -36,7 +36,7 @@ MAX_SIDE = 300
 """The maximum number of observers, and of subjects, in the matrix."""
 
 MAX_ROWS = 80
-"""The maximum number of rows in the members chart. Generations without a problem are left out first."""
+"""The maximum number of rows in the members chart. ``_generations_to_draw`` decides which are left out."""
 
 MAX_LADDERS = 80
 """The maximum number of versions that get their own propagation chart (a *ladder*, with one *rung* per observer)."""
@@ -171,7 +171,7 @@ def charts(
     spreading = _spreading(collected.spreading, steps, names)
     digest = _digest(collected.traffic.digests, clock)
     return Charts(
-        names=names.labels,  # complete only now, because a chart adds any generation that doesn't have a number yet
+        names=names.labels,  # taken last, because a chart adds any generation that doesn't have a number yet
         short=short_forms,
         members=members,
         phi=phi,
@@ -237,7 +237,11 @@ def _members(
 def _generations_to_draw(
     generations: list[ChitchatId], with_problems: set[ChitchatId], stretches: defaultdict[ChitchatId, list[Stretch]]
 ) -> list[ChitchatId]:
-    """Choose the rows. Notable generations come first, and any spare rows go to those at the top of the list."""
+    """Choose the rows: the first MAX_ROWS generations that have a problem or are otherwise notable.
+
+    If that leaves N spare rows, the first N generations are added. Some of those may have been chosen already, so the
+    chart can have fewer than MAX_ROWS rows even when generations are left out.
+    """
     notable = [subject for subject in generations if subject in with_problems or _is_notable(stretches[subject])]
     spare_rows = max(0, MAX_ROWS - len(notable))
     return sorted({*notable[:MAX_ROWS], *generations[:spare_rows]})

@@ -388,6 +388,6 @@
     document.querySelectorAll(".chart.js-plotly-plot").forEach((chart) => Plotly.relayout(chart, { width: null, autosize: true }));
   });
   show(0);
-  /// Tells the browser tests that drawing has finished.
+  /// Tells the browser tests that the first charts have been handed to Plotly. We don't wait for it to draw them.
   document.documentElement.dataset.drawn = "yes";
 })();

@@ -203,7 +203,7 @@ class TimeRange:
 
     @property
     def is_dated(self) -> bool:
-        """True if either end is an absolute time, rather than an offset from the first message."""
+        """True if either end is anything but an offset from the first message, such as a date, 15:04 or -10m."""
         return any(moment and moment.counts_from != "first message" for moment in (self._since, self._until))
 
     def implied_end(self) -> int:
