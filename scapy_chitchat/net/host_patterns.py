@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The regular expressions with which hosts.py finds hosts. tests/net/test_hosts.py has many more examples.
 
-Keys and values are only searched if they contain one of the ``SIGNS``. So if you teach a pattern a new form of host,
-make sure that a sign matches it too.
+The patterns that find hosts anywhere in a string only run if it contains one of the ``SIGNS``. So if you teach them a
+new form of host, make sure that a sign matches it too. The value of a key such as "host" doesn't need a sign.
 """
 
 from __future__ import annotations
@@ -11,17 +11,26 @@ import re
 
 # --- building blocks ---
 
-# A word starts at the start of the string or after a separator, and ends at the end or before one. "Not next to
-# anything but a separator" covers both cases in one assertion. A host can follow "@" and be followed by "/", as in
-# me@db:5432/orders, but not the other way round. Don't add ":" to _WORD_START: _move_in_key relies on its absence.
-_WORD_START = r"(?<![^\s,;|=@\"'\[(])"
-_WORD_END = r"(?![^\s,;|=/\"'\])])"
+# The characters that can come before and after a host. They differ because of values like me@db:5432/orders.
+_SEPARATORS = r"\s,;|=\"'"
+_BEFORE_HOST = _SEPARATORS + r"@\[("  # don't add ":", which hosts.py uses to hide the first word of a key
+_AFTER_HOST = _SEPARATORS + r"/\])"
+_WORD_START = f"(?<![^{_BEFORE_HOST}])"  # after one of those characters, or at the start of the string
+_WORD_END = f"(?![^{_AFTER_HOST}])"  # before one of those characters, or at the end of the string
 
 _HOST_KEY = r"(?i:host|hostname|addr|address|endpoint)"
-_PORT = r"(?:80|443|[1-9]\d{3,4})"
+_PORT = r"(?:80|443|[1-9]\d{3,4})"  # if you add a port, add it to SIGNS too
 _URL_USER = r"(?:[^\s/@\"']*@)?"  # the optional user:password@
-_IPV4 = r"(?<![\w.])\d{1,3}(?:\.\d{1,3}){3}(?!\.?\w)"  # 10.0.0.1, but not v1.2.3.4 or 1.2.3.4.5
-_IPV6 = rf"{_WORD_START}(?:[0-9a-fA-F]{{0,4}}:){{2,7}}[0-9a-fA-F.]+(?:%\w+)?{_WORD_END}"  # fd00::1 or fe80::1%eth0
+
+_IPV4 = (
+    r"(?<![\w.])"  # not the end of something longer, as in v1.2.3.4
+    r"\d{1,3}(?:\.\d{1,3}){3}"  # 10.0.0.1
+    r"(?!\.?\w)"  # not the start of something longer, as in 1.2.3.4.5
+)
+_IPV6_GROUPS = r"(?:[0-9a-fA-F]{0,4}:){2,7}"  # the fe80:: of fe80::1%eth0
+_IPV6_LAST_GROUP = r"[0-9a-fA-F.]+"  # the 1; it has dots in ::ffff:10.0.0.1
+_IPV6_ZONE = r"(?:%\w+)?"  # the %eth0
+_IPV6 = _WORD_START + _IPV6_GROUPS + _IPV6_LAST_GROUP + _IPV6_ZONE + _WORD_END
 
 # An ordinary name needs a letter, or we would take port mappings and dates for hosts.
 _NAME_WITH_LETTER = r"(?=[\d_.-]{0,252}[A-Za-z])\w[\w.-]{0,252}"
@@ -39,7 +48,7 @@ SIGNS = (
             //                          # a URL
           | :[0-9a-fA-F]                # an IPv6 address with "::"
           | (?:[0-9a-fA-F]{1,4}:){4}    # an IPv6 address written in full
-          | 80 | 443 | [1-9]\d{3}       # a port
+          | 80 | 443 | [1-9]\d{3}       # the start of a _PORT; four digits are enough to tell
         )
         """,
         re.VERBOSE,
@@ -51,10 +60,26 @@ SIGNS = (
 IP = re.compile(f"{_IPV4}|{_IPV6}", re.ASCII)
 """Matches anything in the shape of an IP address, even an invalid one."""
 
-NAME_WITH_PORT = re.compile(rf"{_WORD_START}(?P<name>{_NAME})(?=:(?P<port>{_PORT}){_WORD_END})", re.ASCII)
+NAME_WITH_PORT = re.compile(
+    rf"""
+    {_WORD_START}
+    (?P<name> {_NAME} )
+    (?= : (?P<port> {_PORT} ) {_WORD_END} )     # a lookahead, so that only the name is replaced
+    """,
+    re.ASCII | re.VERBOSE,
+)
 """Matches the db in ``db:5432``, but nothing in ``retries:3`` or ``8080:80``."""
 
-URL_HOST = re.compile(rf"(?P<before>://{_URL_USER})(?P<host>(?!\w+://)[\w.-]+)", re.ASCII)
+URL_HOST = re.compile(
+    rf"""
+    (?P<before> :// {_URL_USER} )
+    (?P<host>
+        (?! \w+:// )        # in proxy://http://db, "http" is another scheme and not a host
+        [\w.-]+
+    )
+    """,
+    re.ASCII | re.VERBOSE,
+)
 """Matches the db in ``postgres://user@db/orders``, but nothing in ``file:///var/lib``."""
 
 GRPC_HOST = re.compile(
@@ -73,6 +98,7 @@ HOST_FIELD = re.compile(rf'(?P<start>{_HOST_KEY}": ?")(?P<value>[^"]*)')
 """Matches the end of a JSON field such as ``"db_host": "db"``."""
 
 # --- patterns for the value of a key or JSON field such as "host" ---
+# These don't use re.ASCII, so they match all of a name such as münchen.
 
 ENDS_IN_HOST_KEY = re.compile(f"{_HOST_KEY}$")
 """Matches keys whose value is usually a host, such as ``api_addr`` and ``ldapHost``."""
@@ -81,17 +107,31 @@ ONLY_A_HOST = re.compile(rf"(?:[\w.:-]+@|dns:)?{_NAME}(?::\d+)?")
 """Matches all of ``db`` or ``admin@db:22``, but not of ``/api/v1`` or ``two words``."""
 
 # Outside of a URL, what comes before an "@" may be the host, as in db.example.com@zone-a. So a login has no dots.
-_LOGIN = rf"(?:[\w-]+(?::[^\s/@]*)?@(?={_NAME}|{_IPV4}))?"
+_USER = r"[\w-]+"
+_PASSWORD = r"(?::[^\s/@]*)?"
+_LOGIN = f"{_USER}{_PASSWORD}@(?={_NAME}|{_IPV4})"  # it is only a login if a host follows
 LEADING_HOST = re.compile(
     rf"""
     \A
-    (?! [\w+.-]+:// | unix:(?!\d+$) )           # not a URL or a Unix socket; unix:7280 is a host and a port
-    (?P<before> dns:(?=[A-Za-z]) | {_LOGIN} )
+    (?! [\w+.-]+:// )               # not a URL
+    (?! unix: (?!\d+$) )            # not a Unix socket
+    (?P<before> dns:(?=[A-Za-z]) | (?:{_LOGIN})? )
     (?P<host> [A-Za-z0-9_.-][\w.-]* )
     """,
     re.VERBOSE,
 )
-"""Matches the db at the start of ``db:5432``, ``admin@db`` or ``dns:db``."""
+"""Matches the host at the start of a value. For example::
+
+    value              before     host
+    db:5432                       db
+    admin:pw@db        admin:pw@  db
+    first.last@db                 first.last
+    dns:db             dns:       db
+    dns:53                        dns           a host and a port
+    unix:7280                     unix          a host and a port
+    unix:/run/db       no match
+    http://db          no match                 URL_HOST finds this one
+"""
 
 # --- patterns that tell hosts from things that only look like them ---
 

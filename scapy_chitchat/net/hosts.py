@@ -17,21 +17,22 @@ treat a value as a host. For example::
     pci_address    0000:c5:00.0          0000:c5:00.0         another kind of address
 
 The regular expressions are in host_patterns.py. The output of ``fuzz generate`` must never change, so it keeps using
-cruder rules (``lookalikes=True``). Those have a section of their own below, and their pattern is in lookalikes.py.
+cruder rules (``lookalikes=True``). Those are all in lookalikes.py, so nothing that you change here affects them.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from functools import partial
 from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 
 from scapy_chitchat.net import host_patterns as patterns
-from scapy_chitchat.net import lookalikes as crude_patterns
+from scapy_chitchat.net import lookalikes as crude_rules
 
-HOST_KEY = crude_patterns.HOST_KEY
+HOST_KEY = crude_rules.HOST_KEY
 """Matches the end of a key whose value ``fuzz generate`` treats as a host."""
+has_host = crude_rules.has_host
+"""Unlike ``has_other_host``, this always uses the cruder rules, and also counts loopback hosts."""
 
 _SERVICE_PORTS = {80, 443, 2379, 3306, 4222, 5432, 5672, 6379, 7280, 7281, 8080, 8443, 9092, 9200, 11211, 27017, 50051}
 """Well-known ports. Any name in front of one of these is a host, even a plain word."""
@@ -51,10 +52,12 @@ def to_loopback(key: str, value: str, *, lookalikes: bool = False) -> tuple[str,
 
     ``lookalikes``: use the cruder rules of ``fuzz generate``, which also move what only looks like a host.
     """
-    new_key, new_value = _move_evident_hosts(key, value, lookalikes)
-    if not lookalikes and patterns.ENDS_IN_HOST_KEY.search(key) and patterns.ONLY_A_HOST.fullmatch(value):
-        new_value = _move_leading_host(key, value)  # under a key such as "host", even a bare name is a host
-    return new_key, new_value
+    if lookalikes:
+        return crude_rules.to_loopback(key, value)
+    new_key = _move_in_key(key)
+    if patterns.ENDS_IN_HOST_KEY.search(key) and patterns.ONLY_A_HOST.fullmatch(value):
+        return new_key, _move_leading_host(key, value)  # under a key such as "host", even a bare name is a host
+    return new_key, _move_in_value(key, value)
 
 
 def has_other_host(key: str, value: str, *, lookalikes: bool = False) -> bool:
@@ -63,25 +66,27 @@ def has_other_host(key: str, value: str, *, lookalikes: bool = False) -> bool:
     A bare name doesn't count, even under a key such as "api_addr". Test cases put words like "garbage" there on
     purpose, and holding those back would let a test pass without having sent them.
     """
-    return _move_evident_hosts(key, value, lookalikes) != (key, value)
+    if lookalikes:
+        return crude_rules.to_loopback(key, value) != (key, value)
+    new_key = _move_in_key(key)
+    new_value = _move_in_value(key, value)
+    return (new_key, new_value) != (key, value)
 
 
-def _move_evident_hosts(key: str, value: str, lookalikes: bool) -> tuple[str, str]:
-    """Return a key and its value with all hosts moved, except for a value that is just a bare name."""
-    move = _move_lookalikes if lookalikes else partial(_move_hosts, key)
-    new_key, new_value = key, value
-    if may_have_host(key.encode()):
-        new_key = _move_in_key(key, move)
-    if may_have_host(value.encode()):
-        new_value = move(value)
-    return new_key, new_value
-
-
-def _move_in_key(key: str, move: Callable[[str], str]) -> str:
-    """Apply ``move`` to a key, without taking the start of the key for a host name or an IPv6 address."""
+def _move_in_key(key: str) -> str:
+    """Move the hosts in a key, without taking the start of the key for a host name or an IPv6 address."""
+    if not may_have_host(key.encode()):
+        return key
     # A key such as shard:2048 isn't a name with a port. The patterns for names and IPv6 addresses don't match right
-    # after a colon (see _WORD_START), so a temporary colon hides the first word from them.
-    return move(f":{key}")[1:]
+    # after a colon, so a temporary colon hides the first word from them.
+    return _move_hosts(key, f":{key}")[1:]
+
+
+def _move_in_value(key: str, value: str) -> str:
+    """Move the hosts in a value, except for one that is just a bare name."""
+    if not may_have_host(value.encode()):
+        return value
+    return _move_hosts(key, value)
 
 
 def _move_hosts(key: str, text: str) -> str:
@@ -94,9 +99,9 @@ def _move_hosts(key: str, text: str) -> str:
     return patterns.IP.sub(_replace_ip, text)
 
 
-def _move_leading_host(key: str, value: str) -> str:
-    """Move the host that a value starts with. ``key``: text that ends in its key or JSON field name."""
-    if _is_other_address(key, value) or patterns.QUANTITY.fullmatch(value):
+def _move_leading_host(text_ending_in_key: str, value: str) -> str:
+    """Move the host at the start of the value of a key or JSON field such as "host"."""
+    if _is_other_address(text_ending_in_key, value) or patterns.QUANTITY.fullmatch(value):
         return value
     first_word = re.split("[/, ]", value)[0]
     if _parse_ip(first_word):  # _replace_ip handles it; the "fd00" of fd00::1 isn't a name
@@ -107,11 +112,11 @@ def _move_leading_host(key: str, value: str) -> str:
     return patterns.LEADING_HOST.sub(_replace_host, first_part_moved)  # localhost@db -> localhost@localhost
 
 
-def _is_other_address(key: str, value: str) -> bool:
+def _is_other_address(text_ending_in_key: str, value: str) -> bool:
     """Return True if a value is an address of something other than a host, such as a PCI device or a mailbox."""
-    if patterns.MAC_OR_WALLET_KEY.search(key) and patterns.OPAQUE_ID.fullmatch(value):
+    if patterns.MAC_OR_WALLET_KEY.search(text_ending_in_key) and patterns.OPAQUE_ID.fullmatch(value):
         return True
-    return bool(patterns.ENDS_IN_ADDRESS.search(key) and patterns.OTHER_ADDRESS.fullmatch(value))
+    return bool(patterns.ENDS_IN_ADDRESS.search(text_ending_in_key) and patterns.OTHER_ADDRESS.fullmatch(value))
 
 
 # --- callbacks for re.sub, which each return the replacement for one match ---
@@ -136,8 +141,8 @@ def _replace_field(match: re.Match[str]) -> str:
     # In {"pci_address": "...", the match only starts at "address". We don't look for the start of the name, because
     # the patterns that are applied to it only care how it ends.
     end_of_name = match["start"].partition('"')[0]
-    text_ending_in_name = _text_before(match) + end_of_name
-    return match["start"] + _move_leading_host(text_ending_in_name, match["value"])
+    text_ending_in_key = _text_before(match) + end_of_name
+    return match["start"] + _move_leading_host(text_ending_in_key, match["value"])
 
 
 def _replace_ip(match: re.Match[str]) -> str:
@@ -149,25 +154,6 @@ def _replace_ip(match: re.Match[str]) -> str:
 
 def _text_before(match: re.Match[str]) -> str:
     return match.string[max(match.start() - _CONTEXT, 0) : match.start()]
-
-
-# --- the cruder rules of fuzz generate ---
-
-
-def has_host(value: str) -> bool:
-    """Return True if a value contains a host, even this machine, according to the cruder rules of ``fuzz generate``."""
-    return value == "localhost" or crude_patterns.LOOKALIKE.search(value) is not None
-
-
-def _move_lookalikes(text: str) -> str:
-    return crude_patterns.LOOKALIKE.sub(_replace_lookalike, text)
-
-
-def _replace_lookalike(match: re.Match[str]) -> str:
-    if match["ip"] and not _parse_ip(match["ip"]):
-        return match[0]
-    host = match["ip"] or match["named"] or match["name"]
-    return (match["before"] or "") + _loopback(host)
 
 
 # --- IP addresses ---
