@@ -5,6 +5,10 @@ A part ends when all the files that were open at its start have ended. For rotat
 part, or about one file from each host if several were captured side by side. A ``CapturePlace`` carries everything the
 next part needs: incomplete IP fragments, which cluster each pair of addresses belongs to, and the message count. So
 the messages come out exactly as if one process had read them all.
+
+For example, say a.pcap has frames at 1, 3 and 5 seconds, and b.pcap at 2, 4, 6 and 8. No file is open yet, so the first
+part lasts as long as a.pcap, and has frames 1 to 5. It leaves a place with ``ended={0}`` and ``read={1: 2}``. The
+second part opens b.pcap again, skips those two frames, and reads the rest.
 """
 
 from __future__ import annotations
@@ -29,6 +33,7 @@ from scapy_chitchat.capture.messages import read_datagrams
 from scapy_chitchat.cluster import Exchanges
 
 # Places and the engine cache Struct objects for messages they have seen, and a Struct can't be pickled by default.
+# This registration applies to the whole process.
 copyreg.pickle(struct.Struct, lambda layout: (struct.Struct, (layout.format,)))
 
 
@@ -49,7 +54,10 @@ class Captures:
 
 @dataclass
 class CapturePlace:
-    """A place between two parts of the captures, with all that is needed to continue reading there."""
+    """A place between two parts of the captures, with all that is needed to continue reading there.
+
+    An unfinished export stores its places as pickles, which later versions must be able to load. Don't rename a field.
+    """
 
     reader: DatagramReader
     exchanges: Exchanges = field(default_factory=Exchanges)
@@ -66,7 +74,11 @@ class CapturePlace:
 
 
 class _PartEnds(Exception):
-    """Raised when the next frame belongs to the next part of the captures."""
+    """Raised when the next frame belongs to the next part of the captures.
+
+    We can't just stop yielding frames. ``read_datagrams`` would take that for the end of the captures, and give up on
+    the incomplete IP packets that the next part may complete.
+    """
 
 
 class CapturePart:
@@ -75,8 +87,8 @@ class CapturePart:
     def __init__(self, captures: Captures, place: CapturePlace) -> None:
         self.captures = captures
         self.place = place
-        self._open_at_start = set(place.read)
-        """The captures that were open when the part began. The part ends when all of them have ended."""
+        self._ends_with = set(place.read)
+        """The captures that must end for the part to end: those that are open now, or else the first one we open."""
 
     def __iter__(self) -> Iterator[CapturedMessage]:
         captures, place = self.captures, self.place
@@ -86,10 +98,19 @@ class CapturePart:
                 place.messages += 1
                 yield CapturedMessage(datagram, captures.stream_limit)
         except _PartEnds:
-            # We have read one frame ahead in each open capture, so leave that frame for the next part.
-            place.read = {index: count - 1 for index, count in place.read.items() if count > 1}
+            self._put_back_pending_frames()
         else:
             place.is_end = True
+
+    def _put_back_pending_frames(self) -> None:
+        """Leave the frames that were read, but not used, for the next part.
+
+        There is exactly one in each open capture: ``merged`` holds the next frame of each so that it can pick the
+        earliest, and the one that it picked last is the frame that ended this part.
+        """
+        frames_used = {index: count - 1 for index, count in self.place.read.items()}
+        # A capture that hasn't contributed a frame yet doesn't count as open, so the next part needn't wait for it.
+        self.place.read = {index: count for index, count in frames_used.items() if count > 0}
 
     def _frames(self) -> Iterator[Frame]:
         """Yield the frames of this part. Raises _PartEnds after the last frame, unless all captures end there."""
@@ -101,7 +122,8 @@ class CapturePart:
         else:
             frames = chain.from_iterable(map(self._read, remaining))
         for frame in frames:
-            if self._open_at_start.issubset(self.place.ended):
+            # To get a frame, _read must have run, so _ends_with is never empty here.
+            if self._ends_with.issubset(self.place.ended):
                 raise _PartEnds
             yield frame
 
@@ -109,8 +131,8 @@ class CapturePart:
         """Yield the frames of one capture, without the frames of earlier parts."""
         place = self.place
         already_read = place.read.get(index, 0)
-        if not self._open_at_start:  # no file was open, so this part lasts as long as the first one that it opens
-            self._open_at_start = {index}
+        if not self._ends_with:  # no file was open, so this part lasts as long as the first one that it opens
+            self._ends_with = {index}
         try:
             with CaptureFile(self.captures.files[index]) as frames:
                 for count, frame in enumerate(frames, 1):
