@@ -21,6 +21,7 @@ Terms
   value is its *basis*.
 - A *gap* is a Malformed or NotDissected packet in a list that doesn't have exactly the bytes of the missing items, so
   the list can't be re-encoded. It has nothing to do with a gap in a capture. partial_streams.py has examples.
+- ``pkt.trouble`` is the first error that dissection found in a layer, or None. ``pkt.note(error)`` sets it.
 - A *draw* is a copy of a packet in which every random value is replaced by one outcome: ``next(iter(pkt))``.
 - A *bare* field is a field without its ConditionalField wrapper: ``inner(field)``.
 - A *node* is a real chitchat process. A message is malformed if a node would drop it.

@@ -6,16 +6,17 @@ the user sets the blocks, they are made from the items when the packet is built.
 
 A dissected packet has both views, and the user can edit either one. So ``as_read`` has the *saved blocks*, together
 with their *basis*, a snapshot of the items. If the items still match the basis, they are unchanged. What happens next
-depends on what the user has edited::
+depends on the EditState::
 
-    items       saved blocks           bytes(ack): to_send     ack.delta_blocks: blocks_to_show
-    unchanged   edited or not          the saved blocks        the saved blocks
-    changed     not edited             new blocks              new blocks, which replace the saved ones
-    changed     edited                 UnbuildableError        the saved blocks
-    changed     have an unread rest    UnbuildableError        the saved blocks
+    state                items       saved blocks           bytes(ack): to_send    ack.delta_blocks: blocks_to_show
+    ITEMS_UNCHANGED      unchanged   edited or not          the saved blocks       the saved blocks
+    PARTLY_DISSECTED     changed     have an unread rest    UnbuildableError       the saved blocks
+    BOTH_EDITED          changed     edited                 UnbuildableError       the saved blocks
+    BLOCKS_OUTDATED      changed     not edited             new blocks             new blocks, which are then saved
 
-In the last two rows, new blocks would lose something: the user's other edit, or the end of a message that was only
-partly dissected. partial_streams.py handles that case, and explains the terms *unread rest* and *gap*.
+In the two middle rows, new blocks would lose something: the end of a message that was only partly dissected, or the
+user's other edit. New blocks also can't be made from items that have a gap, so trying to raises UnbuildableError.
+partial_streams.py explains the terms *unread rest* and *gap*.
 
 When saved blocks are replaced, the user may still have a reference to the old list. So that list is *retired*, which
 makes any attempt to modify it raise an error rather than be ignored (see edits.py).
@@ -25,8 +26,8 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
+from enum import Enum, auto
+from io import BytesIO
 from typing import TYPE_CHECKING, Any
 
 from scapy.fields import Field
@@ -38,11 +39,11 @@ from scapy_chitchat.wire.conditions import OnlyIf, inner
 from scapy_chitchat.wire.dissecting import error_to_report
 from scapy_chitchat.wire.draws import has_random_values
 from scapy_chitchat.wire.edits import KeptBlocks, conflicting_edits_error
-from scapy_chitchat.wire.elements import as_list, items_bytes, read_element, room_left, too_many_items_error
-from scapy_chitchat.wire.errors import ENCODING_ERRORS, TOO_LARGE, BreakOff
+from scapy_chitchat.wire.elements import as_list, items_bytes, read_element, room_left, too_many_items_error, unread_in
+from scapy_chitchat.wire.errors import ENCODING_ERRORS, ERRORS_OF_MISSING_BYTES, TOO_LARGE, BreakOff
 from scapy_chitchat.wire.fields import PackedField
 from scapy_chitchat.wire.nesting import adopt
-from scapy_chitchat.wire.packet import UnreadBytes, WirePacket
+from scapy_chitchat.wire.packet import NotDissected, UnreadBytes, WirePacket
 from scapy_chitchat.wire.partial_streams import Basis, blocks_basis
 from scapy_chitchat.wire.stream import UnpackerMissing, UnpackError, block_bytes
 
@@ -54,14 +55,13 @@ DISSECTION_LIMIT = 1024 * 1024
 to 180 MB. Whatever is beyond it becomes a NotDissected packet, even if it is valid."""
 
 
-@dataclass
-class DecompressedStream:
-    """What a BlocksField has extracted from its blocks, for the ItemsField that is dissected next."""
+class EditState(Enum):
+    """What has happened to the items and their saved blocks. These are the rows of the table at the top."""
 
-    data: bytearray
-    """The data of the blocks, up to the first one that could not be decompressed or that exceeded the limit."""
-    gap: UnreadBytes | None = None
-    """If there was such a block, the packet that will stand in for the missing items."""
+    ITEMS_UNCHANGED = auto()
+    PARTLY_DISSECTED = auto()
+    BOTH_EDITED = auto()
+    BLOCKS_OUTDATED = auto()
 
 
 class BlocksField(Field[Any, bytes]):
@@ -71,6 +71,8 @@ class BlocksField(Field[Any, bytes]):
     - ``holds`` is the name of the ItemsField whose items are in the stream.
     - ``last`` is the condition that the block at the end of the stream meets.
     - ``split`` takes the bytes of all items, and returns the type and the data of each block except that last one.
+
+    ``packed`` is the field of ``block`` that has the data and knows how to decompress it.
     """
 
     __slots__ = ["block", "holds", "last", "packed", "split"]
@@ -97,59 +99,36 @@ class BlocksField(Field[Any, bytes]):
     # --- dissecting ---
 
     def getfield(self, pkt: WirePacket, s: bytes) -> tuple[bytes, list[Packet]]:  # type: ignore[override]
-        """Read and decompress the blocks. Return the bytes after them, and the blocks.
-
-        The ItemsField is dissected next, and Scapy has no way to pass data from one field to another. So we leave the
-        decompressed bytes in ``blocks.stream``, where ``ItemsField._read_from_blocks`` picks them up. That method also
-        fills in the basis, which isn't known until the items have been read.
-        """
-        stream = DecompressedStream(bytearray())
+        """Read and decompress the blocks. Return the bytes after them, and the blocks."""
+        # The packet gets both before they are filled, so that what has been read survives an error.
         blocks = KeptBlocks()
-        blocks.stream = stream
-        # Store everything up front, in case a block raises BreakOff. dissecting.py then appends the unread rest to the
-        # list, so that it covers all of `s`.
-        blocks.wire = s
+        stream = DecompressedStream(self, pkt, blocks)
         pkt.fields[self.name] = blocks
-        pkt.as_read[self.name] = (blocks, None)  # type: ignore[index]
+        stream.hand_over()
 
-        remaining = s
+        try:
+            remaining = self._read_blocks(pkt, blocks, s, stream)
+        except BreakOff:
+            blocks.wire = s  # dissecting.py will append the unread rest, so the list will build to all of `s`
+            raise
+        blocks.wire = s[: len(s) - len(remaining)]
+        return remaining, blocks
+
+    def _read_blocks(self, pkt: WirePacket, blocks: KeptBlocks, remaining: bytes, stream: DecompressedStream) -> bytes:
+        """Read blocks into ``blocks`` and their data into ``stream``. Return the bytes after the last block."""
         while True:
             bytes_left = len(remaining)
             reserved = 0 if stream.gap is None else 1  # the gap will count as an item
             if room_left(pkt) <= reserved:
                 raise too_many_items_error(self.name, bytes_left)
+
             remaining = read_element(pkt, self.block, remaining, pkt.read_context, blocks)
             block = blocks[-1]
-            if self.last.holds(block.type):
-                break
-            if stream.gap is not None:
-                continue  # items can't be read after a gap, so there is no point in decompressing
-            error = self._decompress(block, stream.data, bytes_left)
-            if error:
-                pkt.note(error)
-                stream.gap = pkt._wrap_unread(error_to_report(pkt, error), b"")
-
-        blocks.wire = s[: len(s) - len(remaining)]
-        return remaining, blocks
-
-    def _decompress(self, block: Packet, output: bytearray, bytes_left: int) -> BreakOff | None:
-        """Append a block's data to ``output``, and return the error if that isn't fully possible.
-
-        ``bytes_left`` counts from the start of the block to the end of the message, and gives the error its position.
-        """
-        try:
-            output += self.packed.unpacked(block)
-        except UnpackerMissing as error:
-            # This is our own limitation, so use a code that says that the block may be valid.
-            return BreakOff(TOO_LARGE, bytes_left, f"{self.holds}: {error}")
-        except UnpackError as error:
-            return BreakOff(self.packed.refused_as, bytes_left, f"{self.holds}: {error}")
-
-        if len(output) <= DISSECTION_LIMIT:
-            return None
-        del output[DISSECTION_LIMIT:]
-        reason = f"{self.holds} holds more than {DISSECTION_LIMIT:,} bytes, so the rest was not dissected"
-        return BreakOff(TOO_LARGE, bytes_left, reason)
+            is_last_block = self.last.holds(block.type)
+            if is_last_block:
+                return remaining
+            if stream.gap is None:  # items can't be read after a gap, so there is no point in decompressing
+                stream.add_block(block, bytes_left)
 
     # --- making blocks from the items ---
 
@@ -186,39 +165,56 @@ class BlocksField(Field[Any, bytes]):
     # --- choosing between the saved blocks and new ones ---
 
     def to_send(self, pkt: WirePacket) -> list[Packet] | None:
-        """Return the saved blocks, or None if new ones have to be made. See the table at the top."""
+        """Return the saved blocks, or None if new ones have to be made."""
         blocks: KeptBlocks | None
-        blocks, saved_basis = saved_entry(pkt, self.name)
+        blocks, _saved_basis = saved_entry(pkt, self.name)
         if blocks is None:
             return None
-        with suppress(*ENCODING_ERRORS):  # an invalid item counts as changed, and making new blocks will report it
-            if self._current_basis(pkt) == saved_basis:
-                return blocks
-        partial_streams.check_fully_dissected(self, pkt)
-        if _is_edited(blocks):
+        try:
+            basis: Basis | None = self._current_basis(pkt)
+        except ENCODING_ERRORS:
+            basis = None  # an item is invalid, which will be reported when new blocks are made
+
+        state = self._edit_state(pkt, basis)
+        if state is EditState.ITEMS_UNCHANGED:
+            return blocks
+        partial_streams.check_fully_dissected(self, pkt)  # raises for PARTLY_DISSECTED, and for a gap
+        if state is EditState.BOTH_EDITED:
             raise conflicting_edits_error(pkt, self.name, self.holds)
         return None
 
     def blocks_to_show(self, pkt: WirePacket) -> list[Packet] | None:
-        """Return the value of ``pkt.<name>``, first bringing the saved blocks up to date if the items have changed.
+        """Return the value of ``pkt.<name>``, first replacing the saved blocks if they are outdated.
 
         Returns None if new blocks are needed but the items are random, since those have no bytes until they are drawn.
         """
         blocks: KeptBlocks | None
-        blocks, saved_basis = saved_entry(pkt, self.name)
+        blocks, _saved_basis = saved_entry(pkt, self.name)
         are_items_random = has_random_values(pkt.getfieldval(self.holds))
         basis = None if are_items_random else self._current_basis(pkt)
 
-        # A clone may still have blocks that its original has retired. They can be sent, but the user can't edit them.
+        # A clone may still have blocks that its original has retired. Those are read-only, so we make new ones.
         if blocks is not None and not blocks.is_retired:
-            if basis == saved_basis:
+            state = self._edit_state(pkt, basis)
+            if state is not EditState.BLOCKS_OUTDATED:
                 return blocks
-            would_lose_data = partial_streams.unread_rest(self, pkt) or _is_edited(blocks)
-            if would_lose_data:
-                return blocks  # to_send will report the conflict
         if basis is None:
             return None
         return self._replace_saved_blocks(pkt, blocks, basis)
+
+    def _edit_state(self, pkt: WirePacket, current_basis: Basis | None) -> EditState:
+        """Return the state of a packet that has saved blocks.
+
+        ``current_basis`` is None if the items have no definite bytes (they are random or invalid), which is a change.
+        """
+        blocks, saved_basis = saved_entry(pkt, self.name)
+        if current_basis is not None and current_basis == saved_basis:
+            return EditState.ITEMS_UNCHANGED
+        if partial_streams.unread_rest(self, pkt):
+            return EditState.PARTLY_DISSECTED
+        if _is_edited(blocks):
+            return EditState.BOTH_EDITED
+        return EditState.BLOCKS_OUTDATED
 
     def _replace_saved_blocks(self, pkt: WirePacket, old_blocks: KeptBlocks | None, basis: Basis) -> KeptBlocks:
         """Make new blocks from the items and return them. They are saved, so that the user can go on to edit them."""
@@ -272,6 +268,95 @@ class BlocksField(Field[Any, bytes]):
         block_type = random.randrange(4)
         values = {} if self.last.holds(block_type) else {"data": data}
         return [self.block(type=block_type, **values), self.block(type=self.last.equals)]
+
+
+class DecompressedStream:
+    """Carries the decompressed bytes from a BlocksField to the ItemsField that is dissected next.
+
+    The BlocksField calls ``hand_over`` and then ``add_block`` for each block. The ItemsField reads the items from
+    ``data()``, and calls ``finish``. The packet doesn't keep this object after that.
+    """
+
+    def __init__(self, field: BlocksField, pkt: WirePacket, blocks: KeptBlocks) -> None:
+        self._field = field
+        self._pkt = pkt
+        self._blocks = blocks
+        self._buffer = BytesIO()
+        self.gap: UnreadBytes | None = None
+        """Once a block couldn't be fully decompressed, the packet that will stand in for the missing items."""
+
+    def hand_over(self) -> None:
+        """Leave this object in ``as_read``, because Scapy has no way to pass data from one field to another.
+
+        It takes the place of the basis, which isn't known until the items have been read.
+        """
+        self._save_blocks(self)
+
+    def add_block(self, block: Packet, bytes_left: int) -> None:
+        """Append a block's data. If that isn't fully possible, record the error in the packet and set ``gap``.
+
+        ``bytes_left`` counts from the start of the block to the end of the message, and gives the error its position.
+        """
+        error = self._decompress(block, bytes_left)
+        if error:
+            self._pkt.note(error)
+            self.gap = self._pkt._wrap_unread(error_to_report(self._pkt, error), b"")
+
+    def data(self) -> bytes:
+        """Return the bytes of the items, as far as they could be decompressed."""
+        return self._buffer.getvalue()
+
+    def finish(self, items: list[Packet], item_error: BreakOff | None) -> None:
+        """End ``items`` with a packet for anything that wasn't read, and save the blocks with their real basis.
+
+        ``item_error`` is the error at which the ItemsField had to stop, or None if it read all of ``data()``.
+        """
+        data = self.data()
+        if item_error is not None:
+            self._pkt.note(item_error.locate(len(data), self._field.holds))
+            unread = self._wrap_leftover(item_error)
+        elif self.gap is not None:
+            unread = self.gap
+        else:
+            self._save_blocks(data)
+            return
+
+        # If we have the whole stream, `unread` has the exact bytes of the remaining items, and can be re-encoded.
+        is_stream_complete = self.gap is None and not unread_in(self._blocks)
+        if not is_stream_complete:
+            unread._mark_as_gap(self._pkt.trouble)
+        items.append(unread)
+        self._save_blocks(blocks_basis(data, [unread]))
+
+    def _decompress(self, block: Packet, bytes_left: int) -> BreakOff | None:
+        """Write a block's data to the buffer, and return the error if that isn't fully possible."""
+        packed = self._field.packed
+        items_name = self._field.holds
+        try:
+            self._buffer.write(packed.unpacked(block))
+        except UnpackerMissing as error:
+            # This is our own limitation, so use a code that says that the block may be valid.
+            return BreakOff(TOO_LARGE, bytes_left, f"{items_name}: {error}")
+        except UnpackError as error:
+            return BreakOff(packed.refused_as, bytes_left, f"{items_name}: {error}")
+
+        if self._buffer.tell() <= DISSECTION_LIMIT:
+            return None
+        self._buffer.truncate(DISSECTION_LIMIT)
+        reason = f"{items_name} holds more than {DISSECTION_LIMIT:,} bytes, so the rest was not dissected"
+        return BreakOff(TOO_LARGE, bytes_left, reason)
+
+    def _wrap_leftover(self, item_error: BreakOff) -> UnreadBytes:
+        """Return a Malformed or NotDissected packet with the data from ``item_error`` on."""
+        leftover = item_error.leftover(self.data())
+        if isinstance(self.gap, NotDissected) and item_error.code in ERRORS_OF_MISSING_BYTES:
+            # The last item is only incomplete because we stopped decompressing, so it isn't malformed.
+            return NotDissected(code=self.gap.code, reason=self.gap.reason, load=leftover)
+        return self._pkt._wrap_unread(error_to_report(self._pkt, item_error), leftover)
+
+    def _save_blocks(self, basis: Basis | DecompressedStream) -> None:
+        # save_entry would replace the dict, which dissecting.py is still filling.
+        self._pkt.as_read[self._field.name] = (self._blocks, basis)  # type: ignore[index]
 
 
 def _as_captured(pkt: WirePacket, edited: KeptBlocks, rest: UnreadBytes) -> KeptBlocks:
