@@ -25,12 +25,12 @@ static const text_t *cluster_of(const sighting_t *sighting)
 /* --- the first pass --- */
 
 /* Looks up the receiver's heartbeat in a SynAck's digest, which helps pairing.c to find the Syn. */
-static void note_repeated_heartbeat(sighting_t *answer, const digest_t *digest)
+static void note_echoed_heartbeat(sighting_t *answer, const digest_t *digest)
 {
     for (unsigned index = 0; index < digest->count; index++) {
         if (digest->entries[index].generation == answer->to->owner) {
-            answer->repeats_heartbeat = true;
-            answer->repeated_heartbeat = digest->entries[index].heartbeat;
+            answer->echoes_heartbeat = true;
+            answer->echoed_heartbeat = digest->entries[index].heartbeat;
             return;
         }
     }
@@ -42,7 +42,7 @@ static void learn_from_digest(
 {
     sighting->has_digest = true;
     if (is_answer(sighting)) {
-        note_repeated_heartbeat(sighting, digest);
+        note_echoed_heartbeat(sighting, digest);
     } else if (own) {
         sighting->has_heartbeat = true;
         sighting->heartbeat = own->heartbeat;

@@ -9,7 +9,7 @@
  *
  * Here is a flow with four Syns, after two SynAcks have arrived that were too late for Syn 1:
  *
- *   burst.passed_over   Syn 1
+ *   burst.skipped       Syn 1
  *   the queue           Syn 2      Syn 3      Syn 4      `request_count` is 3
  *   the burst           SynAck     SynAck                `burst.count` is 2
  *
@@ -41,8 +41,8 @@ typedef struct sighting {
     bool is_truncated;
     bool has_heartbeat; /* it is a Syn, and we found the sender's own `heartbeat` in its digest */
     uint64_t heartbeat;
-    bool repeats_heartbeat; /* it is a SynAck, and its digest lists the receiver with `repeated_heartbeat` */
-    uint64_t repeated_heartbeat;
+    bool echoes_heartbeat; /* it is a SynAck, and its digest lists the receiver with `echoed_heartbeat` */
+    uint64_t echoed_heartbeat;
     wmem_array_t *restarts; /* the identities of the restarted nodes that first appear here */
     const generation_t *namesake; /* another running node that has the sender's name */
 
@@ -63,7 +63,7 @@ typedef struct sighting {
     struct flow *flow;
     struct sighting *next; /* flow_t.first */
     struct sighting *next_answer; /* burst_t.first */
-    struct sighting *next_passed_over; /* burst_t.passed_over */
+    struct sighting *next_skipped; /* burst_t.skipped */
     struct sighting *next_in_round; /* peer_t.round */
 } sighting_t;
 
@@ -84,7 +84,7 @@ typedef struct {
     uint32_t last_answered_frame; /* the latest request that it has answered */
     silence_t silence; /* counts the requests from all senders */
     wmem_array_t *gaps; /* the answers to this speaker whose requests are missing */
-    const sighting_t *first_syn_after_reading; /* its first Syn whose heartbeat shows that it has received something */
+    const sighting_t *first_syn_after_receiving; /* its first Syn whose heartbeat shows that it received a message */
 } peer_t;
 
 typedef struct {
@@ -97,7 +97,7 @@ typedef struct {
 typedef struct {
     sighting_t *first, *last;
     unsigned count;
-    sighting_t *passed_over; /* the requests that were too old for these answers, newest first */
+    sighting_t *skipped; /* the requests that were too old for these answers, newest first */
 } burst_t;
 
 /* The requests of one type from one speaker to another. */

@@ -5,10 +5,11 @@
  * A message doesn't say who sent it. But each Syn and SynAck has a digest, which lists every node that the sender
  * knows, including itself, with an address and a heartbeat. So the job is to pick out the sender's own entry:
  *
- * 1. The sender is the entry that advertises the packet's source address. If none does (behind NAT, say), it is the
- *    only entry whose heartbeat has increased in every digest, since a node increases its own before sending each one.
- *    If several entries advertise the address, we prefer the newest one whose heartbeat has increased.
- * 2. Until an address sends something, its owner is the latest generation that other nodes list there (*hearsay*).
+ * 1. The sender is the entry that advertises the packet's source address. If several do, we prefer the newest one whose
+ *    heartbeat has increased, since a node increases its own before sending each digest. If none does (behind NAT,
+ *    say), it is the digest's only entry, or else the only one whose heartbeat has increased in every digest.
+ * 2. An address belongs to the latest generation that other nodes list there (*hearsay*), until rule 1 identifies its
+ *    sender or rule 3 clears its owner.
  * 3. An address loses its owner whenever another node may have taken it over. No name is better than a wrong one.
  * 4. What an answer reveals about its sender also applies back to the time of the request.
  * 5. An address from which two generations send in turn never has an owner.
@@ -73,13 +74,13 @@ static void note_hearsay(generation_t *generation, speaker_t *speaker, const mes
 {
     note_mention(speaker, message);
     const generation_t *owner = speaker->owner;
-    if (owner && are_comparable(generation, owner) && !is_younger(generation, owner))
+    const bool is_order_known = !owner || are_comparable(generation, owner);
+    if (owner && is_order_known && !is_younger(generation, owner))
         return; /* a predecessor that the cluster still remembers */
 
-    const bool is_latest = !owner || are_comparable(generation, owner);
     /* The part that wasn't captured might list an even later generation at this address. */
     const bool is_fully_captured = tvb_reported_length(message->tvb) <= tvb_captured_length(message->tvb);
-    if (is_latest && is_fully_captured && !speaker->ignores_hearsay)
+    if (is_order_known && is_fully_captured && !speaker->ignores_hearsay)
         set_owner(speaker, generation, message->pinfo->num);
     else if (owner && !is_same_node(owner, generation))
         clear_owner(speaker, message->pinfo->num);
@@ -172,7 +173,7 @@ static ranked_entry_t note_entries_at_address(const speaker_t *speaker, const di
             const generation_t *rival = digest->entries[best.index].generation;
             if (!are_comparable(generation, rival))
                 is_tied = true;
-            if (is_younger(generation, rival))
+            else if (is_younger(generation, rival))
                 best.index = index;
         }
         generation->own_heartbeat = MAX(generation->own_heartbeat, entry->heartbeat);
@@ -182,41 +183,60 @@ static ranked_entry_t note_entries_at_address(const speaker_t *speaker, const di
     return best;
 }
 
-/* Narrows the speaker's candidates down to the entries whose heartbeat has increased again. Returns the index of the
- * sender's entry once only one is left, or else NO_INDEX. */
+/* Maps each generation to its entry, or to its last one if it has several. The map lasts until the packet ends. */
+static wmem_map_t *candidates_by_generation(const message_t *message, const digest_t *digest)
+{
+    wmem_map_t *entries = wmem_map_new(message->pinfo->pool, g_direct_hash, g_direct_equal);
+    for (unsigned index = 0; index < digest->count; index++)
+        wmem_map_insert(entries, digest->entries[index].generation, &digest->entries[index]);
+    return entries;
+}
+
+/* Whether an entry can be the sender's own. `previous_candidates` is NULL if there is nothing to compare it with. */
+static bool is_still_candidate(const entry_t *entry, wmem_map_t *previous_candidates)
+{
+    if (entry->generation == &untracked_generation)
+        return false;
+    if (entry->heartbeat < entry->generation->own_heartbeat)
+        return false; /* a node is never out of date about itself */
+    if (!previous_candidates)
+        return true;
+    const entry_t *earlier = (const entry_t *)wmem_map_lookup(previous_candidates, entry->generation);
+    return earlier && entry->heartbeat > earlier->heartbeat;
+}
+
+/* Finds the sender by elimination, when no entry advertises the source address. Returns the index of its entry once
+ * only one candidate is left, or else NO_INDEX. For example, with three digests from a node behind NAT:
+ *
+ *   alice 10, bob 20, carol 30   all three are candidates
+ *   alice 11, bob 21, carol 30   alice and bob are left
+ *   alice 12, bob 21, carol 31   alice is the sender
+ */
 static int narrow_candidates(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
-    const digest_t previous = speaker->candidates;
-    wmem_map_t *previous_entries = wmem_map_new(message->pinfo->pool, g_direct_hash, g_direct_equal);
-    for (unsigned index = 0; index < previous.count; index++)
-        wmem_map_insert(previous_entries, previous.entries[index].generation, &previous.entries[index]);
+    const bool is_only_entry = digest->count == 1; /* a node always lists itself, so this needs no comparison */
+    const bool has_history = speaker->candidates.count > 0;
+    wmem_map_t *previous_candidates = NULL;
+    if (has_history && !is_only_entry)
+        previous_candidates = candidates_by_generation(message, &speaker->candidates);
 
-    const bool is_only_entry = digest->count == 1; /* a node always lists itself */
-    const bool must_increase = previous.count > 0 && !is_only_entry;
     digest_t remaining = { 0, wmem_alloc_array(message->pinfo->pool, entry_t, digest->count) };
     int last_index = NO_INDEX;
     for (unsigned index = 0; index < digest->count; index++) {
-        const entry_t *entry = &digest->entries[index];
-        if (entry->generation == &untracked_generation)
-            continue;
-        if (entry->heartbeat < entry->generation->own_heartbeat)
-            continue; /* a node is never out of date about itself */
-        const entry_t *earlier = (const entry_t *)wmem_map_lookup(previous_entries, entry->generation);
-        const bool has_increased = earlier && entry->heartbeat > earlier->heartbeat;
-        if (must_increase && !has_increased)
-            continue;
-        remaining.entries[remaining.count++] = *entry;
-        last_index = (int)index;
+        if (is_still_candidate(&digest->entries[index], previous_candidates)) {
+            remaining.entries[remaining.count++] = digest->entries[index];
+            last_index = (int)index;
+        }
     }
-    free_digest(&previous);
+    free_digest(&speaker->candidates);
     speaker->candidates = keep_digest(&remaining);
 
-    const bool is_conclusive = must_increase || is_only_entry;
-    return is_conclusive && remaining.count == 1 ? last_index : NO_INDEX;
+    const bool is_conclusive = remaining.count == 1 && (has_history || is_only_entry);
+    return is_conclusive ? last_index : NO_INDEX;
 }
 
 /* Takes in the heartbeats of a digest. Returns the index of the sender's entry, or NO_INDEX if we can't tell yet. */
-static int deduce_own_index(const message_t *message, speaker_t *speaker, const digest_t *digest)
+static int find_sender(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
     const ranked_entry_t best = note_entries_at_address(speaker, digest);
     if (best.rank == NOT_LISTED && message->error == NO_FINDING)
@@ -244,23 +264,23 @@ static void erase_all_owners(speaker_t *speaker)
 {
     speaker->owner_history = NULL;
     speaker->owner = NULL;
-    speaker->own_index = NO_INDEX;
 }
 
 /* --- applying the rules to a digest --- */
 
-/* Rules 1 and 5: sets `speaker->own_index` for a digest that the speaker sent. */
-static void update_own_index(const message_t *message, speaker_t *speaker, const digest_t *digest)
+/* Rules 1 and 5: returns the index of the entry that owns the speaker's address, or NO_INDEX. */
+static int find_owner(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
-    if (digest->count == 0) {
-        speaker->own_index = NO_INDEX;
-        return;
-    }
-    speaker->own_index = deduce_own_index(message, speaker, digest);
-    if (speaker->own_index != NO_INDEX)
-        track_alternation(speaker, digest->entries[speaker->own_index].generation);
-    if (speaker->is_shared)
+    if (digest->count == 0)
+        return NO_INDEX;
+    const int index = find_sender(message, speaker, digest);
+    if (index != NO_INDEX)
+        track_alternation(speaker, digest->entries[index].generation);
+    if (speaker->is_shared) {
         erase_all_owners(speaker);
+        return NO_INDEX;
+    }
+    return index;
 }
 
 /* Whether this is the speaker's first digest, or its first after a pause. */
@@ -287,15 +307,15 @@ static void doubt_owner(const message_t *message, speaker_t *speaker, bool resum
         clear_owner(speaker, message->pinfo->num);
 }
 
-/* Sets or clears a speaker's owner from a digest that it sent. `resumes_after_pause` makes the owner provisional. */
-static void update_owner(const message_t *message, speaker_t *speaker, const digest_t *digest,
+/* Makes the digest's `own_entry` the speaker's owner, or doubts the current owner if it is NULL. `resumes_after_pause`
+ * makes the owner provisional. */
+static void update_owner(const message_t *message, speaker_t *speaker, const entry_t *own_entry,
                          bool resumes_after_pause)
 {
     const uint32_t frame = message->pinfo->num;
-    update_own_index(message, speaker, digest);
-    if (speaker->own_index != NO_INDEX) {
+    if (own_entry) {
         speaker->ignores_hearsay = true;
-        set_owner(speaker, digest->entries[speaker->own_index].generation, frame);
+        set_owner(speaker, own_entry->generation, frame);
     } else {
         doubt_owner(message, speaker, resumes_after_pause);
     }
@@ -312,6 +332,14 @@ static void remember_digest(const message_t *message, speaker_t *speaker, const 
     speaker->digest = is_complete(message, LIST_DIGEST) ? keep_digest(digest) : EMPTY_DIGEST;
 }
 
+/* Returns NULL for NO_INDEX. The upper bound is a precaution, because the index may come from an earlier message. */
+static const entry_t *entry_or_null(const digest_t *digest, int index)
+{
+    if (index == NO_INDEX || (unsigned)index >= digest->count)
+        return NULL;
+    return &digest->entries[index];
+}
+
 /* Learns from a digest who is at `speaker`, the source of the message. Returns the sender's own entry, or NULL. */
 static const entry_t *identify_sender(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
@@ -325,10 +353,9 @@ static const entry_t *identify_sender(const message_t *message, speaker_t *speak
     const text_t bytes = captured_bytes(message);
     const bool is_repeat = speaker->has_sent_digest && is_same_text(speaker->last_bytes, bytes);
     if (!is_repeat || resumes_after_pause || speaker->must_reread_digest) {
-        update_owner(message, speaker, digest, resumes_after_pause);
+        speaker->own_index = find_owner(message, speaker, digest); /* kept for the repeats */
+        update_owner(message, speaker, entry_or_null(digest, speaker->own_index), resumes_after_pause);
         remember_digest(message, speaker, digest, bytes);
     }
-    if (speaker->own_index == NO_INDEX || (unsigned)speaker->own_index >= digest->count)
-        return NULL;
-    return &digest->entries[speaker->own_index];
+    return entry_or_null(digest, speaker->own_index);
 }

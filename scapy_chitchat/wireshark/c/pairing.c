@@ -9,7 +9,7 @@
  * In the first pass, note_message() applies these rules to each message. Each has its own section below. When a frame
  * is displayed, verdicts.c turns the results into findings.
  *
- * 1. Candidates. A SynAck that repeats a waiting Syn's heartbeat is for that Syn. Otherwise, timing decides.
+ * 1. Candidates. A SynAck that echoes a waiting Syn's heartbeat is for that Syn. Otherwise, timing decides.
  * 2. Links. If a burst has as many answers as candidates, they are linked in order. If not, all are in doubt.
  * 3. Copies. The same bytes sent to the same destination a moment later are a copy, which needs no partner of its own.
  * 4. Other addresses. A node may answer from a different address than the one that was asked.
@@ -21,12 +21,12 @@
  *
  *   frame 1   0.000 s   A → B   Syn, A's heartbeat is 7      waits in the flow (A, B, Syn)
  *   frame 2   1.000 s   A → B   Syn, A's heartbeat is 8      waits behind frame 1
- *   frame 3   1.002 s   B → A   SynAck, repeats heartbeat 8  answers frame 2, and waits in the flow (B, A, SynAck)
+ *   frame 3   1.002 s   B → A   SynAck, echoes heartbeat 8   answers frame 2, and waits in the flow (B, A, SynAck)
  *   frame 4   1.003 s   A → B   Ack                          answers frame 3, which came just before it
  *
- * Frame 1 was *passed over*, and nothing suggests that the capture lost packets, so it is reported as unanswered.
+ * Frame 1 was *skipped*, and nothing suggests that the capture lost packets, so it is reported as unanswered.
  *
- * lua/pairing.lua implements the same rules under the same numbers. Change both files together:
+ * lua/pairing.lua implements the same rules, with the same numbers and terms. Change both files together:
  * tests/wireshark/test_pairing.py runs each of its scenarios against both dissectors. They also share the values of
  * their constants, which are in wireshark/shared_constants.py.
  */
@@ -96,9 +96,9 @@ static void mark_in_doubt(sighting_t *request)
 
 /* A snapshot of a flow's queue, sorted out for one answer:
  *
- *   [0, first)     too old, so the answer passes over them
+ *   [0, first)     too old, so the answer skips them
  *   [first, end)   the candidates
- *   [end, ...)     too new: their heartbeat is higher than the one that the answer repeats
+ *   [end, ...)     too new: their heartbeat is higher than the one that the answer echoes
  */
 typedef struct {
     sighting_t *requests[MAX_WAITING];
@@ -106,14 +106,14 @@ typedef struct {
     unsigned end;
 } candidates_t;
 
-static bool repeats_heartbeat_of(const sighting_t *answer, const sighting_t *request)
+static bool echoes_heartbeat_of(const sighting_t *answer, const sighting_t *request)
 {
-    return answer->repeats_heartbeat && request->has_heartbeat && request->heartbeat == answer->repeated_heartbeat;
+    return answer->echoes_heartbeat && request->has_heartbeat && request->heartbeat == answer->echoed_heartbeat;
 }
 
 static bool is_too_new(const sighting_t *request, const sighting_t *answer)
 {
-    return answer->repeats_heartbeat && request->heartbeat > answer->repeated_heartbeat;
+    return answer->echoes_heartbeat && request->heartbeat > answer->echoed_heartbeat;
 }
 
 /* Judges by timing whether an answer can be for `request`. `newest` is the newest request that isn't too new. */
@@ -122,7 +122,7 @@ static bool is_too_old(const sighting_t *request, const sighting_t *newest, cons
     if (are_together(request, answer))
         return false;
     /* An older Syn may have been sent before any node was listening at that address. */
-    if (is_syn(newest) && (answer->repeats_heartbeat || are_together(newest, answer)))
+    if (is_syn(newest) && (answer->echoes_heartbeat || are_together(newest, answer)))
         return true;
     /* A node reads its socket in order, so it won't go back to a request from before one that it has answered. */
     return request->frame < peer_of(answer->from)->last_answered_frame;
@@ -138,7 +138,7 @@ static void find_candidates(const flow_t *flow, const sighting_t *answer, candid
         end--;
 
     unsigned first = end;
-    while (first > 0 && repeats_heartbeat_of(answer, requests[first - 1]))
+    while (first > 0 && echoes_heartbeat_of(answer, requests[first - 1]))
         first--;
     const bool heartbeat_matches = first < end;
     if (!heartbeat_matches) {
@@ -155,23 +155,23 @@ static sighting_t *newest_possible_request(const candidates_t *candidates)
     return candidates->end > 0 ? candidates->requests[candidates->end - 1] : NULL;
 }
 
-/* Moves the requests that are too old out of the queue, and starts a new burst that has passed over them. */
-static void pass_over_old_requests(flow_t *flow, const candidates_t *candidates)
+/* Moves the requests that are too old out of the queue, and starts a new burst that has skipped them. */
+static void skip_old_requests(flow_t *flow, const candidates_t *candidates)
 {
     if (candidates->first == 0)
         return;
     drop_oldest_requests(flow, candidates->first);
     clear_burst(flow);
     for (unsigned index = 0; index < candidates->first; index++) {
-        candidates->requests[index]->next_passed_over = flow->burst.passed_over;
-        flow->burst.passed_over = candidates->requests[index];
+        candidates->requests[index]->next_skipped = flow->burst.skipped;
+        flow->burst.skipped = candidates->requests[index];
     }
 }
 
 /* --- rule 2: links --- */
 
 /* Whether there is exactly one answer per request. Requests left over at the end don't count if they are copies. */
-static bool counts_match(const flow_t *flow, sighting_t *const *requests, unsigned count)
+static bool answers_add_up(const flow_t *flow, sighting_t *const *requests, unsigned count)
 {
     if (flow->burst.count > count)
         return false;
@@ -215,15 +215,15 @@ static void link_answer(flow_t *flow, const candidates_t *candidates, sighting_t
     const unsigned count = candidates->end - candidates->first;
 
     enqueue_answer(flow, answer);
-    if (may_link && counts_match(flow, requests, count))
+    if (may_link && answers_add_up(flow, requests, count))
         link_in_order(flow, requests, count);
     else
         unlink_all(flow, requests, count);
 
     /* A surplus answer must be for one of the requests that we thought were too old. */
-    if (flow->burst.count > count && flow->burst.passed_over) {
-        mark_in_doubt(flow->burst.passed_over);
-        flow->burst.passed_over = flow->burst.passed_over->next_passed_over;
+    if (flow->burst.count > count && flow->burst.skipped) {
+        mark_in_doubt(flow->burst.skipped);
+        flow->burst.skipped = flow->burst.skipped->next_skipped;
     }
     /* An endless burst would make each answer slower than the last. */
     if (flow->burst.count > MAX_WAITING) {
@@ -317,14 +317,19 @@ static void mark_round_in_doubt(const sighting_t *answer)
     }
 }
 
+/* Rule 7: a round adds only one to a node's heartbeat, so a bigger jump shows that it has received messages. We keep
+ * the first such Syn for verdicts.c. */
+static void note_heartbeat_jump(peer_t *sender, const sighting_t *previous_syn, const sighting_t *syn)
+{
+    const bool has_jumped = previous_syn->has_heartbeat && syn->heartbeat > previous_syn->heartbeat + 1;
+    if (has_jumped && !sender->first_syn_after_receiving)
+        sender->first_syn_after_receiving = syn;
+}
+
 static void start_round(peer_t *sender, sighting_t *syn)
 {
-    /* For rule 7: a round adds only one to the heartbeat, so a bigger jump means that the node has received
-     * messages. */
-    const sighting_t *previous = sender->round.first;
-    const bool has_jumped = previous && previous->has_heartbeat && syn->heartbeat > previous->heartbeat + 1;
-    if (has_jumped && !sender->first_syn_after_reading)
-        sender->first_syn_after_reading = syn;
+    if (sender->round.first)
+        note_heartbeat_jump(sender, sender->round.first, syn);
     sender->round.first = syn;
     sender->round.count = 0;
 }
@@ -378,6 +383,19 @@ static bool infer_missing_syn_ack(const sighting_t *ack)
     return !syns->last->answer_fragment_frame;
 }
 
+/* An Ack's first fragment vouches for the SynAck or, if the capture missed that as well, for the Syn. */
+static void note_ack_fragment(const speaker_t *initiator, const speaker_t *responder, uint32_t frame)
+{
+    const flow_t *syn_acks = flow_of(responder, initiator, TYPE_SYN_ACK);
+    if (is_awaiting_answer(syn_acks)) {
+        note_evidence(syn_acks, frame);
+        return;
+    }
+    const flow_t *syns = flow_of(initiator, responder, TYPE_SYN);
+    if (is_awaiting_answer(syns))
+        note_evidence(syns, frame);
+}
+
 /* Notes the first IP fragment of a message. A SynAck's first fragment isn't evidence by itself, because only the Ack
  * shows that the other fragments arrived. */
 static void note_fragment(const speaker_t *from, const speaker_t *to, uint64_t type, uint32_t frame)
@@ -386,15 +404,11 @@ static void note_fragment(const speaker_t *from, const speaker_t *to, uint64_t t
     if (request_type == NO_TYPE)
         return;
     capture_has_answers = true;
-    const flow_t *flow = flow_of(to, from, request_type);
-    if (is_awaiting_answer(flow) && !flow->last->answer_fragment_frame)
-        flow->last->answer_fragment_frame = frame;
-    if (!is_ack(type))
-        return;
-    if (!is_awaiting_answer(flow))
-        flow = flow_of(from, to, TYPE_SYN); /* the SynAck may be missing too */
-    if (is_awaiting_answer(flow))
-        note_evidence(flow, frame);
+    const flow_t *requests = flow_of(to, from, request_type);
+    if (is_awaiting_answer(requests) && !requests->last->answer_fragment_frame)
+        requests->last->answer_fragment_frame = frame;
+    if (is_ack(type))
+        note_ack_fragment(from, to, frame);
 }
 
 /* --- rule 6: silence --- */
@@ -450,7 +464,7 @@ static bool is_request_missing(const flow_t *flow, const candidates_t *candidate
         return false;
     if (candidates->end == 0)
         return true;
-    const bool has_older_requests = candidates->first > 0 || flow->burst.passed_over;
+    const bool has_older_requests = candidates->first > 0 || flow->burst.skipped;
     const bool are_all_answered = candidates->end <= flow->burst.count;
     return are_all_answered && !has_older_requests;
 }
@@ -468,7 +482,7 @@ static void note_gap(const sighting_t *answer)
 /* Notes what we learn from knowing that `request` is the oldest candidate for `answer`. */
 static void note_oldest_candidate(flow_t *flow, const sighting_t *request, sighting_t *answer)
 {
-    answer->is_guessed = !are_together(request, answer) && !repeats_heartbeat_of(answer, request);
+    answer->is_guessed = !are_together(request, answer) && !echoes_heartbeat_of(answer, request);
     if (request->has_heartbeat && !is_outdated(request)) {
         flow->newest_answered = request;
         flow->answered_generation = request->from->owner;
@@ -482,7 +496,7 @@ static void assign_answer(flow_t *flow, const candidates_t *candidates, sighting
 {
     sighting_t *newest = newest_possible_request(candidates);
     if (candidates->first < candidates->end) {
-        pass_over_old_requests(flow, candidates);
+        skip_old_requests(flow, candidates); /* `candidates` is a copy of the queue, so its indexes stay valid */
         note_oldest_candidate(flow, candidates->requests[candidates->first], answer);
         link_answer(flow, candidates, answer, may_link);
     } else if (newest) {

@@ -50,7 +50,7 @@ static const sighting_t *sign_of_capture_loss(const sighting_t *request)
 {
     const peer_t *receiver = peer_of(request->to);
     if (!capture_has_answers)
-        return receiver->first_syn_after_reading;
+        return receiver->first_syn_after_receiving;
     /* Random loss doesn't explain a whole silence. That takes a gap close by, in the silent node's own messages. */
     if (went_to_silent_node(request))
         return gap_near(receiver->gaps, request, GAP_SILENCE_WINDOW);

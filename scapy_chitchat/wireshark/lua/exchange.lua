@@ -98,7 +98,7 @@ local function links_text(sighting, original, request, response)
     text = text .. ", response in " .. response.frame
   end
   local may_have_response = may_be_answered(sighting) or (original and may_be_answered(original))
-  local response_is_unlinked = may_have_response and not response and not sighting.sign
+  local response_is_unlinked = may_have_response and not response and not sighting.evidence
   local request_is_unlinked = ANSWERED_TYPE[sighting.kind] and not request
   if response_is_unlinked or request_is_unlinked then
     text = text .. Constants.NO_LINK

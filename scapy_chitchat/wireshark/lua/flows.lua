@@ -8,6 +8,7 @@ local Sightings = require("sightings")
 
 local min = math.min
 local BURST_WINDOW = Constants.BURST_WINDOW
+local MAX_WAITING = Constants.MAX_WAITING
 
 local ANSWERED_TYPE = {} -- maps the type of an answer to the type of its request, such as SynAck to Syn
 local IS_REQUEST = {} -- the message types that expect an answer
@@ -77,9 +78,8 @@ local function is_settled(request)
   return not oldest or oldest.frame > request.frame
 end
 
--- Ends the current burst: forgets its answers and the requests that it skipped, and removes the oldest `count` requests from
--- the queue.
-local function end_burst(flow, count)
+-- Removes the oldest `count` requests from the queue, so that no later answer can be linked to them.
+local function drop_oldest_requests(flow, count)
   for index = 1, min(count, #flow.waiting) do
     local sighting = flow.waiting[index]
     local is_middle_of_handshake = sighting.request and sighting.response
@@ -88,23 +88,48 @@ local function end_burst(flow, count)
     end
   end
   remove_first(flow.waiting, count)
+end
+
+-- Forgets the answers of the current burst, and the requests that it skipped.
+local function clear_burst(flow)
   remove_first(flow.answers, #flow.answers)
   flow.skipped = nil
 end
 
--- Ends the current burst of answers if it was over by `time`. Each of its answers uses up one request.
-local function end_burst_if_over(flow, time)
+-- Ends the current burst, in which each answer has used up one request.
+local function end_burst(flow)
+  drop_oldest_requests(flow, #flow.answers)
+  clear_burst(flow)
+end
+
+-- Ends the current burst if its last answer came more than BURST_WINDOW seconds before `time`.
+local function end_burst_after_pause(flow, time)
   local answers = flow.answers
   if answers[1] and time - answers[#answers].time > BURST_WINDOW then
-    end_burst(flow, #answers)
+    end_burst(flow)
+  end
+end
+
+-- Prepares the queue for one more request, which was sent at `time`.
+local function make_room_for_request(flow, time)
+  end_burst_after_pause(flow, time)
+  local request_count, answer_count = #flow.waiting, #flow.answers
+  local are_all_answered = request_count > 0 and answer_count >= request_count -- so the next answer starts a new burst
+  local is_full = request_count == MAX_WAITING
+  if are_all_answered or (is_full and answer_count > 0) then
+    end_burst(flow)
+  elseif is_full then
+    drop_oldest_requests(flow, 1)
   end
 end
 
 return {
   ANSWERED_TYPE = ANSWERED_TYPE,
   IS_REQUEST = IS_REQUEST,
-  end_burst = end_burst,
-  end_burst_if_over = end_burst_if_over,
+  clear_burst = clear_burst,
+  drop_oldest_requests = drop_oldest_requests,
+  end_burst_after_pause = end_burst_after_pause,
   flow_of = flow_of,
   forget = forget,
+  make_room_for_request = make_room_for_request,
 }

@@ -7,8 +7,9 @@
 -- also drop and duplicate packets, and a node must not be blamed for that. So we only link messages when we're sure, and only
 -- warn when nothing suggests that the request was answered.
 --
--- c/pairing.c implements the same rules and must be kept in step. tests/wireshark/test_pairing.py runs the same stories through
--- both dissectors, and test_c_prints_the_same_as_lua (test_partial_captures.py) compares them on simulated clusters.
+-- c/pairing.c implements the same rules, with the same terms and mostly the same function names, so change both together.
+-- tests/wireshark/test_pairing.py runs the same stories through both dissectors, and test_c_prints_the_same_as_lua
+-- (test_partial_captures.py) compares them on simulated clusters.
 --
 -- Terms
 --
@@ -19,6 +20,7 @@
 --   flow       the messages of one type from one speaker to another, with a queue of waiting requests (flows.lua)
 --   burst      the answers to one flow that follow each other within BURST_WINDOW seconds. They belong to the first requests
 --              in the queue. Those stay in the queue until the burst ends, because another answer can still change the links.
+--   skipped    a request that has left the queue because it was too old for the answers in the current burst
 --   in doubt   a request that may have been answered, although we can't say by which message. It gets no warning.
 --   gap        evidence that the capture is missing messages (gaps.lua)
 --
@@ -28,7 +30,7 @@
 -- 2. Links. If a burst has as many answers as candidates, they are linked in order. If not, all are in doubt.
 -- 3. Copies. The same bytes sent to the same destination a moment later are a copy, which needs no answer of its own.
 -- 4. Other addresses. A node may answer from a different address than the one it was asked at.
--- 5. Signs. An Ack proves that there was a SynAck, even if the capture doesn't have it.
+-- 5. Indirect evidence. An Ack proves that there was a SynAck, even if the capture doesn't have it.
 -- 6. Silence. A node that leaves SILENT_AFTER requests in a row unanswered, for longer than `late_after`, is silent.
 -- 7. Gaps. An answer without a request proves that the capture loses packets, which can explain missing answers nearby.
 --
@@ -56,7 +58,9 @@ local Silence = require("silence")
 
 local abs, max, min = math.abs, math.max, math.min
 local ANSWERED_TYPE, IS_REQUEST = Flows.ANSWERED_TYPE, Flows.IS_REQUEST
-local flow_of, end_burst, end_burst_if_over = Flows.flow_of, Flows.end_burst, Flows.end_burst_if_over
+local flow_of = Flows.flow_of
+local drop_oldest_requests, make_room_for_request = Flows.drop_oldest_requests, Flows.make_room_for_request
+local clear_burst, end_burst_after_pause = Flows.clear_burst, Flows.end_burst_after_pause
 local may_be_answered = Sightings.may_be_answered
 
 local SYN, SYN_ACK = Constants.SYN, Constants.SYN_ACK
@@ -128,8 +132,11 @@ local function count_too_old(waiting, last, answer, echoed)
   return 0
 end
 
--- Returns two counts: the requests at the front of the queue that are too old for an answer, and the candidates that follow
--- them. Any further requests are newer than the answer's heartbeat.
+-- Sorts out a queue for one answer. Returns how many requests are too old, and how many candidates follow them. If Syns with
+-- the heartbeats 1 to 4 are waiting and a SynAck echoes 3, the result is 2 and 1:
+--
+--   | 1, 2    | 3         | 4       |
+--   | too old | candidate | too new |
 local function find_candidates(waiting, answer, echoed)
   local eligible = #waiting
   if echoed then
@@ -146,14 +153,15 @@ local function find_candidates(waiting, answer, echoed)
   return too_old, eligible - too_old
 end
 
--- Rule 2: links -----------------------------------------------------------------------------------------------------------
-
--- Starts a new burst after the oldest `count` requests, which it remembers in case surplus answers follow.
-local function skip_requests(flow, count)
+-- Moves the oldest `count` requests out of the queue, and starts a new burst that has skipped them.
+local function skip_old_requests(flow, count)
   local skipped = { (table.unpack or unpack)(flow.waiting, 1, count) }
-  end_burst(flow, count)
+  drop_oldest_requests(flow, count)
+  clear_burst(flow)
   flow.skipped = skipped
 end
+
+-- Rule 2: links -----------------------------------------------------------------------------------------------------------
 
 -- Whether the flow has one answer for each of its first `count` requests. Copies at the end don't need one.
 local function answers_add_up(flow, count)
@@ -170,7 +178,7 @@ end
 
 -- Adds an answer for the first `count` waiting requests, and links the whole burst again. A second answer can complete the
 -- links that the first left open, and a surplus answer can undo them.
-local function link(flow, count, answer, may_link)
+local function link_answer(flow, count, answer, may_link)
   local waiting, answers = flow.waiting, flow.answers
   answers[#answers + 1] = answer
   local is_certain = may_link and answers_add_up(flow, count)
@@ -193,7 +201,8 @@ local function link(flow, count, answer, may_link)
     end
   end
   if #answers > MAX_WAITING then -- an endless burst would make each answer slower than the last
-    end_burst(flow, count)
+    drop_oldest_requests(flow, count)
+    clear_burst(flow)
   end
 end
 
@@ -263,24 +272,24 @@ end
 -- Returns the flow in which to look for an answer's request, with earlier bursts cleared out. That is the flow to the answer's
 -- source address or, if nothing is waiting there, to the address that its sender advertises. A copy doesn't get that second
 -- chance, because its original has already had it.
-local function open_request_flow(answer)
+local function select_request_flow(answer)
   local responder, requester = answer.from, answer.to
   local request_type = ANSWERED_TYPE[answer.kind]
   local flow = flow_of(requester, responder, request_type)
-  end_burst_if_over(flow, answer.time)
+  end_burst_after_pause(flow, answer.time)
   if flow.waiting[1] or not responder.owner or answer.original then
     return flow
   end
 
   local advertised = responder.owner.speaker or responder
   flow = flow_of(requester, advertised, request_type)
-  end_burst_if_over(flow, answer.time)
+  end_burst_after_pause(flow, answer.time)
   return flow
 end
 
 -- An answer that matches no request may belong to any Syn in its receiver's last round, unless we know the nodes at both
 -- addresses.
-local function doubt_last_round(answer)
+local function mark_round_in_doubt(answer)
   for _, syn in ipairs(answer.flow.receiver.round) do
     local both_are_known = answer.from.owner and syn.to.owner
     if not both_are_known then
@@ -303,38 +312,64 @@ local function add_to_round(sender, syn)
   end
 end
 
--- Rule 5: signs -----------------------------------------------------------------------------------------------------------
+-- Rule 5: indirect evidence -----------------------------------------------------------------------------------------------
 --
--- The first fragment of an Ack is as good a sign as the whole Ack. The first fragment of a SynAck is not enough, because only
--- an Ack shows that the other fragments arrived.
+-- A handshake that a starts with b uses two flows of requests. An Ack answers the second, but also vouches for the first:
+--
+--   a → b  Syn      waits in flow_of(a, b, SYN)
+--   b → a  SynAck   waits in flow_of(b, a, SYN_ACK), unless the capture missed it
+--   a → b  Ack      shows that b answered the Syn, either way
+--
+-- The first fragment of an Ack is as good as the whole Ack. The first fragment of a SynAck is not enough, because only an Ack
+-- shows that the other fragments arrived.
 
--- Returns the newest request of a flow if nothing suggests that it was answered, and otherwise nil.
-local function newest_if_unanswered(flow)
-  local newest = flow.waiting[#flow.waiting]
-  if newest and not may_be_answered(newest) then
-    return newest
-  end
-  return nil
+local function newest_request(flow)
+  return flow.waiting[#flow.waiting]
 end
 
--- Records that the last burst of requests in a flow was answered, as the Ack in `ack_frame` shows. Returns true if there was
--- such a burst and the capture doesn't even have a fragment of its answer.
-local function note_sign(flow, ack_frame)
-  local newest = newest_if_unanswered(flow)
-  if not newest then
-    return false
-  end
-  local sign = "the Ack for it is in frame " .. ack_frame
+-- Whether a flow has a request waiting, and nothing suggests that the newest one was answered.
+local function is_awaiting_answer(flow)
+  local newest = newest_request(flow)
+  return newest ~= nil and not may_be_answered(newest)
+end
+
+-- Treats the Ack in `ack_frame` as evidence that the flow's latest requests were answered. The flow must be awaiting an answer.
+local function note_evidence(flow, ack_frame)
+  local newest = newest_request(flow)
+  local evidence = "the Ack for it is in frame " .. ack_frame
   if newest.fragment_in then
-    sign = "its first fragment is in frame " .. newest.fragment_in
+    evidence = "its first fragment is in frame " .. newest.fragment_in
   end
   for _, request in ipairs(flow.waiting) do
     if newest.time - request.time <= BURST_WINDOW and not may_be_answered(request) then
-      request.sign = sign
+      request.evidence = evidence
       mark_in_doubt(request)
     end
   end
-  return not newest.fragment_in
+end
+
+-- Credits an Ack to the unanswered Syns of its sender, if any. Returns true if the capture has no trace of their SynAck, not
+-- even a fragment.
+local function infer_missing_syn_ack(ack)
+  local syns = flow_of(ack.from, ack.to, SYN)
+  if not is_awaiting_answer(syns) then
+    return false
+  end
+  note_evidence(syns, ack.frame)
+  return not newest_request(syns).fragment_in
+end
+
+-- Records the first IP fragment of an Ack. It vouches for the SynAck or, if the capture missed that as well, for the Syn.
+local function note_ack_fragment(initiator, responder, frame)
+  local syn_acks = flow_of(responder, initiator, SYN_ACK)
+  if is_awaiting_answer(syn_acks) then
+    note_evidence(syn_acks, frame)
+    return
+  end
+  local syns = flow_of(initiator, responder, SYN)
+  if is_awaiting_answer(syns) then
+    note_evidence(syns, frame)
+  end
 end
 
 -- Records the first IP fragment of a message of type `kind`.
@@ -344,49 +379,37 @@ local function note_fragment(from, to, kind, frame)
     return
   end
   Gaps.note_answer_seen()
-  local flow = flow_of(to, from, request_type)
-  local request = newest_if_unanswered(flow)
-  if request and not request.fragment_in then
-    request.fragment_in = frame
+  local requests = flow_of(to, from, request_type)
+  if is_awaiting_answer(requests) then
+    local request = newest_request(requests)
+    request.fragment_in = request.fragment_in or frame
   end
-
   local is_ack = request_type == SYN_ACK
-  if is_ack and request then
-    note_sign(flow, frame)
-  elseif is_ack then -- the SynAck is missing as well, so this vouches for the Syn
-    note_sign(flow_of(from, to, SYN), frame)
+  if is_ack then
+    note_ack_fragment(from, to, frame)
   end
-end
-
--- Unless an Ack closely follows `syn_ack` (which may be nil), it may be the answer to a SynAck that the capture missed. Records
--- it as a sign for the Syn, and returns true if a SynAck is indeed missing.
-local function note_missed_syn_ack(ack, syn_ack)
-  if syn_ack and ack.time - syn_ack.time <= BURST_WINDOW then
-    return false
-  end
-  return note_sign(flow_of(ack.from, ack.to, SYN), ack.frame)
 end
 
 -- Rule 7: gaps ------------------------------------------------------------------------------------------------------------
 --
 -- Here we only detect a missing request. gaps.lua decides which missing answers that explains.
 
--- Whether the capture must have missed the request for an answer. The counts are those from find_candidates().
-local function request_was_missed(flow, answer, too_old, candidates)
-  if too_old > 0 then
+-- Whether an answer proves that the capture missed its request. The answer must not be in the burst yet.
+local function is_request_missing(flow, answer, too_old_count, candidate_count)
+  if too_old_count > 0 then
     return false -- one of those may be the request after all
   end
-  local all_are_taken = #flow.answers >= candidates and not flow.skipped
-  if candidates > 0 and not all_are_taken then
-    return false
+  local is_surplus = #flow.answers >= candidate_count and not flow.skipped -- earlier answers account for every request
+  if candidate_count == 0 or is_surplus then
+    return answer.time - first_sighting.time > WARM_UP -- or else the request may predate the capture
   end
-  return answer.time - first_sighting.time > WARM_UP -- or else the request may predate the capture
+  return false
 end
 
 -- Applying the rules to each message --------------------------------------------------------------------------------------
 
 -- Records what follows from an answer whose oldest candidate is `request`, whether or not the two end up linked.
-local function note_answered(request, flow, answer, echoed)
+local function note_oldest_candidate(request, flow, answer, echoed)
   local heartbeat_matches = echoed and request.heartbeat == echoed
   if answer.time - request.time > BURST_WINDOW and not heartbeat_matches then
     answer.is_guessed = true
@@ -401,48 +424,47 @@ end
 
 -- Finds the requests that an answer may be for, and links them or marks them as in doubt.
 local function note_answer(answer, echoed)
-  local request_flow = open_request_flow(answer)
+  local flow = select_request_flow(answer)
   Gaps.note_answer_seen()
-  Silence.reset(request_flow)
-  local too_old, candidates = find_candidates(request_flow.waiting, answer, echoed)
-  local newest_request = request_flow.waiting[too_old + candidates]
+  Silence.reset(flow)
 
-  -- Look for gaps first, because request_was_missed() needs the burst as it was before link() adds this answer.
+  -- Rule 1. We pick out the requests now, because their positions change once the old ones are skipped.
+  local too_old_count, candidate_count = find_candidates(flow.waiting, answer, echoed)
+  local oldest_candidate = candidate_count > 0 and flow.waiting[too_old_count + 1]
+  local newest_possible = flow.waiting[too_old_count + candidate_count] -- may be too old, and is nil if both counts are 0
+
+  -- Rule 5. An Ack that doesn't directly follow a SynAck may be answering one that the capture lost.
   local is_ack = ANSWERED_TYPE[answer.kind] == SYN_ACK
-  local syn_ack_was_missed = false
-  if is_ack then
-    syn_ack_was_missed = note_missed_syn_ack(answer, newest_request)
+  local is_prompt = newest_possible and answer.time - newest_possible.time <= BURST_WINDOW
+  local is_syn_ack_missing = false
+  if is_ack and not is_prompt then
+    is_syn_ack_missing = infer_missing_syn_ack(answer)
   end
-  if syn_ack_was_missed or request_was_missed(request_flow, answer, too_old, candidates) then
+
+  -- Rule 7 has to see the flow before the answer changes it.
+  if is_syn_ack_missing or is_request_missing(flow, answer, too_old_count, candidate_count) then
     Gaps.note_gap(answer)
   end
 
-  if candidates > 0 then
-    if too_old > 0 then
-      skip_requests(request_flow, too_old)
+  -- Rules 2 and 4. Link the answer, or else mark whatever it might be for as in doubt.
+  if oldest_candidate then
+    if too_old_count > 0 then
+      skip_old_requests(flow, too_old_count) -- leaves the candidates at the front of the queue
     end
-    local oldest_candidate = request_flow.waiting[1] -- the requests that were too old have now left the queue
-    local may_link = not syn_ack_was_missed -- otherwise the Ack may be for the SynAck that we don't have
-    note_answered(oldest_candidate, request_flow, answer, echoed)
-    link(request_flow, candidates, answer, may_link)
-  elseif too_old > 0 then
-    mark_in_doubt(newest_request) -- it looks too old, but nothing else explains the answer
+    note_oldest_candidate(oldest_candidate, flow, answer, echoed)
+    local may_link = not is_syn_ack_missing -- otherwise the Ack may be for the SynAck that we don't have
+    link_answer(flow, candidate_count, answer, may_link)
+  elseif newest_possible then
+    mark_in_doubt(newest_possible) -- it looks too old, but nothing else explains the answer
   elseif not is_ack and not answer.original then -- a copy is explained by its original
-    doubt_last_round(answer)
+    mark_round_in_doubt(answer)
   end
 end
 
 -- Adds a request to the queue of its flow, where it waits for an answer.
 local function note_request(request, flow)
+  make_room_for_request(flow, request.time)
   local waiting = flow.waiting
-  end_burst_if_over(flow, request.time)
-  local answer_count = #flow.answers
-  local is_full = #waiting == MAX_WAITING
-  if #waiting > 0 and answer_count >= #waiting then -- the next answer will be for this request, so it starts a new burst
-    end_burst(flow, answer_count)
-  elseif is_full then -- make room by removing the answered requests, or else the oldest one
-    end_burst(flow, max(answer_count, 1))
-  end
 
   if request.heartbeat and is_outdated(request, flow) then
     request.is_in_doubt = true -- not mark_in_doubt(), because a repeated Syn doesn't end its receiver's silence

@@ -11,7 +11,7 @@
 --   is_in_doubt          it may have been answered, even if it has no `response`
 --   is_guessed           it is a slow answer, and no heartbeat confirms its `request`
 --   fragment_in          the frame with the first fragment of its answer
---   sign                 if there is only indirect evidence of its answer: a description of that evidence
+--   evidence             if there is only indirect evidence of its answer: a description of it
 --   silent_since         if its destination was already silent: the frame in which the silence began
 --   is_part_of_silence   it is in a run of unanswered requests that amounted to silence
 --   is_filtered_out      a read filter rejected its frame, so its frame number now belongs to another

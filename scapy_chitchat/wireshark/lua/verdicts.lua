@@ -67,7 +67,7 @@ local function outcome(request, is_visited)
 
   local original = request.original
   local has_response = request.response or (original and original.response)
-  if request.sign and not has_response then
+  if request.evidence and not has_response then
     return "not captured"
   end
   local is_copy_from_other_address = original and original.flow ~= request.flow
@@ -87,7 +87,7 @@ end
 
 -- Explains the outcome "not captured" to the user.
 local function why_not_captured(request)
-  return request.sign or Gaps.describe_excuse(request)
+  return request.evidence or Gaps.describe_excuse(request)
 end
 
 -- Returns the code of the finding to report for a request, or nil, and the response time if there is one.

@@ -22,13 +22,26 @@
 --   register_offset              where the fast decoder last loaded its register from, in bytes above `base`
 --   next_literal, last_literal   the output that the stream still has to produce, as indexes into `literals`
 --
+-- For example, take a stream in bytes 27 to 46 whose last byte is 0x10, with the jump table at index 1. It starts with
+-- 45 * 8 + 4 = 364 unread bits, and with bytes 39 to 46 in the register, so register_offset is 38. After a round that consumes
+-- 20 bits, 344 are left. The next one is in byte 43, so the register is reloaded with bytes 36 to 43, at offset 35.
+--
+-- `huffman` describes the tree that all the streams share:
+--
+--   depth                        the length of the longest code, in bits (from zstd_huffman.lua, like the next two)
+--   symbols                      maps the next `depth` bits to the symbol whose code they start with
+--   lengths                      maps a symbol to the length of its code
+--   four_streams, literal_count, compressed_size
+--                                describe the block that the tree came with (from zstd_literals.lua)
+--   uses_pairs                   whether libzstd would decode two symbols per lookup (set by decode_inexact_streams())
+--
 -- Start reading at decode_inexact_streams(). After a change, run test_mutated_frames_get_the_verdict_and_bytes_of_libzstd,
 -- a `long` test in tests/wireshark/test_zstd.py.
 
 local Bits = require("zstd_bits")
 
 local byte = string.byte
-local ceil, floor, max, min = math.ceil, math.floor, math.max, math.min
+local floor, max, min = math.floor, math.max, math.min
 local POWER, highest_bit, refuse = Bits.POWER, Bits.highest_bit, Bits.refuse
 local shift_right = Bits.shift_right
 
@@ -60,21 +73,60 @@ local function pairs_are_cheaper(literal_count, compressed_size)
   return pair_cost + memory_penalty < single_cost
 end
 
+-- Positions in a stream ---------------------------------------------------------------------------------------------------
+
+-- Returns the index of the byte that holds the bit at `position`, which counts from `base` and may be negative.
+local function index_of_bit(stream, position)
+  return stream.base + floor(position / 8)
+end
+
+-- Returns the index of the lowest byte in the register.
+local function register_index(stream)
+  return stream.base + stream.register_offset
+end
+
+-- Loads the register so that the byte at `top_index` is its highest.
+local function load_register(stream, top_index)
+  local lowest_index = top_index - REGISTER_BYTES + 1
+  stream.register_offset = lowest_index - stream.base
+end
+
+-- Moves the register down, so that the next unread bit is in its highest byte.
+local function reload_register(stream)
+  load_register(stream, index_of_bit(stream, stream.unread_bits - 1))
+end
+
+-- Returns the position just above the bits that the next lookup sees. An exhausted stream wraps around to the top of its last
+-- register, because libzstd shifts modulo 64. So 0 unread bits read as 64, and -3 as 61.
+local function lookup_position(stream)
+  if stream.unread_bits > 0 then
+    return stream.unread_bits
+  end
+  local excess_bits = -stream.unread_bits
+  return REGISTER_BITS - excess_bits % REGISTER_BITS
+end
+
+-- Returns the byte at `index`, or 0 if it is below `base` or beyond the end of the stream.
+local function byte_or_zero(stream, index)
+  if index < stream.base or index > stream.last then
+    return 0
+  end
+  return byte(stream.bytes, index) or 0
+end
+
 -- Table lookups -----------------------------------------------------------------------------------------------------------
 
--- Returns the next `count` bits of a stream as a number, without consuming them. Bits below `base` read as zeros.
+-- Returns the next `count` bits of a stream as a number, without consuming them.
+--
+-- If only some of them are left, the rest are zeros. With 3 unread bits and a count of 11, `bottom` is -8, so the lowest byte
+-- is the one below `base`. Lua's % is never negative, so `bottom % 8` is the position within that byte even then.
 local function peek_bits(stream, count)
-  local top = stream.unread_bits
-  if top <= 0 then -- libzstd shifts its register modulo 64, so an exhausted stream starts again at the register's top
-    top = (top - 1) % REGISTER_BITS + 1
-  end
-  local bottom = top - count
-  local lowest_byte = stream.base + floor(bottom / 8)
+  local bottom = lookup_position(stream) - count
+  local lowest_index = index_of_bit(stream, bottom)
 
   local three_bytes = 0 -- a lookup has at most 12 bits, so it can't span more
-  for index = lowest_byte + 2, lowest_byte, -1 do
-    local is_readable = index >= stream.base and index <= stream.last
-    three_bytes = three_bytes * 256 + (is_readable and byte(stream.bytes, index) or 0)
+  for index = lowest_index + 2, lowest_index, -1 do
+    three_bytes = three_bytes * 256 + byte_or_zero(stream, index)
   end
   return shift_right(three_bytes, bottom % 8) % POWER[count]
 end
@@ -135,15 +187,17 @@ local function decode_stream_strictly(stream, huffman, literals)
   while stream.next_literal < stream.last_literal do
     decode_one_lookup(stream, huffman, literals)
   end
+
+  local pair_uses_up_the_stream = false
   local one_literal_is_missing = stream.next_literal == stream.last_literal
   if one_literal_is_missing and stream.unread_bits >= 0 then
     local symbol, length, second, second_length = look_up(stream, huffman)
     emit(stream, literals, symbol, length)
-    if second and stream.unread_bits <= second_length then
-      return
-    end
+    pair_uses_up_the_stream = second ~= nil and stream.unread_bits <= second_length
   end
-  if stream.unread_bits ~= 0 then
+
+  local is_accepted = stream.unread_bits == 0 or pair_uses_up_the_stream
+  if not is_accepted then
     refuse("Huffman stream does not end at its start")
   end
 end
@@ -202,7 +256,7 @@ local function run_round(streams, huffman, literals)
     for _ = 1, LOOKUPS_PER_ROUND do
       decode_one_lookup(stream, huffman, literals)
     end
-    stream.register_offset = ceil((stream.unread_bits - REGISTER_BITS) / 8) -- puts the next bit in the register's top byte
+    reload_register(stream)
   end
 end
 
@@ -210,7 +264,7 @@ local function decode_fast(streams, huffman, literals)
   local jump_table = streams[1].first - JUMP_TABLE_BYTES
   for _, stream in ipairs(streams) do
     start_reading(stream, jump_table)
-    stream.register_offset = stream.last - REGISTER_BYTES + 1 - stream.base
+    load_register(stream, stream.last)
   end
 
   local rounds = safe_rounds(streams, huffman)
@@ -225,7 +279,7 @@ local function decode_fast(streams, huffman, literals)
 
   -- Each stream is finished on its own. The only check is that it hasn't strayed more than a register below its start.
   for _, stream in ipairs(streams) do
-    if stream.base + stream.register_offset < stream.first - REGISTER_BYTES then
+    if register_index(stream) < stream.first - REGISTER_BYTES then
       refuse("Huffman stream read beyond its start")
     end
     while stream.next_literal <= stream.last_literal do

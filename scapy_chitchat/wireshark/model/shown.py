@@ -85,7 +85,7 @@ class ShownFields:
             yield from self._shown_in(layer)
         on_wire = {field.name for layer in self._structure.messages for field in self._structure.fields(layer)}
         for name, (wireshark_type, field_label, meaning) in extra.items():
-            if name in on_wire:  # if a new message type has a node_id, say, the computed values share that field
+            if name in on_wire:  # the wire field of that name is used for both
                 continue
             yield name.replace(".", "_"), ShownField(wireshark_type, f"{self._prefix}.{name}", field_label, meaning)
 

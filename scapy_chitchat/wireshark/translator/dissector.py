@@ -87,7 +87,7 @@ class StockDissector:
         self.names = DissectorNames(name, root)
         self.names.layer(root)
         self.notes: list[Note] = []
-        self.used_by_inner: set[str] = set()
+        self.read_from_enclosing: set[str] = set()
         """The names of the fields that some layer reads from its enclosing packet. Every layer stores these."""
         self.layers: list[type[Packet]] = []
         """The layers of the dissector, in the order in which they are written."""
@@ -108,12 +108,12 @@ class StockDissector:
         # An inner layer may turn out to need a value from an outer layer that we have already written without storing
         # it. So we start over until no more such fields turn up.
         while True:
-            used_before = set(self.used_by_inner)
+            read_before = set(self.read_from_enclosing)
             self.out = LuaSource()
             self.notes = []
             for layer in self.layers:  # writing a layer can append to this list
                 self.write_layer(layer)
-            if self.used_by_inner == used_before:
+            if self.read_from_enclosing == read_before:
                 return
 
     # --- layers ---
@@ -170,18 +170,18 @@ class StockDissector:
 
     def write_layer(self, layer: type[Packet]) -> None:
         """Write the Lua function that reads a layer."""
-        used = set(self.used_by_inner)
-        self._translate(layer, used)  # a dry run, to find out which values later fields need
-        fields = self._translate(layer, used)
+        values_to_store = set(self.read_from_enclosing)
+        self._translate(layer, values_to_store)  # a dry run, to find out which values later fields need
+        fields = self._translate(layer, values_to_store)
         self.notes += fields.notes
         key = self.names.layer(layer)
         self.out.add("")
         with self.out.block(f"LAYERS.{key}.read = function(r, v)"):
             self.out.add(*fields.out.lines)
 
-    def _translate(self, layer: type[Packet], used: set[str]) -> FieldsWriter:
-        """Return a writer with the Lua for a layer's fields and payload, and add the fields it needs to ``used``."""
-        fields = FieldsWriter(self.names, layer, used, self.used_by_inner, self.target)
+    def _translate(self, layer: type[Packet], values_to_store: set[str]) -> FieldsWriter:
+        """Return a writer with the Lua for a layer's fields and payload, and add to ``values_to_store``."""
+        fields = FieldsWriter(self.names, layer, values_to_store, self.read_from_enclosing, self.target)
         fields.write_fields(layer.fields_desc)
         PayloadWriter(fields, self.payload_target).write()
         return fields

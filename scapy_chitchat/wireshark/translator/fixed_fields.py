@@ -61,7 +61,7 @@ class Shape:
     """The name of the ProtoField constructor, such as ``uint16``."""
     size: int
     little_endian: bool = False
-    value: str = ""
+    read_function: str = ""
     """The Lua function that reads its value. Empty if it isn't an integer, or is too large to compute with."""
     base: str = ""
     """``base.DEC`` or ``base.HEX`` for an integer, and empty otherwise."""
@@ -100,7 +100,7 @@ def integer_shape(size: int, *, little_endian: bool, signed: bool = False) -> Sh
     function = "signed" if signed else "unsigned"
     if little_endian:
         function += "_le"
-    return Shape(form, size, little_endian, value=function)
+    return Shape(form, size, little_endian, read_function=function)
 
 
 def _struct_shape(field: BareField) -> Shape:
@@ -180,11 +180,11 @@ def shape_of_bits(field: BareField, bits: Bits) -> Shape:
 def _apply_conversion(field: BareField, shape: Shape) -> Shape:
     """Adjust the ``shape`` of a field's raw bytes for its ``m2i``. If we don't know that method, we show the bytes."""
     m2i = m2i_of(field)
-    if m2i is _ScalingField.m2i and shape.value and not isinstance(field, _BitField):
+    if m2i is _ScalingField.m2i and shape.read_function and not isinstance(field, _BitField):
         factor, offset = field.scaling, field.offset  # type: ignore[attr-defined]
-        return replace(shape, form="double", converted=("scaled", shape.value, repr(factor), repr(offset)))
-    if m2i is BCDFloatField.m2i and shape.value:
-        return replace(shape, form="double", converted=("scaled", shape.value, "1 / 256", "0"))
+        return replace(shape, form="double", converted=("scaled", shape.read_function, repr(factor), repr(offset)))
+    if m2i is BCDFloatField.m2i and shape.read_function:
+        return replace(shape, form="double", converted=("scaled", shape.read_function, "1 / 256", "0"))
     if name_of(m2i) in REVERSED_MACS and shape.size == 6:
         return Shape("ether", 6, converted=("mac_backwards",))
     if m2i not in TRANSPARENT_M2I:

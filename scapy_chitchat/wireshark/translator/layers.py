@@ -13,7 +13,7 @@ If we don't know its size either, we can't find the next field, so the rest of t
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import takewhile
@@ -73,38 +73,41 @@ class _Traced(NamedTuple):
     """The fields that the function asked for before they were read, and for which it got their default values."""
 
 
-class FieldsWriter:
-    """Writes the Lua that reads the fields of one layer to ``out``.
+class _LayerTracer:
+    """Turns a layer's functions, such as ``length_from``, into Lua expressions.
 
-    - ``used`` names the fields whose values the Lua has to store, and tracing adds to it. A length is written before
-      the field that turns out to need it, so ``StockDissector.write_layer`` does a dry run first to fill this set.
-    - ``used_by_inner`` collects the fields that this layer reads from its enclosing packet.
-    - ``target`` returns the Lua expression for a layer.
+    If the ``size`` field is in ``known``, then ``lambda pkt: pkt.size * 2`` gets a symbolic Number for ``v.size``, and
+    returns an expression that doubles it. That expression may need support from the surrounding Lua, so the tracer
+    adds to the two sets (see FieldsWriter), and calls ``add_check`` with any statement that has to run first.
     """
 
     def __init__(
         self,
-        names: DissectorNames,
         layer: type[Packet],
-        used: set[str],
-        used_by_inner: set[str],
-        target: Callable[[Any], str],
+        known: Mapping[str, FieldValue],
+        values_to_store: set[str],
+        read_from_enclosing: set[str],
+        add_check: Callable[[str], None],
     ) -> None:
-        self.names = names
-        self.layer = layer
-        self.used = used
-        self.used_by_inner = used_by_inner
-        self.target = target
-        self.out = LuaSource()
-        self.notes: list[Note] = []
-        self.known: dict[str, FieldValue] = {}
-        """The fields that have been written so far, by name."""
+        self._layer = layer
+        self._known = known
+        self._values_to_store = values_to_store
+        self._read_from_enclosing = read_from_enclosing
+        self._add_check = add_check
 
-    # --- tracing the layer's functions ---
+    def trace(self, function: Callable[..., Any], *arguments: object) -> _Traced:
+        """Run ``function(pkt, *arguments)`` once per path through it, with a ``pkt`` that calls ``_stand_in_for``."""
+        defaults_used: set[str] = set()
+
+        def call(trace: Trace) -> Outcome:
+            packet = RecordedPacket(self._layer, partial(self._stand_in_for, trace, defaults_used))
+            return function(packet, *arguments)
+
+        return _Traced(outcomes(call), defaults_used)
 
     def _stand_in_for(self, trace: Trace, defaults_used: set[str], name: str, or_default: bool) -> Any:
         """Return what a traced function gets for ``pkt.<name>``, or for ``pkt.getfieldval(name)`` if ``or_default``."""
-        if name in self.known:
+        if name in self._known:
             return self._number_for(trace, name, or_default)
         if name in ENCLOSING_VALUES:
             return self._enclosing_packet(trace, name)
@@ -117,13 +120,13 @@ class FieldsWriter:
         return default
 
     def _number_for(self, trace: Trace, name: str, or_default: bool) -> Number:
-        """Return the symbolic value of a field that has been written, and add that field to ``used``."""
-        value = self.known[name]
+        """Return the symbolic value of a field that has been written, and make the Lua store that value."""
+        value = self._known[name]
         if value.reason:
             raise UnreadableError(f"depends on {name}, which {value.reason}")
         if value.is_optional and caller_uses_is():
             raise UnreadableError(f"checks whether {name} is present")
-        self.used.add(name)
+        self._values_to_store.add(name)
         if not value.is_optional:
             return Number(value.lua, trace, value.flags)
 
@@ -135,7 +138,7 @@ class FieldsWriter:
 
     def _integer_default(self, name: str) -> int | None:
         """Return a field's default value, or None if that isn't an integer."""
-        for field in self.layer.fields_desc:
+        for field in self._layer.fields_desc:
             if field.name == name:
                 return int(field.default) if isinstance(field.default, int) else None
         return None
@@ -145,28 +148,47 @@ class FieldsWriter:
         values = ENCLOSING_VALUES[name]
         if caller_uses_is():
             # We only see the path on which `pkt.parent is None` is false, so the Lua has to give up on the other one.
-            self._add_once(f"require_value(r, {values}, {quoted(name)})")
-        return EnclosingPacket(values, trace, self.used_by_inner)
+            self._add_check(f"require_value(r, {values}, {quoted(name)})")
+        return EnclosingPacket(values, trace, self._read_from_enclosing)
 
-    def _add_once(self, line: str) -> None:
-        """Add a line of Lua unless it was just added. Tracing calls a function once per path, so it repeats itself."""
-        self.out.add(line)
-        lines = self.out.lines
-        if len(lines) > 1 and lines[-1] == lines[-2]:
-            lines.pop()
+
+class FieldsWriter:
+    """Writes the Lua that reads the fields of one layer to ``out``.
+
+    The Lua only stores the values that something needs, but we write a field before we know that. So
+    ``StockDissector.write_layer`` translates each layer twice, with the same ``values_to_store``. For a ``size`` field
+    followed by a ``data`` field of that length:
+
+    1. The dry run writes ``size`` without storing it. Tracing the length of ``data`` then adds "size" to the set.
+    2. The real run finds "size" in the set, and writes ``v.size = ...``.
+
+    ``read_from_enclosing`` collects the names that this layer reads from ``pkt.underlayer`` or ``pkt.parent``, so that
+    the other layers can store them. ``target`` returns the Lua expression for a layer.
+    """
+
+    def __init__(
+        self,
+        names: DissectorNames,
+        layer: type[Packet],
+        values_to_store: set[str],
+        read_from_enclosing: set[str],
+        target: Callable[[Any], str],
+    ) -> None:
+        self.names = names
+        self.layer = layer
+        self.values_to_store = values_to_store
+        self.target = target
+        self.out = LuaSource()
+        self.notes: list[Note] = []
+        self.known: dict[str, FieldValue] = {}
+        """The fields that have been written so far, by name."""
+        self._tracer = _LayerTracer(layer, self.known, values_to_store, read_from_enclosing, self._add_once)
+
+    # --- helpers, which variable_fields.py and payloads.py also use ---
 
     def result_of(self, function: Callable[..., Any], *arguments: object) -> Outcome:
         """Trace ``function(pkt, *arguments)`` for a packet that has the fields that were written so far."""
-        return self._trace(function, *arguments).outcome
-
-    def _trace(self, function: Callable[..., Any], *arguments: object) -> _Traced:
-        defaults_used: set[str] = set()
-
-        def call(trace: Trace) -> Outcome:
-            packet = RecordedPacket(self.layer, partial(self._stand_in_for, trace, defaults_used))
-            return function(packet, *arguments)
-
-        return _Traced(outcomes(call), defaults_used)
+        return self._tracer.trace(function, *arguments).outcome
 
     def condition(self, field: AnyField) -> str:
         """Return the Lua condition under which a ConditionalField is in the message."""
@@ -183,6 +205,13 @@ class FieldsWriter:
         note = Note(self.layer, field, reason, ends)
         if note not in self.notes:
             self.notes.append(note)
+
+    def _add_once(self, line: str) -> None:
+        """Add a line of Lua unless it was just added. Tracing calls a function once per path, so it repeats itself."""
+        self.out.add(line)
+        lines = self.out.lines
+        if len(lines) > 1 and lines[-1] == lines[-2]:
+            lines.pop()
 
     # --- writing fields ---
 
@@ -241,7 +270,7 @@ class FieldsWriter:
         if not isinstance(field, ConditionalField) or _may_end(group[-1]):
             return False
         try:
-            traced = self._trace(_condition_function(field))
+            traced = self._tracer.trace(_condition_function(field))
             if as_condition(traced.outcome) != condition:
                 return False
         except UnreadableError:
@@ -274,9 +303,10 @@ class FieldsWriter:
             statement = f"show_flags({statement}, {add}, {byte_range}, {{ {flags} }})"
         self.out.add(statement)
 
-        variable = self._register_value(field, shape)
-        if variable:
-            number = f"{shape.value}(r, r.at + {bits.at}, {bits.size})"
+        self.known[field.name] = self._value_of(field, shape)
+        if self._must_store(field.name):
+            variable = self.variable(field.name)
+            number = f"{shape.read_function}(r, r.at + {bits.at}, {bits.size})"
             self.out.add(f"{variable} = part({number}, {bits.shift}, {bits.width})")
 
     def _declare_flags(self, field: BareField, key: str, bits: Bits) -> list[str]:
@@ -315,16 +345,18 @@ class FieldsWriter:
             return None
         return self.names.value_table(key, names)
 
-    def _register_value(self, field: BareField, shape: Shape) -> str | None:
-        """Add a field to ``known``. Return the Lua variable to store its value in, or None if nothing needs it."""
+    def _value_of(self, field: BareField, shape: Shape) -> FieldValue:
+        """Return how the functions of later fields can use a field's value, or why they can't."""
         # Functions see a value after i2h, which we can't translate if the field overrides it.
         has_plain_value = type(field).i2h in (Field.i2h, FlagsField.i2h)
-        if not shape.value or not has_plain_value:
-            self.known[field.name] = FieldValue(reason=shape.note or "cannot be used as a number")
-            return None
-        variable = self.variable(field.name)
-        self.known[field.name] = FieldValue(variable, flags=getattr(field, "names", None))
-        return variable if field.name in self.used else None
+        if not shape.read_function or not has_plain_value:
+            return FieldValue(reason=shape.note or "cannot be used as a number")
+        return FieldValue(self.variable(field.name), flags=getattr(field, "names", None))
+
+    def _must_store(self, name: str) -> bool:
+        """Return whether a field in ``known`` has a usable value that some function needs."""
+        is_usable = not self.known[name].reason
+        return is_usable and name in self.values_to_store
 
     def write_field(self, field: BareField) -> None:
         """Write the Lua for a field that consists of whole bytes. Raises UnreadableError if it can't be translated."""
@@ -351,9 +383,10 @@ class FieldsWriter:
         key = self._declare_field(field, shape, shape.size * 8)
         function = "fixed_le" if shape.little_endian else "fixed"
         read = f"{function}(r, F.{key}, {shape.size})"  # shows the field, and returns its offset
-        variable = self._register_value(field, shape)
-        if variable:
-            self.out.add(f"{variable} = {shape.value}(r, {read}, {shape.size})")
+        self.known[field.name] = self._value_of(field, shape)
+        if self._must_store(field.name):
+            variable = self.variable(field.name)
+            self.out.add(f"{variable} = {shape.read_function}(r, {read}, {shape.size})")
         else:
             self.out.add(read)
 

@@ -112,7 +112,7 @@ class PayloadWriter:
     def _chosen_layer(self, method: Callable[..., Any]) -> Outcome:
         """Translate a method that picks the payload's layer. If tracing it fails, it may be looking at the bytes."""
         try:
-            return self.fields.result_of(method, Rest(filled=True))
+            return self.fields.result_of(method, Rest(is_known_nonempty=True))
         except UnreadableError:
             return layers_guessed_by(method)
 

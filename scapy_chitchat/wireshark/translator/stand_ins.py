@@ -2,8 +2,8 @@
 """The fake packets and bytes that traced functions receive in place of real ones.
 
 Reading a field of a RecordedPacket gives a symbolic Number (see tracing.py). Each stand-in supports only what we can
-express in Lua, and raises UnreadableError for everything else, so that a function is never translated incorrectly
-just because we ignored something that it did.
+express in Lua, and raises UnreadableError for everything else, rather than let us translate a function incorrectly.
+The one operation that a stand-in can't intercept is ``is``; see ``caller_uses_is``.
 """
 
 from __future__ import annotations
@@ -35,8 +35,7 @@ class Rest:
     """Lua for the start of the slice, or None for the first byte."""
     stop: str | None = None
     """Lua for the end of the slice, or None if it runs to the last byte."""
-    filled: bool = False
-    """Whether we know that it isn't empty."""
+    is_known_nonempty: bool = False
 
     def __getitem__(self, index: object) -> Rest:
         is_sliced_already = self.start or self.stop
@@ -47,7 +46,7 @@ class Rest:
         return Rest(start, stop)
 
     def __bool__(self) -> bool:
-        if self.filled:
+        if self.is_known_nonempty:
             return True
         raise UnreadableError("checks whether more bytes follow")
 
@@ -58,14 +57,14 @@ class Rest:
 class EnclosingPacket:
     """Stands in for ``pkt.underlayer`` or ``pkt.parent``, whose layer we don't know.
 
-    ``lua`` is the Lua table of its values. The name of each field that is read from it is added to ``used_by_inner``,
-    so that the enclosing layer's code will store that value.
+    ``lua`` is the Lua table of its values. The name of each field that is read from it is added to
+    ``read_from_enclosing``, so that the enclosing layer's code will store that value.
     """
 
-    def __init__(self, lua: str, trace: Trace, used_by_inner: set[str]) -> None:
+    def __init__(self, lua: str, trace: Trace, read_from_enclosing: set[str]) -> None:
         self._lua = lua
         self._trace = trace
-        self._used_by_inner = used_by_inner
+        self._read_from_enclosing = read_from_enclosing
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:  # isinstance() falls back on this
@@ -74,12 +73,14 @@ class EnclosingPacket:
     def __bool__(self) -> bool:
         return self._trace.decide(self._lua)
 
+    def getfieldval(self, name: str) -> Any:
+        """Treat ``pkt.parent.getfieldval("size")`` like ``pkt.parent.size``."""
+        return self.__getattr__(name)
+
     def __getattr__(self, name: str) -> Any:
-        if name == "getfieldval":
-            return self.__getattr__
         if name in ENCLOSING_VALUES or name.startswith("__") or not name.isidentifier():
             raise UnreadableError(f"uses the {name} attribute of the enclosing packet")
-        self._used_by_inner.add(name)
+        self._read_from_enclosing.add(name)
         value = f'{self._lua} and {self._lua}["{name}"]'
         return EnclosingNumber(f'require_value(r, {value}, "{name}")', self._trace)
 
