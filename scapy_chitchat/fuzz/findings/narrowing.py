@@ -23,7 +23,8 @@ from scapy_chitchat.fuzz.failures.failure import COST_KINDS, FATAL_KINDS, Failur
 from scapy_chitchat.fuzz.findings.amplifiers import smaller_amplifiers
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_members
 from scapy_chitchat.fuzz.findings.reducer import Reducer, is_bomb
-from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, Trial, with_margin
+from scapy_chitchat.fuzz.findings.timing import wait_with_margin
+from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, Trial
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.strategies.variation import raise_numbers
 from scapy_chitchat.fuzz.targets.target import Target
@@ -81,7 +82,7 @@ def confirm_finding(
     """Try a finding's case for up to ``seconds``, but at least once. Update its counts, and return other failures."""
     trial = Trial(target, finding)
     _confirm(trial, [finding.messages], seconds, show)
-    return trial.other_failures
+    return trial.results.other_failures
 
 
 def _keep_unfinished(trial: Trial, history: CaseMessages) -> None:
@@ -92,16 +93,16 @@ def _keep_unfinished(trial: Trial, history: CaseMessages) -> None:
     """
     finding = trial.finding
     finding.unfinished = True
-    finding.stderr = trial.stderr or finding.stderr
+    finding.stderr = trial.results.stderr or finding.stderr
     if finding.tries:  # the case has counts from confirming, or from an earlier run, and those are worth more
         return
-    if trial.last_failing:
-        finding.messages = trial.last_failing
+    if trial.results.last_failing:
+        finding.messages = trial.results.last_failing
         if not finding.is_silence:  # NARROW_PATIENCE is too short to prove a hang
             finding.tries = finding.reproduced = 1
     else:
         finding.messages = history or finding.messages  # the last batch may not be enough on its own
-        finding.tries = 1 if trial.has_sent_case else 0
+        finding.tries = 1 if trial.results.has_sent_case else 0
 
 
 # --- reproducing and reducing ---
@@ -150,7 +151,7 @@ class _Narrowing:
         trial.final_wait = LONGEST_WAIT
         for case in filter(None, (finding.messages, history)):
             if self._fails(case):
-                finding.waits = trial.final_wait = min(with_margin(trial.last_delay), LONGEST_WAIT)
+                finding.waits = trial.final_wait = min(wait_with_margin(trial.results.last_delay), LONGEST_WAIT)
                 return case
         finding.waits = trial.final_wait = 0.0
         return None
@@ -175,7 +176,8 @@ class _Narrowing:
     def _fails(self, messages: CaseMessages) -> bool:
         self._try_number += 1
         self._show(f"reducing, try {self._try_number}: {self._finding.title}")
-        return self._trial.fails(messages, self._patience)
+        is_stored_case = messages is self._finding.messages  # unlike a smaller candidate, it mustn't appear to pass
+        return self._trial.fails(messages, self._patience, may_skip=not is_stored_case)
 
     @property
     def _patience(self) -> float:
@@ -219,10 +221,10 @@ def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, show: 
 
     # An exit proves nothing about the case if the node also exits when it is left alone.
     needs_control = finding.confirmed and finding.kind == "exit" and not has_simulated_members(finding)
-    if needs_control and trial.fails_alone(trial.last_duration, FIRM_TRIES):
+    if needs_control and trial.fails_alone(trial.results.last_duration, FIRM_TRIES):
         finding.reproduced = 0  # none of those exits counts as a reproduction
-    if trial.stderr:
-        finding.stderr = trial.stderr
+    if trial.results.stderr:
+        finding.stderr = trial.results.stderr
 
 
 def _count_failures(trial: Trial, deadline: float, show: Callable[[str], None], *, has_fallback: bool) -> None:
@@ -231,7 +233,7 @@ def _count_failures(trial: Trial, deadline: float, show: Callable[[str], None], 
     finding.tries = finding.reproduced = 0
     while finding.tries < FIRM_TRIES:
         show(f"confirming: {finding.title}")
-        if trial.fails(finding.messages, trial.target.prober.patience):
+        if trial.stored_case_fails():
             finding.reproduced += 1
         finding.tries += 1
         has_failed_every_time = finding.confirmed

@@ -5,36 +5,34 @@ One *try* starts a node, adapts the case to it, sends the case (see delivery.py)
 runs the tries for one finding:
 
     trial = Trial(target, finding)
-    trial.fails(finding.messages, patience=5.0)  # True if the bug is still there
+    trial.stored_case_fails()                          # True if the bug is still there
+    trial.fails(shorter, patience=5.0, may_skip=True)  # True if a shorter case triggers it too
+    trial.results.stderr                               # the node's log from the last try that failed this way
 
-``patience`` is how many seconds a node may go without answering a probe before that counts as a failure.
+``patience`` is how many seconds a node may go without answering a probe before that counts as a failure. Each try
+starts a fresh node, unless you pass ``use_running_node``.
 
-A try that passes may just have been too quick for the application's timers. So before we say that a bug is fixed, we
-run the slower ``patient_trials`` at the end of this module.
+A try that passes may just have been too quick for the application's timers. timing.py has slower trials for that.
 """
 
 from __future__ import annotations
 
 import math
 import time
-from collections.abc import Collection, Iterator
-from itertools import chain, groupby
-
-from msgspec import structs
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
 
 from scapy_chitchat.fuzz.failures.catalogue import groups_needing
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS, FATAL_KINDS, Failure
 from scapy_chitchat.fuzz.failures.titles import without_reason
 from scapy_chitchat.fuzz.findings.delivery import Delivery, MemberDelivery
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_members
-from scapy_chitchat.fuzz.oracles import delayed_failures
-from scapy_chitchat.fuzz.oracles.delayed_failures import longer, with_longer_pauses
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
-from scapy_chitchat.fuzz.strategies.heartbeats import ends_lives
-from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds
+from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
-from scapy_chitchat.fuzz.strategies.variation import as_new_generations, only_members, readdress, with_texts
+from scapy_chitchat.fuzz.strategies.variation import as_new_generations, readdress, with_texts
 from scapy_chitchat.fuzz.targets.readiness import Startup, translator
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError
@@ -42,11 +40,22 @@ from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 FIRM_TRIES = 5
 """How many times a case is tried to confirm it. More tries expose more flaky cases, but each one costs a restart."""
 
-DELAY_FACTOR = 6
-"""Later tries wait this many times as long as a failure took to appear, because the delay varies between starts."""
 
-MIN_WAIT = 0.1
-"""Seconds added to such a wait. A failure that appears sooner than this counts as immediate."""
+@dataclass
+class TrialResults:
+    """What a trial's tries have shown so far. It is still valid after a try is interrupted by the deadline."""
+
+    has_sent_case: bool = False
+    last_failing: CaseMessages = ()
+    """The most recent case that reproduced the finding."""
+    stderr: str = ""
+    """The node's log from that try."""
+    other_failures: list[Failure] = field(default_factory=list)
+    """The failures that didn't match the finding."""
+    last_delay: float = 0.0
+    """How many seconds the last try waited after its last message."""
+    last_duration: float = 0.0
+    """How many seconds the last try took, not counting the node's start."""
 
 
 class Trial:
@@ -57,27 +66,13 @@ class Trial:
         self.target = target
         self.finding = finding
         self._deadline = deadline
+        self.results = TrialResults()
 
         # Settings, which callers may change between tries.
         self.final_wait = finding.waits
         """Seconds to wait for a failure after the last message. A stored finding calls this ``waits``."""
         self.backtraces = target.launcher.backtraces
         """Whether the nodes should log backtraces."""
-        self.is_started = False
-        """True to use the running node instead of a fresh one. A caller that tries again has to reset it first."""
-
-        # Results of the tries so far.
-        self.has_sent_case = False
-        self.last_failing: CaseMessages = ()
-        """The most recent case that reproduced the finding."""
-        self.stderr = ""
-        """The node's log from that try."""
-        self.other_failures: list[Failure] = []
-        """The failures that didn't match the finding."""
-        self.last_delay = 0.0
-        """How many seconds the last try waited after its last message."""
-        self.last_duration = 0.0
-        """How many seconds the last try took, not counting the node's start."""
 
     @property
     def has_time(self) -> bool:
@@ -102,18 +97,13 @@ class Trial:
 
     def start(self) -> None:
         """Start a fresh node with this trial's settings. Raises TargetDownError."""
-        target, startup = self.target, self.finding.startup
-        saved_settings = target.launcher.backtraces, target.starter.startup
-        target.launcher.backtraces = self.backtraces
         # Use a copy, because waiting for the application drops any late keys that never appear.
-        target.starter.startup = Startup(dict(startup.late_keys), startup.least_age)
-        try:
+        startup = Startup(dict(self.finding.startup.late_keys), self.finding.startup.least_age)
+        with _start_settings(self.target, startup, backtraces=self.backtraces):
             if self._uses_oracles:
-                target.start()
+                self.target.start()
             else:
-                target.start_unchecked()
-        finally:
-            target.launcher.backtraces, target.starter.startup = saved_settings
+                self.target.start_unchecked()
 
     def require_detectable(self) -> None:
         """Raise TargetDownError if this setup can't detect the finding's failure, which makes a pass meaningless."""
@@ -141,61 +131,81 @@ class Trial:
                 return "the node did not accept the simulated member that is used to check its state"
         return ""
 
-    def fails(self, messages: CaseMessages, patience: float) -> bool:
-        """Run one try, and return True if the node fails in the same way as the finding."""
-        return self._run_and_compare(messages, patience, self.final_wait)
+    # --- running tries; all of these can raise TimeUpError and TargetDownError ---
 
-    def fails_alone(self, seconds: float, tries: int = 1) -> bool:
-        """Run a control: return True if the failure occurs within ``seconds`` even without messages, in any try."""
-        return any(self._run_and_compare((), self.target.prober.patience, seconds) for _ in range(tries))
+    def stored_case_fails(self, *, use_running_node: bool = False) -> bool:
+        """Try the finding's own case, and return True if the node fails in the same way as the finding."""
+        patience = self.target.prober.patience
+        return self.fails(self.finding.messages, patience, may_skip=False, use_running_node=use_running_node)
 
-    def try_stored_case(self) -> Failure | None:
-        """Run one try of the finding's own case, and return any failure, even one that doesn't match the finding."""
-        return self._run(self.finding.messages, None, self.final_wait)
+    def fails(self, messages: CaseMessages, patience: float, *, may_skip: bool, use_running_node: bool = False) -> bool:
+        """Try any case, and return True if the node fails in the same way as the finding.
 
-    def _run_and_compare(self, messages: CaseMessages, patience: float, final_wait: float) -> bool:
-        """Run one try, record its failure, and return True if that matches the finding."""
-        failure = self._run(messages, patience, final_wait)
-        if failure is None:
-            return False
-        if not self.finding.is_like(failure.group):
-            self.other_failures.append(failure)
-            return False
-        self.stderr = failure.stderr
-        self.last_failing = messages
-        return True
-
-    def _run(self, messages: CaseMessages, patience: float | None, final_wait: float) -> Failure | None:
-        """Run one try, and return how the node failed, or None. Raises TimeUpError and TargetDownError.
-
-        If ``patience`` is None, the target's own patience applies.
+        We don't send a case that contains other machines' addresses. With ``may_skip``, it counts as a pass. Otherwise
+        that is an error, unless an earlier try has already shown that the bug is still there.
         """
+        self._prepare_node(use_running_node)
+        failure = self._send(messages, patience, self.final_wait, may_skip=may_skip)
+        return self._record_and_compare(messages, failure)
+
+    def fails_alone(self, seconds: float, tries: int = 1, *, use_running_node: bool = False) -> bool:
+        """Run a control: return True if the failure occurs within ``seconds`` even without messages, in any try."""
+        for _ in range(tries):
+            patience = self.target.prober.patience
+            self._prepare_node(use_running_node)
+            failure = self._send((), patience, seconds, may_skip=True)
+            if self._record_and_compare((), failure):
+                return True
+        return False
+
+    def try_stored_case(self, *, use_running_node: bool = False) -> Failure | None:
+        """Try the finding's own case, and return any failure, even one that doesn't match the finding."""
+        self._prepare_node(use_running_node)
+        return self._send(self.finding.messages, None, self.final_wait, may_skip=False)
+
+    # --- the parts of one try ---
+
+    def _prepare_node(self, use_running_node: bool) -> None:
+        """Start a fresh node if one is needed. Raises TimeUpError if there is no time for another try."""
         if not self.has_time:
             raise TimeUpError
         self.target.waiter.require_time()
-        if not self.is_started:
+        if not use_running_node:
             self.start()
 
+    def _send(
+        self, messages: CaseMessages, patience: float | None, final_wait: float, *, may_skip: bool
+    ) -> Failure | None:
+        """Send a case, and return how the node failed, or None. If ``patience`` is None, the target's own applies."""
+        results = self.results
         adapted = self._for_this_node(messages)
         if not self.target.may_send(adapted):
-            # A candidate that can't be sent is simply skipped, but the finding's own case must not appear to pass,
-            # unless an earlier try has already shown that the bug is still there.
-            is_stored_case = messages is self.finding.messages
-            has_reproduced = bool(self.last_failing)
-            if is_stored_case and not has_reproduced:
-                raise TargetDownError(
-                    "the case was not sent because it contains other machines' addresses: see --allow-remote"
-                )
-            return None
+            has_reproduced = bool(results.last_failing)
+            if may_skip or has_reproduced:
+                return None
+            raise TargetDownError(
+                "the case was not sent because it contains other machines' addresses: see --allow-remote"
+            )
 
-        self.has_sent_case = True
+        results.has_sent_case = True
         started = time.monotonic()
         delivery_class = MemberDelivery if has_simulated_members(self.finding) else Delivery
-        failure, self.last_delay = delivery_class(self.target, self.finding, patience).run(adapted, final_wait)
+        failure, results.last_delay = delivery_class(self.target, self.finding, patience).run(adapted, final_wait)
         if failure is None:
             failure = self._check_state()
-        self.last_duration = time.monotonic() - started
+        results.last_duration = time.monotonic() - started
         return failure
+
+    def _record_and_compare(self, messages: CaseMessages, failure: Failure | None) -> bool:
+        """Add a try's failure to the results, and return True if it matches the finding."""
+        if failure is None:
+            return False
+        if not self.finding.is_like(failure.group):
+            self.results.other_failures.append(failure)
+            return False
+        self.results.stderr = failure.stderr
+        self.results.last_failing = messages
+        return True
 
     def _check_state(self) -> Failure | None:
         """Look for a failure in a node that still answers."""
@@ -218,49 +228,18 @@ class Trial:
         return messages
 
 
-def with_members(finding: CampaignFinding, node_ids: Collection[str]) -> CampaignFinding:
-    """Return a copy of a finding with only some of its simulated members. Their messages keep their timing."""
-    messages = only_members(finding.messages, set(node_ids))
-    runs = [tuple(run) for _, run in groupby(messages, key=lambda message: isinstance(message, Pause))]
-
-    # A capture can't store a pause at its start or end, so those become waits before and after the case.
-    leading_pause = pause_seconds(runs[0]) if runs else 0.0
-    trailing_pause = pause_seconds(runs[-1]) if runs else 0.0
-    if leading_pause:
-        runs = runs[1:]
-    if trailing_pause:
-        runs = runs[:-1]
-    return structs.replace(
-        finding,
-        deviations={node_id: finding.deviations[node_id] for node_id in node_ids},
-        messages=tuple(chain.from_iterable(runs)),
-        waits=finding.waits + trailing_pause,
-        startup=Startup(finding.startup.late_keys, finding.startup.least_age + leading_pause),
-    )
-
-
-# --- giving a slow application enough time ---
-
-
-def with_margin(delay: float) -> float:
-    """Return how long to wait for a failure that once took ``delay`` seconds to appear."""
-    return delay * DELAY_FACTOR + MIN_WAIT
-
-
-def patient_trials(target: Target, finding: CampaignFinding) -> Iterator[Trial]:
-    """Yield the trials that a node has to pass before the finding counts as fixed.
-
-    The first keeps the case's timing, and only waits longer at the end. A finding with simulated members gets a second
-    one, in which the node has been running for longer, and every pause is long enough for any timer to fire.
-    """
-    may_fail_late = has_simulated_members(finding) or finding.kind in (*FATAL_KINDS, "check")
-    if may_fail_late:
-        finding = structs.replace(finding, waits=longer(finding.waits, after_death=ends_lives(finding.messages)))
-    yield Trial(target, finding)
-    if has_simulated_members(finding):
-        min_age = max(finding.startup.least_age, delayed_failures.SLOWEST)
-        startup = Startup(finding.startup.late_keys, min_age)
-        yield Trial(target, structs.replace(finding, messages=with_longer_pauses(finding.messages), startup=startup))
+@contextmanager
+def _start_settings(target: Target, startup: Startup, *, backtraces: bool) -> Iterator[None]:
+    """Apply these settings during the block only, because the target is shared with the campaign and other trials."""
+    previous_backtraces = target.launcher.backtraces
+    previous_startup = target.starter.startup
+    target.launcher.backtraces = backtraces
+    target.starter.startup = startup
+    try:
+        yield
+    finally:
+        target.launcher.backtraces = previous_backtraces
+        target.starter.startup = previous_startup
 
 
 def require_reproduced(finding: CampaignFinding) -> None:
@@ -270,29 +249,3 @@ def require_reproduced(finding: CampaignFinding) -> None:
             "this case has never failed on a fresh node, so a pass doesn't prove that the bug is fixed; "
             f"run this against the unfixed build first: {finding.minimize_command}"
         )
-
-
-def with_failing_timing(
-    target: Target, finding: CampaignFinding, others: list[Failure] | None = None, *, is_started: bool = False
-) -> CampaignFinding | None:
-    """Run the patient trials. Return a copy of the finding with the timing that made it fail, or None if all passed.
-
-    ``others``: a list to which unrelated failures are added. ``is_started``: a fresh node is already running.
-    """
-    for number, trial in enumerate(patient_trials(target, finding)):
-        trial.is_started = is_started and number == 0
-        if trial.fails(trial.finding.messages, target.prober.patience):
-            final_wait = _final_wait_to_store(trial, finding.waits)
-            return structs.replace(trial.finding, waits=final_wait, stderr=trial.stderr)
-        if others is not None:
-            others += trial.other_failures
-    return None
-
-
-def _final_wait_to_store(trial: Trial, original_wait: float) -> float:
-    """Return a wait that covers the failure which a patient trial has just seen, without slowing every later try."""
-    was_delayed = trial.last_delay > MIN_WAIT
-    if not was_delayed:
-        return original_wait
-    needed = max(original_wait, with_margin(trial.last_delay))
-    return min(trial.final_wait, needed)

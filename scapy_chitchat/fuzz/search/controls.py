@@ -28,7 +28,8 @@ from typing import NamedTuple
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
-from scapy_chitchat.fuzz.findings.trial import Trial, with_failing_timing
+from scapy_chitchat.fuzz.findings.timing import find_failing_timing
+from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.search.bisection import first_culprit
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
@@ -186,11 +187,10 @@ class Controls:
         The time that it has already survived counts. If we need 12 s and it has been idle for 10, we watch for 2 more.
         """
         trial = Trial(self._target, finding)
-        trial.is_started = True
         starter = self._target.starter
         age_when_testable = max(starter.ready_age, finding.startup.least_age)
         idle_seconds = starter.age - age_when_testable
-        return trial.fails_alone(max(seconds - idle_seconds, QUICK_WAIT))
+        return trial.fails_alone(max(seconds - idle_seconds, QUICK_WAIT), use_running_node=True)
 
     def _blame_plain_members(self, failed_control: FailedTest) -> CampaignFinding | None:
         """Find the fewest plain members that reproduce the failure. Save and return that finding, if there is one."""
@@ -202,7 +202,7 @@ class Controls:
                 return finding
 
         # Before claiming that it takes two members, rule out that one is enough but needs more time.
-        if slower_finding := with_failing_timing(self._target, make_finding(failed_control, [PLAIN])):
+        if slower_finding := find_failing_timing(self._target, make_finding(failed_control, [PLAIN])):
             return self._save_if_reproducible(slower_finding)
         return self._save_if_reproducible(make_finding(failed_control, PLAIN_PAIR))
 

@@ -18,7 +18,8 @@ from msgspec import structs
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
-from scapy_chitchat.fuzz.findings.trial import Trial, patient_trials, with_failing_timing, with_members
+from scapy_chitchat.fuzz.findings.timing import find_failing_timing, patient_trials, with_members
+from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
 from scapy_chitchat.fuzz.search.bisection import QUICK_START, first_culprit, joint_culprits
 from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, TIMER_WAIT
@@ -75,7 +76,7 @@ class StoredCaseSearch:
         for culprits in self._guesses():
             if not culprits:
                 continue
-            reproduced = with_failing_timing(self._target, self._prepare_try(culprits), self._other_failures)
+            reproduced = find_failing_timing(self._target, self._prepare_try(culprits), self._other_failures)
             if len(culprits) == 1:
                 # A member hasn't really passed if a different failure ended its try.
                 self.needs_several = not reproduced and not self._other_failures
@@ -99,11 +100,10 @@ class StoredCaseSearch:
         """Try some members with the short wait, on the running node if possible. Return True if it fails."""
         trial = Trial(self._target, self._prepare_try(names))
         trial.final_wait -= self._finding.waits - self._short_wait
-        trial.is_started = bool(self._members_in_node)
         members_in_node = [*names, *self._members_in_node]
-        has_failed = self._run_trial(trial, members_in_node)
+        has_failed = self._run_trial(trial, members_in_node, use_running_node=bool(self._members_in_node))
 
-        is_node_healthy = not has_failed and not trial.other_failures
+        is_node_healthy = not has_failed and not trial.results.other_failures
         is_start_slow = self._target.starter.start_seconds >= QUICK_START
         self._members_in_node = members_in_node if is_node_healthy and is_start_slow else []
         return has_failed
@@ -112,12 +112,12 @@ class StoredCaseSearch:
         return self._run_trial(Trial(self._target, self._prepare_try(names)), names)
 
     def _try_patiently(self, names: list[str]) -> bool:
-        return with_failing_timing(self._target, self._prepare_try(names)) is not None
+        return find_failing_timing(self._target, self._prepare_try(names)) is not None
 
-    def _run_trial(self, trial: Trial, members_in_node: list[str]) -> bool:
+    def _run_trial(self, trial: Trial, members_in_node: list[str], *, use_running_node: bool = False) -> bool:
         """Return True if a trial fails like the finding. In that case, narrow ``best`` down to ``members_in_node``."""
-        has_failed = trial.fails(trial.finding.messages, self._target.prober.patience)
-        self._other_failures += trial.other_failures
+        has_failed = trial.stored_case_fails(use_running_node=use_running_node)
+        self._other_failures += trial.results.other_failures
         if has_failed:
             self.best = with_members(self._finding, self._with_plain(members_in_node))
         return has_failed
@@ -152,7 +152,7 @@ class StoredCaseSearch:
             if control.startup == reproduced.startup and not pause_seconds(self._finding.messages):
                 del trials[1:]  # they only add an older node and longer pauses, and the failure needed neither
             for trial in trials:
-                if trial.fails(trial.finding.messages, self._target.prober.patience):
+                if trial.stored_case_fails():
                     return False
         return True
 

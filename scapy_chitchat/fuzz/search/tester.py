@@ -17,7 +17,7 @@ from collections.abc import Sequence
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
-from scapy_chitchat.fuzz.findings.trial import with_members
+from scapy_chitchat.fuzz.findings.timing import with_members
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.member_player import Player
 from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Test

@@ -15,7 +15,8 @@ from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
 from scapy_chitchat.fuzz.findings.finding import MAX_CULPRITS, CampaignFinding, has_simulated_members, write_finding
 from scapy_chitchat.fuzz.findings.narrowing import CONFIRM_SECONDS, confirm_finding, narrow_finding
-from scapy_chitchat.fuzz.findings.trial import Trial, patient_trials, with_failing_timing
+from scapy_chitchat.fuzz.findings.timing import find_failing_timing, patient_trials
+from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.search.stored_cases import StoredCaseSearch, plain_members
 from scapy_chitchat.fuzz.targets.target import Target
@@ -73,7 +74,7 @@ class Minimization:
         first_try = next(patient_trials(target, self.finding)).seconds + target.prober.patience
         try:
             with target.waiter.until(max(deadline, time.monotonic() + first_try)):
-                failing = with_failing_timing(target, self.finding, other_failures, is_started=True)
+                failing = find_failing_timing(target, self.finding, other_failures, use_running_node=True)
         except TimeUpError:
             advice = f"try --seconds {self._estimate(seconds)}"
             raise TargetDownError(f"time ran out before the case failed or passed: {advice}") from None

@@ -9,7 +9,8 @@ from dataclasses import replace
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_members
-from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, Trial, patient_trials
+from scapy_chitchat.fuzz.findings.timing import patient_trials
+from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, Trial
 from scapy_chitchat.fuzz.oracles import watched_target
 from scapy_chitchat.fuzz.targets.prober import PATIENCE
 from scapy_chitchat.fuzz.targets.target import Target
@@ -62,7 +63,7 @@ def try_again(
     ``on_trial``: called before each start of the target, to show progress. ``is_started``: begin with the running node.
     """
     trials = list(patient_trials(target, finding))
-    trials[0].is_started = is_started
+    use_running_node = is_started
     failing_trial = None
     is_flaky = 0 < finding.reproduced < finding.tries
     may_stop = has_simulated_members(finding) and tries <= FIRM_TRIES and not is_flaky
@@ -71,8 +72,8 @@ def try_again(
         failure = None
         for trial in trials:
             on_trial()
-            failure = trial.try_stored_case()
-            trial.is_started = False
+            failure = trial.try_stored_case(use_running_node=use_running_node)
+            use_running_node = False
             if failure:
                 failing_trial = trial
                 break
