@@ -7,7 +7,7 @@
     the test's own, with pauses            sent by the campaign, and again at the end with longer pauses
     anything else                          sent by the campaign
 
-A replay doesn't check the node's state, so if there are oracles, the campaign sends a case with live members as well.
+A replay with live members doesn't check the node's state, so if there are oracles, the campaign sends that case too.
 A case that contains other machines' addresses normally mustn't be sent. The campaign only counts it as kept back.
 
 The campaign records a failure as a finding, which ``assert_survives`` reports afterwards. A replay raises
@@ -75,7 +75,7 @@ class GivenRun:
             yield self._slow_version(messages)
 
     def _needs_member_replay(self, case: Case) -> bool:
-        """Return True for a test's own case with live members, unless it has to be left for the campaign to count."""
+        """Return True for a test's own case with live members, unless it may not be sent."""
         if case.strategy != GIVEN or not simulated_members(case.messages):
             return False
         return self._target.may_send(case.messages)
@@ -92,9 +92,10 @@ class GivenRun:
     def _replay_members(self, finding: CampaignFinding) -> None:
         """Replay a test's own case with live members, which ``as_finding`` has wrapped in a finding."""
         target = self._target
-        failure = next(try_again(target, finding, 1, is_started=True))
+        failure = next(try_again(target, finding, tries=1, is_started=True))
         has_healthy_node = not failure and bool(target.launcher.process)
-        needs_baseline = bool(target.oracles)  # the oracles have none for a node that the replay started
+        # The oracles compare a node with its initial state, which they don't record for a node that the replay starts.
+        needs_baseline = bool(target.oracles)
         if not has_healthy_node or needs_baseline:
             target.start()
         self._assert_passed(finding, failure)

@@ -26,14 +26,20 @@ approach first:
 4. If that proves nothing either, look for two members that fail together, always with the longest waits.
 5. Give up. The finding keeps its unknown cause, and the suspects aren't tested again.
 
+If a control fails at any point, none of the suspects is to blame. The search ends, and we investigate that instead.
+
 The guesses about how long to wait and whom to suspect first only save time. A bad guess can slow the search down or
 leave a cause unknown, but it can't get a deviation reported without the two proofs.
+
+A test runs the steps of a life cycle up to its ``last_step``. In a failed test, that is the step that failed:
+
+    JOIN < LIVE < CHANGE    <    DEATH < RETURN < LAST_DEATH    <    CHECK
+    the members are alive        they die, and some come back        the user's check command runs
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from enum import Enum, auto
 from functools import partial
 from typing import NamedTuple
 
@@ -50,14 +56,21 @@ from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.target import Target
 
 
-class SearchResult(Enum):
-    """How an attempt to explain a failure ended."""
+class _Outcome(NamedTuple):
+    """How an attempt to explain a failure ended. At most one of the attributes is set."""
 
-    UNSOLVED = auto()
-    """Nothing was proven, so it is worth trying a slower approach."""
-    CULPRIT_FOUND = auto()
-    CONTROL_FAILED = auto()
-    """Plain members fail too, so none of the suspects is to blame. controls.py has dealt with it."""
+    has_culprit: bool = False
+    control_failure: FailedTest | None = None
+    """How the control failed, if it did."""
+
+    @property
+    def is_unsolved(self) -> bool:
+        """True if nothing was proven, so that it is worth trying a slower approach."""
+        return not self.has_culprit and self.control_failure is None
+
+
+_UNSOLVED = _Outcome()
+_CULPRIT_FOUND = _Outcome(has_culprit=True)
 
 
 class _Alibi(NamedTuple):
@@ -117,7 +130,17 @@ class _BisectionTests:
         return self._latest_failure.test.last_step
 
     def _wait(self) -> float:
-        """Return a wait that is short, but probably long enough to reproduce the latest failure."""
+        """Return a wait that is short, but probably long enough to reproduce the latest failure.
+
+        The waits involved are:
+
+            QUICK_WAIT         0.3 s
+            usual_wait         0 to 3.2 s, going by the campaign's failures so far
+            TIMER_WAIT         3.2 s
+            waiting.SLOWEST    10.5 s, the upper limit
+
+        A slow failure makes the wait longer. If one came 2 s into its wait (its *lag*), we wait at least 4 s.
+        """
         if self._allows_for_timer:
             minimum = TIMER_WAIT  # the application may only look at its members every few seconds
         elif self._last_step is LifeStep.JOIN and self._player.is_start_quick:
@@ -157,19 +180,14 @@ class CulpritSearch:
             if has_deferred:
                 return
 
-        # Step 2. The suspects were chosen for the step that failed, so they don't apply if an earlier step is to blame.
-        if earlier_failure := self._retry_without_deaths(failed):
-            result = self._bisect(earlier_failure, failed.test.deviations)
-        else:
-            result = self._bisect(failed, suspects)
+        outcome = self._search_quickly(failed, suspects)  # step 2
+        if outcome.is_unsolved:
+            outcome = self._search_with_longest_waits(failed)  # steps 3 and 4
 
-        # Steps 3 and 4.
-        if result is SearchResult.UNSOLVED:
-            result = self._search_with_longest_waits(failed)
-
-        # Step 5. Left in the schedule, the suspects would trigger the same fruitless search again.
-        if result is SearchResult.UNSOLVED:
-            self._schedule.drop(suspects)
+        if outcome.is_unsolved:
+            self._schedule.drop(suspects)  # step 5; otherwise they would trigger the same fruitless search again
+        elif outcome.control_failure is not None:
+            self._investigate_control(outcome.control_failure)
 
     def _is_outdated(self, failed: FailedTest) -> bool:
         """Return True if, given what we have learned since it failed, we would no longer run this test."""
@@ -178,19 +196,28 @@ class CulpritSearch:
             return True  # even plain members don't get this far
         return bool(self._controls.outdated_keys(failed))  # its members will be tested again with the newer keys
 
+    def _search_quickly(self, failed: FailedTest, suspects: Sequence[Deviation]) -> _Outcome:
+        """Bisect with short waits, at the earliest step that we can show to fail."""
+        earlier_failure = self._retry_without_deaths(failed)
+        if earlier_failure is None:
+            return self._bisect(failed, suspects)
+        # The suspects were chosen for the step that failed, so they don't apply if an earlier step is to blame.
+        return self._bisect(earlier_failure, failed.test.deviations)
+
     def _retry_without_deaths(self, failed: FailedTest) -> FailedTest | None:
         """Check whether a failure after the members died was really a slow reaction to an earlier step.
 
         Rerun the test only up to CHANGE, with a wait based on the length of the whole test. Return its failure, if any.
         """
-        if not LifeStep.DEATH <= failed.test.last_step < LifeStep.CHECK:
+        came_after_death = failed.test.last_step in (LifeStep.DEATH, LifeStep.RETURN, LifeStep.LAST_DEATH)
+        if not came_after_death:
             return None
         if failed.test.wait >= waiting.SLOWEST:
             return None  # the earlier steps have already had all the time that we ever allow
         wait = min(LAG_MARGIN * failed.seconds, waiting.SLOWEST)
         return self._tester.run(failed.test._replace(last_step=LifeStep.CHANGE, wait=wait))
 
-    def _search_with_longest_waits(self, failed: FailedTest) -> SearchResult:
+    def _search_with_longest_waits(self, failed: FailedTest) -> _Outcome:
         """Start over, without the assumptions that made the first bisection quick."""
         # Suspect everyone, including members that earlier tests left in the node: this may be a late reaction to them.
         suspects = [*self._sorted_suspects(failed, failed.test.deviations), *failed.earlier]
@@ -204,16 +231,26 @@ class CulpritSearch:
         )
         slow_failure = self._tester.run(slow_test)
         if slow_failure is None:
-            return SearchResult.UNSOLVED
+            return _UNSOLVED
 
-        result = self._bisect(slow_failure, suspects, is_thorough=True)
-        if result is SearchResult.UNSOLVED:
-            result = self._search_for_pair(slow_failure)
-        return result
+        outcome = self._bisect(slow_failure, suspects, is_thorough=True)
+        if outcome.is_unsolved:
+            outcome = self._search_for_pair(slow_failure)
+        return outcome
+
+    def _investigate_control(self, control_failure: FailedTest) -> None:
+        """Let controls.py deal with a failed control, and bisect any new suspects that it comes up with."""
+        lead = self._controls.handle_failure(control_failure)
+        while lead is not None:
+            outcome = self._bisect(lead.failed, lead.suspects)
+            if outcome.control_failure is None:
+                return
+            # A lead's members have the latest keys, so there is only another lead if the real keys have changed again.
+            lead = self._controls.handle_failure(outcome.control_failure)
 
     # --- bisection ---
 
-    def _bisect(self, failed: FailedTest, members: Sequence[Deviation], *, is_thorough: bool = False) -> SearchResult:
+    def _bisect(self, failed: FailedTest, members: Sequence[Deviation], *, is_thorough: bool = False) -> _Outcome:
         """Look for a single culprit among ``members``. See ``_BisectionTests`` for ``is_thorough``."""
         suspects = self._sorted_suspects(failed, members)
         if suspects:
@@ -221,15 +258,17 @@ class CulpritSearch:
             start_seconds = self._target.starter.start_seconds
             test_seconds = tests.estimate_seconds(start_seconds)
             suspect = first_culprit(suspects, tests.fails, test_seconds, start_seconds, partial(self._alibi, failed))
-            result = self._try_to_blame(tests.evidence(), [suspect])
-            if result is not SearchResult.UNSOLVED:
-                return result
+            outcome = self._try_to_blame(tests.evidence(), [suspect])
+            if not outcome.is_unsolved:
+                return outcome
 
         # No suspect fails on its own. Before trying harder, check that the original failure needs a deviation at all.
-        has_control_passed = self._run_control_and_follow_up(failed)
-        return SearchResult.UNSOLVED if has_control_passed else SearchResult.CONTROL_FAILED
+        control_failure = self._controls.run(failed)
+        if control_failure is not None:
+            return _Outcome(control_failure=control_failure)
+        return _UNSOLVED
 
-    def _search_for_pair(self, failed: FailedTest) -> SearchResult:
+    def _search_for_pair(self, failed: FailedTest) -> _Outcome:
         """Look for one or two culprits, reusing the failed test's timing as it is."""
         latest_failure = failed
 
@@ -243,12 +282,12 @@ class CulpritSearch:
         candidates = [member for member in failed.test.deviations if member not in PLAIN_PAIR]
         culprits = joint_culprits(candidates, fails)
         if not culprits:
-            return SearchResult.UNSOLVED
-        result = self._try_to_blame(latest_failure, culprits)
-        if result is SearchResult.UNSOLVED and len(culprits) == 1:
+            return _UNSOLVED
+        outcome = self._try_to_blame(latest_failure, culprits)
+        if outcome.is_unsolved and len(culprits) == 1:
             # Every test included plain members, but the replay didn't. The bug may need a second member of any kind.
-            result = self._try_to_blame(latest_failure, [PLAIN, *culprits])
-        return result
+            outcome = self._try_to_blame(latest_failure, [PLAIN, *culprits])
+        return outcome
 
     def _sorted_suspects(self, failed: FailedTest, members: Sequence[Deviation]) -> list[Deviation]:
         """Return the members that are neither plain nor known culprits, with the likeliest cause of a failure first."""
@@ -258,17 +297,18 @@ class CulpritSearch:
 
     def _alibi(self, failed: FailedTest, suspect: Deviation) -> _Alibi:
         step = failed.test.last_step
+        acts_on_change = suspect.is_later  # it joins with normal keys, and only deviates at CHANGE
         if step > LifeStep.CHANGE:
             acts_at_this_step = bool(suspect.life)  # after CHANGE, only an unusual life cycle does anything new
         elif step is LifeStep.CHANGE:
-            acts_at_this_step = suspect.is_later
+            acts_at_this_step = acts_on_change
         else:
-            acts_at_this_step = not suspect.is_later
+            acts_at_this_step = not acts_on_change
 
         # We don't record how long a passed test waited, so it is no alibi if this failure may have needed longer.
         is_quick_failure = failed.test.wait <= QUICK_WAIT
         return _Alibi(
-            resembles_known_culprit=self._schedule.waits_for_fix(suspect),
+            resembles_known_culprit=self._schedule.resembles_culprit(suspect),
             has_passed_before=is_quick_failure and self._tester.has_passed(suspect, step),
             acts_at_another_step=not acts_at_this_step,
             rank=suspect.rank,
@@ -276,7 +316,7 @@ class CulpritSearch:
 
     # --- the two proofs ---
 
-    def _try_to_blame(self, failed: FailedTest, culprits: Sequence[Deviation]) -> SearchResult:
+    def _try_to_blame(self, failed: FailedTest, culprits: Sequence[Deviation]) -> _Outcome:
         """Try to prove that ``culprits`` cause the failure. If they do, save the cause and stop testing them."""
         finding = self._tester.make_finding(failed, culprits)
 
@@ -285,42 +325,25 @@ class CulpritSearch:
         existing = self._findings.same_as(finding)
         if existing is not None and existing.cause:
             self._retire(culprits, failed.failure.group)
-            return SearchResult.CULPRIT_FOUND
+            return _CULPRIT_FOUND
 
         if not finding.messages:
-            return SearchResult.UNSOLVED  # the node failed before these members had sent anything
+            return _UNSOLVED  # the node failed before these members had sent anything
         has_failed_again = self._findings.replay(finding)
         if not has_failed_again:
-            return SearchResult.UNSOLVED
+            return _UNSOLVED
         # The control goes second because it normally passes, which leaves a running node for the next test.
-        has_control_passed = self._run_control_and_follow_up(failed)
-        if not has_control_passed:
-            return SearchResult.CONTROL_FAILED
+        control_failure = self._controls.run(failed)
+        if control_failure is not None:
+            return _Outcome(control_failure=control_failure)
 
         self._findings.save(finding, is_better=True)
         self._retire(culprits, failed.failure.group)
-        return SearchResult.CULPRIT_FOUND
-
-    def _run_control_and_follow_up(self, failed: FailedTest) -> bool:
-        """Run the control for a failed test. Return True if it passes.
-
-        If it fails, that failure takes priority over the one that we were explaining. So we deal with it here, which
-        can take a whole bisection of its own. However that ends, the original suspects aren't to blame.
-        """
-        control_failure = self._controls.run(failed)
-        if control_failure is None:
-            return True
-
-        new_lead = self._controls.handle_failure(control_failure)
-        if new_lead is not None:
-            # This bisection runs a control of its own, which can bring us back here. But its members have the latest
-            # keys, so there is only another lead if the real keys have changed yet again.
-            self._bisect(new_lead.failed, new_lead.suspects)
-        return False
+        return _CULPRIT_FOUND
 
     def _retire(self, culprits: Sequence[Deviation], group: str) -> None:
         """Record the culprits of a failure, and keep them and their closest relatives out of the next tests."""
         self._tester.record_culprits(group, culprits)
         self._schedule.drop(culprits)
         for culprit in culprits:
-            self._schedule.defer_similar(culprit, [culprit])
+            self._schedule.defer_closest_family(culprit)

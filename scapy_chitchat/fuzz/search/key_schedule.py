@@ -47,7 +47,7 @@ _Family = tuple[str, str | None, str | None]
 class _Priority(NamedTuple):
     """When a deviation gets its next test. The lowest comes first, and a test only has deviations with equal ones."""
 
-    waits_for_fix: bool
+    resembles_culprit: bool
     has_passed_life_cycle: bool
     deferred_families: int
     stage: Stage
@@ -58,7 +58,7 @@ class Schedule:
 
     def __init__(self, stages: Sequence[Stage], max_deviations: float) -> None:
         self.sent: dict[Deviation, None] = {}
-        """An ordered set of the deviations that have been in a test. KeySearch adds to it."""
+        """An ordered set of the deviations that have been in a test."""
         self._stages = stages
         self._room = max_deviations
         self._accepted: set[Deviation] = set()
@@ -78,7 +78,7 @@ class Schedule:
         """Return how many deviations have yet to pass a stage, not counting those that wait for a fix."""
         if stage not in self._stages:
             return 0
-        planned = [deviation for deviation in self.unfinished if not self.waits_for_fix(deviation)]
+        planned = [deviation for deviation in self.unfinished if not self.resembles_culprit(deviation)]
         return sum(self._next_stage[deviation] <= stage for deviation in planned)
 
     def next_test(
@@ -93,7 +93,7 @@ class Schedule:
             if is_held(deviation):
                 continue
             priority = self._priority(deviation)
-            if include_deferred or not priority.waits_for_fix:
+            if include_deferred or not priority.resembles_culprit:
                 priorities[deviation] = priority
         if not priorities:
             return None
@@ -108,7 +108,7 @@ class Schedule:
         has_passed_life_cycle = stage > Stage.QUICK
         # Once a deviation has passed a full life cycle, its resemblance to a culprit no longer delays it.
         deferred_families = 0 if has_passed_life_cycle else self._count_deferred_families(deviation)
-        return _Priority(self.waits_for_fix(deviation), has_passed_life_cycle, deferred_families, stage)
+        return _Priority(self.resembles_culprit(deviation), has_passed_life_cycle, deferred_families, stage)
 
     # --- moving deviations along ---
 
@@ -134,6 +134,10 @@ class Schedule:
         if deviation.is_later or deviation.life:  # a key listener has nothing to see when these members join
             stages = [stage for stage in stages if stage is not Stage.JOINING]
         self._next_stage[deviation] = stages[0]
+
+    def mark_sent(self, deviations: Iterable[Deviation]) -> None:
+        """Record that these deviations have been in a test, whatever its result."""
+        self.sent.update(dict.fromkeys(deviations))
 
     def advance(self, deviations: Iterable[Deviation], passed: Stage) -> None:
         """Move deviations on to the stage after the one that they ``passed``. After the last one, they are finished."""
@@ -167,7 +171,11 @@ class Schedule:
                 return True
         return False
 
-    def waits_for_fix(self, deviation: Deviation) -> bool:
+    def defer_closest_family(self, culprit: Deviation) -> None:
+        """Defer the narrowest of a culprit's families, unless one of them has been deferred already."""
+        self.defer_similar(culprit, [culprit])
+
+    def resembles_culprit(self, deviation: Deviation) -> bool:
         """Return True if a deviation is so similar to a culprit that it would only trigger the same bug again."""
         same_part_families = _families(deviation)[:2]
         return deviation in self.sent and not self._deferred_families.isdisjoint(same_part_families)

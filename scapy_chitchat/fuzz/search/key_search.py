@@ -7,8 +7,13 @@ See __init__.py for the terms and an example. The tasks move deviations between 
        ^                                  |
        +--- a halving test clears them ---+
 
-A deviation that passes a test stays in the schedule, and moves on to the stage with the next longer wait
-(stage_policy.py).
+A deviation that passes a test stays in the schedule, and moves on to the next *stage*. stage_policy.py decides which
+stages a campaign uses:
+
+    JOINING    the members only join, and there is no wait
+    QUICK      a full life cycle, waiting 0.3 s after each step, or longer if the application seems to need it
+    TIMER      a full life cycle, waiting 3.2 s
+    SLOW       a full life cycle on a fresh node, waiting 10.5 s
 
 A *field* is one key, one field of a JSON value, or one kind of life. While a failure is *open* (not yet explained), the
 fields that it may depend on are held back from other tests, which would only fail again. A *halving test* tries half of
@@ -49,6 +54,9 @@ RANDOM_DEVIATIONS = 500
 MIN_LIFE_CYCLE_SECONDS = 0.5
 """For time estimates: the shortest time that we assume for a test of a full life cycle."""
 
+MIN_TEST_SECONDS = 0.01
+"""For time estimates: keeps the time for a test above zero, because we divide by it."""
+
 TESTS_PER_HALVING = 2
 """For time estimates: clearing half of a failure's fields takes the halving test, and then their regular test."""
 
@@ -77,7 +85,19 @@ class _Candidate(NamedTuple):
 
 
 class KeySearch:
-    """Runs the tests of the ``keys`` strategy, and adds what they find to ``findings``."""
+    """Runs the tests of the ``keys`` strategy, and adds what they find to ``findings``. Call ``begin`` first.
+
+    This class only decides what to do next. The work is done by:
+
+        KeyLearner       reads the real keys from the node, and derives deviations from them
+        Schedule         holds the deviations that are waiting for a test
+        StagePolicy      decides how long a test waits
+        Player           sends the members of one test, and watches the node
+        Tester           runs a test through the Player, and saves any failure as a finding
+        OpenFailures     holds back the suspects of failures that haven't been explained yet
+        CulpritSearch    finds the member that causes a failure
+        Controls         checks whether plain members fail too, and steers later tests around such a failure
+    """
 
     def __init__(
         self,
@@ -91,7 +111,7 @@ class KeySearch:
     ) -> None:
         """``start``: starts a fresh node. ``max_deviations``: None if the run is limited by time instead.
 
-        ``is_patient``: whether to run the slowest tests too. ``captured``: real messages, whose keys the members get
+        ``is_patient``: whether to use the SLOW stage too. ``captured``: real messages, whose keys the members get
         in addition to the node's own.
         """
         self._target = target
@@ -100,10 +120,10 @@ class KeySearch:
         self.is_patient = is_patient
 
         # Running tests.
-        learner = KeyLearner(target, captured, on_keys=self._schedule_new_keys)
-        self.real = learner.real
+        self._learner = KeyLearner(target, captured, on_keys=self._schedule_new_keys)
+        self.real = self._learner.real
         """The keys that real members have, as far as we know."""
-        self.player = Player(target, start, learner)
+        self.player = Player(target, start, self._learner)
         self._tester = Tester(target, self.player, findings)
 
         # Choosing what to test.
@@ -121,27 +141,34 @@ class KeySearch:
         self._explained_fields: set[KeyField] = set()
         """The fields that a failure has been narrowed down to. Testing them again is unlikely to find a new bug."""
 
-        # This has to come last, because it calls _schedule_new_keys with the first keys.
-        learner.begin(is_start_quick=self.player.is_start_quick)
+    def begin(self) -> None:
+        """Read the running node's keys, and schedule the first deviations."""
+        self._learner.begin(is_start_quick=self.player.is_start_quick)
 
-    def _schedule_new_keys(self, deviations: list[Deviation], are_late: bool) -> None:
-        """Add the deviations for newly learned keys. If the node set them late, repeat the tests that missed them."""
+    def _schedule_new_keys(self, deviations: list[Deviation], has_late_keys: bool) -> None:
+        """Add the deviations for any new keys. The learner calls this after each look at the node.
+
+        ``has_late_keys``: the node set keys well after its start, so the members of earlier tests didn't have them.
+        """
         if self._can_restart:
-            had_limits = False
+            were_tests_limited = False
             if deviations:
-                had_limits = self._controls.lift_limits()
-            if are_late or had_limits:
+                # If plain members made the node fail, tests have been stopping before that step. But those members may
+                # just have been missing the new keys, so the step gets another chance.
+                were_tests_limited = self._controls.lift_limits()
+            if has_late_keys or were_tests_limited:
                 self.schedule.repeat()
         node = self._target.prober.context.receiver
         self.schedule.add([*deviations, *life_deviations(node, self.real.values)])
 
     # --- the tasks on offer; each method returns None if there is no such work ---
 
-    def find_task(self) -> Task | None:
+    def discovery_task(self) -> Task | None:
         """Return the task that is most likely to uncover a new bug soon.
 
         That is either a first test of likely deviations, or a halving test, which releases deviations that an open
-        failure is holding back. We pick the one that gets through the most fields per second.
+        failure is holding back. We prefer one that covers an untested key, and then the one that gets through the most
+        fields per second.
         """
         planned = self._plan_test(include_deferred=False)
         if planned and planned.stage is Stage.JOINING:
@@ -200,13 +227,14 @@ class KeySearch:
             return None
         return partial(self._explain, min(candidates, key=self._seconds_per_test))
 
-    def continue_task(self, *, keep_going: bool) -> Task | None:
+    def continue_task(self, *, use_spare_time: bool) -> Task | None:
         """Return the next test in the schedule, whatever its stage.
 
-        With ``keep_going``, move on to deferred deviations when the schedule runs out, and then add random ones to it.
+        With ``use_spare_time``, an empty schedule isn't the end. A patient search moves on to the deferred deviations,
+        and after that, any search adds random ones.
         """
-        planned = self._plan_test(include_deferred=keep_going and self.is_patient)
-        if planned is None and keep_going and self.real.values:
+        planned = self._plan_test(include_deferred=use_spare_time and self.is_patient)
+        if planned is None and use_spare_time and self.real.values:
             self.schedule.add(self.real.drawn(self._draw) for _ in range(RANDOM_DEVIATIONS))
             planned = self._plan_test(include_deferred=False)
         if planned is None:
@@ -240,7 +268,7 @@ class KeySearch:
 
     def _run_test(self, planned: _PlannedTest) -> None:
         stage, test = planned
-        self.schedule.sent.update(dict.fromkeys(test.deviations))
+        self.schedule.mark_sent(test.deviations)
         failed = self._tester.run(test)
         if failed is None:
             self._stages.record_pass(stage, test)
@@ -255,6 +283,7 @@ class KeySearch:
         """Test half of the fields that a failure is holding back. Whatever the result, one half can be released."""
         first_half, second_half = failure.halves()
         original = failure.failed.test
+        # Only wait as long as the failure needed, but don't rush a test that goes beyond JOIN.
         wait = min(LAG_MARGIN * failure.failed.lag, original.wait)
         if original.last_step > LifeStep.JOIN:
             wait = max(self._stages.wait_for(Stage.QUICK), wait)
@@ -286,7 +315,7 @@ class KeySearch:
         test = failure.failed.test
         measured = self._target.starter.start_seconds + failure.failed.seconds
         estimated = self.player.estimate_seconds(test.last_step, test.wait)
-        return max(0.01, min(measured, estimated))  # never zero, because _payoff divides by it
+        return max(MIN_TEST_SECONDS, min(measured, estimated))
 
     # --- for the campaign's summary ---
 

@@ -5,7 +5,7 @@ A campaign divides its time into periods (just one, if it has a time limit), and
 ``step`` until that returns False, and gives the rest of the period to the other strategies. Each step runs one task,
 of the four kinds that KeySearch offers:
 
-- **Find:** try the likeliest deviations of each key and each kind of life.
+- **Discover:** try the likeliest deviations of each key and each kind of life.
 - **Confirm:** replay a finding once on a fresh node.
 - **Explain:** track a failure down to its culprit.
 - **Continue:** try the less likely deviations, and longer waits.
@@ -99,10 +99,10 @@ class Scheduler:
         share = min(SHARE_AFTER_FAILURE, 1 - reserved_seconds / period_length)
         return max(DEFAULT_SHARE, share)  # a failure never reduces our share
 
-    def step(self, *, keep_going: bool) -> bool:
+    def step(self, *, use_spare_time: bool) -> bool:
         """Run the most urgent task. Return False, without running any, if we are out of time or out of work.
 
-        With ``keep_going``, the search moves on to deferred and random deviations when the planned ones run out.
+        With ``use_spare_time``, the search moves on to deferred and random deviations when the planned ones run out.
         """
         share_end = self._period_start + self.share * self._period_length
         is_out_of_time = self._findings.progress.seconds >= share_end
@@ -110,7 +110,7 @@ class Scheduler:
         if is_out_of_time and has_sent_a_test:  # however short the run, it should test something
             return False
 
-        task = self._next_task(keep_going=keep_going)
+        task = self._next_task(use_spare_time=use_spare_time)
         if task is None:
             return False
 
@@ -127,7 +127,7 @@ class Scheduler:
         progress = self._findings.progress
         return progress.started + max(share_end, progress.seconds + MIN_TASK_SECONDS)
 
-    def _next_task(self, *, keep_going: bool) -> Task | None:
+    def _next_task(self, *, use_spare_time: bool) -> Task | None:
         """Return the most urgent task. The order of the checks below is the scheduling policy."""
         search = self._search
         if self._findings.is_enough():
@@ -143,7 +143,7 @@ class Scheduler:
             if overdue_explanation:
                 return overdue_explanation
 
-        if task := search.find_task():
+        if task := search.discovery_task():
             return task
         # An explanation includes a replay, so doing a quick one first saves a separate confirmation.
         if task := search.explain_task(QUICK_TEST_SECONDS, only_new=True):
@@ -152,7 +152,7 @@ class Scheduler:
             return task
         if task := search.explain_task():
             return task
-        return search.continue_task(keep_going=keep_going)
+        return search.continue_task(use_spare_time=use_spare_time)
 
     def _task_before_stopping(self) -> Task | None:
         """Return the remaining work of a campaign that stops at its first finding and has one: getting its cause."""

@@ -233,7 +233,7 @@ class Campaign:
         return CYCLE if self.plan.cases is None else math.inf
 
     def _is_done(self) -> bool:
-        """Return True if the plan is complete. However short the time, a campaign sends at least one case."""
+        """Return True if the plan is complete. The time limit only applies once a case has been sent."""
         plan, progress = self.plan, self.progress
         if not progress.cases:
             return False
@@ -257,7 +257,7 @@ class Campaign:
         while True:
             self._show(KEYS)
             with self._counting_cases(self.keys):
-                if not self._scheduler.step(keep_going=use_whole_share):
+                if not self._scheduler.step(use_spare_time=use_whole_share):
                     return
 
     def _new_key_search(self) -> KeySearch:
@@ -265,8 +265,12 @@ class Campaign:
         if max_cases is not None and self._crate_strategies:
             max_cases //= 2
         start = partial(self._start, with_oracles=False)
-        is_patient = self.is_patient or max_cases is None
-        return KeySearch(self.target, start, self._findings, max_cases, is_patient=is_patient, captured=self._captured)
+        uses_slow_stage = self.is_patient or max_cases is None
+        search = KeySearch(
+            self.target, start, self._findings, max_cases, is_patient=uses_slow_stage, captured=self._captured
+        )
+        search.begin()
+        return search
 
     @contextmanager
     def _counting_cases(self, search: KeySearch) -> Iterator[None]:

@@ -13,7 +13,7 @@ from contextlib import closing
 import pytest
 
 from scapy_chitchat.fuzz.findings.trial import Trial
-from scapy_chitchat.fuzz.search.culprits import CulpritSearch
+from scapy_chitchat.fuzz.search.controls import Controls
 from scapy_chitchat.fuzz.workflows import reproduction
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from tests.support.model_applications import Application, ModelTarget, findings_of, outcome_of_reproduce, virtual_time
@@ -73,7 +73,7 @@ def test_a_fixed_bug_passes_only_if_its_case_has_failed_before():
 @pytest.mark.parametrize(
     ("verdict", "change"),
     [
-        ("wrong cause", (CulpritSearch, "_run_control_and_follow_up", lambda *_: True)),
+        ("wrong cause", (Controls, "run", lambda *_: None)),
         ("unfixed bug passes", (reproduction, "patient_trials", lambda target, finding: [Trial(target, finding)])),
     ],
 )

@@ -11,7 +11,7 @@ def test_a_culprit_does_not_hide_the_other_parts_of_its_value():
     )
     schedule = Schedule([Stage.QUICK], 10)
     schedule.add([alike, other])
-    schedule.sent.update(dict.fromkeys([alike, other]))
+    schedule.mark_sent([alike, other])
     while schedule.defer_similar(culprit, [alike, other]):
         pass
     assert schedule.next_test(10, lambda _: False, include_deferred=False) == (Stage.QUICK, [other])
