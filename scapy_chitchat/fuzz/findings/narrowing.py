@@ -88,8 +88,8 @@ def confirm_finding(
 def _keep_unfinished(trial: Trial, history: CaseMessages) -> None:
     """Record what the trial had established when time ran out, so that ``fuzz minimize`` can continue from there.
 
-    If confirming hadn't begun, the counts show how far we got: 1 of 1 if some case has reproduced the failure, 0 of 1
-    if the cases so far have passed, and 0 of 0 if nothing has been established.
+    If confirming hadn't begun, the counts show how far we got: 1 of 1 if some case has reproduced the failure (unless
+    it is a hang), 0 of 1 if the cases so far have passed, and 0 of 0 if nothing has been established.
     """
     finding = trial.finding
     finding.unfinished = True
