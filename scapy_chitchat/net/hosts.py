@@ -17,7 +17,7 @@ treat a value as a host. For example::
     pci_address    0000:c5:00.0          0000:c5:00.0         another kind of address
 
 The regular expressions are in host_patterns.py. The output of ``fuzz generate`` must never change, so it keeps using
-cruder rules (``lookalikes=True``). Those are all in lookalikes.py, so nothing that you change here affects them.
+cruder rules (``lookalikes=True``). Those are in lookalikes.py, and this module only hands over to them.
 """
 
 from __future__ import annotations
@@ -63,8 +63,8 @@ def to_loopback(key: str, value: str, *, lookalikes: bool = False) -> tuple[str,
 def has_other_host(key: str, value: str, *, lookalikes: bool = False) -> bool:
     """Return True if a key or its value evidently contains a host that may be another machine.
 
-    A bare name doesn't count, even under a key such as "api_addr". Test cases put words like "garbage" there on
-    purpose, and holding those back would let a test pass without having sent them.
+    A value that is just a bare name doesn't count, even under a key such as "api_addr". Test cases put words like
+    "garbage" there on purpose, and holding those back would let a test pass without having sent them.
     """
     if lookalikes:
         return crude_rules.to_loopback(key, value) != (key, value)

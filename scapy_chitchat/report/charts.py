@@ -33,7 +33,7 @@ from scapy_chitchat.util.text import short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 MAX_SIDE = 300
-"""The maximum number of observers, and of subjects, in the matrix."""
+"""The maximum number of observers, and of subjects, in the matrix. It also limits the phi chart's subjects."""
 
 MAX_ROWS = 80
 """The maximum number of rows in the members chart. ``_generations_to_draw`` decides which are left out."""
@@ -171,7 +171,7 @@ def charts(
     spreading = _spreading(collected.spreading, steps, names)
     digest = _digest(collected.traffic.digests, clock)
     return Charts(
-        names=names.labels,  # taken last, because a chart adds any generation that doesn't have a number yet
+        names=names.labels,
         short=short_forms,
         members=members,
         phi=phi,

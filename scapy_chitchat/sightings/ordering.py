@@ -16,7 +16,7 @@ step to 102 is explained by the Syn that this SynAck answers. So B hadn't read a
 
 Messages that no rule applies to stay in the order of their timestamps. One that is released early may be moved back in
 time, so that it doesn't come after the message that was waiting for it. ``sent_at`` is that final time, and goes into
-the output. The rules themselves always go by ``Sighting.time``, which isn't moved.
+the output. The rules decide what to move by ``Sighting.time``, which isn't moved.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ or SynAck is also in its sender's ``Endpoint.held``, which is sorted by heartbea
 
 Whenever we learn something new about clocks or addresses, we *rebuild* both lists, so that the correction also applies
 to the sightings that are still held. We compare the clocks in a periodic *review*, which also updates the hold time.
-Before the first review of a file comes the *warm-up*, in which we hold everything.
+Before the first review of a file comes the *warm-up*, in which we hold as much as the memory limits allow.
 """
 
 from __future__ import annotations

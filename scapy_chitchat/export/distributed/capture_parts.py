@@ -56,7 +56,7 @@ class Captures:
 class CapturePlace:
     """A place between two parts of the captures, with all that is needed to continue reading there.
 
-    An unfinished export stores its places as pickles, which later versions must be able to load. Don't rename a field.
+    An unfinished export stores its places as pickles. Only the same version ever loads them (see plan.py).
     """
 
     reader: DatagramReader

@@ -64,8 +64,8 @@ def narrow_finding(
     """Reduce a finding's case, and count how often the result fails. This updates ``finding`` in place.
 
     ``history``: all messages since the node started, in case the last batch isn't enough on its own. ``seconds``: the
-    time for reducing. ``show``: called with progress messages. ``limit``: the seconds for everything, including the
-    tries before and after reducing. If either time runs out, the finding is marked ``unfinished``.
+    time for reducing, and again for confirming. ``show``: called with progress messages. ``limit``: the seconds for
+    everything, including the tries before reducing. If either time runs out, the finding is marked ``unfinished``.
     """
     trial = Trial(target, finding, time.monotonic() + limit)
     finding.unfinished = False

@@ -220,7 +220,7 @@ static void link_answer(flow_t *flow, const candidates_t *candidates, sighting_t
     else
         unlink_all(flow, requests, count);
 
-    /* A surplus answer must be for one of the requests that we thought were too old. */
+    /* A surplus answer may be for one of the requests that we thought were too old. */
     if (flow->burst.count > count && flow->burst.skipped) {
         mark_in_doubt(flow->burst.skipped);
         flow->burst.skipped = flow->burst.skipped->next_skipped;

@@ -179,7 +179,7 @@ end
 -- libzstd's strict decoder ------------------------------------------------------------------------------------------------
 
 -- This decoder insists on exact streams, with one exception. If the last lookup finds a pair when only one literal is
--- missing, it consumes both symbols, and accepts the stream if that leaves no bits.
+-- missing, it consumes both symbols, and accepts the stream if the pair needs at least all the remaining bits.
 local function decode_stream_strictly(stream, huffman, literals)
   if not huffman.uses_pairs then -- the exception can't apply, and we know that one of the streams is inexact
     refuse("Huffman stream does not end at its start")

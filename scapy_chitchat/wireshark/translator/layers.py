@@ -216,7 +216,7 @@ class FieldsWriter:
     # --- writing fields ---
 
     def write_fields(self, fields: Sequence[AnyField]) -> None:
-        """Write the Lua for consecutive fields. From the first untranslatable one on, the layer is shown as bytes."""
+        """Write the Lua for consecutive fields. Anything that can't be translated is shown as bytes."""
         remaining = list(fields)
         while remaining:
             line_count, depth = len(self.out.lines), self.out.depth

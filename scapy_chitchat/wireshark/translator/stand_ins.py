@@ -3,7 +3,7 @@
 
 Reading a field of a RecordedPacket gives a symbolic Number (see tracing.py). Each stand-in supports only what we can
 express in Lua, and raises UnreadableError for everything else, rather than let us translate a function incorrectly.
-The one operation that a stand-in can't intercept is ``is``; see ``caller_uses_is``.
+A stand-in can't intercept ``type()`` or ``is``. For the latter, see ``caller_uses_is``.
 """
 
 from __future__ import annotations
