@@ -175,11 +175,12 @@ class BlocksField(Field[Any, bytes]):
         except ENCODING_ERRORS:
             basis = None  # an item is invalid, which will be reported when new blocks are made
 
-        state = self._edit_state(pkt, basis)
-        if state is EditState.ITEMS_UNCHANGED:
+        if self._are_items_unchanged(pkt, basis):
             return blocks
-        partial_streams.check_fully_dissected(self, pkt)  # raises for PARTLY_DISSECTED, and for a gap
-        if state is EditState.BOTH_EDITED:
+        # This raises for PARTLY_DISSECTED, and for a gap. It comes first because _edit_state builds the blocks, which
+        # could fail with a less helpful error.
+        partial_streams.check_fully_dissected(self, pkt)
+        if self._edit_state(pkt, basis) is EditState.BOTH_EDITED:
             raise conflicting_edits_error(pkt, self.name, self.holds)
         return None
 
@@ -203,18 +204,23 @@ class BlocksField(Field[Any, bytes]):
         return self._replace_saved_blocks(pkt, blocks, basis)
 
     def _edit_state(self, pkt: WirePacket, current_basis: Basis | None) -> EditState:
-        """Return the state of a packet that has saved blocks.
-
-        ``current_basis`` is None if the items have no definite bytes (they are random or invalid), which is a change.
-        """
-        blocks, saved_basis = saved_entry(pkt, self.name)
-        if current_basis is not None and current_basis == saved_basis:
+        """Return the state of a packet that has saved blocks."""
+        blocks, _saved_basis = saved_entry(pkt, self.name)
+        if self._are_items_unchanged(pkt, current_basis):
             return EditState.ITEMS_UNCHANGED
         if partial_streams.unread_rest(self, pkt):
             return EditState.PARTLY_DISSECTED
         if _is_edited(blocks):
             return EditState.BOTH_EDITED
         return EditState.BLOCKS_OUTDATED
+
+    def _are_items_unchanged(self, pkt: WirePacket, current_basis: Basis | None) -> bool:
+        """Return whether the items still match their saved blocks.
+
+        ``current_basis`` is None if the items have no definite bytes (they are random or invalid), which is a change.
+        """
+        _blocks, saved_basis = saved_entry(pkt, self.name)
+        return current_basis is not None and current_basis == saved_basis
 
     def _replace_saved_blocks(self, pkt: WirePacket, old_blocks: KeptBlocks | None, basis: Basis) -> KeptBlocks:
         """Make new blocks from the items and return them. They are saved, so that the user can go on to edit them."""
