@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster import Event
     from scapy_chitchat.records.base import JsonObject
     from scapy_chitchat.records.checks import Finding
-    from scapy_chitchat.records.columns import Layout
 
 
 def _kinds(table: str, names: Sequence[str]) -> dict[str, Kind]:
@@ -189,7 +188,7 @@ class EntryRows(_ListRows):
 
     def __init__(self, size: GatheredSize) -> None:
         super().__init__(size, _GENERATION)
-        self._layouts: dict[Layout, array[int]] = {}
+        self._layouts: dict[object, array[int]] = {}
         """For each digest layout, the indices of its nodes in ``distinct``."""
         self._counter_columns = tuple(array("Q") for _ in NUMBERS)
         """The heartbeats and versions. They keep changing, so they aren't deduplicated."""

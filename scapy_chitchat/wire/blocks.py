@@ -284,7 +284,7 @@ class DecompressedStream:
     """
 
     def __init__(self, field: BlocksField, pkt: WirePacket, blocks: KeptBlocks) -> None:
-        self._field = field
+        self._blocks_field = field
         self._pkt = pkt
         self._blocks = blocks
         self._buffer = BytesIO()
@@ -319,7 +319,7 @@ class DecompressedStream:
         """
         data = self.data()
         if item_error is not None:
-            self._pkt.note(item_error.locate(len(data), self._field.holds))
+            self._pkt.note(item_error.locate(len(data), self._blocks_field.holds))
             unread = self._wrap_leftover(item_error)
         elif self.gap is not None:
             unread = self.gap
@@ -336,8 +336,8 @@ class DecompressedStream:
 
     def _decompress(self, block: Packet, bytes_left: int) -> BreakOff | None:
         """Write a block's data to the buffer, and return the error if that isn't fully possible."""
-        packed = self._field.packed
-        items_name = self._field.holds
+        packed = self._blocks_field.packed
+        items_name = self._blocks_field.holds
         try:
             self._buffer.write(packed.unpacked(block))
         except UnpackerMissing as error:
@@ -362,7 +362,7 @@ class DecompressedStream:
 
     def _save_blocks(self, basis: Basis | DecompressedStream) -> None:
         # save_entry would replace the dict, which dissecting.py is still filling.
-        self._pkt.as_read[self._field.name] = (self._blocks, basis)  # type: ignore[index]
+        self._pkt.as_read[self._blocks_field.name] = (self._blocks, basis)  # type: ignore[index]
 
 
 def _as_captured(pkt: WirePacket, edited: KeptBlocks, rest: UnreadBytes) -> KeptBlocks:
