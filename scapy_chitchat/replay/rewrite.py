@@ -268,9 +268,8 @@ class Rewriter:
         renamed = [section.about(self.new_id(id_of(section.node))) for section in sections(delta)]
         for node, times in Counter(id_of(section.node) for section in renamed).items():
             if times > 1:
-                raise RewriteError(
-                    f"two nodes in the same delta were both mapped to {node.node_id!r}: keep them distinct"
-                )
+                # The message becomes a key of Tally.skipped, which scripts look up, so it can't be reworded.
+                raise RewriteError(f"two nodes of one delta became node {node.node_id!r}: map them to different ones")
         return joined(renamed)
 
     def new_id(self, old: ChitchatId) -> ChitchatId:

@@ -121,7 +121,7 @@ def test_tables() -> None:
         (["read", "--fields", "delta.nosuch", THREE], 2, "choose from delta.from_version_excluded, "),
         (["reed"], 2, "No such command"),
         (["probe", "127.0.0.1:9", "--cluster", "\udcff"], 2, "cluster_id: 'utf-8' codec can't encode"),
-        (["probe", "127.0.0.1:9", "--cluster", "x" * 65536], 2, "cluster_id: 65,536 bytes, but the maximum is"),
+        (["probe", "127.0.0.1:9", "--cluster", "x" * 65536], 2, "cluster_id: 65,536 bytes, at most"),
         (["replay", THREE, "--to", "127.0.0.1:9", "--cluster-id", "\udcff"], 2, "cluster_id: 'utf-8' codec"),
         (["fuzz", "generate", "--json", "--cluster-id", "\udcff"], 2, "cluster_id: 'utf-8' codec"),
         (["fuzz", "generate", "--json", "--receiver", "n,1,10.0.0.1"], 2, "is not in the form ID,GENERATION,IP:PORT"),

@@ -143,7 +143,7 @@ def test_the_limit_of_a_stream_is_kept() -> None:
 def test_a_value_that_no_wire_can_hold_is_refused_by_encode() -> None:
     message = decoded(classes.SynAck, bytes(FULL))
     for change, why in (
-        ({"node_id": "x" * 70000}, "NodeDigest.node_id: 70,000 bytes, but the maximum is 65,535"),
+        ({"node_id": "x" * 70000}, "NodeDigest.node_id: 70,000 bytes, at most 65,535"),
         ({"heartbeat": -1}, "NodeDigest.heartbeat: -1 does not fit in 64 bits"),
         ({"gossip_advertise_addr": "1.2.3:4"}, "NodeDigest.gossip_advertise_addr: '1.2.3'"),
         (
@@ -181,8 +181,8 @@ def test_a_message_that_no_wire_can_hold_is_refused_by_encode() -> None:
     for change, why in (
         ({"version": 7}, "version: 7 is not a known protocol version"),
         ({"cluster_id": "\udcff"}, "cluster_id: 'utf-8' codec can't encode"),
-        ({"cluster_id": "x" * 65536}, "cluster_id: 65,536 bytes, but the maximum is 65,535"),
-        ({"digest": syn.digest * 65536}, "digest: 65,536 entries, but V0 allows at most 65,535"),
+        ({"cluster_id": "x" * 65536}, "cluster_id: 65,536 bytes, at most 65,535"),
+        ({"digest": syn.digest * 65536}, "digest: 65,536 entries, at most 65,535 in V0"),
         ({"cluster_id": None}, "cluster_id: None is not a string"),
         ({"version": []}, "version: [] is not a known protocol version"),
         ({"digest": (5,)}, "digest: 5 does not belong in a digest"),

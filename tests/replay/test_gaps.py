@@ -111,7 +111,7 @@ def test_a_delta_that_outgrows_a_datagram_is_divided(tmp_path):
     ("rewriting", "reason"),
     [
         (Rewriting(nodes={"a": random.Random(1).randbytes(30_000).hex()}), "too large"),
-        (Rewriting(nodes={"a": "b"}, fill_gaps=True), "two nodes in the same delta"),
+        (Rewriting(nodes={"a": "b"}, fill_gaps=True), "two nodes of one delta"),
     ],
 )
 def test_other_messages_that_cannot_be_rewritten_are_skipped(tmp_path, rewriting, reason):
@@ -190,3 +190,18 @@ def test_memory_does_not_grow_with_the_number_of_messages():
             tracemalloc.stop()
 
     assert peak(15_000) < peak(3000) + 200_000
+
+
+@pytest.mark.parametrize(
+    ("nodes", "key"),
+    [
+        ({"a": "b"}, "two nodes of one delta became node 'b': map them to different ones"),
+        ({"a": "x" * 70_000}, "NodeOp.node_id: 70,000 bytes, at most 65,535"),
+    ],
+    ids=["same name", "long name"],
+)
+def test_a_rewriting_error_is_counted_under_its_released_key(tmp_path, nodes, key):
+    capture = saved(tmp_path, [Ack(delta=ack(0, 1).delta + ack(0, 1, name="b").delta)])
+    messages = Messages([capture], rewriting=Rewriting(nodes=nodes))
+    list(messages)
+    assert messages.tally.skipped == {key: 1}

@@ -112,7 +112,7 @@ def test_a_generation_keeps_its_unit() -> None:
 
 def test_two_sections_of_one_node_are_refused() -> None:
     data = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a"), NodeOp(node_id="b")]))
-    with pytest.raises(RewriteError, match="two nodes in the same delta were both mapped to 'b'"):
+    with pytest.raises(RewriteError, match="two nodes of one delta became node 'b'"):
         Rewriter(Rewriting(nodes={"a": "b"})).bytes_of(decode(data), data)
 
 

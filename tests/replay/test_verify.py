@@ -110,7 +110,7 @@ def test_a_rejected_syn_is_reported(replay):
 def test_a_message_that_cannot_be_rewritten_is_reported(replay):
     both = Ack(delta=(*ack(0, 1).delta, *ack(0, 1, name="b").delta))
     result = replay(syn(), both, rewriting=Rewriting(nodes={"b": "a"}))
-    assert "never got 1 selected message: two nodes in the same delta" in only_warning(result)
+    assert "never got 1 selected message: two nodes of one delta" in only_warning(result)
 
 
 def test_invalid_messages_that_the_user_skips_do_not_count(replay):
