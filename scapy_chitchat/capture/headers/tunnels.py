@@ -243,7 +243,7 @@ def _l2tp_3(data: bytes, offset: int, session: int) -> NextHeader | None:
         for opener in (ethernet, ppp):
             if leads_to_ip(opener, data, offset + size):
                 return NextHeader(opener, offset + size, f"l2tp {session}")
-    return NextHeader(unknown, offset, "L2TPv3 with an unknown cookie or payload")
+    return NextHeader(unknown, offset, "L2TPv3 with a cookie or a payload that is not known")
 
 
 _GTP_DATA, _GTP_MORE, _GTP_EXTENSION = 0xFF, 0x07, 0x04
