@@ -292,7 +292,7 @@ def replay(
 def _play(run: Replay, timing: TimingOptions, *, waits: bool) -> bool:
     """Send the messages while showing a status line. Return False if interrupted by Ctrl-C.
 
-    ``waits`` says whether pauses take real time, in which case the user is told about long ones.
+    ``waits`` says whether pauses take real time, in which case we report the long ones.
     """
     started = time.perf_counter()
     status = StatusLine(lambda: _progress(run.messages.tally, time.perf_counter() - started))

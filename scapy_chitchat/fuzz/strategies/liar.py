@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Simulates a peer that contradicts what the receiver has told it.
+"""Simulates a peer that contradicts what the receiver has reported.
 
 The receiver's last digest is part of the context. So a case is still determined by its strategy, seed, number and
 context, and its messages are all you need to replay it.
