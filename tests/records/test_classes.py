@@ -6,7 +6,7 @@ from __future__ import annotations
 import pickle
 
 import pytest
-from msgspec import structs
+from msgspec import UNSET, structs
 
 import scapy_chitchat
 from scapy_chitchat import DecodeError, decode, encode
@@ -66,7 +66,8 @@ def test_other_nodes_are_told_of_in_every_part() -> None:
 )
 def test_repr_uses_the_names_that_users_import(record: object) -> None:
     exported = {name: getattr(scapy_chitchat, name) for name in scapy_chitchat.__all__ if name.endswith("Record")}
-    assert eval(repr(record), exported) == record
+    # A field that exists only in some protocol versions is UNSET in the others (see docs/extending.md).
+    assert eval(repr(record), {**exported, "UNSET": UNSET}) == record
 
 
 def test_pickles_keep_the_class_name() -> None:
