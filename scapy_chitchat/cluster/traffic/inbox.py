@@ -220,6 +220,10 @@ class Inbox:
 
         guessed = _likeliest(candidates, reads - proven_reads)
         uncaptured += max(0, reads - proven_reads - len(guessed))
+        if proven_reads + len(guessed) == len(messages):  # a shortcut for the usual case, in which all were read
+            self.waiting.clear()
+            self._bytes = 0
+            return InboxResult(messages, [], uncaptured)
         read, skipped = self._remove_settled(guessed, end, now)
         return InboxResult(read, skipped, uncaptured)
 
