@@ -112,7 +112,7 @@ def probe(
     ``cluster_id``: must match the node's configuration, or the node rejects the probe. ``version``: the protocol
     version. By default, the probe tries 1 and then falls back to 0, which nodes older than 0.12 need. ``timeout``: how
     many seconds to wait for each answer. ``tries``: the maximum number of times to send each request. ``watch``: ask
-    again after this many seconds, to see which members are alive. With 0, the node is only asked once.
+    again after this many seconds, to see which members are alive. With 0, the probe skips this step.
     ``allow_remote``: allow a node on another machine.
 
     Raises ProbeError if the node doesn't answer as expected, and TargetError if the address is invalid or not allowed.

@@ -6,7 +6,7 @@ With ``a`` and ``b`` for messages:
     The test passes        It gets
     [a, b]                 two cases with one message each
     [[a, b]]               one case with both messages
-    [a, 1.0, b]            one case, because the pause only makes sense between the two
+    [a, 1.0, b]            one case, because the pause (unless it is 0) only makes sense between the two
     [a, b, ...]            one case, if the messages simulate live members
     [1.0]                  no cases
     iter([a, 1.0, b])      three cases, because we don't look ahead in an iterator

@@ -237,7 +237,7 @@ class EventRows:
         self._rows: dict[int, tuple[Entry, Row]] = {}
         """The rows from the last call, by the entry's ``id()``. Keeping the entry stops its id from being reused."""
         self._made_for: tuple[object, ...] = ()
-        """The arguments that those rows were made with. If they change, the rows are stale."""
+        """The width and the node names that those rows were made with. If they change, the rows are stale."""
 
     def rows(
         self, entries: Iterable[Entry], clock: Clock, width: int, names: ShortNames, nodes_by_address: Mapping[str, str]

@@ -114,8 +114,8 @@ FILTERS = (
 
 def filter_lines() -> list[str]:
     """Return one line for each of the useful display filters, with its explanation."""
-    wide = max(len(each.condition) for each in FILTERS)
-    return [f"{each.condition:{wide}}  {each.shows}" for each in FILTERS]
+    width = max(len(example.condition) for example in FILTERS)
+    return [f"{example.condition:{width}}  {example.shows}" for example in FILTERS]
 
 
 COLOURS = (

@@ -65,7 +65,7 @@ class CoveredRange(NamedTuple):
     after: int
     up_to: int
     sender_version: int
-    """The range only holds for replicas that have reached this max_version."""
+    """The sender's max_version. A replica that is behind it may still hold versions that the sections skipped."""
 
 
 class Cut(NamedTuple):
