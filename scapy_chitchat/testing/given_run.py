@@ -82,9 +82,9 @@ class GivenRun:
 
     def _slow_version(self, messages: CaseMessages) -> Case:
         """Return a case with pauses that are long enough for any timer, and with members that are new to the node."""
-        prober = self._target.prober
-        known_members = prober.ask_all().generations
-        renewed = as_new_generations(messages, known_members, prober.context.receiver)
+        target = self._target
+        known_members = target.ask_all().generations
+        renewed = as_new_generations(messages, known_members, target.prober.context.receiver)
         return given_case(with_longer_pauses(renewed))
 
     # --- replays ---

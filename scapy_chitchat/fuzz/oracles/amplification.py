@@ -41,7 +41,7 @@ class Amplification:
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
         """Yield a failure if the target's answer to an empty Syn or SynAck is too large."""
-        syn = target.prober.question()
+        syn = target.question()
         if target.prober.view.size <= LARGEST_FACTOR:  # saves decoding the answer
             return
         size = target.prober.view.size - max(_written(target) - self._written_before, 0)

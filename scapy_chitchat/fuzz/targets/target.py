@@ -75,8 +75,9 @@ def _forwarded(path: str) -> Any:
 class Target(TargetLook):
     """The node under test, at ``address``. If you give a ``command``, the fuzzer can start a fresh node at any time."""
 
-    # These attributes, and the one-line properties and methods below that mirror a part, were released as part of
-    # Target, so they stay for users. Code in this package goes through the parts, which own and document them.
+    # These attributes, and the one-line properties below that mirror a part, were released as part of Target, so they
+    # stay for users. Code in this package reads them from the parts, which own and document them. Methods are
+    # different: code that has a Target calls them on the Target, so that a subclass can override them.
     address: Address = _forwarded("launcher.address")
     command: str = _forwarded("launcher.command")
     name: str = _forwarded("launcher.name")

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 import zstandard
@@ -27,6 +28,7 @@ from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.known import Known
 from scapy_chitchat.fuzz.findings.narrowing import narrow_finding
 from scapy_chitchat.fuzz.oracles import watched_target
+from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch
 from scapy_chitchat.fuzz.oracles.witness import KEYS, Witness
 from scapy_chitchat.fuzz.process import fill_placeholders
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
@@ -434,3 +436,15 @@ def test_what_ends_by_itself_while_a_try_goes_on_is_not_reproduced(peer: Path, t
         target.close()
     assert finding.tries
     assert not finding.confirmed
+
+
+@pytest.mark.parametrize("method", ["ask_all", "question", "cpu_seconds"])
+def test_the_oracles_call_a_method_that_a_user_has_overridden(peer: Path, method: str) -> None:
+    with started(peer, "0.13") as target:
+        if method == "cpu_seconds" and not target.shows_costs:
+            pytest.skip("this system doesn't report the node's CPU time")
+        with mock.patch.object(target, method, wraps=getattr(target, method)) as override:
+            target.begin_oracles()
+            target.verdicts()
+            CostWatch(target, 10).failure()
+        override.assert_called()
