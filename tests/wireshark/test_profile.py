@@ -110,8 +110,10 @@ def test_wireshark_reads_it(tshark: Tshark, tmp_path: Path) -> None:
     ack: Packet = Chitchat() / ChitchatAck(
         delta=[NodeOp(node_id="indexer-0"), KeyValueOp(key="a"), KeyValueOp(key="b")]
     )
-    inside: Packet = Ether() / IP(src="192.168.1.1", dst="192.168.1.2") / UDP(sport=7280, dport=7280) / ack
-    outside: Packet = Ether() / IP(src="10.0.0.1", dst="10.0.0.2")
+    # Without a destination, Scapy would send an ARP request to look one up.
+    ethernet = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
+    inside: Packet = ethernet / IP(src="192.168.1.1", dst="192.168.1.2") / UDP(sport=7280, dport=7280) / ack
+    outside: Packet = ethernet / IP(src="10.0.0.1", dst="10.0.0.2")
     capture = tmp_path / "vxlan.pcap"
     wrpcap(
         str(capture), [outside / UDP(sport=40000, dport=port) / VXLAN(vni=7) / inside for port in (4789, 8472, 6784)]
