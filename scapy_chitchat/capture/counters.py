@@ -62,6 +62,10 @@ class Counters:
     on_tunnel_ports: dict[str, int] = field(default_factory=dict)
     """How many of the ``other`` datagrams use the usual port of IPsec or WireGuard, by the tunnel's name."""
 
+    def __setstate__(self, state: dict[str, object]) -> None:
+        """Start from the defaults, because a pickle from an earlier release doesn't have the fields added since."""
+        vars(self).update(vars(Counters()) | state)
+
 
 def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:
     """Yield a line for each kind of data that was lost, skipped or unreadable.
