@@ -14,7 +14,8 @@ import zlib
 from pathlib import Path
 
 from scapy_chitchat.util.output_files import write_whole
-from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
+from scapy_chitchat.wireshark import colouring
+from scapy_chitchat.wireshark.filters import FILTERS
 from scapy_chitchat.wireshark.install import MARK
 
 NAME = "chitchat"
@@ -43,30 +44,16 @@ RECENT = "recent"
 """The file in which Wireshark saves the window layout. It appears in every profile that has been used."""
 
 
-def colour_rules() -> str:
-    """Return the colouring rules in the format of Wireshark's file ``colorfilters``."""
-    return "".join(  # don't colour an ICMP error that merely quotes a message
-        f"@chitchat: {name}@({condition}) && !icmp && !icmpv6@[{','.join(map(str, background))}][0,0,0]\n"
-        for name, condition, background in COLOURS
-    )
-
-
-def _with_standard_colours(data: Path | None) -> str:
-    """Return our colouring rules among those in Wireshark's folder ``data``, which a profile's rules would replace."""
-    standard = _text(data / "colorfilters") if data and (data / "colorfilters").is_file() else ""
-    before, udp, after = standard.rpartition("@UDP@")  # the rules for errors stay ahead of ours
-    return before + colour_rules() + udp + after
-
-
-def marked(text: str) -> str:
-    """Return the text with its checksum in a new first line, by which ``is_as_written`` notices changes."""
-    return f"# Written by {MARK.rpartition(' ')[0]} install ({MARK}), {zlib.crc32(text.encode()):08x}\n{text}"
+def marked(text: str, name: str = "") -> str:
+    """Return the text for the file ``name`` with a checksum on top, which lets ``is_as_written`` notice changes."""
+    comment = "//" if name == colouring.COLORING_RULES else "#"
+    return f"{comment} Written by {MARK.rpartition(' ')[0]} install ({MARK}), {zlib.crc32(text.encode()):08x}\n{text}"
 
 
 def is_as_written(path: Path) -> bool:
     """Return whether a file is unchanged since any version of this project wrote it."""
     first, _, rest = _text(path).partition("\n")
-    return first == marked(rest).partition("\n")[0]
+    return first == marked(rest, path.name).partition("\n")[0]
 
 
 def _text(path: Path) -> str:
@@ -85,11 +72,11 @@ def files(data: Path | None = None) -> dict[str, str]:
     decodings = [f"decode_as_entry: udp.port,{port},{usual},VXLAN\n" for port, usual in VXLAN_PORTS.items()]
     texts = {
         "preferences": f"gui.column.format:\n{columns}\n",
-        "colorfilters": _with_standard_colours(data),
+        **colouring.rule_files(data),
         "dfilter_buttons": "".join(buttons),
         "decode_as_entries": "".join(decodings),
     }
-    return {name: marked(text) for name, text in texts.items()}
+    return {name: marked(text, name) for name, text in texts.items()}
 
 
 def folder(configuration: Path) -> Path:
@@ -100,7 +87,8 @@ def folder(configuration: Path) -> Path:
 def changed(configuration: Path) -> list[str]:
     """Return which files of the profile in Wireshark's folder ``configuration`` the user changed or added."""
     present = {path.name: path for path in folder(configuration).glob("*")}
-    ours = {name for name in files() if name in present and present[name].is_file() and is_as_written(present[name])}
+    names = present.keys() & {*files(), colouring.COLORING_RULES}  # whichever Wireshark version it was installed for
+    ours = {name for name in names if present[name].is_file() and is_as_written(present[name])}
     if ours:  # otherwise the whole profile is the user's own, including this file
         ours.add(RECENT)
     return sorted(present.keys() - ours)

@@ -18,6 +18,7 @@ from scapy_chitchat.cli.commands.wireshark.files import (
 )
 from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.wireshark import colouring
 from scapy_chitchat.wireshark import install as setup
 from scapy_chitchat.wireshark import profile as profiles
 from scapy_chitchat.wireshark.dissector import lua
@@ -63,7 +64,7 @@ def install(
         _install_profile(found, force)
     if colors:
         rules = found.configuration / setup.COLOURS_NAME
-        print(f"{rules} {write_ours(rules, profiles.marked(profiles.colour_rules()), force)}")
+        print(f"{rules} {write_ours(rules, profiles.marked(colouring.our_colorfilters()), force)}")
         print("To use the rules, open View > Coloring Rules in Wireshark and import that file.")
     active = list(files)[-1]  # the C plugin if there is one, and otherwise the Lua script
     print("\n".join(_how_to_check(active, custom=custom)))
@@ -108,6 +109,8 @@ def _install_profile(found: setup.WiresharkFolders, force: bool) -> None:
         )
     with one_line_errors(target):
         print(f"{target} {profiles.install(found.configuration, found.data)}")
+    if not colouring.has_standard_rules(found.data):
+        print("Can't find Wireshark's standard colouring rules, so the profile only colours chitchat messages.")
     print(f"To use the profile, select it under Edit > Configuration Profiles, or run wireshark -C {profiles.NAME}.")
 
 

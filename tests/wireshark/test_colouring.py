@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The profile's colouring rules, with stand-ins for the data folders of Wireshark 4 and 5."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from scapy_chitchat.wireshark import install as setup
+from scapy_chitchat.wireshark import profile
+from scapy_chitchat.wireshark.filters import COLOURS
+from tests.support.commands import error_of, output_of
+
+OLD_FILE, NEW_FILE = "colorfilters", "coloring_rules.jsonc"
+OUR_NAMES = [f"chitchat: {name}" for name, _, _ in COLOURS]
+
+OLD_RULES = "@Errors@tcp.analysis.flags@[0,0,0][65535,0,0]\n@UDP@udp@[0,0,65535][0,0,0]\n"
+NEW_RULES = r"""// A comment that mentions "UDP" and has a [
+[
+  /* A comment that spans
+     two lines */
+  {"Errors": {"filter": "http.referer == \"http://a/*b*/,]\"", "foreground": "#ff0000", "enabled": false}},
+  {"UDP": {"filter": "udp", "background": "#0000ff", "enabled": true}}, // a comment after a rule
+  {"Broadcast": {"filter": "eth[0] & 1", "enabled": true}},
+]
+"""
+
+
+@pytest.fixture
+def data(tmp_path, monkeypatch):
+    """Wireshark's data folder, with the standard rules of Wireshark 5."""
+    folders = setup.WiresharkFolders(tmp_path / "plugins", None, tmp_path / "settings", True, tmp_path / "data")
+    monkeypatch.setattr(setup, "folders", lambda: folders)
+    monkeypatch.setattr(setup, "is_loaded", lambda plugin=None: None)
+    folders.data.mkdir()
+    (folders.data / NEW_FILE).write_text(NEW_RULES)
+    return folders.data
+
+
+@pytest.fixture
+def installed(tmp_path):
+    return profile.folder(tmp_path / "settings")
+
+
+def json_rules(path):
+    comment, _, rest = path.read_text("utf-8").partition("\n")
+    assert comment.startswith("//")
+    return {name: properties for rule in json.loads(rest) for name, properties in rule.items()}
+
+
+def old_rule_names(path):
+    return [line.split("@")[1] for line in path.read_text("utf-8").splitlines() if line.startswith("@")]
+
+
+def test_wireshark_5_profile_has_our_rules_between_the_standard_ones(data, installed):
+    output_of("wireshark", "install", "--profile")
+
+    rules = json_rules(installed / NEW_FILE)
+    assert list(rules) == ["Errors", *OUR_NAMES, "UDP", "Broadcast"]
+    assert rules["Errors"] == {"filter": 'http.referer == "http://a/*b*/,]"', "foreground": "#ff0000", "enabled": False}
+    assert rules["chitchat: malformed"] == {
+        "filter": "(chitchat.malformed) && !icmp && !icmpv6",
+        "foreground": "#000000",
+        "background": "#ff9c9c",
+        "enabled": True,
+    }
+    assert old_rule_names(installed / OLD_FILE) == OUR_NAMES
+
+
+def test_unchanged_wireshark_5_profile_is_reinstalled_and_removed_without_force(data, installed):
+    output_of("wireshark", "install", "--profile")
+    assert f"{installed} is up to date" in output_of("wireshark", "install", "--profile")
+    output_of("wireshark", "uninstall")
+    assert not installed.exists()
+
+
+def test_edited_wireshark_5_rules_are_kept(data, installed):
+    output_of("wireshark", "install", "--profile")
+    edited = (installed / NEW_FILE).read_text("utf-8").replace("#0000ff", "#00ff00")
+    (installed / NEW_FILE).write_text(edited)
+
+    assert NEW_FILE in error_of("wireshark", "install", "--profile")
+    assert NEW_FILE in output_of("wireshark", "uninstall")
+    assert (installed / NEW_FILE).read_text("utf-8") == edited
+
+
+def test_installing_for_wireshark_4_removes_the_new_file(data, installed):
+    output_of("wireshark", "install", "--profile")
+    assert (installed / NEW_FILE).exists()
+    (data / NEW_FILE).unlink()
+    (data / OLD_FILE).write_text(OLD_RULES)
+
+    output_of("wireshark", "install", "--profile")
+
+    assert not (installed / NEW_FILE).exists()
+    assert old_rule_names(installed / OLD_FILE) == ["Errors", *OUR_NAMES, "UDP"]
+
+
+@pytest.mark.parametrize("text", ["", "[ /* never closed", '{"rules": []}', "[1]"])
+def test_unreadable_standard_rules_are_reported(data, installed, text):
+    (data / NEW_FILE).write_text(text)
+
+    assert "standard colouring rules" in output_of("wireshark", "install", "--profile")
+    assert not (installed / NEW_FILE).exists()
+    assert old_rule_names(installed / OLD_FILE) == OUR_NAMES
