@@ -75,8 +75,8 @@ class NodeUnderTest:
         if "{listen}" not in command:
             raise ValueError(f"{command!r} has no {{listen}}: put it where the node's address goes")
         self._target = Target(free_address(("127.0.0.1", 0)), command, cluster_id, patience)
-        self._target.launcher.start_timeout = start_timeout
-        self._target.launcher.check = check
+        self._target.start_timeout = start_timeout
+        self._target.check = check
         self._findings = Path(findings)
         try:
             self._target.start()
@@ -87,12 +87,12 @@ class NodeUnderTest:
     @property
     def address(self) -> str:
         """The node's address, as HOST:PORT."""
-        return self._target.launcher.address_text
+        return self._target.address_text
 
     @property
     def context(self) -> Context:
         """The node's identity and cluster ID. Pass this to ``fuzz.cases`` to generate cases for the node."""
-        return self._target.prober.context
+        return self._target.context
 
     def __enter__(self) -> NodeUnderTest:
         return self
@@ -128,7 +128,7 @@ class NodeUnderTest:
         finding can't be tested in a way that would prove the bug is fixed.
         """
         check_type("state", state, int, "True or False")
-        if state and not self._target.prober.knows_cluster:
+        if state and not self._target.knows_cluster:
             raise ValueError("the node's state cannot be checked, because its cluster ID is unknown")
         self._target.oracles = all_oracles() if state else ()
         if isinstance(cases, int):
@@ -173,7 +173,7 @@ class NodeUnderTest:
         """Yield one case for each capture of a finding, and then one for each message of the other captures."""
         use_saved_findings = rewriting is None
         if not rewriting:  # also true for a Rewriting that changes nothing
-            node_ip = str(self._target.launcher.address[0])
+            node_ip = str(self._target.address[0])
             rewriting = Rewriting(self.context.cluster_id, loopback=LoopbackAddresses({node_ip}))
 
         finding_captures = [capture for capture in captures if _is_capture_of_finding(capture)]

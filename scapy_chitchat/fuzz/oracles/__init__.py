@@ -45,6 +45,6 @@ def watched_target(
     check_number("nodes", nodes, 1, whole=True)
     target = Target(address, command, cluster_id, patience, all_oracles(), allow_remote=allow_remote)
     target.neighbours = [
-        Target(free_address(target.launcher.address), command, name=f"neighbour-{number}") for number in range(1, nodes)
+        Target(free_address(target.address), command, name=f"neighbour-{number}") for number in range(1, nodes)
     ]
     return target

@@ -217,8 +217,8 @@ class Report(msgspec.Struct):
         progress, search = campaign.progress, campaign.keys
         return cls(
             version=__version__,
-            to=campaign.target.launcher.address_text,
-            spawn=campaign.target.launcher.command,
+            to=campaign.target.address_text,
+            spawn=campaign.target.command,
             seed=campaign.plan.seed,
             cases=progress.cases,
             messages=progress.messages,

@@ -265,7 +265,7 @@ class BatchSender:
         """Restart the node before a batch if the data from earlier cases could mask a bug."""
         if not self._can_restart or self._cases_since_start == 0:
             return
-        is_cluttered = self._cases_since_start >= MAX_CASES_PER_NODE or self._target.prober.view.size > MAX_ANSWER_BYTES
+        is_cluttered = self._cases_since_start >= MAX_CASES_PER_NODE or self._target.answer_size > MAX_ANSWER_BYTES
         wants_fresh_node = is_cluttered or self._is_damaged or batch.is_single_case
         if wants_fresh_node and self._can_afford_restart():
             self.restart()

@@ -75,9 +75,9 @@ def _forwarded(path: str) -> Any:
 class Target(TargetLook):
     """The node under test, at ``address``. If you give a ``command``, the fuzzer can start a fresh node at any time."""
 
-    # These attributes, and the one-line properties below that mirror a part, were released as part of Target, so they
-    # stay for users. Code in this package reads them from the parts, which own and document them. Methods are
-    # different: code that has a Target calls them on the Target, so that a subclass can override them.
+    # The parts own and document these attributes. Users override them in subclasses, along with the properties and
+    # methods below, so never replace ``target.view`` with ``target.prober.view``: that would bypass the override.
+    # Only the parts themselves and most of search/ read a part directly.
     address: Address = _forwarded("launcher.address")
     command: str = _forwarded("launcher.command")
     name: str = _forwarded("launcher.name")
@@ -131,7 +131,7 @@ class Target(TargetLook):
         check_type("command", command, str | None, "a string")
         check_type("cluster_id", cluster_id, str | None, "a string")
         check_number("patience", patience, 0.001)
-        self.pulse = Pulse(self.tell, lambda: self.prober.view.generations)
+        self.pulse = Pulse(self.tell, lambda: self.view.generations)
         self.launcher = Launcher(address, command, name, self.pulse.beat)
         self.sockets = TargetSockets(address)
         self.prober = Prober(self.sockets, cluster_id, patience, self.launcher.has_crashed, allow_remote=allow_remote)
@@ -172,11 +172,11 @@ class Target(TargetLook):
         """Start a fresh node, or connect to the running one, and learn its identity. Raises TargetDownError."""
         started = time.monotonic()
         self.end()
-        self.starter.start_node(self.launcher.address_text)
-        if self.launcher.command and not self.starter.is_fresh:
+        self.starter.start_node(self.address_text)
+        if self.command and not self.is_fresh:
             # Start it again, to get rid of the member that we simulated to learn its cluster ID.
             started = time.monotonic()
-            self.starter.start_node(self.launcher.address_text)
+            self.starter.start_node(self.address_text)
         if self.neighbours:
             self.starter.start_neighbours([neighbour.starter for neighbour in self.neighbours])
         self.starter.await_check()
@@ -213,8 +213,8 @@ class Target(TargetLook):
 
     def may_send(self, messages: Iterable[bytes]) -> bool:
         """Return True unless the messages contain other machines' addresses and ``allow_remote`` is off."""
-        own_address = self.prober.context.receiver.gossip_advertise_addr
-        return self.prober.allow_remote or not any(names_elsewhere(message, own_address) for message in messages)
+        own_address = self.context.receiver.gossip_advertise_addr
+        return self.allow_remote or not any(names_elsewhere(message, own_address) for message in messages)
 
     def send(self, messages: Iterable[bytes], patience: float | None = None) -> None:
         """Send a case, without overflowing the node's receive buffer.
@@ -223,7 +223,7 @@ class Target(TargetLook):
         it. If there is no answer within ``patience`` seconds, the rest of the case isn't sent.
         """
         if patience is None:
-            patience = self.prober.patience
+            patience = self.patience
         messages = tuple(messages)
         if self.oracles:
             self.recent += messages
@@ -248,7 +248,7 @@ class Target(TargetLook):
         while batch := tuple(islice(pending, PLAY_BATCH)):
             self.send(batch)
             self.pulse.beat()
-            if len(batch) == PLAY_BATCH and self.prober.ask(self.prober.patience) is None:
+            if len(batch) == PLAY_BATCH and self.prober.ask(self.patience) is None:
                 return
 
     def tell(self, data: bytes) -> None:
@@ -260,7 +260,7 @@ class Target(TargetLook):
     @property
     def answer_size(self) -> int:
         """The size of the last answer to a probe in bytes. It grows with what the node holds."""
-        return self.prober.view.size
+        return self.view.size
 
     @property
     def heartbeat(self) -> int:
@@ -277,7 +277,7 @@ class Target(TargetLook):
 
     def ask_about(self, run: ChitchatId) -> View:
         """Ask the node about just one generation, ``run``. A full answer may not have room for all of its keys."""
-        return View(self.prober.answer_to(self.prober.view.digest_without(run)))
+        return View(self.prober.answer_to(self.view.digest_without(run)))
 
     def answer_to(self, view: View) -> bytes:
         """Return the target's answer to a Syn from a node whose state is ``view``, or b"" if there is none."""
@@ -297,22 +297,22 @@ class Target(TargetLook):
         """Make the node's current state the oracles' baseline."""
         self._generation_start = time.monotonic()
         self.recent.clear()
-        if self.prober.knows_cluster:
+        if self.knows_cluster:
             for oracle in self.oracles:
                 oracle.begin(self)
 
     def verdicts(self, wanted: Wanted = lambda group: True) -> list[Failure]:
         """Return the failures that the oracles find. Call this after the target has answered a probe."""
-        if not (self.oracles and self.prober.knows_cluster):
+        if not (self.oracles and self.knows_cluster):
             return []
         failures: dict[str, Failure] = {}
         for oracle in self.oracles:
             for failure in oracle.check(self, wanted):
                 failures[failure.group] = failure
         self.recent.clear()
-        was_restarted = RESTARTED.group in failures or self.prober.context.receiver not in self.prober.view.generations
+        was_restarted = RESTARTED.group in failures or self.context.receiver not in self.view.generations
         if was_restarted:
             self.lived = time.monotonic() - self._generation_start
-            self.prober.learn_receiver(is_spawned=self.launcher.process is not None)
+            self.prober.learn_receiver(is_spawned=self.process is not None)
             self.begin_oracles()
         return [failure for group, failure in failures.items() if wanted(group)]

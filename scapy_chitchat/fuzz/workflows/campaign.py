@@ -83,7 +83,7 @@ class Campaign:
             check_type("each item in captured", message, (bytes, bytearray), "bytes")
         check_type("corpus", corpus, Corpus | None, "a Corpus")
         self.target = target
-        target.launcher.backtraces = False  # a finding is tried again, this time with a backtrace
+        target.backtraces = False  # a finding is tried again, this time with a backtrace
         self.plan = plan
         self.folder = Path(folder)
         self.progress: CampaignProgress = CampaignProgress()
@@ -145,7 +145,7 @@ class Campaign:
             if not self.target.may_send(case.messages):
                 self.progress.kept_back += 1
                 continue
-            batch = CaseBatch(case.strategy, case.number, (case.messages,), self.target.prober.context)
+            batch = CaseBatch(case.strategy, case.number, (case.messages,), self.target.context)
             self._sender.send(batch)
             self._watch()
             if self._findings.is_enough():
@@ -158,19 +158,19 @@ class Campaign:
         """Start the target, and prepare everything that depends on it."""
         target = self.target
         self.progress.doing = "starting the node"
-        target.starter.while_starting = self._watch
+        target.while_starting = self._watch
         # The application mustn't see the oracles' witness, so we turn them on with a restart after its tests. If we
         # can't restart the node, they have to be on from the beginning.
-        restarts_after_keys = KEYS in self._strategies and bool(target.launcher.command)
+        restarts_after_keys = KEYS in self._strategies and bool(target.command)
         self._start(with_oracles=not restarts_after_keys)
         self._restart_clock()
-        if is_reachable(target.launcher.address):
+        if is_reachable(target.address):
             self._warn("other machines can reach the node: make it listen on 127.0.0.1 only")
 
         captured = self._captured
-        if not target.prober.allow_remote:
-            captured = on_loopback(captured, str(target.launcher.address[0]))
-        target.prober.context = with_captured(target.prober.context, captured)
+        if not target.allow_remote:
+            captured = on_loopback(captured, str(target.address[0]))
+        target.context = with_captured(target.context, captured)
         if self._explorer:
             self._explorer.prepare(partial(self._start, with_oracles=KEYS not in self._strategies))
 
@@ -290,7 +290,7 @@ class Campaign:
     def _test_crate(self, queue: BatchQueue, end: float) -> None:
         """Send batches until the plan is complete, or the campaign's clock reaches ``end``."""
         self._findings.end = end
-        if self.keys and self.target.launcher.command:  # the application's tests ran without the oracles
+        if self.keys and self.target.command:  # the application's tests ran without the oracles
             self._sender.restart()
         batch = None
         while not self._is_done():

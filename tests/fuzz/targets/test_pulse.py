@@ -39,7 +39,9 @@ def test_only_work_that_outlasts_a_heartbeat_counts_as_spinning(seconds_per_hear
         process = SimpleNamespace(usage=lambda: None, wants_cpu=lambda: clock.now < beats[-1] + seconds_per_heartbeat)
         target = SimpleNamespace(
             pulse=SimpleNamespace(beat=lambda: beats.append(clock.now)),
-            launcher=SimpleNamespace(shows_costs=True, process=process, has_crashed=lambda: False),
+            launcher=SimpleNamespace(has_crashed=lambda: False),
+            shows_costs=True,
+            process=process,
             cpu_seconds=lambda: 0.0,
         )
         assert CostWatch(target, 10).failure() == failure

@@ -46,7 +46,7 @@ def minimize(
     """Make the case of the finding in ``folder`` smaller for at most ``seconds``, and save it. Return the exit code."""
     finding = options.read(folder, needs_fresh_node=True)
     target = options.target(finding)
-    if not target.launcher.command:
+    if not target.command:
         target.close()
         raise WrongUsage("each attempt needs a fresh node: use --spawn to specify the command that starts it")
     minimization = Minimization(finding, target)

@@ -264,6 +264,6 @@ class RetryOptions:
             command = finding.spawn if self.trust else ""
         address = address_of(self.to or finding.to, self.allow_remote)
         target = target_for(finding, address, command, self.cluster_id, timeout, allow_remote=self.allow_remote)
-        target.launcher.start_timeout = self.start_timeout
-        target.launcher.check = finding.check if self.check is None else self.check
+        target.start_timeout = self.start_timeout
+        target.check = finding.check if self.check is None else self.check
         return target

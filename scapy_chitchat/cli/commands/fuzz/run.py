@@ -128,7 +128,7 @@ class CorpusOptions:
         Call ``coverage.close()`` of the explorer at the end: it removes temporary files. Raises WrongUsage if the node
         is not started with ``--spawn``.
         """
-        if self.coverage and not target.launcher.command:
+        if self.coverage and not target.command:
             raise WrongUsage("--coverage needs --spawn, because the node must be started with special settings")
         return Explorer(target, CodeCoverage(), corpus) if self.coverage else None
 
@@ -191,8 +191,8 @@ def run(options: TargetOptions, cases: CaseOptions, corpus_options: CorpusOption
         options.nodes,
         allow_remote=options.allow_remote,
     )
-    target.launcher.start_timeout = options.start_timeout
-    target.launcher.check = options.check or ""
+    target.start_timeout = options.start_timeout
+    target.check = options.check or ""
     folder = new_campaign_folder(Path(options.findings))
     status = StatusLine(lambda: status_line(campaign))
     explorer = corpus_options.explorer(target, corpus)

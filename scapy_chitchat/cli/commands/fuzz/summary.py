@@ -66,22 +66,22 @@ def _totals(progress: CampaignProgress) -> Iterable[str]:
 
 def _about_target(campaign: Campaign) -> Iterable[str]:
     target = campaign.target
-    if not target.prober.is_node:
+    if not target.is_node:
         yield "  the target doesn't answer like a chitchat node, so only missing answers can be detected"
-    elif not target.prober.knows_cluster:
+    elif not target.knows_cluster:
         yield "  the cluster ID is unknown, so Syns were rejected and no state was checked"
         yield "  specify it with --cluster-id"
-    if panic := target.launcher.early_panic:
+    if panic := target.early_panic:
         where = f" at {one_line(panic.place)}" if panic.place else ""
         yield f"  the node panicked{where} before it received any cases"
         yield "  the task that panicked was not tested"
-    if campaign.keys and target.prober.is_node:
+    if campaign.keys and target.is_node:
         yield from _about_application(campaign.keys)
         yield from _advice(campaign, campaign.keys)
-    if target.launcher.command:
-        starts = counted(target.starter.starts, "time")
-        yield f"  the node was started {starts}; the last start took {target.starter.start_seconds:.2f} s"
-    yield f"  the slowest answer took {target.classifier.slowest:.2f} s"
+    if target.command:
+        starts = counted(target.starts, "time")
+        yield f"  the node was started {starts}; the last start took {target.start_seconds:.2f} s"
+    yield f"  the slowest answer took {target.slowest:.2f} s"
 
 
 def _about_application(search: KeySearch) -> Iterable[str]:
