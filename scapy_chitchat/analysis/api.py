@@ -13,6 +13,7 @@ from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.analysis.verdict import Part
 from scapy_chitchat.capture import CaptureSet, Unwrap
+from scapy_chitchat.capture.files.skipped import skipped_notes
 from scapy_chitchat.capture.inputs import Captures, capture_names
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.cluster import Cluster, ClusterState, Settings
@@ -93,7 +94,8 @@ def analyze_captures(
     if sources.failed and verdict.all_clear:
         verdict = verdict._replace(all_clear="", why_not_judged="a capture could not be read completely")
     missing = [*lacks(reader.cluster.coverage(), cluster_ids), part.shortfall("start")]
-    warnings = [*read_errors, *missing, *verdict.caveats, *reader.warnings(), *reader.corrections, reader.undecoded()]
+    unread = [*read_errors, *skipped_notes(sources.skipped)]
+    warnings = [*unread, *missing, *verdict.caveats, *reader.warnings(), *reader.corrections, reader.undecoded()]
     return Analysis(
         states=states,
         problems=verdict.problems,

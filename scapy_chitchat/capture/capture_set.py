@@ -15,7 +15,15 @@ from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.reader import CaptureFile, in_time, numbered_in_time, take_later_captures
 from scapy_chitchat.capture.files.rotated import is_being_written, within
-from scapy_chitchat.capture.files.sources import CaptureError, CutOff, GeneratorSource, Source, expand, is_pipe, name_of
+from scapy_chitchat.capture.files.sources import (
+    CaptureError,
+    CutOff,
+    GeneratorSource,
+    Source,
+    is_pipe,
+    list_captures,
+    name_of,
+)
 from scapy_chitchat.util.text import counted, one_line
 
 
@@ -37,7 +45,10 @@ class CaptureSet:
         the others are still read. Without it, the first error is raised.
         """
         self.arguments = [fspath(name) for name in names]
-        self.files = expand(self.arguments)
+        listing = list_captures(self.arguments)
+        self.files = listing.captures
+        self.skipped = listing.skipped
+        """What was found in the folders, but isn't read. ``skipped_notes`` turns it into lines for the user."""
         self._all_files = self.files
         """All captures, including those that ``keep_period`` has left out."""
         self.counters = counters or Counters()
@@ -127,7 +138,9 @@ class CaptureSet:
         """Add the captures that generators yielded after their packets to the set, and yield their frames."""
         names: list[Any] = take_later_captures(self.files)
         arguments = [fspath(name) for name in names]
-        later = dict(enumerate(expand(arguments), len(self.files)))
+        listing = list_captures(arguments)
+        later = dict(enumerate(listing.captures, len(self.files)))
+        self.skipped += listing.skipped
         self.arguments += arguments
         self.files += later.values()
         yield from numbered_in_time(later, read, as_given=self.as_given)

@@ -11,6 +11,7 @@ from datetime import timedelta
 from math import inf
 
 from scapy_chitchat.capture import CaptureSet, Unwrap
+from scapy_chitchat.capture.files.skipped import skipped_notes
 from scapy_chitchat.capture.generators import original_errors
 from scapy_chitchat.capture.inputs import Captures, Streaming, capture_names
 from scapy_chitchat.capture.settings import ReadingSettings
@@ -121,6 +122,7 @@ def replay_captures(
     result = replay.result()
     if plan.captures.failed and not unread:
         unread.append("one of the captures has no readable frames")
+    warned += skipped_notes(plan.captures.skipped)
     return replace(result, failures=[*unread, *filter(None, result.failures)], warnings=[*warned, *result.warnings])
 
 

@@ -12,7 +12,8 @@ from itertools import chain
 from typing import NamedTuple
 
 from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame
-from scapy_chitchat.capture.files.sources import THROUGH_TERMINAL, CaptureError, Feed
+from scapy_chitchat.capture.files.recognition import THROUGH_TERMINAL
+from scapy_chitchat.capture.files.sources import CaptureError, Feed
 
 LARGEST_RECORD = 1 << 27
 """A record that claims to be larger than this many bytes means that the file is corrupt."""

@@ -6,7 +6,6 @@ The first bytes of a file show whether pcap.py or pcapng.py should parse it.
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from heapq import heappop, heappush, heapreplace
@@ -17,21 +16,10 @@ from typing import Any
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.pcap import pcap_frames
 from scapy_chitchat.capture.files.pcapng import pcapng_frames
-from scapy_chitchat.capture.files.sources import (
-    CAPTURE_MAGICS,
-    THROUGH_TERMINAL,
-    CaptureError,
-    CutOff,
-    Feed,
-    FramesInMemory,
-    GeneratorSource,
-    Source,
-    is_pipe,
-)
+from scapy_chitchat.capture.files.recognition import PCAPNG_MAGIC
+from scapy_chitchat.capture.files.sources import CaptureError, Feed, FramesInMemory, GeneratorSource, Source, is_pipe
 
 __all__ = ["CaptureFile", "Source", "in_time"]
-
-_PCAPNG = CAPTURE_MAGICS[-1]
 
 
 class CaptureFile:
@@ -56,9 +44,7 @@ class CaptureFile:
             self._frames = iter(source.frames)
             return
         try:
-            if not feed.start.startswith(CAPTURE_MAGICS):
-                _skip_text(feed)
-            self._frames = pcapng_frames(feed) if feed.start.startswith(_PCAPNG) else pcap_frames(feed)
+            self._frames = pcapng_frames(feed) if feed.start.startswith(PCAPNG_MAGIC) else pcap_frames(feed)
         except CaptureError:
             feed.close()
             raise
@@ -88,41 +74,6 @@ class CaptureFile:
 
     def __iter__(self) -> Iterator[Frame]:
         return self._frames
-
-
-_TEXT_BEFORE = re.compile(rb"(?:[ -~]+\r?\n)+(?=" + b"|".join(map(re.escape, CAPTURE_MAGICS)) + b")")
-_TEXT = re.compile(rb"[\t\n\r -~\x80-\xff]+")
-_ARCHIVES = (b"PK\x03\x04", b"7z\xbc\xaf", b"Rar!")
-_TAR, _TAR_AT = b"ustar", 257
-"""The magic number of tar archives, and its offset."""
-
-
-def _skip_text(feed: Feed) -> None:
-    """Skip text before a capture, as tcpdump writes it after ``2>&1``. Raises CaptureError if no capture follows."""
-    feed.start = feed.more(feed.start, 4096)
-    text = _TEXT_BEFORE.match(feed.start)
-    if not text:
-        error_class = CutOff if feed.size == 0 else CaptureError  # an empty file may be about to be written
-        raise error_class(f"{feed.name}: {_why_not_a_capture(feed)}")
-    feed.start = feed.start[text.end() :]
-
-
-def _why_not_a_capture(feed: Feed) -> str:
-    """Return an error message that says what the file seems to be instead of a capture, and what to do about it."""
-    start, not_a_capture = feed.start, "not a pcap or pcapng capture"
-    if feed.size == 0:
-        return f"{not_a_capture}: the file is empty"
-    if start.startswith(_PCAPNG.replace(b"\n", b"\r\n")):
-        return THROUGH_TERMINAL
-    if start.startswith((b"\xff\xfe", "\N{REPLACEMENT CHARACTER}".encode())):
-        return "this capture was saved as text, which corrupted it (> in PowerShell): use > in cmd, or tcpdump -w"
-    if start.startswith(_ARCHIVES) or start.startswith(_TAR, _TAR_AT):
-        return f"{not_a_capture}: this is an archive, so unpack it first"
-    if _TEXT.fullmatch(start):
-        return f"{not_a_capture}: this is text; use -w to make tcpdump or tshark save a capture"
-    if not start:
-        return f"{not_a_capture}: the compressed file {feed.failure}" if feed.failure else not_a_capture
-    return f"{not_a_capture}; if it is in another capture format, convert it with editcap"
 
 
 def in_time(

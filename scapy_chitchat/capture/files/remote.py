@@ -24,13 +24,11 @@ def is_remote(source: object) -> bool:
     return isinstance(source, str) and _SCHEME.match(source) is not None
 
 
-def remote_files(name: str) -> list[str]:
-    """Return the URLs of all files that match a URL with ``*``, or are in a folder. Return any other URL as it is.
+def remote_entries(name: str) -> list[str]:
+    """Return the URLs of everything that matches a URL with ``*``, or is in a folder. Those of folders end in a slash.
 
     Raises OSError if the storage cannot be listed.
     """
-    if not name.endswith("/") and "*" not in name:
-        return [name]
     with _errors_in_one_line():
         files, path = _storage_and_path(name)
         if "*" in path and not files.exists(path):
@@ -40,16 +38,15 @@ def remote_files(name: str) -> list[str]:
             found = files.glob(path, detail=True).values()
         else:
             found = files.ls(path, detail=True)
-        paths = sorted(entry["name"] for entry in found if _is_file(entry))
-        return [files.unstrip_protocol(path) for path in paths]
+        entries = [entry for entry in found if not _OTHER_LINK.match(entry["name"])]
+        # S3 lists a marker object for the folder itself.
+        return sorted({_url_of(entry, files) for entry in entries if entry["name"] != path.rstrip("/") + "/"})
 
 
-def _is_file(listed: dict[str, Any]) -> bool:
-    """Return False for a folder, a hidden file, a link that isn't to a file, or S3's marker object for a folder."""
-    if _OTHER_LINK.match(listed["name"]):
-        return False
-    name = listed["name"].rpartition("/")[2]
-    return listed["type"] != "directory" and name != "" and not name.startswith(".")
+def _url_of(entry: dict[str, Any], files: Any) -> str:
+    url: str = files.unstrip_protocol(entry["name"])
+    is_folder = entry["type"] == "directory" or entry["name"].endswith("/")
+    return url.rstrip("/") + "/" if is_folder else url
 
 
 class RemoteFile:

@@ -16,14 +16,23 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
-from itertools import chain
 from math import inf
-from typing import IO, TypeAlias
+from typing import IO, NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.files.compression import Damaged, decompressed, magic_of
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.pipes import PipeReader
-from scapy_chitchat.capture.files.remote import RemoteFile, is_remote, remote_files
+from scapy_chitchat.capture.files.recognition import (
+    PCAP_MAGICS,
+    PCAPNG_MAGIC,
+    SIGNATURE_SIZE,
+    capture_offset,
+    ends_like_text,
+    text_length,
+    why_not_a_capture,
+)
+from scapy_chitchat.capture.files.remote import RemoteFile, is_remote, remote_entries
+from scapy_chitchat.capture.files.skipped import SkippedFile, is_named_like_a_capture, skipped_notes
 from scapy_chitchat.util.shell import install_command
 
 Source: TypeAlias = "str | os.PathLike[str] | IO[bytes]"
@@ -33,8 +42,12 @@ CHUNK = 1 << 18
 """How many bytes are read at a time."""
 MAX_COMPRESSION_LAYERS = 4
 """How many layers of compression we unpack, as in a gzip file inside a gzip file."""
-LONGEST_MAGIC = 6
-"""How many of the first bytes show the format of a file."""
+MAX_TEXT = 1 << 20
+"""How many bytes of text may precede a capture. The limit saves us from reading all of a large log file."""
+_SAMPLE_SIZE = 4096
+"""How many bytes we look at to say what a file is if it isn't a capture."""
+_MAX_TEXT_SECONDS = 2.0
+"""A pipe that keeps delivering text for this long isn't showing a banner. More likely, tcpdump was run without -w."""
 _MAX_WAIT = 60.0
 """The longest single wait for a pipe, in seconds. A deadline may be further away than system calls accept."""
 
@@ -81,10 +94,6 @@ class GeneratorSource(FramesInMemory):
     """The paths and lists that the generator yielded after its packets. They are known once its frames have ended."""
 
 
-THROUGH_TERMINAL = "this capture went through a terminal, which corrupted it; leave out -t (docker exec, kubectl exec)"
-"""The error for a capture in which each LF was replaced by CR LF."""
-
-
 def name_of(source: Source) -> str:
     """Return the name of a source for messages to the user."""
     return "standard input" if source == "-" else str(getattr(source, "name", source))
@@ -98,17 +107,18 @@ def is_pipe(source: Source) -> bool:
 
 
 class Feed:
-    """Reads the bytes of a file, a URL, standard input or an open stream, decompressed if needed.
+    """Reads the bytes of a capture from a file, a URL, standard input or an open stream, decompressed if needed.
 
-    Raises CaptureError if the source cannot be opened.
+    Raises CaptureError if the source cannot be opened, or isn't a capture.
     """
 
     def __init__(self, source: Source, before_waiting: Callable[[], None] | None = None, deadline: float = inf) -> None:
-        """Open the source, and read its first bytes. The arguments are those of CaptureFile."""
+        """Open the source, and read up to the start of the capture. The arguments are those of CaptureFile."""
         self.name = name_of(source)
         self.linktype: int | None = None
         """The link type of the first interface, once the reader of the format has found it."""
-        self._before_waiting = before_waiting if before_waiting and is_pipe(source) else None
+        self._is_pipe = is_pipe(source)
+        self._before_waiting = before_waiting if self._is_pipe else None
         self.size: int | None = None
         """The size of the file on disk, before any decompression. None if the source isn't a regular file."""
         self.failure = ""
@@ -117,7 +127,7 @@ class Feed:
         self._surplus = b""
         """The bytes that ``skip`` read beyond what it had to skip."""
         self._deadline = deadline
-        can_time_out = is_pipe(source) and sys.platform != "win32"
+        can_time_out = self._is_pipe and sys.platform != "win32"
         has_deadline = can_time_out and self._time_left() < inf
         stream = self._open(source, waits_for_writer=not has_deadline)
         # Without read1() we can't read ahead: the stream may be a pipe, and read() waits for the full size.
@@ -129,9 +139,15 @@ class Feed:
         if descriptor is not None:
             self.pipe = PipeReader(descriptor, self._read)
             self._read = partial(self._read_in_time, self.pipe)
-        self.start = self.more(b"", LONGEST_MAGIC)
-        """The first bytes, decompressed."""
-        self._decompress()
+        self.start = b""
+        """The first bytes of the capture."""
+        if isinstance(source, FramesInMemory):
+            return
+        try:
+            self.start = self._find_capture()
+        except CaptureError:
+            self.close()
+            raise
 
     def _time_left(self) -> float:
         return min(self._deadline, _outer_deadline.get()) - time.perf_counter()
@@ -162,25 +178,64 @@ class Feed:
             raise CaptureError(f"{self.name}: {error.strerror or error}") from None
         return self._opened
 
-    def _decompress(self) -> None:
-        """Add a decompressor for each layer of compression that the first bytes reveal."""
-        for _ in range(MAX_COMPRESSION_LAYERS):
-            magic = magic_of(self.start)
-            if not magic:
-                return
-            pieces = decompressed(magic, self.start, partial(self._read, CHUNK))
-            self._read = lambda _size, pieces=pieces: next(pieces, b"")  # the default binds this layer's iterator
-            self._reads_ahead = True
+    def _find_capture(self) -> bytes:
+        """Skip any text, undo any compression, and return the first bytes of the capture. Raises CaptureError.
+
+        This is the only place that decides whether something is a capture.
+        """
+        for layers in range(MAX_COMPRESSION_LAYERS + 1):
             try:
-                self.start = self.more(b"", LONGEST_MAGIC)
+                start = self._skip_text(is_compressed=layers > 0)
             except ImportError:
-                self.close()
                 raise CaptureError(
                     f"{self.name}: the capture is compressed with lz4: run {install_command('lz4')} to read it"
                 ) from None
-        if magic_of(self.start):
-            self.close()
-            raise CaptureError(f"{self.name}: the file has more than {MAX_COMPRESSION_LAYERS} layers of compression")
+            magic = magic_of(start)
+            if not magic:
+                return start
+            pieces = decompressed(magic, start, partial(self._read, CHUNK))
+            self._read = lambda _size, pieces=pieces: next(pieces, b"")  # the default binds this layer's iterator
+            self._reads_ahead = True
+        raise CaptureError(f"{self.name}: the file has more than {MAX_COMPRESSION_LAYERS} layers of compression")
+
+    def _skip_text(self, *, is_compressed: bool) -> bytes:
+        """Return the first bytes of the capture or the compressed data that follows any text. Raises CaptureError."""
+        start = self.more(b"", SIGNATURE_SIZE)
+        if start.startswith(PCAP_MAGICS) or magic_of(start):
+            return start
+
+        data = bytearray(start)
+        give_up_at = time.monotonic() + _MAX_TEXT_SECONDS if self._is_pipe else inf
+        searched = 0  # the bytes before this offset are text, and no signature starts among them
+        while True:
+            recent = bytes(data[searched:])
+            offset = capture_offset(recent)
+            if offset is not None and ends_like_text(bytes(data[: searched + offset])):
+                return recent[offset:]
+            text_end = searched + text_length(recent)
+            is_past_text = len(data) >= text_end + SIGNATURE_SIZE
+            is_endless_text = text_end > MAX_TEXT or (text_end > _SAMPLE_SIZE and time.monotonic() > give_up_at)
+            if is_past_text or is_endless_text:
+                break
+            chunk = self.more(b"", SIGNATURE_SIZE)
+            if not chunk:
+                break
+            searched = max(text_end - SIGNATURE_SIZE, 0)
+            data += chunk
+
+        if data.startswith(PCAPNG_MAGIC) and text_end < len(data):
+            return bytes(data)  # its header is damaged or cut off, which the parser will report
+        raise self._not_a_capture(self.more(bytes(data), _SAMPLE_SIZE), is_compressed=is_compressed)
+
+    def _not_a_capture(self, start: bytes, *, is_compressed: bool) -> CaptureError:
+        if start:
+            return CaptureError(f"{self.name}: {why_not_a_capture(start, is_compressed=is_compressed)}")
+        line = f"{self.name}: not a pcap or pcapng capture"
+        if self.size == 0:
+            return CutOff(f"{line}: the file is empty")  # it may be about to be written
+        if self.failure:
+            return CaptureError(f"{line}: the {'compressed file' if is_compressed else 'file'} {self.failure}")
+        return CaptureError(line)
 
     def more(self, rest: bytes, needed: int) -> bytes:
         """Return ``rest`` followed by new bytes, at least ``needed`` in total. Fewer means the source has ended."""
@@ -247,55 +302,120 @@ def _open_at_once(path: str, flags: int) -> int:
     return descriptor
 
 
+class Listing(NamedTuple):
+    """The files behind a list of names."""
+
+    captures: list[str]
+    skipped: list[SkippedFile]
+    """What else is in the folders."""
+
+
 def expand(names: Iterable[str]) -> list[str]:
     """Expand file names, folders, URLs and patterns such as ``*.pcap`` into a list of captures, as the commands do.
 
-    Raises CaptureError if a folder contains no captures, or if a pattern matches nothing.
+    Subfolders, hidden files and files that aren't captures are left out of a folder. Raises CaptureError if a folder
+    contains no captures, or if a pattern matches nothing.
     """
-    found: list[str] = []
+    return list_captures(names).captures
+
+
+def list_captures(names: Iterable[str]) -> Listing:
+    """Do the same as ``expand``, but also return what was left out."""
+    captures: list[str] = []
+    skipped: list[SkippedFile] = []
+    folders: list[str] = []
     for name in names:
         if not name:
             raise CaptureError("the capture's file name is empty: check for an unset shell variable")
-        missing = "no file matches"
-        if is_remote(name):
-            try:
-                new = remote_files(name)
-            except OSError as error:
-                raise CaptureError(f"{name}: {error}") from None
-        elif name != "-" and os.path.isdir(name):
-            new = _captures_in(name)
-            missing = "no captures in this folder"
-        elif glob.has_magic(name) and not os.path.lexists(name):
-            matched = sorted(glob.glob(name, recursive=True))
-            inside = (_captures_in(path) if os.path.isdir(path) else [path] for path in matched)
-            new = list(dict.fromkeys(chain.from_iterable(inside)))  # ** matches a folder and its files
+        found: list[str] = []
+        left_out: list[SkippedFile] = []
+        for path in _matches(name):
+            if _is_folder(path):
+                folders.append(path)
+                listing = _list_folder(path)
+                found += listing.captures
+                left_out += listing.skipped
+            else:
+                found.append(path)
+        if not found:
+            missing = "no captures in this folder" if _is_folder(name) else "no file matches"
+            raise CaptureError("; ".join([f"{name}: {missing}", *skipped_notes(left_out)[:1]]))
+        captures += dict.fromkeys(found)  # ** matches both a folder and its files
+        skipped += left_out
+
+    # What one name leaves out, another may include, as in "ring ring/old".
+    included = set(map(os.path.normpath, (*captures, *folders)))
+    return Listing(captures, [file for file in dict.fromkeys(skipped) if os.path.normpath(file.path) not in included])
+
+
+def _is_folder(path: str) -> bool:
+    if is_remote(path):
+        return path.endswith("/")
+    return path != "-" and os.path.isdir(path)
+
+
+def _matches(name: str) -> list[str]:
+    """Return the paths or URLs that a pattern matches, or just ``name`` if it isn't a pattern."""
+    if is_remote(name):
+        if "*" not in name:
+            return [name]
+        return [url for url in _remote_entries(name) if not _is_folder(url) and not _is_hidden(url)]
+    if glob.has_magic(name) and not os.path.lexists(name):
+        return sorted(glob.glob(name, recursive=True))
+    return [name]
+
+
+def _remote_entries(name: str) -> list[str]:
+    try:
+        return remote_entries(name)
+    except OSError as error:
+        raise CaptureError(f"{name}: {error}") from None
+
+
+def _is_hidden(path: str) -> bool:
+    return os.path.basename(path.rstrip("/")).startswith(".")
+
+
+def _list_folder(folder: str) -> Listing:
+    if is_remote(folder):
+        paths = _remote_entries(folder)
+    else:
+        try:
+            paths = sorted(os.path.join(folder, name) for name in os.listdir(folder))
+        except OSError as error:
+            raise CaptureError(f"{folder}: {error.strerror}") from None
+
+    listing = Listing([], [])
+    for path in paths:
+        if _is_hidden(path):
+            if not _is_folder(path) and not _why_skipped(path):  # nobody wants to hear about .DS_Store or .git
+                listing.skipped.append(SkippedFile(path, "hidden files are only read if you name them"))
+        elif _is_folder(path):
+            subfolder = path if is_remote(path) else path + os.sep
+            listing.skipped.append(SkippedFile(subfolder, "subfolders are only read if you name them"))
+        elif reason := _why_skipped(path):
+            listing.skipped.append(SkippedFile(path, reason))
         else:
-            new = [name]
-        if not new:
-            raise CaptureError(f"{name}: {missing}")
-        found += new
-    return found
+            listing.captures.append(path)
+    return listing
 
 
-CAPTURE_MAGICS = tuple(
-    bytes.fromhex(magic)
-    for magic in ("d4c3b2a1", "a1b2c3d4", "4d3cb2a1", "a1b23c4d", "34cdb2a1", "a1b2cd34", "0a0d0d0a")
-)
-"""The first bytes of captures: pcap in both byte orders with micro- and nanoseconds, modified pcap, pcapng."""
-
-
-def _captures_in(folder: str) -> list[str]:
-    inside = sorted(os.path.join(folder, file) for file in os.listdir(folder) if not file.startswith("."))
-    return list(filter(is_capture, inside))
+def _why_skipped(path: str) -> str:
+    """Return why a file in a folder can't be read as a capture, or "" if it can."""
+    if is_remote(path):
+        # Opening thousands of remote files just to list them would be slow, and a passing network error would drop
+        # a capture. So we trust their names, and report any error when the file is read.
+        if is_named_like_a_capture(path):
+            return ""
+    elif is_pipe(path):
+        return "pipes and devices are only read if you name them"
+    try:
+        Feed(path).close()
+    except CaptureError as error:
+        return str(error).removeprefix(f"{path}: ")
+    return ""
 
 
 def is_capture(path: str) -> bool:
-    """Return True if ``path`` is a regular file that starts like a capture, after decompression if necessary."""
-    if not os.path.isfile(path):
-        return False
-    try:
-        feed = Feed(path)
-    except CaptureError:
-        return False
-    feed.close()
-    return feed.start.startswith(CAPTURE_MAGICS)
+    """Return True if ``path`` is a regular file on this machine that can be opened as a capture."""
+    return os.path.isfile(path) and not _why_skipped(path)

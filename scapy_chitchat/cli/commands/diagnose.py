@@ -31,6 +31,7 @@ from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.verdict import Part, PartVerdict
 from scapy_chitchat.capture import Counters, notes
+from scapy_chitchat.capture.files.skipped import skipped_notes
 from scapy_chitchat.cli.common import BAD_INPUT, WrongUsage, complain, console, exit_code
 from scapy_chitchat.cli.declarations import Command, words_of
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
@@ -108,6 +109,8 @@ class _ReadOutcome(NamedTuple):
     """True if Ctrl-C left files unread. It's never set for a live capture, where Ctrl-C is a normal way to stop."""
     ended_at: int = 0
     """When a live capture ended, in nanoseconds since 1970."""
+    skipped_lines: int = 0
+    """How many lines have been printed about files in a folder that weren't read."""
 
     @property
     def reader(self) -> EngineReader:
@@ -130,6 +133,7 @@ def _read_files(files: list[str], options: DiagnoseOptions, probing: ProbeOption
         remarks=part.reader.corrections,
         failed=captures.failed,
         interrupted=source.interrupted,
+        skipped_lines=len(skipped_notes(captures.skipped)),
     )
 
 
@@ -239,7 +243,7 @@ def _stderr_line_count(outcome: _ReadOutcome) -> int:
     Keep this in step with ``_finish``. It's an estimate: the notices about the period and about Ctrl-C aren't counted,
     and nor is the reason why a capture can't be judged.
     """
-    count = len([*notes(outcome.counters), *outcome.remarks])
+    count = len([*notes(outcome.counters), *outcome.remarks]) + outcome.skipped_lines
     if outcome.failed:  # the error has already been printed
         count += 1
     if outcome.reader.undecoded():

@@ -12,6 +12,7 @@ from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.verdict import Part
 from scapy_chitchat.capture import notes
+from scapy_chitchat.capture.files.skipped import skipped_notes
 from scapy_chitchat.cli.common import BAD_INPUT, require_extra
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
@@ -120,16 +121,16 @@ def _page(
         elif verdict.all_clear:
             section.all_clear = " ".join((verdict.all_clear, *verdict.caveats))
     reader = part.reader
-    corrections = reader.corrections
-    paths = source.captures.files
+    about_files = [*skipped_notes(source.captures.skipped), *reader.corrections]
+    paths = [*source.captures.files, *(file.path for file in source.captures.skipped)]
     for path, name in zip(paths, _without_folders(paths), strict=True):
-        corrections = [line.replace(path, name) for line in corrections]
+        about_files = [line.replace(path, name) for line in about_files]
     facts = CaptureFacts(
         files=_without_folders(source.captures.arguments),
         messages=reader.messages,
         first=reader.first_time,
         last=reader.last_time,
-        notes=[*filter(None, [part.shortfall(options.zone)]), *notes(source.captures.counters), *corrections],
+        notes=[*filter(None, [part.shortfall(options.zone)]), *notes(source.captures.counters), *about_files],
         interrupted=source.interrupted,
     )
     return page(sections, collector, facts, part.clock(options.zone))

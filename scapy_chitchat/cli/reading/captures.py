@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from scapy_chitchat.capture import CaptureError, CaptureSet, Counters
+from scapy_chitchat.capture.files.skipped import skipped_notes
 from scapy_chitchat.cli.common import CommandFailed, complain, counted, progress_bar
 
 
@@ -27,6 +28,8 @@ class Sources(CaptureSet):
         self.silent = silent
         try:
             super().__init__(files, counters, as_given=as_given, report=_complain_in_order)
+            for line in skipped_notes(self.skipped):
+                complain(line)
             self.check()
             self.before_waiting = lambda: sys.stdout.flush()
         except CaptureError as error:

@@ -119,9 +119,9 @@ def ring(folder: Path) -> Path:
 
 
 FORMS: dict[str, Callable[[Path, ExitStack], Given]] = {
-    "folder": lambda at, _: Given([ring(at)]),
+    "folder": lambda at, _: Given([ring(at)], note="notes.txt"),
     "pattern": lambda at, _: Given([ring(at) / "*.pcap"]),
-    "pattern of folders": lambda at, _: Given([ring(at).parent / "r*"]),
+    "pattern of folders": lambda at, _: Given([ring(at).parent / "r*"], note="notes.txt"),
     "compressed": lambda at, _: Given([changed(written(at / "a", WHOLE), gzip.compress)]),
     "stdin": lambda at, _: Given(["-"], stdin=written(at / "a", WHOLE).read_bytes()),
     "named pipe": lambda at, _: Given([named_pipe(written(at / "a", WHOLE))]),
