@@ -23,6 +23,7 @@ from operator import methodcaller
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, store_reproduced
+from scapy_chitchat.fuzz.findings.known import accepts_failure, subject_of
 from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, require_reproduced
 from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.oracles.delayed_failures import with_longer_pauses
@@ -128,7 +129,10 @@ class GivenRun:
         campaign = self._campaign
         campaign.progress.cases += 1
         campaign.progress.messages += count_messages(finding.messages)
-        if failure and not campaign.plan.known.has(failure.group, failure.symptom, failure.release):
+        if not failure:
+            return
+        subject = subject_of(finding) if finding.is_like(failure.group) else ""
+        if not accepts_failure(campaign.plan.known, failure, subject):
             raise AssertionError(_describe_replay(finding, failure))
 
 

@@ -165,10 +165,15 @@ def _results() -> Iterator[str]:
     )
     yield table(("Entry", "Example"), KNOWN_ENTRIES)
     yield paragraph(
-        """The wildcards `*` and `?` work everywhere except in the first word of a title. If a title ends with a key or
-        a kind of member in parentheses, leave that part out. To accept a crash whatever its reason, also leave out the
-        colon and the reason after it. The report lists the entries that matched nothing, so that you can remove those
-        for bugs you have fixed."""
+        """The wildcards `*` and `?` work everywhere except in the first word of a title. The report lists the entries
+        that matched nothing, so that you can remove those for bugs you have fixed."""
+    )
+    yield paragraph(
+        """You can paste a title just as it appears in any of the reports. If it ends with a key or a kind of member,
+        such as `(key "role")`, the same failure still fails the run when something else turns out to cause it. A
+        finding marked `(cause unknown)` is accepted, because it may be the one you listed. To accept a failure whatever
+        its cause, leave out the part in parentheses. To accept a crash whatever its reason, also leave out the colon
+        and the reason after it."""
     )
     yield "## JUnit and SARIF reports"
     yield paragraph(

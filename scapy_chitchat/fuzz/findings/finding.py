@@ -182,8 +182,7 @@ class CampaignFinding(msgspec.Struct):
     @property
     def title(self) -> str:
         """The one-sentence summary shown for this finding in reports."""
-        is_unexplained = has_simulated_members(self) and not self.cause
-        return with_subject(title_of(self.group), CAUSE_UNKNOWN if is_unexplained else self.subject)
+        return with_subject(title_of(self.group), CAUSE_UNKNOWN if is_unexplained(self) else self.subject)
 
     @property
     def repetitions(self) -> str:
@@ -244,6 +243,11 @@ class CampaignFinding(msgspec.Struct):
 def has_simulated_members(finding: CampaignFinding) -> bool:
     """Return True if a finding's case simulates cluster members, as the cases of the ``keys`` strategy do."""
     return bool(finding.deviations)
+
+
+def is_unexplained(finding: CampaignFinding) -> bool:
+    """Return True if a finding has simulated members, and we haven't proven which of them causes the failure."""
+    return has_simulated_members(finding) and not finding.cause
 
 
 def with_heartbeats(size: str, heartbeats: int) -> str:

@@ -3,14 +3,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import json
+import re
+from collections.abc import Iterable, Sequence
+from copy import copy
 from fnmatch import fnmatchcase
 from itertools import zip_longest
+from xml.sax.saxutils import escape
 
 from scapy_chitchat.fuzz.failures.crate_bugs import is_of_crate
+from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import CAUSE_UNKNOWN, title_of, without_reason
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, is_unexplained
+from scapy_chitchat.fuzz.strategies.life_kinds import LIFE_KINDS
 from scapy_chitchat.util.arguments import check_type
 from scapy_chitchat.util.file_formats import Format
+from scapy_chitchat.util.text import harmless_json, one_line, printable
 
 FORMAT = Format("scapy-chitchat.known", 1)
 """The format of a ``--known`` file. A comment can specify the version, which is 1 otherwise."""
@@ -20,6 +28,10 @@ CRATE = "crate"
 
 _MESSAGE = "panicked: "
 
+_LIFE_SUBJECTS = "|".join(re.escape(kind.subject) for kind in LIFE_KINDS.values() if kind.subject)
+_WITH_SUBJECT = re.compile(rf"(?P<title>.+?) \((?P<subject>key .+|{_LIFE_SUBJECTS})\)", re.DOTALL)
+"""A title that ends with the key or the kind of member that causes the failure. See ``Deviation.subject``."""
+
 
 class Known:
     """Patterns for findings that shouldn't count as failures. They match a finding's title or group.
@@ -27,7 +39,8 @@ class Known:
     You can use ``*`` and ``?`` as wildcards. For example, ``chitchat-*/src/state.rs:*`` matches every panic in that
     file, in any version of the crate. The word ``crate`` matches the known bugs in the published crate. To match a
     panic by its message, use ``panicked: TEXT``, optionally after a location: ``src/main.rs:* panicked: invalid
-    address*``.
+    address*``. A title that ends with a key or a kind of member, as in ``(key "role")``, doesn't match a finding that
+    turns out to have a different cause.
     """
 
     def __init__(self, patterns: Iterable[str] = ()) -> None:
@@ -57,23 +70,13 @@ class Known:
             return True
         if symptom.startswith(_MESSAGE) and self._has_panic_message(group, symptom):
             return True
-        return self._has_group(group) or self._has_group(without_reason(group))
+        # The cause isn't given, so it could be the one that a pattern ends with. ``accepts`` tells causes apart.
+        titles = [match["title"] for match in map(_WITH_SUBJECT.fullmatch, self.patterns) if match]
+        return any(_matches_group(group, pattern) for pattern in (*self.patterns, *titles))
 
     def _has_panic_message(self, group: str, symptom: str) -> bool:
         patterns = [pattern for pattern in self.patterns if _MESSAGE in pattern]
         return any(_matches(symptom, pattern) or _matches(f"{group} {symptom}", pattern) for pattern in patterns)
-
-    def _has_group(self, group: str) -> bool:
-        title = title_of(group)
-        first_word = title.partition(" ")[0] + " "
-        for pattern in self.patterns:
-            if _matches(group, pattern):
-                return True
-            # A pattern that was meant for groups, such as *node*, must not match titles by accident.
-            is_title_pattern = pattern.startswith(first_word)
-            if is_title_pattern and fnmatchcase(title, pattern.removesuffix(f" ({CAUSE_UNKNOWN})")):
-                return True
-        return False
 
     def unmet(self, groups: Iterable[str], symptoms: Iterable[str] = ()) -> list[str]:
         """Return the patterns that match no finding. ``groups`` and ``symptoms`` have one item per finding."""
@@ -83,6 +86,75 @@ class Known:
             return any(Known([pattern]).has(group, symptom) for group, symptom in findings)
 
         return [pattern for pattern in self.patterns if pattern != CRATE and not is_met(pattern)]
+
+
+def accepts(known: Known, finding: CampaignFinding) -> bool:
+    """Return True if the list has a finding, taking into account the key or the kind of member that causes it."""
+    return accepts_failure(known, finding, subject_of(finding))
+
+
+def accepts_failure(known: Known, failure: Failure | CampaignFinding, subject: str | None) -> bool:
+    """Return True if the list has a failure with this ``subject``, as ``subject_of`` returns it."""
+    return _for_subject(known, failure.group, subject).has(failure.group, failure.symptom, failure.release)
+
+
+def subject_of(finding: CampaignFinding) -> str | None:
+    """Return the key or kind of member that causes a finding: "" if there is none, or None if we don't know yet."""
+    return None if is_unexplained(finding) else finding.subject
+
+
+def unmet_by(known: Known, findings: Sequence[CampaignFinding]) -> list[str]:
+    """Return the patterns that match none of the findings, taking their causes into account."""
+    met: set[str] = set()
+    for finding in findings:
+        relevant = _for_subject(known, finding.group, subject_of(finding))
+        met |= set(relevant.patterns) - set(relevant.unmet([finding.group], [finding.symptom]))
+    return [pattern for pattern in known.unmet([]) if pattern not in met]
+
+
+def _for_subject(known: Known, group: str, subject: str | None) -> Known:
+    """Return the list without the patterns that only match ``group`` if it has some other subject."""
+    if subject is None:
+        return known  # otherwise, a listed bug would fail every run that ends before its cause is found
+
+    def is_about_another_cause(pattern: str) -> bool:
+        match = _WITH_SUBJECT.fullmatch(pattern)
+        if not match or not _matches_group(group, match["title"]):
+            return False
+        if _matches_group(group, pattern):
+            return False  # the parentheses are part of the reason that the node logged
+        return not (_matches(subject, match["subject"]) or match["subject"] in _spellings(subject))
+
+    relevant = copy(known)
+    relevant.patterns = tuple(pattern for pattern in known.patterns if not is_about_another_cause(pattern))
+    return relevant
+
+
+def _matches_group(group: str, pattern: str) -> bool:
+    """Return True if a pattern matches a group or its title, with or without the reason."""
+    return any(_matches(name, pattern) or _matches_title(name, pattern) for name in (group, without_reason(group)))
+
+
+def _matches_title(group: str, pattern: str) -> bool:
+    title = title_of(group)
+    # A pattern that was meant for groups, such as *node*, must not match titles by accident.
+    first_word = title.partition(" ")[0] + " "
+    if not pattern.startswith(first_word):
+        return False
+    pattern = pattern.removesuffix(f" ({CAUSE_UNKNOWN})")
+    return fnmatchcase(title, pattern) or pattern in _spellings(title)
+
+
+def _spellings(text: str) -> set[str]:
+    """Return every form in which a user may have copied a title, or a part of one, from the fuzzer's output."""
+    in_sarif = one_line(text).replace("{", "{{").replace("}", "}}")
+    spellings = set()
+    for shown in (text, printable(text), one_line(text), in_sarif):
+        in_json = json.dumps(shown, ensure_ascii=False)[1:-1]
+        in_json_report = harmless_json(in_json.encode(errors="replace")).decode()
+        in_xml = escape(shown, {'"': "&quot;"})
+        spellings |= {shown, in_json, in_json_report, in_xml}
+    return spellings | set(map(_strip, spellings))  # a reason may end in a comma, which ``Known.of`` removes
 
 
 def _matches(text: str, pattern: str) -> bool:

@@ -11,6 +11,7 @@ import msgspec
 from scapy_chitchat import __version__
 from scapy_chitchat.fuzz.failures.failure import Kind
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, minimize_command, repetitions, with_heartbeats
+from scapy_chitchat.fuzz.findings.known import unmet_by
 from scapy_chitchat.fuzz.log import caller_in, excerpt
 from scapy_chitchat.fuzz.strategies.keys import keys_in
 from scapy_chitchat.fuzz.strategies.pause import Pause
@@ -228,9 +229,7 @@ class Report(msgspec.Struct):
             kept_back=progress.kept_back,
             findings=[ReportedFinding.of(finding) for finding in progress.findings],
             suspicions=progress.suspicions,
-            unmet=campaign.plan.known.unmet(
-                [finding.group for finding in progress.findings], [finding.symptom for finding in progress.findings]
-            ),
+            unmet=unmet_by(campaign.plan.known, progress.findings),
             trouble=trouble,
             keys=search.tested_keys if search else [],
             members=search.player.members if search else 0,

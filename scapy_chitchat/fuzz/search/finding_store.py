@@ -15,8 +15,17 @@ from contextlib import contextmanager
 from copy import copy
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS, Failure
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, folder_name, remove_finding, write_finding
+from scapy_chitchat.fuzz.findings.finding import (
+    CampaignFinding,
+    folder_name,
+    has_simulated_members,
+    remove_finding,
+    write_finding,
+)
+from scapy_chitchat.fuzz.findings.known import accepts, accepts_failure
 from scapy_chitchat.fuzz.findings.narrowing import QUICK_SECONDS, confirm_finding, narrow_finding
 from scapy_chitchat.fuzz.search.plan import CampaignProgress, Plan
 from scapy_chitchat.fuzz.strategies.draw import Context
@@ -84,7 +93,7 @@ class Findings:
             stderr=failure.stderr,
             kind=failure.kind,
             by_design=failure.by_design,
-            known=self.is_known(failure),
+            known=accepts_failure(self.plan.known, failure, subject=""),
             path=failure.path,
             check=target.launcher.check,
             release=failure.release,
@@ -93,8 +102,12 @@ class Findings:
 
     # --- looking findings up ---
 
-    def is_known(self, failure: Failure) -> bool:
-        """Return True if the user has listed a failure as known."""
+    def _is_listed(self, failure: Failure | CampaignFinding) -> bool:
+        """Return True if the user has listed a failure as known, at least for some cause.
+
+        A listed and an unlisted failure are never the same finding. ``finding.known`` can't tell us that, because it
+        may change when we find the cause.
+        """
         return self.plan.known.has(failure.group, failure.symptom, failure.release)
 
     def is_enough(self) -> bool:
@@ -103,9 +116,9 @@ class Findings:
 
     def for_failure(self, failure: Failure) -> CampaignFinding | None:
         """Return the finding for a failure, or None if there isn't one yet."""
-        is_known = self.is_known(failure)
+        is_listed = self._is_listed(failure)
         for finding in self.progress.findings:
-            if finding.group == failure.group and finding.known == is_known:
+            if finding.group == failure.group and self._is_listed(finding) == is_listed:
                 return finding
         return None
 
@@ -120,7 +133,11 @@ class Findings:
 
     def same_as(self, finding: CampaignFinding) -> CampaignFinding | None:
         """Return the saved version of a finding, or None if there isn't one."""
-        return next((saved for saved in self.progress.findings if finding.continues(saved)), None)
+        is_listed = self._is_listed(finding)
+        for saved in self.progress.findings:
+            if self._is_listed(saved) == is_listed and replace(finding, known=saved.known).continues(saved):
+                return saved
+        return None
 
     # --- saving and removing ---
 
@@ -130,11 +147,11 @@ class Findings:
         If there is already a version of it, keep the better one and count the repeat. ``is_better`` means that the new
         version always wins, and ``may_improve=False`` means that it doesn't get compared.
         """
-        findings = self.progress.findings
+        if has_simulated_members(finding):
+            finding.known = accepts(self.plan.known, finding)  # when it was created, it didn't have a cause yet
         earlier = self.same_as(finding)
         if earlier is None:
-            findings.append(finding)
-            write_finding(finding, self._new_folder(finding))
+            self._add(finding)
             return
 
         if may_improve and not is_better:
@@ -145,14 +162,19 @@ class Findings:
 
         finding.seen = earlier.seen + 1
         finding.after_seconds = earlier.after_seconds
-        findings[findings.index(earlier)] = finding
-        folder = Path(earlier.folder) if earlier.section == finding.section else self._new_folder(finding)
-        write_finding(finding, folder)
+        if earlier.section == finding.section:
+            findings = self.progress.findings
+            findings[findings.index(earlier)] = finding
+            write_finding(finding, Path(earlier.folder))
+        else:
+            self._add(finding)
+            self.withdraw(earlier)
 
-    def _new_folder(self, finding: CampaignFinding) -> Path:
-        """Return the folder for a finding that has just been added. Each section of the report is numbered from 1."""
+    def _add(self, finding: CampaignFinding) -> None:
+        """Put a finding at the end of its section of the report. The folders in each section are numbered from 1."""
+        self.progress.findings.append(finding)
         number = len(self._in_section_of(finding))
-        return self._folder / folder_name(number, finding)
+        write_finding(finding, self._folder / folder_name(number, finding))
 
     def _in_section_of(self, finding: CampaignFinding) -> list[CampaignFinding]:
         return [other for other in self.progress.findings if other.section == finding.section]
