@@ -130,7 +130,7 @@ def as_finding(messages: CaseMessages, target: Target) -> CampaignFinding:
         waits=waits,
         kind="check" if target.check else "panic",  # "check" also runs the health check during the last wait
         # Listing the members makes a Trial keep them alive. We have no descriptions for them.
-        deviations={member.node_id: "" for member in simulated_members(messages)},
+        deviations={member.node_id: "" for member in sorted(simulated_members(messages))},
     )
 
 

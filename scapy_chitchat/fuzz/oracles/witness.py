@@ -85,16 +85,16 @@ class Witness:
         """Yield a failure for each error in the target's copy of the member that more gossip does not correct."""
         if not self._is_known:
             return
-        differences = {failure for failure in self._differences(target, wanted) if wanted(failure.group)}
-        by_design = {failure for failure in differences if failure.by_design}
-        yield from by_design  # these count even if gossip would repair them
-        lasting = differences - by_design
+        differences = [failure for failure in self._differences(target, wanted) if wanted(failure.group)]
+        yield from (failure for failure in differences if failure.by_design)  # even if gossip would repair them
+        lasting = [failure for failure in differences if not failure.by_design]
         for _ in range(ROUNDS):
             if not lasting:
                 break
             self.write(KEYS[0])
             self._gossip(target)
-            lasting &= set(self._differences(target))
+            remaining = set(self._differences(target))
+            lasting = [failure for failure in lasting if failure in remaining]
         yield from lasting
 
     def _differences(self, target: Target, wanted: Wanted = lambda group: True) -> Iterator[Failure]:

@@ -144,6 +144,6 @@ class StartupWatch:
         # A shape that has come and gone, such as state=loading, was only a step along the way. Don't wait for it.
         for shape in self._shapes_since_restart - present:
             late_keys.pop(shape, None)
-        late_keys.update(dict.fromkeys(new_shapes, round(age, 2)))
+        late_keys.update(dict.fromkeys(sorted(new_shapes), round(age, 2)))
         self._known_shapes |= present
         return True
