@@ -62,6 +62,7 @@ class Duplicates:
     def __init__(self) -> None:
         self._seen: OrderedDict[object, list[FrameSighting]] = OrderedDict()
         self._start_times: dict[int, float] = {}  # by capture
+        self._last_frames: dict[int, int] = {}  # by capture
         self._copies_across_links = False
         self._distances: dict[int, float] = {}
         """For each distance in frames at which a SynAck has been copied, the longest gap in seconds."""
@@ -69,6 +70,7 @@ class Duplicates:
     def check_and_remember(self, ends: RawEnds, data: bytes, sighting: FrameSighting) -> bool:
         """Return True if a datagram is a copy of an earlier one. Otherwise, remember it."""
         self._start_times.setdefault(sighting.capture, sighting.time)
+        self._last_frames[sighting.capture] = sighting.frame
         # hash() differs between processes, and a distributed export passes this object from one to the next.
         key = ends, sighting.ident, len(data), crc32(data)
         seen = self._seen.get(key)
@@ -101,13 +103,19 @@ class Duplicates:
             return True
         if first.link != second.link:
             return self._copies_across_links
-        longest_gap = self._distances.get(second.frame - first.frame)
+        longest_gap = self._distances.get(self._distance(first, second))
         return longest_gap is not None and second.time - first.time <= 2 * longest_gap
+
+    def _distance(self, first: FrameSighting, second: FrameSighting) -> int:
+        """Return how many frames apart two sightings are, in one file or on both sides of a rotation."""
+        if first.capture == second.capture:
+            return second.frame - first.frame
+        return self._last_frames[first.capture] - first.frame + second.frame
 
     def _learn(self, first: FrameSighting, second: FrameSighting) -> None:
         if first.link != second.link:
             self._copies_across_links = True
             return
-        frames = second.frame - first.frame
+        frames = self._distance(first, second)
         if frames in self._distances or len(self._distances) < _MAX_DISTANCES:
             self._distances[frames] = max(second.time - first.time, self._distances.get(frames, 0.0))

@@ -50,7 +50,8 @@ Read reorder_buffer.py first. It takes each sighting through these steps:
 5. ordering.py releases it, after any message that must have been sent before it. copies.py drops the copies, and
    explains how it relates to the project's two other duplicate filters.
 
-All times and durations are in nanoseconds. A capture is identified by its index in the list of captures.
+All times and durations are in nanoseconds. A capture is identified by its index in the list of files. Before the first
+step, rotation.py joins rotated files into one capture, which has the index of the earliest.
 """
 
 from scapy_chitchat.sightings.reorder_buffer import Sightings, sent_messages

@@ -42,7 +42,7 @@ class JumpDetector:
         gap = sighting.time - previous_time
         if sighting.heartbeat < sender.heartbeat:
             if gap < -MAX_FORWARD_STEP:
-                self._clocks.report_out_of_order(datagram.capture, -gap, datagram.frame)
+                self._clocks.report_out_of_order(-gap, datagram)
             return sighting.time
         if gap > 0 and _could_be_real(sighting, gap):
             return sighting.time
@@ -51,7 +51,7 @@ class JumpDetector:
         if sighting.kind == SYN:
             next_round = round(sender.last_round_at + sender.interval())
             true_time = max(previous_time, next_round)
-        self._clocks.correct_jump(datagram.capture, sighting.time - true_time, datagram.frame)
+        self._clocks.correct_jump(sighting.capture, sighting.time - true_time, datagram)
         return true_time
 
     def _time_without_evidence(self, sighting: Sighting, previous_time: int) -> int:

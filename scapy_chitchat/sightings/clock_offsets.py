@@ -85,7 +85,7 @@ class OffsetMeter:
 
     def add(self, sighting: Sighting) -> None:
         """Compare a Syn or SynAck with what the other captures have recorded of the same handshake."""
-        capture = sighting.message.datagram.capture
+        capture = sighting.capture
         is_answer = sighting.answered_heartbeat != 0
         sample = _Sample(capture, sighting.time, sighting.direction, sighting.heartbeat, is_answer)
         if is_answer:

@@ -13,7 +13,8 @@ from collections.abc import Iterator, Sequence
 from math import inf
 from typing import NamedTuple
 
-from scapy_chitchat.capture.files.rotated import series_of
+from scapy_chitchat.capture import Datagram
+from scapy_chitchat.capture.files.series import series_of
 from scapy_chitchat.sightings.clock_offsets import MAX_DRIFT, TOLERANCE, CapturePair, Offset, OffsetMeter
 from scapy_chitchat.sightings.units import MILLISECOND, SECOND
 from scapy_chitchat.util.text import counted, one_line
@@ -60,7 +61,7 @@ class Clocks:
         self._jump_reports: list[str] = []
 
     def begin(self, capture: int) -> None:
-        """Record that a capture begins. A rotated file starts with the correction of the file before it."""
+        """Record that a capture begins. After a gap in a rotation, it starts with the correction from before it."""
         self._captures_begun += 1
         series = series_of(self._names[capture]) if capture < len(self._names) else capture
         previous_file = self._newest_in_series.get(series, capture)
@@ -137,18 +138,19 @@ class Clocks:
         self._release_order.setdefault(capture, self._captures_begun)
         return True
 
-    def correct_jump(self, capture: int, by: int, frame: int) -> None:
-        """Correct for a clock that was set forward just before ``frame``, or back if ``by`` is negative."""
+    def correct_jump(self, capture: int, by: int, datagram: Datagram) -> None:
+        """Correct for a clock that was set forward just before ``datagram``, or back if ``by`` is negative."""
         self.ahead[capture] = self.ahead.get(capture, 0) + by
         direction = "back" if by < 0 else "forward"
-        self._report_jump(capture, f"the clock jumped {direction} {_format_duration(by)} at frame {frame} (corrected)")
+        jump = f"the clock jumped {direction} {_format_duration(by)}"
+        self._report_jump(datagram.capture, f"{jump} at frame {datagram.frame} (corrected)")
 
     # --- the report ---
 
-    def report_out_of_order(self, capture: int, by: int, frame: int) -> None:
+    def report_out_of_order(self, by: int, datagram: Datagram) -> None:
         """Report that a frame is much older than the frames before it, as happens after ``mergecap -a``."""
-        problem = f"frame {frame} is {by / SECOND:,.1f} s older than the frames before it"
-        self._report_jump(capture, f"{problem}; sort the file with reordercap")
+        problem = f"frame {datagram.frame} is {by / SECOND:,.1f} s older than the frames before it"
+        self._report_jump(datagram.capture, f"{problem}; sort the file with reordercap")
 
     def _report_jump(self, capture: int, description: str) -> None:
         if len(self._jump_reports) < _MAX_JUMP_REPORTS:

@@ -108,7 +108,7 @@ class Copies:
         for other in held:
             if other.direction is not direction or other.message.datagram.data != datagram.data:
                 continue
-            if other.message.datagram.capture != datagram.capture:
+            if other.capture != syn_ack.capture:
                 self.exist = True
             elif abs(syn_ack.time - other.time) <= BURST_GAP:
                 multiplicity += 1
@@ -116,11 +116,11 @@ class Copies:
         if multiplicity > 1:
             self.exist = True
             for by_capture in (direction.sender.outgoing_multiplicity, direction.receiver.incoming_multiplicity):
-                by_capture[datagram.capture] = max(multiplicity, by_capture.get(datagram.capture, 1))
+                by_capture[syn_ack.capture] = max(multiplicity, by_capture.get(syn_ack.capture, 1))
 
     def detect(self, sighting: Sighting) -> bool:
         """Record a sighting that is about to be released, and return True if it is a copy."""
-        capture = sighting.message.datagram.capture
+        capture = sighting.capture
         self._capture_starts.setdefault(capture, sighting.time)
         history = self._touch_history(sighting)
         position = history.add_to_burst(capture, sighting.time)
@@ -143,15 +143,14 @@ class Copies:
 
     def _find_in_other_captures(self, sighting: Sighting, history: _History) -> _SentDatagram | None:
         """Return the oldest identical datagram that this sighting's capture hasn't shown yet, or None."""
-        capture = sighting.message.datagram.capture
+        capture = sighting.capture
         capture_start = self._capture_starts[capture]
         cutoff = sighting.time - REMEMBER_FOR
         history.sent = [sent for sent in history.sent[-_MAX_IDENTICAL:] if sent.time >= cutoff]
         for sent in history.sent:
             if capture in sent.captures:
                 continue
-            # A Syn or Ack from before this capture began is a separate message, such as the last one in the previous
-            # rotated file.
+            # A Syn or Ack from before this capture began is a separate message.
             if sighting.kind == SYN_ACK or sent.time >= capture_start - BURST_GAP:
                 return sent
         return None
@@ -177,10 +176,9 @@ class Copies:
 
 def _record_burst_length(syn_ack: Sighting, position: int) -> None:
     """Count a SynAck at this position in its burst toward the multiplicity of its direction."""
-    datagram = syn_ack.message.datagram
-    if len(datagram.data) > MAX_UNFRAGMENTED:
+    if len(syn_ack.message.datagram.data) > MAX_UNFRAGMENTED:
         return
-    lengths = syn_ack.direction.burst_lengths.setdefault(datagram.capture, deque(maxlen=_MULTIPLICITY_WINDOW))
+    lengths = syn_ack.direction.burst_lengths.setdefault(syn_ack.capture, deque(maxlen=_MULTIPLICITY_WINDOW))
     if position > 0 and lengths:
         lengths[-1] += 1
     else:

@@ -20,6 +20,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from scapy_chitchat.sightings.clocks import Clocks
+from scapy_chitchat.sightings.rotation import RotatedFiles
 from scapy_chitchat.sightings.units import MILLISECOND, SECOND
 
 HOLD_TIME = 20 * MILLISECOND
@@ -42,9 +43,9 @@ NEVER = 1 << 64
 class HoldPolicy:
     """Keeps the current hold time, and tells ``clocks`` whether there is more than one clock to compare."""
 
-    def __init__(self, clocks: Clocks, expected_captures: int, *, is_live: bool) -> None:
+    def __init__(self, clocks: Clocks, files: RotatedFiles, *, is_live: bool) -> None:
         self._clocks = clocks
-        self._expected_captures = expected_captures
+        self._files = files
         self._is_live = is_live
         self._comparison_deadline = 0
         """When to stop waiting for the newest capture's clock to be compared with another."""
@@ -82,7 +83,7 @@ class HoldPolicy:
 
     def _is_waiting(self, now: int, begun: Collection[int]) -> bool:
         """Return whether we still expect another capture to begin, or a clock to be compared for the first time."""
-        if len(begun) < self._expected_captures:
+        if self._files.expects_another_capture:
             return True
         all_compared = self._clocks.compared.issuperset(begun)
         return not all_compared and now <= self._comparison_deadline

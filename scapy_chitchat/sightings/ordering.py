@@ -74,7 +74,7 @@ class Releaser:
 
         # Drop it if it is too far in the past, or is a copy. Both filters also record what they let through.
         if self._clocks.is_comparing:
-            is_admitted = self._clocks.admit(message.datagram.capture, sighting.time)
+            is_admitted = self._clocks.admit(sighting.capture, sighting.time)
             if not is_admitted:
                 return
         if self._copies.exist and self._copies.detect(sighting):

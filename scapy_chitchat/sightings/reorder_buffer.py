@@ -28,6 +28,7 @@ from scapy_chitchat.sightings.endpoints import SYN, SYN_ACK, Sighting
 from scapy_chitchat.sightings.heartbeats import HeartbeatReader
 from scapy_chitchat.sightings.hold_time import HoldPolicy
 from scapy_chitchat.sightings.ordering import Releaser
+from scapy_chitchat.sightings.rotation import RotatedFiles
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.headers import stated_type
 
@@ -43,9 +44,9 @@ _TIME_ORDER = attrgetter("time", "number")
 class Sightings:
     """Cleans up a stream of captured messages: removes duplicates, restores the order and corrects the timestamps.
 
-    ``captures``: the names of the captures, which ``corrections`` uses in its output. ``live``: only hold messages
-    back for a few milliseconds. Otherwise the first messages are held for several seconds, to find out how many
-    captures there are and how far apart their clocks are.
+    ``captures``: the names of the captures, which help to recognize rotated files and appear in ``corrections``.
+    ``live``: only hold messages back for a few milliseconds. Otherwise the first messages are held for several seconds,
+    to find out how many captures there are and how far apart their clocks are.
 
         sightings = Sightings(["eth0"], live=True)
         for captured in live:
@@ -57,13 +58,15 @@ class Sightings:
         # Without any names, there may turn out to be several captures.
         may_have_several = not live and len(captures) != 1
 
+        self._has_one_file = len(captures) == 1
+        self._files = RotatedFiles(() if self._has_one_file else captures)
         self._endpoints = NodeEndpoints()
         self._heartbeats = HeartbeatReader(self._endpoints)
         self._clocks = Clocks(captures, is_comparing=may_have_several)
         self._jumps = JumpDetector(self._clocks)
         self._copies = Copies()
         self._releaser = Releaser(self._clocks, self._copies)
-        self._policy = HoldPolicy(self._clocks, len(captures), is_live=live)
+        self._policy = HoldPolicy(self._clocks, self._files, is_live=live)
 
         self._by_time: deque[Sighting] = deque()
         """The held sightings. One that ordering.py has released early stays in here until its turn comes."""
@@ -82,7 +85,18 @@ class Sightings:
 
     def take(self, message: CapturedMessage) -> list[CapturedMessage]:
         """Add the next captured message, and return any messages that are now ready, in the order they were sent."""
-        sighting = self._new_sighting(message)
+        if self._has_one_file:  # the most common case, in which nothing can be rotated
+            return self._add(message.datagram.capture, message)
+        return self._add_all(self._files.take(message))
+
+    def _add_all(self, messages: list[tuple[int, CapturedMessage]]) -> list[CapturedMessage]:
+        ready = []
+        for capture, message in messages:
+            ready += self._add(capture, message)
+        return ready
+
+    def _add(self, capture: int, message: CapturedMessage) -> list[CapturedMessage]:
+        sighting = self._new_sighting(capture, message)
         if self._clocks.is_comparing and sighting.heartbeat:
             self._clocks.offsets.add(sighting)  # needs the uncorrected time
         self._correct_time(sighting)
@@ -115,8 +129,9 @@ class Sightings:
 
     def finish(self) -> list[CapturedMessage]:
         """Return all the messages that are still being held back. Call this at the end of the captures."""
+        ready = self._add_all(self._files.finish())
         self._apply_corrections(self._clocks.compare())
-        return self._release_until(self._newest_time + 1)
+        return ready + self._release_until(self._newest_time + 1)
 
     def copies(self) -> int:
         """Return how many captured messages were skipped because they are copies."""
@@ -131,7 +146,7 @@ class Sightings:
 
     # --- adding a sighting ---
 
-    def _new_sighting(self, message: CapturedMessage) -> Sighting:
+    def _new_sighting(self, capture: int, message: CapturedMessage) -> Sighting:
         """Return a sighting of the message, with its time not yet corrected."""
         datagram = message.datagram
         direction = self._endpoints.directions.get(direction_key(datagram))  # saves a call for a known direction
@@ -148,11 +163,11 @@ class Sightings:
 
         self._sighting_count += 1
         number = self._sighting_count
-        return Sighting(datagram.nanoseconds, number, message, direction, kind, heartbeat, answered_heartbeat)
+        return Sighting(datagram.nanoseconds, number, message, direction, kind, heartbeat, answered_heartbeat, capture)
 
     def _correct_time(self, sighting: Sighting) -> None:
         """Convert the time of a new sighting from its capture's clock to the common clock."""
-        capture = sighting.message.datagram.capture
+        capture = sighting.capture
         previous_time = self._last_times.get(capture)
         if previous_time is None:
             self._clocks.begin(capture)
@@ -225,7 +240,7 @@ class Sightings:
     def _correct_again(self, sighting: Sighting, clock_changes: Mapping[int, ClockChange]) -> None:
         """Apply the latest clock offsets and address aliases to a held sighting."""
         datagram = sighting.message.datagram
-        change = clock_changes.get(datagram.capture)
+        change = clock_changes.get(sighting.capture)
         if change is not None and datagram.nanoseconds >= change.since:
             sighting.time -= change.by
 

@@ -7,7 +7,7 @@ The first bytes of a file show whether pcap.py or pcapng.py should parse it.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from heapq import heappop, heappush, heapreplace
 from itertools import chain
 from math import inf
@@ -17,7 +17,16 @@ from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.pcap import pcap_frames
 from scapy_chitchat.capture.files.pcapng import pcapng_frames
 from scapy_chitchat.capture.files.recognition import PCAPNG_MAGIC
-from scapy_chitchat.capture.files.sources import CaptureError, Feed, FramesInMemory, GeneratorSource, Source, is_pipe
+from scapy_chitchat.capture.files.series import ring_of, series_of
+from scapy_chitchat.capture.files.sources import (
+    CaptureError,
+    Feed,
+    FramesInMemory,
+    GeneratorSource,
+    Source,
+    is_pipe,
+    path_of,
+)
 
 __all__ = ["CaptureFile", "Source", "in_time"]
 
@@ -95,7 +104,35 @@ def numbered_in_time(
         return chain.from_iterable(_with_number(number, read(source)) for number, source in sources.items())
     # Peeking at a pipe would consume its first frames, so it counts as starting before everything else.
     first = {number: float("-inf") if is_pipe(source) else first_time(source) for number, source in sources.items()}
-    return merged(first, lambda number: read(sources[number]))
+    return merged(first, lambda number: read(sources[number]), _tie_ranks(sources, first))
+
+
+def _tie_ranks(sources: Mapping[int, Source], first: Mapping[int, float]) -> dict[int, int]:
+    """Return which capture goes first when frames have the same time, as a rank for each number.
+
+    That is the order in which they were given, except that rotated files take the order in which they were written.
+    Alphabetically, a.pcap10 comes before a.pcap9, and a.pcap00 may be the newest file of its ring.
+    """
+    paths = {number: path_of(source) for number, source in sources.items()}
+    rings = _groups(paths, ring_of)
+    series = _groups({ring[0]: paths[ring[0]] for ring in rings if len(ring) == 1}, series_of)
+    ranks = {number: number for number in sources}
+    for ring in rings:
+        written = sorted(ring, key=lambda number: (first[number], len(paths[number])))
+        ranks.update(zip(written, ring, strict=True))
+    for files in series:  # these may be from different hosts, so their start times say nothing about ties
+        written = sorted(files, key=lambda number: len(ring_of(paths[number])))
+        ranks.update(zip(written, files, strict=True))
+    return ranks
+
+
+def _groups(paths: Mapping[int, str], key: Callable[[str], Hashable]) -> list[list[int]]:
+    """Group the numbers of captures by a function of their paths. Captures without a path are left out."""
+    groups: dict[Hashable, list[int]] = {}
+    for number, path in paths.items():
+        if path:
+            groups.setdefault(key(path), []).append(number)
+    return list(groups.values())
 
 
 def take_later_captures(sources: Iterable[Source]) -> list[Source]:
@@ -108,14 +145,18 @@ def take_later_captures(sources: Iterable[Source]) -> list[Source]:
     return later
 
 
-def merged(first: Mapping[int, float], read: Callable[[int], Iterable[Frame]]) -> Iterator[Frame]:
+def merged(
+    first: Mapping[int, float], read: Callable[[int], Iterable[Frame]], ranks: Mapping[int, int] | None = None
+) -> Iterator[Frame]:
     """Yield the frames of numbered captures, merged by time. Each capture keeps its own order.
 
     ``first``: the time of each capture's first frame, in seconds since 1970. A capture is opened when the merged frames
-    reach this time. ``read``: returns the frames of a capture by its number.
+    reach this time. ``read``: returns the frames of a capture by its number. ``ranks``: the order of the captures for
+    frames with the same time. By default, it's that of their numbers.
     """
+    ranks = ranks or {number: number for number in first}
     unopened = deque(sorted(first, key=first.__getitem__))
-    # One entry per open capture: (the time of its next frame, its number, that frame, its remaining frames).
+    # One entry per open capture: (the time of its next frame, its rank, that frame, its remaining frames).
     heap: list[tuple[float, int, Frame, Iterator[Frame]]] = []
     while heap or unopened:
         while unopened:
@@ -125,11 +166,11 @@ def merged(first: Mapping[int, float], read: Callable[[int], Iterable[Frame]]) -
             frames = _with_number(number, read(number))
             frame = next(frames, None)
             if frame is not None:
-                heappush(heap, (_time(frame), number, frame, frames))
+                heappush(heap, (_time(frame), ranks[number], frame, frames))
         if not heap:
             return
 
-        _, number, frame, frames = heap[0]
+        _, rank, frame, frames = heap[0]
         yield frame
         if len(heap) == 1 and not unopened:  # nothing left to merge with
             yield from frames
@@ -138,7 +179,7 @@ def merged(first: Mapping[int, float], read: Callable[[int], Iterable[Frame]]) -
         if next_frame is None:
             heappop(heap)
         else:
-            heapreplace(heap, (_time(next_frame), number, next_frame, frames))
+            heapreplace(heap, (_time(next_frame), rank, next_frame, frames))
 
 
 def _with_number(number: int, frames: Iterable[Frame]) -> Iterator[Frame]:

@@ -1,10 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Recognizes rotated files, as written by ``tcpdump -G`` and ``-C``, to skip old ones and to spot the newest.
-
-A *series* is a set of files whose names differ only in a counter or a time, such as gossip.pcap1 and gossip.pcap2.
-The name alone isn't proof of rotation, because host1.pcap and host2.pcap look the same. But those overlap in time,
-whereas each rotated file starts where the previous one ends.
-"""
+"""Finds the rotated files that a period doesn't need, and spots the newest one, which may still be growing."""
 
 from __future__ import annotations
 
@@ -15,25 +10,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from scapy_chitchat.capture.files.reader import CaptureFile, first_time
+from scapy_chitchat.capture.files.series import MAX_GAP, series_of
 from scapy_chitchat.capture.files.sources import CaptureError
-
-_COMPRESSED = re.compile(r"\.(gz|xz|zst|lz4|bz2)$")
-"""With ``tcpdump -z``, all but the newest file are compressed."""
-_TIME_OF_DAY = r"(?<![0-9])(?<![0-9][-_:.])[0-2][0-9](?:[-_:.][0-5][0-9]){2}(?![-_:.]?[0-9])"
-_COUNTER = re.compile(rf"(?:[0-9]{{4}}|{_TIME_OF_DAY}).*|[0-9]+(?!.*[0-9])")
-"""The part of a name that changes between files: everything from a long number or a time on, or the last number."""
-_MAX_GAP = 10
-"""The longest gap between consecutive rotated files, in seconds. After a longer one, we check earlier files too."""
 
 _RECENT = 60
 """A file that was modified within this many seconds may still be growing."""
-
-
-def series_of(file: str) -> tuple[str, str]:
-    """Return what the paths of all files of one rotation have in common."""
-    folder, name = os.path.split(file)
-    name = _COMPRESSED.sub("", name)
-    return folder, _COUNTER.sub(lambda counter: re.sub("[0-9]+", "", counter[0]), name)
 
 
 def last_time(file: str) -> float:
@@ -75,7 +56,7 @@ def _ended_before(start: float, files: list[str], first: dict[str, float], *, is
     for index in reversed(range(candidates)):
         end = last_time(files[index])
         has_successor = index + 1 < len(files)
-        if has_successor and 0 <= first[files[index + 1]] - end <= _MAX_GAP:
+        if has_successor and 0 <= first[files[index + 1]] - end <= MAX_GAP:
             ended.update(files[: index + 1])  # they are rotated, so the earlier ones have ended too
             break
         if end < start:

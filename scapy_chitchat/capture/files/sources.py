@@ -99,6 +99,13 @@ def name_of(source: Source) -> str:
     return "standard input" if source == "-" else str(getattr(source, "name", source))
 
 
+def path_of(source: Source) -> str:
+    """Return the path or URL of a source, or "" if it is an open stream or a capture in memory."""
+    if isinstance(source, FramesInMemory) or not isinstance(source, (str, os.PathLike)):
+        return ""
+    return os.fspath(source)
+
+
 def is_pipe(source: Source) -> bool:
     """Return True if a source may be live: standard input, an open stream, a generator, or a pipe with a path."""
     if source == "-" or isinstance(source, GeneratorSource) or not isinstance(source, (str, os.PathLike)):

@@ -1,0 +1,205 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Joins rotated files back into one capture.
+
+The rest of the package keeps a clock, a multiplicity and more for each capture, and takes identical datagrams in two
+captures for copies. If every rotated file counted as a capture, the results would depend on where the files were cut.
+
+A file *continues* an earlier one if their names suggest it, and it begins where that one ends. Messages arrive merged
+by time, so we only find out that the earlier file has ended by seeing nothing more from it. Until then, the messages
+wait in a queue.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.capture.files.series import MAX_GAP, likeness, ring_of, series_of
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.records.outlines import heartbeats, outline
+from scapy_chitchat.sightings.endpoints import SYN, SYN_ACK
+from scapy_chitchat.sightings.units import MILLISECOND, SECOND
+from scapy_chitchat.wire.headers import stated_type
+
+MAX_OVERLAP = 100 * MILLISECOND
+"""Frames aren't always written in the order of their timestamps, so consecutive files may overlap by this much."""
+LOOK_AHEAD = 3 * SECOND
+"""A file that is silent for this long has ended. That is several gossip rounds."""
+MAX_QUEUED = 2000
+"""Limits memory use: in a busy capture, this many messages without one from a file also show that it has ended."""
+_MAX_REORDERED_HEARTBEATS = 3
+"""A heartbeat may go back by this much at the cut because a few frames are out of order."""
+
+
+@dataclass
+class _File:
+    """A file whose first message has left the queue."""
+
+    name: str
+    ring: str
+    capture: int
+    """The index of the first file of its rotation, which stands for all of them."""
+    first_time: int
+    last_time: int
+    last_with_digest: CapturedMessage | None = None
+    successor: int | None = None
+    """The index of the file that continues this one."""
+
+
+class RotatedFiles:
+    """Works out which capture each message belongs to. ``names``: the names of the files, if they are known."""
+
+    def __init__(self, names: Sequence[str]) -> None:
+        self._names = names
+        self._files: dict[int, _File] = {}
+        self._open_ends: dict[int, _File] = {}
+        """The files that have a name and no successor."""
+        self._queue: deque[CapturedMessage] = deque()
+        self._queued_until: dict[int, int] = {}
+        """For each file with a message in the queue, the latest timestamp that it has had."""
+        self._candidates: list[int] = []
+        """The files that the first message in the queue may continue, likeliest first."""
+        self._awaited = {ring_of(name): series_of(name) for name in names}
+        """The rings that haven't begun and don't seem to continue any that has, each with its series."""
+        self._rotating_series: set[tuple[str, str]] = set()
+
+    @property
+    def expects_another_capture(self) -> bool:
+        """Whether a file is still to come that probably doesn't continue any of those that have begun."""
+        return bool(self._awaited)
+
+    def take(self, message: CapturedMessage) -> list[tuple[int, CapturedMessage]]:
+        """Add the next message. Return those whose capture is now known, in the same order, each with its capture."""
+        index = message.datagram.capture
+        if index in self._files and not self._queue:
+            return [self._pass_on(message)]
+        self._queue.append(message)
+        self._queued_until[index] = max(message.datagram.nanoseconds, self._queued_until.get(index, 0))
+        return self._drain(is_finished=False)
+
+    def finish(self) -> list[tuple[int, CapturedMessage]]:
+        """Return the remaining messages, as ``take`` does."""
+        return self._drain(is_finished=True)
+
+    def _drain(self, *, is_finished: bool) -> list[tuple[int, CapturedMessage]]:
+        ready: list[tuple[int, CapturedMessage]] = []
+        while self._queue:
+            message = self._queue[0]
+            if message.datagram.capture not in self._files:
+                self._candidates = self._remaining_candidates(message)
+                if self._candidates and not is_finished and not self._has_looked_ahead():
+                    return ready
+                self._begin_file(message)
+            ready.append(self._pass_on(self._queue.popleft()))
+        self._queued_until.clear()
+        return ready
+
+    def _has_looked_ahead(self) -> bool:
+        waited = self._queue[-1].datagram.nanoseconds - self._queue[0].datagram.nanoseconds
+        return waited > LOOK_AHEAD or len(self._queue) > MAX_QUEUED
+
+    def _pass_on(self, message: CapturedMessage) -> tuple[int, CapturedMessage]:
+        datagram = message.datagram
+        file = self._files[datagram.capture]
+        file.last_time = datagram.nanoseconds
+        if stated_type(datagram.data) in (SYN, SYN_ACK):
+            file.last_with_digest = message
+        if file.successor is not None and file.last_time > self._files[file.successor].first_time + MAX_OVERLAP:
+            self._separate_from_successor(file, file.successor)
+            self._open_ends[datagram.capture] = file
+        return file.capture, message
+
+    def _separate_from_successor(self, file: _File, successor: int) -> None:
+        """Make the later files a capture of their own, because ``file`` hadn't ended, but had only been silent."""
+        file.successor = None
+        index: int | None = successor
+        while index is not None:
+            self._files[index].capture = successor
+            index = self._files[index].successor
+
+    # --- finding the file that a new one continues ---
+
+    def _remaining_candidates(self, first: CapturedMessage) -> list[int]:
+        """Return the files that may still turn out to be continued by the one that begins with this message."""
+        start = first.datagram.nanoseconds
+        candidates = self._candidates or self._possible_predecessors(first)
+        return [index for index in candidates if self._queued_until.get(index, 0) <= start + MAX_OVERLAP]
+
+    def _possible_predecessors(self, first: CapturedMessage) -> list[int]:
+        name = self._name_of(first)
+        if not name:
+            return []
+        ring, start = ring_of(name), first.datagram.nanoseconds
+        found = {}
+        for index, file in self._open_ends.items():
+            gap = start - file.last_time
+            is_close = gap <= MAX_GAP * SECOND or file.ring == ring
+            if is_close and gap >= -MAX_OVERLAP and (score := likeness(file.name, name)):
+                found[index] = score
+        return sorted(found, key=found.__getitem__, reverse=True)
+
+    def _begin_file(self, first: CapturedMessage) -> None:
+        index, time, name = first.datagram.capture, first.datagram.nanoseconds, self._name_of(first)
+        file = _File(name, ring_of(name), capture=index, first_time=time, last_time=time)
+        for candidate in self._candidates:
+            earlier = self._files[candidate]
+            if self._has_likelier_successor(earlier, file) or self._repeats_traffic(earlier, index):
+                continue
+            earlier.successor = index
+            earlier.last_with_digest = None
+            del self._open_ends[candidate]
+            file.capture = earlier.capture
+            if earlier.ring != file.ring:
+                self._stop_awaiting(series_of(name))
+            break
+        self._candidates = []
+        self._files[index] = file
+        if name:
+            self._open_ends[index] = file
+        self._awaited.pop(file.ring, None)
+
+    def _stop_awaiting(self, series: tuple[str, str]) -> None:
+        """Assume that the remaining files of a series are continuations too, now that we have seen it rotate."""
+        if series not in self._rotating_series:
+            self._rotating_series.add(series)
+            self._awaited = {ring: other for ring, other in self._awaited.items() if other != series}
+
+    def _has_likelier_successor(self, earlier: _File, new: _File) -> bool:
+        """Return True if the queue has another new file whose name is a better match for ``earlier``."""
+        if earlier.ring == new.ring:
+            return False
+        others = {self._name_of(message) for message in self._queue if message.datagram.capture not in self._files}
+        return max(likeness(earlier.name, other) for other in others) > likeness(earlier.name, new.name)
+
+    def _repeats_traffic(self, earlier: _File, index: int) -> bool:
+        """Return True if the heartbeats in a new file are older than those at the end of ``earlier``.
+
+        In that case it's from another host, and only seems to begin later because that host's clock is ahead.
+        """
+        before = _heartbeats_in(earlier.last_with_digest)
+        # The last digest in the queue is safe from reordering at the cut. It may be in a later file of the series.
+        for message in reversed(self._queue):
+            other = message.datagram.capture
+            if other == index or (other not in self._files and likeness(earlier.name, self._name_of(message))):
+                after = _heartbeats_in(message)
+                changes = [after[generation] - before[generation] for generation in before.keys() & after.keys()]
+                if changes:
+                    return max(changes) <= 0 and min(changes) < -_MAX_REORDERED_HEARTBEATS
+        return False
+
+    def _name_of(self, message: CapturedMessage) -> str:
+        index = message.datagram.capture
+        names = self._names or message._file_names
+        return names[index] if index < len(names) else ""
+
+
+def _heartbeats_in(message: CapturedMessage | None) -> dict[ChitchatId, int]:
+    if message is None:
+        return {}
+    try:
+        digest = outline(message.datagram.data, message.limit).digest
+    except ValueError:
+        return {}
+    return {} if digest is None else heartbeats(digest)

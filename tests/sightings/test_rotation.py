@@ -1,0 +1,196 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Cutting captures into rotated files, at any points, changes neither their messages nor their diagnosis."""
+
+import random
+from functools import cache
+from itertools import pairwise
+
+import pytest
+
+from scapy_chitchat import analyze_captures, read_messages, sent_messages
+from scapy_chitchat.capture import CaptureFile, DatagramReader, Frame, expand
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.sightings.rotation import RotatedFiles
+from tests.support import PCAPS
+from tests.support.captures import KNOWN_FAULTS
+
+MILLISECOND = 10**6
+
+QUICK_CAPTURES = [PCAPS / "v0-three-nodes.pcap", PCAPS / "v0-bad-cluster.pcap"]
+LONG_CAPTURES = [
+    PCAPS / "v0-v1-mixed-fragmented.pcap.gz",
+    PCAPS / "quickwit-metastore-killed.pcap.gz",
+    PCAPS / "v0-ipv6.pcap",
+    KNOWN_FAULTS / "split-in-two.pcap.gz",
+    KNOWN_FAULTS / "stall-behind-nat.pcap.gz",
+]
+
+NAMINGS = {
+    "tcpdump -C": lambda host, index: f"host{host}.pcap{index or ''}",
+    "tcpdump -C -W": lambda host, index: f"host{host}.pcap{(index + 17) % 20:02}",  # the ring has wrapped around
+    "tcpdump -G": lambda host, index: f"20261230-12{index:02}-host{host}.pcap",
+    "dumpcap": lambda host, index: f"host{host}_{index:05}_2026123012{index:02}00.pcapng",
+    "numbered by hand": lambda host, index: f"host{host}-part{index}.pcap",
+}
+
+
+@cache
+def frames_with_hosts(path):
+    """Return each frame, in nanoseconds, with the two addresses of its datagram."""
+    reader = DatagramReader(keep_frames=True)
+    found = []
+    for frame in CaptureFile(path):
+        if datagram := reader.read(frame):
+            hosts = {(datagram.source, datagram.source_port), (datagram.destination, datagram.destination_port)}
+            found += [(Frame(*part), hosts) for part in datagram.frames]
+    found.sort(key=lambda pair: pair[0].number)
+    return [(frame._replace(time=frame.nanoseconds, decimals=9), hosts) for frame, hosts in found]
+
+
+def shifted(frames, nanoseconds):
+    return [frame._replace(time=frame.time + nanoseconds) for frame in frames]
+
+
+def whole_network(path):
+    return [[frame for frame, _ in frames_with_hosts(path)]]
+
+
+def three_hosts(path):
+    frames = frames_with_hosts(path)
+    addresses = sorted(set().union(*(hosts for _, hosts in frames)))
+    return [[frame for frame, hosts in frames if address in hosts] for address in addresses[:3]]
+
+
+def three_hosts_with_wrong_clocks(path):
+    errors = (0, 40 * MILLISECOND, -700 * MILLISECOND)
+    return list(map(shifted, three_hosts(path), errors))
+
+
+def every_frame_three_times(path):
+    """Imitate a capture on all interfaces of a Kubernetes host, which sees each frame at the pod, bridge and card."""
+    (frames,) = whole_network(path)
+    copies = [*frames, *shifted(frames, 5000), *shifted(frames, 10_000)]
+    return [sorted(copies, key=lambda frame: frame.time)]
+
+
+def coarse_timestamps(path):
+    """Round to milliseconds, so that a cut often falls between two frames with the same time."""
+    (frames,) = whole_network(path)
+    return [[frame._replace(time=frame.time // MILLISECOND * MILLISECOND) for frame in frames]]
+
+
+SETUPS = [whole_network, three_hosts, three_hosts_with_wrong_clocks, every_frame_three_times, coarse_timestamps]
+
+
+def write(path, frames):
+    path.parent.mkdir(exist_ok=True)
+    with CaptureWriter(path) as writer:
+        for frame in frames:
+            writer.frame(frame)
+
+
+def write_rotated(folder, captures, rng):
+    name_of = NAMINGS[rng.choice(list(NAMINGS))]
+    for host, frames in enumerate(captures):
+        # More than ten files make the alphabetical order of unpadded numbers differ from their order in time.
+        cuts = sorted(rng.sample(range(1, len(frames)), rng.randint(1, min(15, len(frames) - 1))))
+        # Nothing shows the order of two files that begin at the very same time, so keep only one such cut.
+        cuts = list({frames[cut].time: cut for cut in cuts if frames[cut].time > frames[0].time}.values())
+        for index, (start, end) in enumerate(pairwise([0, *cuts, len(frames)])):
+            write(folder / name_of(host, index), frames[start:end])
+
+
+def contents(messages):
+    return [(message.nanoseconds, message.source, message.destination, message.data) for message in messages]
+
+
+def corrected(files):
+    return contents(sent_messages(read_messages(files)))
+
+
+def diagnosis(folder):
+    analysis = analyze_captures(folder)
+    problems = [(problem.kind, problem.severity, problem.since, problem.text) for problem in analysis.problems]
+    return problems, analysis.all_clear, analysis.why_not_judged
+
+
+def check_rotation(capture, setup, seeds, tmp_path):
+    captures = setup(capture)
+    for host, frames in enumerate(captures):
+        write(tmp_path / "whole" / f"host{host}.pcap", frames)
+    files = expand([str(tmp_path / "whole")])
+    expected = contents(read_messages(files)), corrected(files), diagnosis(tmp_path / "whole")
+
+    for seed in seeds:
+        folder = tmp_path / f"seed-{seed}"
+        write_rotated(folder, captures, random.Random(f"{capture.name} {setup.__name__} {seed}"))
+        files = expand([str(folder)])
+        assert diagnosis(folder) == expected[2], files
+        assert corrected(files) == expected[1], files
+        assert contents(read_messages(files)) == expected[0], files
+
+
+@pytest.mark.parametrize("setup", SETUPS)
+@pytest.mark.parametrize("capture", QUICK_CAPTURES, ids=lambda path: path.name)
+def test_rotation_changes_neither_messages_nor_diagnosis(capture, setup, tmp_path):
+    check_rotation(capture, setup, range(3), tmp_path)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("setup", SETUPS)
+@pytest.mark.parametrize("capture", LONG_CAPTURES, ids=lambda path: path.name)
+def test_rotation_changes_neither_messages_nor_diagnosis_of_faulty_clusters(capture, setup, tmp_path):
+    check_rotation(capture, setup, range(2), tmp_path)
+
+
+def test_rotation_does_not_change_which_copies_are_dropped_without_ip_identifications(tmp_path):
+    captures = [every_frame_three_times(PCAPS / "v0-ipv6.pcap")[0][:300]]
+    write(tmp_path / "whole.pcap", captures[0])
+    expected = contents(read_messages(tmp_path / "whole.pcap", drop_duplicates=True))
+    for seed in range(3):
+        write_rotated(tmp_path / str(seed), captures, random.Random(seed))
+        assert contents(read_messages(expand([str(tmp_path / str(seed))]), drop_duplicates=True)) == expected
+
+
+def captures_of(tmp_path, files):
+    """Write ``files``, a dict of frames by name. Return the captures that the messages of each were assigned to."""
+    for name, frames in files.items():
+        write(tmp_path / name, frames)
+    paths = [str(tmp_path / name) for name in files]
+    rotation = RotatedFiles(paths)
+    assigned = [pair for message in read_messages(paths) for pair in rotation.take(message)] + rotation.finish()
+    return {
+        name: list(dict.fromkeys(capture for capture, message in assigned if message.datagram.capture == index))
+        for index, name in enumerate(files)
+    }
+
+
+def between(start, end):
+    """Return the frames of a healthy cluster between two times, in seconds from its first frame."""
+    (frames,) = whole_network(PCAPS / "quickwit-healthy.pcap.gz")
+    return [frame for frame in frames if start <= (frame.time - frames[0].time) / 10**9 < end]
+
+
+@pytest.mark.parametrize(
+    ("second_name", "second_period", "expected_capture"),
+    [
+        pytest.param("part2.pcap", (5, 9), 0, id="begins where the first ends"),
+        pytest.param("part2.pcap", (2, 9), 1, id="overlaps the first"),
+        pytest.param("other.pcap", (5, 9), 1, id="unrelated name"),
+        pytest.param("part2.pcap", (18, 22), 1, id="long gap"),
+        pytest.param("part1.pcap1", (18, 22), 0, id="long gap within a ring"),
+    ],
+)
+def test_file_continues_another_only_if_name_and_times_fit(tmp_path, second_name, second_period, expected_capture):
+    found = captures_of(tmp_path, {"part1.pcap": between(0, 5), second_name: between(*second_period)})
+    assert found == {"part1.pcap": [0], second_name: [expected_capture]}
+
+
+def test_host_whose_clock_is_ahead_by_the_length_of_the_capture_is_not_a_continuation(tmp_path):
+    files = {"host1.pcap": between(0, 10), "host2.pcap": shifted(between(0, 10), 11_000 * MILLISECOND)}
+    assert captures_of(tmp_path, files) == {"host1.pcap": [0], "host2.pcap": [1]}
+
+
+def test_file_that_was_only_silent_is_separated_from_its_supposed_continuation(tmp_path):
+    files = {"host1.pcap": between(0, 5) + between(12, 20), "host2.pcap": between(6, 20)}
+    assert captures_of(tmp_path, files) == {"host1.pcap": [0], "host2.pcap": [0, 1]}
