@@ -62,7 +62,7 @@ class Duplicates:
     def __init__(self) -> None:
         self._seen: OrderedDict[object, list[FrameSighting]] = OrderedDict()
         self._start_times: dict[int, float] = {}  # by capture
-        self._last_frames: dict[int, int] = {}  # by capture
+        self._latest: dict[int, FrameSighting] = {}  # by capture
         self._copies_across_links = False
         self._distances: dict[int, float] = {}
         """For each distance in frames at which a SynAck has been copied, the longest gap in seconds."""
@@ -70,7 +70,7 @@ class Duplicates:
     def check_and_remember(self, ends: RawEnds, data: bytes, sighting: FrameSighting) -> bool:
         """Return True if a datagram is a copy of an earlier one. Otherwise, remember it."""
         self._start_times.setdefault(sighting.capture, sighting.time)
-        self._last_frames[sighting.capture] = sighting.frame
+        self._latest[sighting.capture] = sighting
         # hash() differs between processes, and a distributed export passes this object from one to the next.
         key = ends, sighting.ident, len(data), crc32(data)
         seen = self._seen.get(key)
@@ -96,7 +96,7 @@ class Duplicates:
         """Return True if ``second`` is a copy of ``first``, by the rules above. Learn from SynAcks."""
         if second.ident or first.tunnel != second.tunnel:  # the identification is part of the key, so it matches
             return True
-        if first.capture != second.capture and self._start_times[second.capture] <= first.time:
+        if first.capture != second.capture and self._were_both_running(first, second):
             return True
         if stated_type(data) == MessageType.SynAck:
             self._learn(first, second)
@@ -106,11 +106,19 @@ class Duplicates:
         longest_gap = self._distances.get(self._distance(first, second))
         return longest_gap is not None and second.time - first.time <= 2 * longest_gap
 
+    def _were_both_running(self, first: FrameSighting, second: FrameSighting) -> bool:
+        """Return True if the capture of ``second`` was already running at the time of ``first``."""
+        start = self._start_times[second.capture]
+        if start != first.time:
+            return start < first.time
+        # A rotated file can begin at the very time at which the previous one ends, so this takes more evidence.
+        return second.time == first.time or self._latest[first.capture].time > start
+
     def _distance(self, first: FrameSighting, second: FrameSighting) -> int:
         """Return how many frames apart two sightings are, in one file or on both sides of a rotation."""
         if first.capture == second.capture:
             return second.frame - first.frame
-        return self._last_frames[first.capture] - first.frame + second.frame
+        return self._latest[first.capture].frame - first.frame + second.frame
 
     def _learn(self, first: FrameSighting, second: FrameSighting) -> None:
         if first.link != second.link:
