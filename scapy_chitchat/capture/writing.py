@@ -11,6 +11,14 @@ from types import TracebackType
 from typing import BinaryIO, TypeAlias
 
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame, Processes, RemarkedFrame, Remarks
+from scapy_chitchat.capture.files.host_order import TO_LITTLE_ENDIAN
+from scapy_chitchat.capture.files.pcapng_options import (
+    APPLE_PROCESS_REFERENCES,
+    TIME_OFFSET,
+    TIME_RESOLUTION,
+    encode_option,
+    read_options,
+)
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.targets import split_target
 from scapy_chitchat.util.closed_output import DiscardingWriter
@@ -27,14 +35,16 @@ _INTERFACE = 1
 _STATISTICS = 5
 _PACKET = 6
 _PROCESS = 0x0BAD  # a custom block
+_APPLE_PROCESS = 0x80000001
 
 # Option codes. Apart from the comment, their meaning depends on the type of block.
 _COMMENT = 1
 _NAME = 2  # if_name
-_TIME_RESOLUTION = 9  # if_tsresol
 _FLAGS = 2  # epb_flags
 _DROPPED = 5  # isb_ifdrop
 _END_OF_OPTIONS = bytes(4)
+_HIGH_BYTE_OF_APPLE_CODES = 0x80
+"""Options without this byte can't refer to a process, which saves us from parsing them."""
 
 _Interface: TypeAlias = tuple[int, int, int, bytes]
 """(link type, decimals of its timestamps, index in the original capture, encoded options)."""
@@ -56,18 +66,14 @@ def _padded(data: bytes) -> bytes:
     return data + b"\0" * (-len(data) % 4)
 
 
-def _option(code: int, value: bytes) -> bytes:
-    return struct.pack("<HH", code, len(value)) + _padded(value)
-
-
 def name_option(name: str) -> bytes:
     """Return the pcapng option that gives an interface its name."""
-    return _option(_NAME, name.encode(errors="replace"))
+    return encode_option(_NAME, name.encode(errors="replace"))
 
 
 def direction_option(*, outgoing: bool) -> bytes:
     """Return the pcapng option that says whether the capturing host sent or received a packet."""
-    return _option(_FLAGS, struct.pack("<I", 2 if outgoing else 1))
+    return encode_option(_FLAGS, struct.pack("<I", 2 if outgoing else 1))
 
 
 STANDARD_OUTPUT = "-"
@@ -130,13 +136,15 @@ class CaptureWriter:
         self._last_frame: Frame | None = None
         self._processes: dict[Processes, int] = {}
         """How many of the processes of each section are described in the file."""
+        self._apple_processes: dict[bytes, int] = {}
+        """The index in this file of each of Apple's process blocks, by its contents."""
         self.packets = 0
 
     def write(self, packet: bytes, nanoseconds: int, comment: str = "") -> None:
         """Write a packet and its time, in nanoseconds since 1970. Wireshark shows the comment as ``frame.comment``."""
         options = b""
         if comment:
-            options = _option(_COMMENT, comment.encode()) + _END_OF_OPTIONS
+            options = encode_option(_COMMENT, comment.encode()) + _END_OF_OPTIONS
         self.begin()
         self._write_packet((self._linktype, _NANOSECONDS, 0, b""), packet, nanoseconds, len(packet), options)
 
@@ -154,9 +162,23 @@ class CaptureWriter:
             self.begin(remarks.section)
         if isinstance(frame, RemarkedFrame) and frame.processes.blocks:
             self._write_processes(frame.processes)
-        interface = (frame.linktype, frame.decimals, frame.interface, remarks.interface)
-        options = remarks.packet + _END_OF_OPTIONS if remarks.packet else b""
-        self._write_packet(interface, frame.data, frame.time, frame.length, options)
+        data = frame.data
+        if remarks.has_big_endian_header:
+            data = TO_LITTLE_ENDIAN[frame.linktype](data)
+
+        # 64 bits of picoseconds only last 213 days, so some times can't be written without their offset.
+        ticks, interface_options = frame.time, remarks.interface
+        if remarks.time_offset and frame.time:  # a frame without a timestamp has the time 0
+            ticks -= remarks.time_offset * 10**frame.decimals
+            interface_options += encode_option(TIME_OFFSET, struct.pack("<q", remarks.time_offset))
+
+        options = remarks.packet
+        if isinstance(frame, RemarkedFrame) and _HIGH_BYTE_OF_APPLE_CODES in options:
+            options = self._with_own_process_indexes(options, frame.processes)
+        if options:
+            options += _END_OF_OPTIONS
+        interface = (frame.linktype, frame.decimals, frame.interface, interface_options)
+        self._write_packet(interface, data, ticks, frame.length, options)
 
     def begin(self, remarks: bytes = b"") -> None:
         """Replace the file with an empty capture, unless that has been done. ``remarks``: the section's options."""
@@ -187,16 +209,14 @@ class CaptureWriter:
         _, decimals, _, _ = next(iter(self._interfaces))  # the total is recorded on the first interface
         ticks = nanoseconds * 10**decimals // 10**_NANOSECONDS
         high, low = divmod(ticks, 1 << 32)
-        options = _option(_COMMENT, b"Dropped on all interfaces since the capture began")
-        options += _option(_DROPPED, struct.pack("<Q", dropped))
+        options = encode_option(_COMMENT, b"Dropped on all interfaces since the capture began")
+        options += encode_option(_DROPPED, struct.pack("<Q", dropped))
         self._call(self._file.write, _block(_STATISTICS, struct.pack("<III", 0, high, low), options))
 
     def _add_interface(self, interface: _Interface) -> int:
         linktype, decimals, _, remarks = interface
         body = struct.pack("<HHI", linktype, 0, 0)
-        self._call(
-            self._file.write, _block(_INTERFACE, body, _RESOLUTION.pack(_TIME_RESOLUTION, 1, decimals) + remarks)
-        )
+        self._call(self._file.write, _block(_INTERFACE, body, _RESOLUTION.pack(TIME_RESOLUTION, 1, decimals) + remarks))
         return self._interfaces.setdefault(interface, len(self._interfaces))
 
     def _write_processes(self, processes: Processes) -> None:
@@ -206,6 +226,22 @@ class CaptureWriter:
             for body in processes.blocks[known:]:
                 self._call(self._file.write, _block(_PROCESS, body, b""))
             self._processes[processes] = len(processes.blocks)
+
+    def _with_own_process_indexes(self, options: bytes, processes: Processes) -> bytes:
+        """Write Apple's blocks for the processes that a packet refers to, and return options that point to them."""
+        rewritten = b""
+        for code, value in read_options(options, "<"):
+            if code in APPLE_PROCESS_REFERENCES:
+                index = int.from_bytes(value, "little")
+                body = processes.apple_blocks[index] if index < len(processes.apple_blocks) else b""
+                if not body:  # Wireshark would warn about the reference
+                    continue
+                if body not in self._apple_processes:
+                    self._apple_processes[body] = len(self._apple_processes)
+                    self._call(self._file.write, _block(_APPLE_PROCESS, body, b""))
+                value = struct.pack("<I", self._apple_processes[body])
+            rewritten += encode_option(code, value)
+        return rewritten
 
     def _write_packet(self, interface: _Interface, packet: bytes, time: int, length: int, options: bytes = b"") -> None:
         """Write a packet, preceded by its interface if that is new.

@@ -35,7 +35,7 @@ class Frame(NamedTuple):
 
 
 class Remarks(NamedTuple):
-    """The pcapng options that apply to a frame. They are encoded as little-endian, without an end marker."""
+    """What a capture says about a frame. Options are encoded as in a little-endian pcapng, without an end marker."""
 
     packet: bytes
     """Options of the packet, such as comments."""
@@ -43,18 +43,24 @@ class Remarks(NamedTuple):
     """Options of the interface, such as its name, except for the timestamp resolution and offset."""
     section: bytes
     """Options of the section, such as the name of the program that captured."""
+    time_offset: int = 0
+    """The interface's timestamps count from this many seconds after 1970. ``Frame.time`` already includes it."""
+    has_big_endian_header: bool = False
+    """Whether the link-layer header is one of those in host_order.py, and the file is big-endian."""
 
 
 class Processes:
-    """Descriptions of processes on the capturing host, which Wireshark 5 writes into pcapng captures."""
+    """Descriptions of processes on the capturing host, which Wireshark 5 and macOS write into pcapng captures."""
 
     def __init__(self) -> None:
         self.blocks: list[bytes] = []
         """The contents of the blocks that describe them, encoded as in a little-endian file."""
+        self.apple_blocks: list[bytes] = []
+        """The same for Apple's blocks, which packets refer to by index. One that we couldn't keep is empty."""
 
 
 class RemarkedFrame(Frame):
-    """A pcapng frame that has options or process descriptions. These are ignored when frames are compared."""
+    """A frame that has remarks or process descriptions. These are ignored when frames are compared."""
 
     remarks: Remarks
     processes: Processes

@@ -11,7 +11,9 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 from typing import NamedTuple
 
-from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame
+from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame, Processes, RemarkedFrame, Remarks
+from scapy_chitchat.capture.files.host_order import TO_LITTLE_ENDIAN
+from scapy_chitchat.capture.files.pcapng_options import FCS_LENGTH, encode_option
 from scapy_chitchat.capture.files.recognition import THROUGH_TERMINAL
 from scapy_chitchat.capture.files.sources import CaptureError, Feed
 
@@ -25,6 +27,11 @@ _ZEROS = bytes(4096)
 """This many zeros in a row aren't empty records. They mean that the file is larger than what was written to it."""
 _LINKTYPE = 0xFFFF
 """The mask for the link type. The higher bits describe frame check sequences, which IP lengths exclude anyway."""
+_NETWORK_AT = 20
+"""The offset of the field with the link type."""
+_HAS_FCS_LENGTH = 1 << 26
+_FCS_WORDS_SHIFT = 28
+"""The top four bits have the length of the frame check sequence, in 16-bit words."""
 
 
 class _Layout(NamedTuple):
@@ -55,7 +62,33 @@ def pcap_frames(feed: Feed) -> Iterator[Frame]:
     Raises CaptureError at once if the header is wrong, and while iterating if the file is cut off or damaged.
     """
     buffer = feed.more(feed.start, HEADER_SIZE)
-    return chain.from_iterable(_frame_groups(feed, buffer[HEADER_SIZE:], _read_file_header(feed, buffer)))
+    layout = _read_file_header(feed, buffer)
+    frames = chain.from_iterable(_frame_groups(feed, buffer[HEADER_SIZE:], layout))
+    remarks = _remarks(buffer)
+    return _with_remarks(frames, layout.linktype, remarks) if remarks else frames
+
+
+def _remarks(header: bytes) -> Remarks | None:
+    """Return what it takes to write a file's frames as pcapng, apart from the frames. Usually there is nothing."""
+    order, _, _ = _MAGICS[header[:4]]
+    (network,) = struct.unpack_from(order + "I", header, _NETWORK_AT)
+    interface = b""
+    if network & _HAS_FCS_LENGTH:
+        fcs_bits = (network >> _FCS_WORDS_SHIFT) * 16
+        interface = encode_option(FCS_LENGTH, bytes([fcs_bits]))
+    has_big_endian_header = order == ">" and (network & _LINKTYPE) in TO_LITTLE_ENDIAN
+    if not interface and not has_big_endian_header:
+        return None
+    return Remarks(b"", interface, b"", has_big_endian_header=has_big_endian_header)
+
+
+def _with_remarks(frames: Iterable[Frame], linktype: int, remarks: Remarks) -> Iterator[Frame]:
+    processes = Processes()
+    for frame in frames:
+        if frame.linktype == linktype:  # another file may have been appended to this one
+            frame = RemarkedFrame(*frame)
+            frame.remarks, frame.processes = remarks, processes
+        yield frame
 
 
 def _read_file_header(feed: Feed, buffer: bytes) -> _Layout:

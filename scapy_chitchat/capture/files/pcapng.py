@@ -13,15 +13,22 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
+from functools import lru_cache
+from itertools import starmap
 from typing import NamedTuple
 
 from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame, Processes, RemarkedFrame, Remarks
+from scapy_chitchat.capture.files.host_order import TO_LITTLE_ENDIAN
 from scapy_chitchat.capture.files.pcapng_options import (
-    NUMERIC_INTERFACE_OPTIONS,
-    NUMERIC_PACKET_OPTIONS,
+    APPLE_PROCESS_OPTIONS,
+    DROP_COUNT,
+    INTERFACE_OPTIONS,
+    PACKET_OPTIONS,
+    SECTION_OPTIONS,
     TIME_OFFSET,
     TIME_RESOLUTION,
-    little_endian_options,
+    copyable_options,
+    encode_option,
     padded,
     read_options,
 )
@@ -40,6 +47,7 @@ _SIMPLE_PACKET = 3
 _PACKET = 6  # the "enhanced" packet block, which is what current programs write
 _JOURNAL = 9
 _SECRETS = 10
+_APPLE_PROCESS = 0x80000001
 
 # Sizes and offsets in bytes, from the start of a block
 _BODY_AT = 8
@@ -72,10 +80,13 @@ _NUMBERED_BLOCKS = _CUSTOM_BLOCKS | {_JOURNAL, 0x204, 0x216, 0x221}
 _PROCESS_SIGNATURE = (32622, 3)
 """The owner and type of the custom blocks in which Wireshark 5 describes processes. They don't count as frames."""
 _MIN_PROCESS_SIZE = 28
+_MIN_APPLE_PROCESS_SIZE = 16
 _MAX_PROCESS_SIZE = 1 << 13
 MAX_PROCESSES = 1 << 14
 """How many process blocks we keep per section. Together with ``_MAX_PROCESS_SIZE``, this limits the memory used."""
 
+_UNKNOWN_DROP_COUNT = 0xFFFF
+_END_OF_OPTIONS = bytes(4)
 _NO_REMARKS = Remarks(b"", b"", b"")
 _new = tuple.__new__
 """Creates a NamedTuple in half the time that calling its class takes."""
@@ -205,16 +216,13 @@ class _BlockReader:
         if kind == _SIMPLE_PACKET:
             return self._simple_packet(block, block_size)
         if kind == _OLD_PACKET:
-            index, _, time_high, time_low, captured, length = struct.unpack_from(order + "HHIIII", block, _BODY_AT)
-            room = block_size - _PACKET_OVERHEAD
-            ticks = time_high << 32 | time_low
-            return self._frame(block, _PACKET_DATA_AT, index, ticks, captured, room, length)
+            return self._old_packet(block, block_size)
 
         if kind == _INTERFACE:
             self._interfaces.append(_interface(block, order, self._section))
             self._feed.linktype = self._interfaces[0].linktype
         elif kind == _SECTION:
-            self._section = little_endian_options(block[_SECTION_OPTIONS_AT:-_TRAILER_SIZE], order)
+            self._section = copyable_options(block[_SECTION_OPTIONS_AT:-_TRAILER_SIZE], order, SECTION_OPTIONS)
         elif kind == _SECRETS:  # we don't use them, but we reject the same files as Wireshark
             (secrets_size,) = struct.unpack_from(order + "I", block, 12)
             if secrets_size > block_size - _MIN_BLOCK_SIZES[_SECRETS]:
@@ -223,9 +231,27 @@ class _BlockReader:
             has_room = block_size <= _MAX_PROCESS_SIZE and len(self._processes.blocks) < MAX_PROCESSES
             if kind == _COPYABLE_BLOCK and has_room:
                 self._processes.blocks.append(_little_endian_process(block[_BODY_AT:-_TRAILER_SIZE], order))
+        elif kind == _APPLE_PROCESS:
+            if len(self._processes.apple_blocks) < MAX_PROCESSES:
+                self._processes.apple_blocks.append(_little_endian_apple_process(block, order))
         elif kind in _NUMBERED_BLOCKS:
             self._number += 1
         return None
+
+    def _old_packet(self, block: bytes, block_size: int) -> Frame:
+        """Return the frame in an obsolete packet block. Its count of dropped packets becomes an option."""
+        header = struct.unpack_from(self._order + "HHIIII", block, _BODY_AT)
+        index, dropped, time_high, time_low, captured, length = header
+        room = block_size - _PACKET_OVERHEAD
+        frame = self._frame(block, _PACKET_DATA_AT, index, time_high << 32 | time_low, captured, room, length)
+        if dropped == _UNKNOWN_DROP_COUNT:
+            return frame
+        remarks = frame.remarks if isinstance(frame, RemarkedFrame) else _NO_REMARKS
+        options = encode_option(DROP_COUNT, struct.pack("<Q", dropped)) + remarks.packet
+        remarked = RemarkedFrame(*frame)
+        remarked.remarks = remarks._replace(packet=copyable_options(options, "<", PACKET_OPTIONS))
+        remarked.processes = self._processes
+        return remarked
 
     def _simple_packet(self, block: bytes, block_size: int) -> Frame:
         """Return the frame in a simple packet block, which has no timestamp and always uses the first interface."""
@@ -272,7 +298,7 @@ class _BlockReader:
         has_options = room - captured > _MAX_PADDING
         if has_options:
             options_at = at + padded(captured)
-            options = little_endian_options(block[options_at : at + room], self._order, NUMERIC_PACKET_OPTIONS)
+            options = _packet_options(block[options_at : at + room], self._order)
             remarks = remarks._replace(packet=options)
         if remarks is _NO_REMARKS and not self._processes.blocks:
             return _new(Frame, values)
@@ -282,14 +308,27 @@ class _BlockReader:
         return frame
 
 
+@lru_cache(maxsize=16)  # most packets only have flags, which say whether they were sent or received
+def _packet_options(data: bytes, order: str) -> bytes:
+    return copyable_options(data, order, PACKET_OPTIONS)
+
+
+def _little_endian_apple_process(block: bytes, order: str) -> bytes:
+    """Return the contents of one of Apple's process blocks in little-endian form, or nothing if its size is wrong."""
+    if not _MIN_APPLE_PROCESS_SIZE <= len(block) <= _MAX_PROCESS_SIZE:
+        return b""
+    (process_id,) = struct.unpack_from(order + "I", block, _BODY_AT)
+    options = copyable_options(block[_BODY_AT + 4 : -_TRAILER_SIZE], order, APPLE_PROCESS_OPTIONS)
+    return struct.pack("<I", process_id) + options + _END_OF_OPTIONS
+
+
 def _little_endian_process(body: bytes, order: str) -> bytes:
     """Return a block about a process in little-endian form. ``order``: the byte order of ``body``, ``<`` or ``>``."""
     if order == "<":
         return body
     fixed_fields = struct.pack("<IIII", *struct.unpack_from(">IIII", body))
-    options = little_endian_options(body[len(fixed_fields) :], order)
-    end_of_options = bytes(4)
-    return fixed_fields + options + end_of_options
+    options = starmap(encode_option, read_options(body[len(fixed_fields) :], order))
+    return fixed_fields + b"".join(options) + _END_OF_OPTIONS
 
 
 def _interface(block: bytes, order: str, section: bytes) -> _Interface:
@@ -298,15 +337,15 @@ def _interface(block: bytes, order: str, section: bytes) -> _Interface:
     option_bytes = block[_INTERFACE_OPTIONS_AT:-_TRAILER_SIZE]
     resolution = 6  # the default is microseconds
     offset = 0
-    for code, value in read_options(option_bytes, order):
+    for code, value in reversed(list(read_options(option_bytes, order))):  # as in Wireshark, the first one wins
         if code == TIME_RESOLUTION and len(value) == 1:
             resolution = value[0]
         elif code == TIME_OFFSET and len(value) == 8:
             (offset,) = struct.unpack(order + "q", value)
-    options = little_endian_options(
-        option_bytes, order, NUMERIC_INTERFACE_OPTIONS, without=(TIME_RESOLUTION, TIME_OFFSET)
-    )
-    remarks = Remarks(b"", options, section) if options or section else _NO_REMARKS
+    options = copyable_options(option_bytes, order, INTERFACE_OPTIONS)
+    remarks = Remarks(b"", options, section, offset, order == ">" and linktype in TO_LITTLE_ENDIAN)
+    if remarks == _NO_REMARKS:
+        remarks = _NO_REMARKS  # ``_frame`` compares by identity, which is faster
     is_power_of_two = resolution & 0x80
     if is_power_of_two:  # we convert those to nanoseconds
         decimals, shift = 9, resolution & 0x7F

@@ -164,8 +164,10 @@ _NFLOG_PAYLOAD = 9
 def _nflog(data: bytes, offset: int) -> NextHeader | None:
     """Read a packet of Linux's netfilter log: a list of attributes, one of which is the IP packet.
 
-    Both byte orders are tried: only the right one leads to the end of the list. Raises IndexError if neither does.
+    The attributes' headers are in the capturing host's byte order, so we try both. Raises IndexError if neither leads
+    to the packet or to the end of the list.
     """
+    is_complete = False
     for order in "<>":
         position = offset + 4
         while position + 4 <= len(data):
@@ -176,8 +178,9 @@ def _nflog(data: bytes, offset: int) -> NextHeader | None:
                 return NextHeader(ip, position + 4)
             position += (size + 3) // 4 * 4
         else:
-            if position >= len(data):
-                return None
+            is_complete = is_complete or position >= len(data)
+    if is_complete:
+        return None
     raise IndexError
 
 
