@@ -10,9 +10,11 @@ from scapy_chitchat.analysis.formatting.times import Clock, TimeRange, Zone, dat
 from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.analysis.window import ReadingWindow
 from scapy_chitchat.capture import CapturedMessage, notes
+from scapy_chitchat.capture.counters import unknown_headers_to
 from scapy_chitchat.cluster import ClusterState, Event
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.util.text import counted
+from scapy_chitchat.wire.headers import has_unknown_header
 
 
 class EngineReader:
@@ -46,6 +48,9 @@ class EngineReader:
         """When the first and the last counted messages were sent."""
         self.corrections: list[str] = []
         """One line for each flaw in the captures that was corrected."""
+        self._unknown_headers = 0
+        """How many of the counted messages have an unknown type or version."""
+        self._gossip_ports: set[int] = set()
 
     def events(self) -> Iterator[Event]:
         """Read the messages, and yield the events of the counted ones.
@@ -88,6 +93,9 @@ class EngineReader:
                 self.messages += 1
                 self.first_time = self.first_time or time
                 self.last_time = max(self.last_time, time)
+                self._gossip_ports.add(message.datagram.destination_port)
+                if has_unknown_header(message.datagram.data):
+                    self._unknown_headers += 1
                 if self._on_message:
                     self._on_message(message)  # before the engine, which discards the message's cached outline
                 events += self._feed.take(message)
@@ -106,7 +114,15 @@ class EngineReader:
 
     def warnings(self) -> list[str]:
         """Return a line for each thing that could not be read, or may have been misunderstood."""
-        return list(filter(None, (self.period.note(), *notes(self._source.captures.counters))))
+        return list(filter(None, (self.period.note(), *notes(self._source.captures.counters), self.unknown())))
+
+    def unknown(self) -> str:
+        """Return a line about the messages that have an unknown type or version; empty if there are none."""
+        count = self._unknown_headers + unknown_headers_to(self._source.captures.counters, self._gossip_ports)
+        if not count:
+            return ""
+        messages = counted(count, "message")
+        return f"{messages} had an unknown type or protocol version: check whether some nodes run a newer chitchat"
 
     def why_no_messages(self) -> str:
         """Explain why there are no messages in the period."""
@@ -133,6 +149,8 @@ class EngineReader:
             return ""
         if self._source.captures.counters.cut:
             return "all digests in this capture are truncated, so the cluster state is unknown"
+        if self.cluster.refused:
+            return "no valid message has a digest, so the cluster state is unknown: run read --findings to see why"
         return "this capture has no digests, so the cluster state is unknown: capture the Syns and SynAcks too"
 
     def clock(self, zone: Zone) -> Clock:

@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from scapy_chitchat.capture.gro import TURN_OFF
@@ -62,9 +62,23 @@ class Counters:
     on_tunnel_ports: dict[str, int] = field(default_factory=dict)
     """How many of the ``other`` datagrams use the usual port of IPsec or WireGuard, by the tunnel's name."""
 
+    def __post_init__(self) -> None:
+        self._unknown_headers: dict[int, int] = {}
+        """How many of the ``other`` datagrams have chitchat's magic number, by destination port."""
+
     def __setstate__(self, state: dict[str, object]) -> None:
         """Start from the defaults, because a pickle from an earlier release doesn't have the fields added since."""
         vars(self).update(vars(Counters()) | state)
+
+
+def count_unknown_header(counters: Counters, port: int) -> None:
+    """Count a datagram that was skipped because it has an unknown version or type, and isn't on a usual port."""
+    counters._unknown_headers[port] = counters._unknown_headers.get(port, 0) + 1
+
+
+def unknown_headers_to(counters: Counters, ports: Iterable[int]) -> int:
+    """Return how many such datagrams went to these ports. On any other port, the magic number is a coincidence."""
+    return sum(counters._unknown_headers.get(port, 0) for port in ports)
 
 
 def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:

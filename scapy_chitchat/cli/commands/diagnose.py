@@ -248,6 +248,8 @@ def _stderr_line_count(outcome: _ReadOutcome) -> int:
         count += 1
     if outcome.reader.undecoded():
         count += 1
+    if outcome.reader.unknown():
+        count += 1
     return count
 
 

@@ -130,7 +130,11 @@ def _page(
         messages=reader.messages,
         first=reader.first_time,
         last=reader.last_time,
-        notes=[*filter(None, [part.shortfall(options.zone)]), *notes(source.captures.counters), *about_files],
+        notes=[
+            *filter(None, [part.shortfall(options.zone), reader.unknown()]),
+            *notes(source.captures.counters),
+            *about_files,
+        ],
         interrupted=source.interrupted,
     )
     return page(sections, collector, facts, part.clock(options.zone))

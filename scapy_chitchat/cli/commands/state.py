@@ -106,8 +106,7 @@ def state(files: Files, options: StateOptions) -> int:
             states.append(_StatePair(filtered, unfiltered))
     with only_printing(source.exit_code):
         if options.json:
-            for filtered, _ in states:
-                sys.stdout.buffer.write(filtered.as_json() + b"\n")
+            _print_json(states, reader)
         elif states:
             _print_clusters(states, reader, diagnosis, capture, options)
         sys.stdout.flush()
@@ -115,8 +114,24 @@ def state(files: Files, options: StateOptions) -> int:
     if is_after_capture and not options.json:
         last = reader.clock(options.zone).text(reader.last_time)
         complain(f"there are no messages after {last}, so all nodes are treated as silent from then on")
-    no_results = "" if states else _why_nothing(options)
+    no_results = "" if states else _why_nothing(reader, options)
     return finish(source, reader, no_results, [*options.node, *options.observer])
+
+
+def _print_json(states: list[_StatePair], reader: EngineReader) -> None:
+    for filtered, _ in states:
+        sys.stdout.buffer.write(filtered.as_json() + b"\n")
+    without_nodes = [unfiltered for _, unfiltered in states if not unfiltered.nodes]
+    if reader.cluster.has_digests:  # an empty list of nodes would be misleading
+        for unfiltered in without_nodes[:_MAX_CLUSTERS]:
+            complain(_why_no_nodes(unfiltered, reader))
+
+
+def _why_no_nodes(state: ClusterState, reader: EngineReader) -> str:
+    messages = f"{counted(state.messages, 'message')} from cluster {printable(state.cluster_id)}"
+    if reader.cluster.has_digests:
+        return f"The state is unknown, because no sender could be identified in {messages}."
+    return f"No nodes were found in {messages}."
 
 
 def _print_clusters(
@@ -140,8 +155,7 @@ def _print_clusters(
     is_overview = not (options.observer or options.key or options.node or options.differences)
     for filtered, unfiltered in states[:_MAX_CLUSTERS]:
         if not unfiltered.nodes:
-            messages = f"{counted(unfiltered.messages, 'message')} from cluster {printable(unfiltered.cluster_id)}"
-            console().print(f"No nodes were found in {messages}.\n", markup=False)
+            console().print(f"{_why_no_nodes(unfiltered, reader)}\n", markup=False)
             continue
         if is_overview:
             own_problems = [problem for problem in problems if problem.cluster_id == filtered.cluster_id]
@@ -152,10 +166,15 @@ def _print_clusters(
         console().print(f"{counted(more, 'more cluster')} not shown: use --cluster ID to see one, or --json for all")
 
 
-def _why_nothing(options: StateOptions) -> str:
+def _why_nothing(reader: EngineReader, options: StateOptions) -> str:
+    """Return why there is nothing to show. ``finish`` has its own explanation if no message mentions any node."""
+    states = reader.states(())
+    if not states:
+        return "nodes are mentioned, but their cluster is unknown, because there is no valid Syn"
+    if not options.cluster and not any(state.nodes for state in states):
+        return "nodes are mentioned, but their state is unknown, because no sender could be identified"
     filters = {"cluster": options.cluster, "node": options.node, "key": options.key, "observer": options.observer}
-    given = [f"{name} {either(value)}" for name, value in filters.items() if value]
-    return f"no match for {', '.join(given)}" if given else "no nodes were found in these messages"
+    return "no match for " + ", ".join(f"{name} {either(value)}" for name, value in filters.items() if value)
 
 
 # --- filtering ---
