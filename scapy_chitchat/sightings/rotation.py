@@ -34,7 +34,7 @@ _MAX_REORDERED_HEARTBEATS = 3
 
 
 @dataclass
-class _File:
+class _BegunFile:
     """A file whose first message has left the queue."""
 
     name: str
@@ -53,8 +53,8 @@ class RotatedFiles:
 
     def __init__(self, names: Sequence[str]) -> None:
         self._names = names
-        self._files: dict[int, _File] = {}
-        self._open_ends: dict[int, _File] = {}
+        self._files: dict[int, _BegunFile] = {}
+        self._open_ends: dict[int, _BegunFile] = {}
         """The files that have a name and no successor."""
         self._queue: deque[CapturedMessage] = deque()
         self._queued_until: dict[int, int] = {}
@@ -111,7 +111,7 @@ class RotatedFiles:
             self._open_ends[datagram.capture] = file
         return file.capture, message
 
-    def _separate_from_successor(self, file: _File, successor: int) -> None:
+    def _separate_from_successor(self, file: _BegunFile, successor: int) -> None:
         """Make the later files a capture of their own, because ``file`` hadn't ended, but had only been silent."""
         file.successor = None
         index: int | None = successor
@@ -142,7 +142,7 @@ class RotatedFiles:
 
     def _begin_file(self, first: CapturedMessage) -> None:
         index, time, name = first.datagram.capture, first.datagram.nanoseconds, self._name_of(first)
-        file = _File(name, ring_of(name), capture=index, first_time=time, last_time=time)
+        file = _BegunFile(name, ring_of(name), capture=index, first_time=time, last_time=time)
         for candidate in self._candidates:
             earlier = self._files[candidate]
             if self._has_likelier_successor(earlier, file) or self._repeats_traffic(earlier, index):
@@ -166,14 +166,14 @@ class RotatedFiles:
             self._rotating_series.add(series)
             self._awaited = {ring: other for ring, other in self._awaited.items() if other != series}
 
-    def _has_likelier_successor(self, earlier: _File, new: _File) -> bool:
+    def _has_likelier_successor(self, earlier: _BegunFile, new: _BegunFile) -> bool:
         """Return True if the queue has another new file whose name is a better match for ``earlier``."""
         if earlier.ring == new.ring:
             return False
         others = {self._name_of(message) for message in self._queue if message.datagram.capture not in self._files}
         return max(likeness(earlier.name, other) for other in others) > likeness(earlier.name, new.name)
 
-    def _repeats_traffic(self, earlier: _File, index: int) -> bool:
+    def _repeats_traffic(self, earlier: _BegunFile, index: int) -> bool:
         """Return True if the heartbeats in a new file are older than those at the end of ``earlier``.
 
         In that case it's from another host, and only seems to begin later because that host's clock is ahead.
