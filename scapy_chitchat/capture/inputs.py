@@ -19,7 +19,8 @@ from scapy_chitchat.capture.files.frame import ETHERNET, RAW_IP, Frame
 from scapy_chitchat.capture.files.sources import FramesInMemory, GeneratorSource, Source, TimeIsUp
 from scapy_chitchat.capture.generators import GeneratedFrames, before_deadline
 from scapy_chitchat.capture.headers.link_types import ip_offset
-from scapy_chitchat.capture.packet_frames import capture_time, is_layer, packet_frames
+from scapy_chitchat.capture.packet_frames import capture_time, packet_frames
+from scapy_chitchat.wire.frames import is_layer
 
 if TYPE_CHECKING:
     from scapy.packet import Packet

@@ -23,13 +23,17 @@ from typing import TYPE_CHECKING, Any
 from scapy_chitchat.capture.datagrams import Datagram, DatagramFrame, DatagramReader
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE
-from scapy_chitchat.wire.errors import INCOMPLETE
+from scapy_chitchat.wire.frames import (
+    assign,
+    is_layer,
+    length_field,
+    partial_size,
+    prevent_address_resolution,
+    wrong_lengths,
+)
 
 if TYPE_CHECKING:
     from scapy.packet import Packet
-
-_LENGTH_FIELDS = {"IP": "len", "IPv6": "plen", "UDP": "len"}
-_BROADCAST = "ff:ff:ff:ff:ff:ff"
 
 
 class MessageFrame(Frame):
@@ -82,12 +86,6 @@ def _unset_time() -> Any:
     return Raw(_internal=1).time
 
 
-@cache
-def is_layer(layer: type[Packet], *names: str) -> bool:
-    """Return True if a class is one of the named layers, or is derived from one."""
-    return any(base.__name__ in names for base in layer.__mro__)
-
-
 def _is_as_captured(packet: Packet) -> bool:
     """Return True if a packet still has exactly the bytes that it was dissected from."""
     # Assigning to a field clears ``explicit``. The new value may be a list, even if the first item gives the old bytes.
@@ -98,11 +96,11 @@ def _is_as_captured(packet: Packet) -> bool:
 
 def _filled(empty: Frame, packet: Packet, given: Packet) -> Frame:
     """Return the frame ``empty`` with the bytes of ``packet``, which is a copy of ``given``."""
-    _prevent_address_resolution(packet)
+    prevent_address_resolution(packet)
     if not _udp_layers(packet):
         return _with_data(empty, bytes(packet), given.wirelen)
     udp, given_udp = _udp_layers(packet)[-1], _udp_layers(given)[-1]  # in a tunnel, the innermost
-    if not _is_whole(udp, given_udp.original) or _is_fragment(packet):
+    if not _is_whole(packet, udp, given_udp) or _is_fragment(packet):
         return _with_data(empty, bytes(packet), given.wirelen)
 
     _reset_lengths(packet)
@@ -135,14 +133,6 @@ def _is_in_unknown_tunnel(frame: Frame, packet: Packet, udp: Packet) -> bool:
     return found is not None and found.data != udp.payload.do_build()
 
 
-def _prevent_address_resolution(packet: Packet) -> None:
-    """Fill in missing destination MAC addresses. Otherwise Scapy would send ARP requests to build the packet."""
-    for layer in packet.iterpayloads():
-        for field in layer.fields_desc:
-            if type(field).__name__ == "DestMACField" and layer.getfieldval(field.name) is None:
-                _assign(layer, field.name, _BROADCAST)
-
-
 def _udp_layers(packet: Packet) -> list[Packet]:
     return [layer for layer in packet.iterpayloads() if type(layer).__name__ == "UDP"]
 
@@ -160,49 +150,47 @@ def _is_fragment(packet: Packet) -> bool:
     return False
 
 
-def _is_whole(udp: Packet, captured: bytes) -> bool:
+def _is_whole(packet: Packet, udp: Packet, given_udp: Packet) -> bool:
     """Return True if a UDP layer has its whole datagram. If it has only a part, its lengths say how much is missing.
 
-    ``captured``: the bytes that the layer was dissected from, which a copy doesn't have. Raises ValueError if a partial
-    message was edited to another size, because it then no longer fits the rest of its datagram.
+    ``given_udp``: the layer that ``udp`` is a copy of. Raises ValueError if a partial message was edited to another
+    size, because it then no longer fits the rest of its datagram.
     """
     if udp.len is None:
         return True
     if udp.len < UDP_HEADER_SIZE:  # as in a jumbogram: Scapy takes the end of such a datagram for padding
         return False
-    if len(captured) >= udp.len:
+    if len(given_udp.original) >= udp.len:
         return True
-    if not captured and _was_dissected_whole(udp):
+    if not _has_message(udp):
+        return not given_udp.original and UDP_HEADER_SIZE + len(udp.payload.do_build()) >= udp.len
+
+    captured_size = _captured_size(packet, given_udp)
+    if captured_size is None:
         return True
-    size = UDP_HEADER_SIZE + len(udp.payload.do_build())  # unlike bytes(), do_build() leaves out padding
-    if not captured:
-        return bool(size >= udp.len)
-    if _has_message(udp) and size != len(captured):
+    if len(udp.payload.do_build()) != captured_size:  # unlike bytes(), do_build() leaves out padding
         raise ValueError("it was edited, but holds only part of its datagram: sniff with session=ChitchatSession")
     return False
 
 
-def _was_dissected_whole(udp: Packet) -> bool:
-    """Return True if a UDP layer has a message that wasn't truncated. Only our layers remember that in a copy."""
-    return _has_message(udp) and not any(map(_is_truncated, udp.iterpayloads()))
+def _captured_size(packet: Packet, given_udp: Packet) -> int | None:
+    """Return the size that a message had when it was dissected, or None if it was probably whole."""
+    if given_udp.original:
+        return len(given_udp.original) - UDP_HEADER_SIZE
+    remembered = partial_size(given_udp.payload)
+    if remembered is not None or not given_udp.raw_packet_cache or not _is_fragment(packet):
+        return remembered
 
-
-def _is_truncated(layer: Packet) -> bool:
-    if is_layer(type(layer), "NotDissected"):  # a truncated header has no error of its own, only this payload
-        return layer.code in INCOMPLETE
-    error = getattr(layer, "trouble", None)
-    return error is not None and error.code in INCOMPLETE
+    # The user has replaced the message in a copy of a fragment, so only the IP length shows the size of the old one.
+    message = _udp_layers(packet)[-1].payload
+    size = len(message.do_build())
+    ip_lengths = [wrong for wrong in wrong_lengths(packet, message, size) if not is_layer(type(wrong.layer), "UDP")]
+    return size - max((wrong.missing for wrong in ip_lengths), default=0)
 
 
 def _reset_lengths(packet: Packet) -> None:
     """Make Scapy compute all IP and UDP lengths again, including those of tunnels."""
     for layer in packet.iterpayloads():
-        for name, field in _LENGTH_FIELDS.items():
-            if is_layer(type(layer), name) and layer.getfieldval(field) is not None:
-                _assign(layer, field, None)
-
-
-def _assign(layer: Packet, field: str, value: object) -> None:
-    """Set a field of a layer that has no lists of values and no random values."""
-    layer.setfieldval(field, value)
-    layer.explicit = 1  # or else Scapy would copy the whole packet again to build it
+        field = length_field(type(layer))
+        if field and layer.getfieldval(field) is not None:
+            assign(layer, field, None)

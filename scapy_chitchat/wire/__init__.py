@@ -49,10 +49,12 @@ Bytes that can't be dissected are kept in a Malformed or NotDissected packet, wh
 The modules
 -----------
 
-- The format: layers.py and protocol.py. headers.py, stream.py and items.py work on bytes, and don't need Scapy.
+- The format: layers.py and protocol.py. headers.py, stream.py, legacy_zstd.py and items.py work on bytes, and don't
+  need Scapy.
 - Packets: packet.py, whose docstring lists the modules that do its work.
 - Fields: fields.py, conditions.py, lists.py (items) and blocks.py. The last two share elements.py.
-  partial_streams.py protects blocks that were only partly dissected.
+  partial_streams.py protects blocks that were only partly dissected, and undissected.py has the errors for that case.
+- Frames: frames.py compares a message with the IP and UDP lengths in front of it.
 - Speed: generated.py reads and writes well-formed items in one go, and checksum.py makes sure that it is up to date.
 - Hooks into Scapy: binding.py, late_binding.py, pairing.py (``sr()``), fuzzing.py (``fuzz()``) and pickling.py.
 """

@@ -38,7 +38,7 @@ from scapy_chitchat.wire.computed import forget_entry, save_entry, saved_entry
 from scapy_chitchat.wire.conditions import OnlyIf, inner
 from scapy_chitchat.wire.dissecting import error_to_report
 from scapy_chitchat.wire.draws import has_random_values
-from scapy_chitchat.wire.edits import KeptBlocks, conflicting_edits_error
+from scapy_chitchat.wire.edits import KeptBlocks, PartialItems, conflicting_edits_error
 from scapy_chitchat.wire.elements import as_list, items_bytes, read_element, room_left, too_many_items_error, unread_in
 from scapy_chitchat.wire.errors import ENCODING_ERRORS, ERRORS_OF_MISSING_BYTES, TOO_LARGE, BreakOff
 from scapy_chitchat.wire.fields import PackedField
@@ -312,8 +312,8 @@ class DecompressedStream:
         """Return the bytes of the items, as far as they could be decompressed."""
         return self._buffer.getvalue()
 
-    def finish(self, items: list[Packet], item_error: BreakOff | None) -> None:
-        """End ``items`` with a packet for anything that wasn't read, and save the blocks with their real basis.
+    def finish(self, items: list[Packet], item_error: BreakOff | None) -> list[Packet]:
+        """Save the blocks with their real basis. Return ``items``, ending with a packet for anything that wasn't read.
 
         ``item_error`` is the error at which the ItemsField had to stop, or None if it read all of ``data()``.
         """
@@ -323,9 +323,13 @@ class DecompressedStream:
             unread = self._wrap_leftover(item_error)
         elif self.gap is not None:
             unread = self.gap
+        elif self._pkt.trouble and unread_in(self._blocks):
+            items = PartialItems(items)
+            self._save_blocks(blocks_basis(data, items))
+            return items
         else:
             self._save_blocks(data)
-            return
+            return items
 
         # If we have the whole stream, `unread` has the exact bytes of the remaining items, and can be re-encoded.
         is_stream_complete = self.gap is None and not unread_in(self._blocks)
@@ -333,6 +337,7 @@ class DecompressedStream:
             unread._mark_as_gap(self._pkt.trouble)
         items.append(unread)
         self._save_blocks(blocks_basis(data, [unread]))
+        return items
 
     def _decompress(self, block: Packet, bytes_left: int) -> BreakOff | None:
         """Write a block's data to the buffer, and return the error if that isn't fully possible."""

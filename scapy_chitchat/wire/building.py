@@ -18,9 +18,11 @@ from scapy_chitchat.wire.computed import saved_entry
 from scapy_chitchat.wire.conditions import ABSENT, BareField, inner, is_on_wire
 from scapy_chitchat.wire.contract import blocks_field, holds_blocks, holds_items
 from scapy_chitchat.wire.draws import has_random_values
+from scapy_chitchat.wire.edits import ConditionGuard
 from scapy_chitchat.wire.errors import ENCODING_ERRORS, UnbuildableError
 from scapy_chitchat.wire.fields import measured_by
 from scapy_chitchat.wire.nesting import is_wire_packet
+from scapy_chitchat.wire.undissected import missing_list_error, partial_dissection_error
 
 if TYPE_CHECKING:
     from scapy_chitchat.wire.packet import WirePacket
@@ -38,6 +40,7 @@ def build_layer(pkt: WirePacket) -> bytes:
     if has_lists:
         _check_payload_is_not_an_item(pkt)
         if pkt.trouble:
+            _check_lists_have_counts(pkt)
             _check_nothing_follows_the_end(pkt)
             _check_unsent_blocks(pkt)
         # Scapy draws a packet before building it, but not a dissected one, even if it has been given random items.
@@ -49,6 +52,8 @@ def build_layer(pkt: WirePacket) -> bytes:
 
 def build_diagram(pkt: WirePacket) -> tuple[bytes, Diagram]:
     """Return the bytes of a packet and the diagram for ``psdump``, which then shows what we would really send."""
+    if not pkt.explicit:
+        return next(iter(pkt)).do_build_ps()  # as in a build, a list of values stands for its first one
     parts = []
     for field in pkt.fields_desc:
         if is_on_wire(field, pkt):
@@ -143,6 +148,19 @@ def _check_payload_is_not_an_item(pkt: WirePacket) -> None:
         )
 
 
+def _check_lists_have_counts(pkt: WirePacket) -> None:
+    """Reject a list that the user has set in a message that ended before the list's count."""
+    for field in map(inner, pkt.packetfields):
+        if not holds_items(field) or not field.count_from:
+            continue
+        count = field.count_from
+        if pkt.fields.get(count) is not ABSENT or not is_on_wire(pkt.fieldtype[count], pkt):
+            continue
+        is_left_out_on_purpose = ConditionGuard(count) in pkt.guards  # the user has set the count to ABSENT
+        if pkt.fields.get(field.name) is not ABSENT and not is_left_out_on_purpose:
+            raise missing_list_error(pkt, field.name, count)
+
+
 def _check_nothing_follows_the_end(pkt: WirePacket) -> None:
     """Reject anything that was added after a NotDissected packet whose bytes run to the end of the message."""
     end_of_message = None
@@ -177,11 +195,3 @@ def _check_unsent_blocks(pkt: WirePacket) -> None:
         field = blocks_field(pkt, name)
         if field and not is_on_wire(pkt.fieldtype[name], pkt):
             field.check_fully_dissected(pkt)
-
-
-def partial_dissection_error(pkt: Packet, name: str, rest: Packet) -> UnbuildableError:
-    """Return the error for a field that can't be re-encoded, because we don't know what the unread ``rest`` holds."""
-    return UnbuildableError(
-        f"{type(pkt).__name__}.{name} cannot be rebuilt, because only part of the message was dissected "
-        f"({rest.reason}). To drop the rest of the message, remove the {rest.name} packet from its list"
-    )

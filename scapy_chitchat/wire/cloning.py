@@ -19,6 +19,7 @@ from scapy_chitchat.wire.conditions import versioned_fields
 from scapy_chitchat.wire.contract import holds_items
 from scapy_chitchat.wire.draws import draw_items, has_random_values
 from scapy_chitchat.wire.edits import KeptBlocks, check_blocks_guards, renew_blocks_guards
+from scapy_chitchat.wire.frames import partial_size
 from scapy_chitchat.wire.fuzzing import FuzzableDefaults, fuzzed_clone, is_fuzzed
 from scapy_chitchat.wire.nesting import adopt, adopt_all
 
@@ -35,10 +36,18 @@ def complete_copy(original: WirePacket, copy: WirePacket) -> None:
     copy.as_read = as_read
     copy.trouble = original.trouble
     copy.guards = original.guards
+    keep_partial_size(original, copy)
 
     if copy.packetfields or versioned_fields(type(copy)):
         copy.default_fields = FuzzableDefaults(copy)
         adopt_all(copy)
+
+
+def keep_partial_size(original: WirePacket, duplicate: WirePacket) -> None:
+    """Let a copy or a draw remember that it is only a part of its datagram, and how large that part was."""
+    size = partial_size(original)
+    if size is not None:
+        object.__setattr__(duplicate, "_partial_size", size)
 
 
 def draw(pkt: WirePacket, payload: Packet | None, values: dict[str, Any]) -> WirePacket:

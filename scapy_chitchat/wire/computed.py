@@ -22,7 +22,7 @@ from scapy_chitchat.wire.conditions import BareField, inner, is_on_wire
 from scapy_chitchat.wire.contract import holds_blocks
 from scapy_chitchat.wire.errors import ENCODING_ERRORS, UnbuildableError
 from scapy_chitchat.wire.fields import measured_by
-from scapy_chitchat.wire.nesting import count_items
+from scapy_chitchat.wire.nesting import count_items, is_unread
 
 if TYPE_CHECKING:
     from scapy_chitchat.wire.packet import WirePacket
@@ -60,11 +60,13 @@ def effective_value(pkt: WirePacket, field: AnyField) -> Any:
 
 
 def basis_of(pkt: WirePacket, field: BareField) -> object:
-    """Return what a length or count currently depends on. For a list, that is only the number of items."""
+    """Return what a length or count currently depends on. For a list, that is mainly the number of items."""
     basis = pkt.getfieldval(measured_by(field))
-    if isinstance(basis, list):
-        return count_items(basis)
-    return basis
+    if not isinstance(basis, list):
+        return basis
+    count = count_items(basis)
+    # A count that was read includes the unread items, so it doesn't apply to a list of the same length without them.
+    return count if any(map(is_unread, basis)) else (count, "complete")
 
 
 def matches_computed(pkt: WirePacket, field: BareField, value: object) -> bool:

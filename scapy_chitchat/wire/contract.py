@@ -37,8 +37,11 @@ def validates(field: object) -> TypeGuard[Validates]:
 class HoldsItems(Protocol):
     """A field whose value is a list of items. ItemsField implements this."""
 
+    name: str
     blocks_from: str
     """The name of the blocks field that carries the items whenever it is on the wire, or "" if there is none."""
+    count_from: str | None
+    """The name of the field with the number of items, for when they are directly in the message."""
     has_conditions: bool
     """Whether the items have conditional fields, for which they need the protocol version from their parent."""
 

@@ -13,7 +13,8 @@ from scapy_chitchat.util.text import printable
 from scapy_chitchat.wire.computed import effective_value, matches_computed
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import KnownByteField
-from scapy_chitchat.wire.nesting import is_wire_packet, wire_underlayer
+from scapy_chitchat.wire.nesting import is_unread, wire_underlayer
+from scapy_chitchat.wire.stand_ins import source_code
 
 if TYPE_CHECKING:
     from scapy_chitchat.wire.packet import WirePacket
@@ -48,6 +49,12 @@ def _summary_template(pkt: WirePacket, values: Mapping[str, Any]) -> str:
     return pkt.item_summaries[None]
 
 
+def named_values(pkt: WirePacket, name: str) -> str:
+    """Return an enum field as ``show()`` would, but always as one string: ``V0``, or for a list ``[V0, V1]``."""
+    shown = pkt.get_field(name).i2repr(pkt, pkt.getfieldval(name))
+    return f"[{', '.join(map(str, shown))}]" if isinstance(shown, list) else str(shown)
+
+
 def layers_below(pkt: Packet) -> list[type[Packet]]:
     """Return the classes of the chitchat layers below a packet, nearest first."""
     below = wire_underlayer(pkt)
@@ -77,10 +84,7 @@ def with_broken_blocks_shown(pkt: WirePacket) -> WirePacket:
 
 
 def _ends_in_unread_bytes(value: object) -> bool:
-    if not isinstance(value, list) or not value:
-        return False
-    last = value[-1]
-    return is_wire_packet(last) and last._is_unread
+    return isinstance(value, list) and bool(value) and is_unread(value[-1])
 
 
 def unusual_arguments(pkt: WirePacket) -> list[tuple[str, str]]:
@@ -90,9 +94,5 @@ def unusual_arguments(pkt: WirePacket) -> list[tuple[str, str]]:
         value = pkt.getfieldval(name)
         if value is None or matches_computed(pkt, inner(pkt.fieldtype[name]), value):
             continue
-        if isinstance(value, list):
-            blocks = ",".join(block.command() for block in value)
-            arguments.append((name, f"[{blocks}]"))
-        else:
-            arguments.append((name, repr(value)))
+        arguments.append((name, source_code(value)))
     return arguments

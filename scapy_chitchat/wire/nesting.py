@@ -19,6 +19,11 @@ def is_wire_packet(value: object) -> TypeGuard[WirePacket]:
     return getattr(type(value), "is_wire_layer", False)
 
 
+def is_unread(value: object) -> bool:
+    """Return whether ``value`` is a Malformed or NotDissected packet."""
+    return is_wire_packet(value) and value._is_unread
+
+
 def wire_underlayer(pkt: Packet) -> WirePacket | None:
     """Return the chitchat layer directly below ``pkt``, if any. For the body of a message, that is its header."""
     below = pkt.underlayer

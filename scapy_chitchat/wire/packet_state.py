@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scapy_chitchat.wire.edits import Guard
+from scapy_chitchat.wire.frames import partial_size
 from scapy_chitchat.wire.nesting import NO_PAYLOAD, adopt_all, wire_underlayer
 
 if TYPE_CHECKING:
@@ -29,6 +30,8 @@ def get_state(pkt: WirePacket) -> dict[str, Any]:
     state["guards"] = tuple(Guard.for_pickling(guard) for guard in pkt.guards)
     state["payload"] = pkt.payload if pkt.payload else None
     state["underlayer"] = wire_underlayer(pkt)  # a body needs its header for the protocol version
+    if (size := partial_size(pkt)) is not None:
+        state["_partial_size"] = size
     return state
 
 

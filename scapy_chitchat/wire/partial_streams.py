@@ -12,6 +12,9 @@ that we don't have. In the blocks, it is the *unread rest*: it has the remaining
     the message ends after a block     [Block, Malformed]       [..., KeyValueOp]    an unread rest
     the same, but inside an item       [Block, Malformed]       [..., Malformed]     both
 
+With only an unread rest, the items look complete. They are kept in a PartialItems list, so that replacing or emptying
+them counts as an edit even if it leaves the same items.
+
 To send edited items anyway, the user has to drop the missing part explicitly::
 
     ack.delta.pop()             # if there is a gap; this drops any unread rest too
@@ -26,38 +29,45 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from scapy.packet import Packet
 
-from scapy_chitchat.wire.building import partial_dissection_error
 from scapy_chitchat.wire.computed import saved_entry
+from scapy_chitchat.wire.edits import PartialItems
 from scapy_chitchat.wire.elements import gap_in, unread_in, unstacked
 from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.fuzzing import Unset
 from scapy_chitchat.wire.packet import UnreadBytes, WirePacket
+from scapy_chitchat.wire.undissected import partial_dissection_error
 
 if TYPE_CHECKING:
     from scapy_chitchat.wire.blocks import BlocksField
 
-# --- noticing that the user has removed a gap ---
+# --- noticing that the user wants the missing items gone ---
 
 Basis: TypeAlias = bytes | tuple[bytes, str]
-"""A snapshot of the items, which is saved with their blocks: their bytes, paired with _GAP_MARKER if they have a gap.
+"""A snapshot of the items, which is saved with their blocks: their bytes, paired with a marker if some are missing.
 
-The bytes alone aren't enough, because a gap may have none, and removing it has to count as an edit too.
+The bytes alone aren't enough. A gap may have none, and removing it has to count as an edit, as does replacing a
+PartialItems list with one that has the same items.
 """
 
 _GAP_MARKER = "and more"
 """Existing pickles contain this exact string, in a plain tuple."""
+
+_PARTIAL_MARKER = "first items"
+"""The marker for a PartialItems list. Pickles contain this string too."""
 
 
 def blocks_basis(stream: bytes, items: object) -> Basis:
     """Return the Basis of ``items``, whose bytes are ``stream``."""
     if gap_in(items):
         return (stream, _GAP_MARKER)
+    if isinstance(items, PartialItems) and not items.is_replaced:
+        return (stream, _PARTIAL_MARKER)
     return stream
 
 
 def _had_gap(basis: Basis) -> bool:
     """Return whether the items had a gap when ``basis`` was saved."""
-    return isinstance(basis, tuple)
+    return isinstance(basis, tuple) and basis[1] == _GAP_MARKER
 
 
 # --- checking that nothing would be dropped ---

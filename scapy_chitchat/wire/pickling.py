@@ -6,6 +6,9 @@ Scapy pickles a frame as its bytes, and dissects them again on loading. A messag
 ``Ether() / IP() / UDP() / Chitchat() / ...``, we also pickle the classes ``[Ether, IP, UDP, Chitchat]``, and use them
 to dissect the UDP payload again.
 
+If an edit has changed the size of the message, the frame still has its old IP and UDP lengths, and dissecting it again
+would cut the message short. In that case we also pickle the message itself, so the result is like ``frame.copy()``.
+
 Frames without a message are pickled exactly as Scapy does it, so they can be loaded without this package. For a packet
 that starts with a chitchat layer, see packet_state.py.
 """
@@ -20,6 +23,7 @@ from scapy.config import conf
 from scapy.layers.inet import UDP
 from scapy.packet import Packet
 
+from scapy_chitchat.wire.frames import partial_size, wrong_lengths
 from scapy_chitchat.wire.layers import Chitchat
 
 
@@ -39,11 +43,27 @@ def _reduce(frame: Packet) -> tuple[Any, ...]:
     for layer in frame.iterpayloads():
         classes.append(type(layer))
         if isinstance(layer, Chitchat):
-            return _restore, (make, arguments, classes), *state
+            # copy.copy uses this recipe too, and doesn't copy its arguments.
+            resized = (layer.copy(),) if _was_resized(frame, layer, data=arguments[0]) else ()
+            return _restore, (make, arguments, classes, *resized), *state
     return make, arguments, *state
 
 
-def _restore(make: Callable[..., Packet], arguments: tuple[Any, ...], classes: list[type[Packet]]) -> Packet:
+def _was_resized(frame: Packet, message: Packet, data: bytes) -> bool:
+    """Return True if a dissected frame, which now builds to ``data``, has lengths that an edit has made stale."""
+    was_dissected = any(layer.raw_packet_cache for layer in frame.iterpayloads())  # unlike ``original``, it is copied
+    if not was_dissected or data == frame.original:
+        return False
+    size = len(message.do_build())
+    captured_size = partial_size(message)
+    if captured_size is not None:
+        return size != captured_size
+    return bool(wrong_lengths(frame, message, size))
+
+
+def _restore(
+    make: Callable[..., Packet], arguments: tuple[Any, ...], classes: list[type[Packet]], resized: Packet | None = None
+) -> Packet:
     """Unpickle a frame as Scapy would, and then dissect its message. Pickles refer to this function by name."""
     frame = make(*arguments)
     *classes_below, header_class = classes
@@ -52,7 +72,12 @@ def _restore(make: Callable[..., Packet], arguments: tuple[Any, ...], classes: l
     if [type(layer) for layer in layers_below] != classes_below:
         return frame  # Scapy has dissected the lower layers differently, so we can't tell where the message is
     udp = layers_below[-1]
-    if not isinstance(udp.payload, header_class):
+    if resized is not None:
+        udp.remove_payload()
+        udp.add_payload(resized)
+        for layer in layers_below:
+            layer.original = b""  # these bytes weren't captured
+    elif not isinstance(udp.payload, header_class):
         _dissect_payload_as(header_class, udp)
     return frame
 

@@ -117,7 +117,8 @@ def test_a_damaged_block_is_dropped_only_on_purpose(damaged, begun):
         is_shown_in_delta = isinstance(message.delta[-1], Malformed)
         message.delta = message.delta[:1]
         if not is_shown_in_delta:
-            assert build(message) == data
+            with pytest.raises(UnbuildableError, match="del delta_blocks"):
+                build(message)
             message.delta_blocks.pop()
             del message.delta_blocks
         assert len(decode(build(message)).delta) == 1

@@ -13,6 +13,7 @@ from scapy.layers.inet import IP, UDP, fragment
 from scapy.packet import Raw, fuzz
 
 from scapy_chitchat import (
+    ABSENT,
     Block,
     Chitchat,
     ChitchatAck,
@@ -34,6 +35,7 @@ END = Block(type=0)
 COPIES = [
     lambda message: message,
     lambda message: message.copy(),
+    copy.copy,
     copy.deepcopy,
     lambda message: pickle.loads(pickle.dumps(message)),
     lambda message: next(iter(message)),
@@ -91,15 +93,18 @@ KINDS = ["first fragment", "truncated frame", "too many items", "too many bytes"
 
 # In these statements, "m" is the message, LIST is digest or delta, and "new" is an item for that list.
 NO_CHANGES = [
-    "m.LIST = [item for item in m.LIST if getattr(item, 'key', '') != 'no such key']",
     "m.LIST = m.LIST",
+    "m.LIST += []",
+    "m.show(dump=True), repr(m), m.command(), m.json(), Block in m",
+    "m.hide_defaults()",
+]
+SAME_ITEMS = [
+    "m.LIST = [item for item in m.LIST if getattr(item, 'key', '') != 'no such key']",
     "m.LIST = tuple(m.LIST)",
     "m.LIST = [item.copy() for item in m.LIST]",
     "m.LIST = sorted(m.LIST, key=lambda item: 0)",
     "m.setfieldval('LIST', list(m.LIST))",
     "m.LIST[:] = list(m.LIST)",
-    "m.LIST += []",
-    "m.show(dump=True), repr(m), m.command(), Block in m",
 ]
 CHANGES = [
     "m.LIST = []",
@@ -137,6 +142,14 @@ def count_markers(message):
     return sum(isinstance(item, UNREAD) for name in lists_of(message.payload) for item in getattr(message, name))
 
 
+def hides_items(message, name):
+    """Return whether a list may have more items than it shows, without a marker in it that says so."""
+    items, blocks = getattr(message, name), getattr(message, f"{name}_blocks") or []
+    if items is ABSENT:
+        return True
+    return any(isinstance(block, UNREAD) for block in blocks) and not any(isinstance(item, UNREAD) for item in items)
+
+
 def undissected_bytes(message):
     """Return the pieces of the message that no dissected item accounts for."""
     body = message.payload
@@ -157,10 +170,12 @@ def test_an_edit_that_changes_nothing_keeps_all_bytes(kind, monkeypatch):
     for seed in range(60):
         chance = random.Random(seed)
         message = partly_dissected(kind, chance, monkeypatch)
-        for statement in chance.sample(NO_CHANGES, 3):
+        for _ in range(3):
             data = bytes(message)
             message = chance.choice(COPIES)(message)
-            edit(message, statement, chance.choice(lists_of(message.payload)))
+            name = chance.choice(lists_of(message.payload))
+            statement = chance.choice(NO_CHANGES if hides_items(message, name) else NO_CHANGES + SAME_ITEMS)
+            edit(message, statement, name)
             assert bytes(chance.choice(COPIES)(message)) == data, (seed, statement)
 
 
@@ -173,7 +188,7 @@ def test_the_rest_is_sent_or_building_raises_unless_its_marker_was_removed(kind,
         rest, markers = undissected_bytes(message), count_markers(message)
         if not rest:
             continue
-        statements = chance.choices(CHANGES + NO_CHANGES, k=3)
+        statements = chance.choices(CHANGES + NO_CHANGES + SAME_ITEMS, k=3)
         for statement in statements:
             message = chance.choice(COPIES)(message)
             edit(message, statement, chance.choice(lists_of(message.payload)))
@@ -184,7 +199,8 @@ def test_the_rest_is_sent_or_building_raises_unless_its_marker_was_removed(kind,
             except UnbuildableError:
                 outcomes["raised"] += 1
                 continue
-            assert all(piece in sent for piece in rest), (seed, statements)
+            digest = b"".join(map(bytes, getattr(Chitchat(sent), "digest", [])))  # a new version may compress it
+            assert all(piece in sent or piece in digest for piece in rest), (seed, statements)
             outcomes["sent"] += 1
     assert min(outcomes["sent"], outcomes["raised"]) > 10, outcomes
 
@@ -242,7 +258,7 @@ def test_a_marker_inside_a_stack_still_counts():
 
 def test_fuzzing_keeps_the_rest():
     message = first_fragment()
-    message.delta = list(message.delta)
+    message.delta = message.delta  # fuzz() leaves a packet alone until something has been assigned
     fuzzed, rest = fuzz(message), message[NotDissected].load
     random.seed(1)
     assert all(rest in bytes(fuzzed) for _ in range(200))
