@@ -1,13 +1,33 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Frames of zstd before 0.8, which nodes read as well and nobody writes."""
+"""Frames in the formats of zstd 0.1 to 0.7, which nodes read but never write."""
 
 from __future__ import annotations
 
 import struct
 
+LEGACY_HEADERS = {
+    1: b"\xfd\x2f\xb5\x1e",
+    2: b"\x22\xb5\x2f\xfd",
+    3: b"\x23\xb5\x2f\xfd",
+    4: b"\x24\xb5\x2f\xfd\0",
+    5: b"\x25\xb5\x2f\xfd\0",
+    6: b"\x26\xb5\x2f\xfd\0",
+    7: b"\x27\xb5\x2f\xfd\0\0",
+}
+"""The shortest frame header of each minor version, with the smallest window."""
+
+END_BLOCK = b"\xc0\0\0"
+
+
+def raw_block(data: bytes) -> bytes:
+    return struct.pack(">BH", 0x40, len(data)) + data
+
 
 def legacy_frame(data: bytes) -> bytes:
-    """Up to 255 bytes as a frame of zstd 0.7: one segment with its size, a raw block, the closing block."""
-    size = len(data)
-    header = b"\x27\xb5\x2f\xfd" + struct.pack("BB", 0x20, size)
-    return header + struct.pack(">BH", 0x40, size) + data + b"\xc0\x00\x00"
+    """Return up to 255 bytes as a zstd 0.7 frame that states its size."""
+    return b"\x27\xb5\x2f\xfd" + struct.pack("BB", 0x20, len(data)) + raw_block(data) + END_BLOCK
+
+
+def frame_of_version(version: int, data: bytes) -> bytes:
+    """Return ``data`` as a frame of zstd 0.``version`` with one raw block."""
+    return LEGACY_HEADERS[version] + raw_block(data) + END_BLOCK

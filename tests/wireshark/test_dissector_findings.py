@@ -26,7 +26,7 @@ from scapy_chitchat import (
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
 from scapy_chitchat.wireshark.shared_constants import LIMITS
-from tests.support.legacy import legacy_frame
+from tests.support.legacy import LEGACY_HEADERS, frame_of_version, legacy_frame
 from tests.support.mutator import Mutator
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture
 
@@ -243,3 +243,12 @@ def test_a_block_that_only_a_node_can_read_is_not_called_wrong(tshark: Tshark, t
     assert of_broken == [False, True]
     assert not is_called_wrong
     assert is_named or tshark.in_c  # whose libzstd may read it, as a node's does
+
+
+@every_dissector
+def test_only_the_seven_legacy_magic_numbers_avoid_bad_zstd(tshark: Tshark, tmp_path: Path) -> None:
+    frames = [frame_of_version(version, bytes(NodeOp())) for version in LEGACY_HEADERS]
+    frames.append(frames[0][3::-1] + frames[0][4:])  # frame 8 has the magic number of zstd 0.1 in reverse
+    acks = [Chitchat() / ChitchatAck(delta_blocks=[Block(type=1, data=frame), Block(type=0)]) for frame in frames]
+    capture = write_capture(tmp_path / "old.pcap", [bytes(ack) for ack in acks])
+    assert tshark.run(capture, "-Y", "chitchat.bad_zstd", "-T", "fields", "-e", "frame.number").split() == ["8"]

@@ -8,14 +8,15 @@
 
 #include <zstd.h>
 
-/* Whether the data contains the magic number of zstd before 0.8. Nodes can read that format, but our libzstd may
- * not. */
+/* Whether the data contains one of the magic numbers of zstd 0.1 to 0.7. Nodes can read all of those formats, but our
+ * libzstd may not. */
 static bool has_legacy_frame(text_t compressed)
 {
     for (unsigned at = 0; at + 4 <= compressed.size; at++) {
         const uint8_t *magic = compressed.bytes + at;
-        if (magic[1] == 0xB5 && magic[2] == 0x2F && magic[3] == 0xFD
-            && (magic[0] == 0x1E || (magic[0] >= 0x22 && magic[0] <= 0x27)))
+        const bool is_0_1 = memcmp(magic, "\xFD\x2F\xB5\x1E", 4) == 0; /* the only one that is big-endian */
+        const bool is_0_2_to_0_7 = magic[0] >= 0x22 && magic[0] <= 0x27 && memcmp(magic + 1, "\xB5\x2F\xFD", 3) == 0;
+        if (is_0_1 || is_0_2_to_0_7)
             return true;
     }
     return false;

@@ -15,7 +15,9 @@ local MAX_BLOCK_OUTPUT = 65535 -- a node's buffer for one decompressed block
 local MAX_CACHE_SIZE = 64 * 1024 * 1024 -- bytes; beyond this, the cache is emptied
 
 local ZSTD_MAGIC = "\40\181\47\253"
-local LEGACY_MAGIC = "[\30\34-\39]\181\47\253" -- a pattern for frames from before zstd 0.8, which nodes can read but we can't
+-- Nodes can read frames from before zstd 0.8, but we can't.
+local ZSTD_0_1_MAGIC = "\253\47\181\30" -- the only one that is big-endian
+local ZSTD_0_2_TO_0_7_MAGIC = "[\34-\39]\181\47\253" -- a pattern
 local ONE_BYTE_SIZE, TWO_BYTE_SIZE = 0x20, 0x60 -- frame header descriptors: single segment, no checksum, no dictionary
 local LAST_COMPRESSED_BLOCK = 5 -- the low three bits of a block header
 
@@ -115,7 +117,7 @@ local function decompress(data, span, name, is_visible, is_only_block)
 end
 
 local function has_legacy_frame(data)
-  return find(data, LEGACY_MAGIC) ~= nil
+  return find(data, ZSTD_0_1_MAGIC, 1, true) ~= nil or find(data, ZSTD_0_2_TO_0_7_MAGIC) ~= nil
 end
 
 return { decompress = decompress, has_legacy_frame = has_legacy_frame }
