@@ -15,12 +15,7 @@ from scapy_chitchat.net.hosts import has_other_host
 from scapy_chitchat.records.classes import KeyValueOp, Message
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of
-from scapy_chitchat.replay.remote_addresses import (
-    any_remote,
-    may_name_remote_address,
-    named_nodes,
-    node_may_read_further,
-)
+from scapy_chitchat.replay.remote_addresses import any_remote, has_remote_address_before, named_nodes, unchecked_streams
 from scapy_chitchat.replay.rewrite import Rewriter
 from scapy_chitchat.replay.selection import Selected, SkipError
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
@@ -104,9 +99,9 @@ class ReplayGuards:
         error = RECENT[selected.datagram.data, self._limit].refusal
         if not error:
             return ""
-        if node_may_read_further(error):
+        if unchecked_streams(selected.datagram.data, error):
             return UNREAD_BLOCK
-        return NAMES_ELSEWHERE if may_name_remote_address(error, receiver) else ""
+        return NAMES_ELSEWHERE if has_remote_address_before(error, receiver) else ""
 
 
 def _remote_value(message: Message | None) -> KeyValueOp | None:

@@ -5,6 +5,8 @@ Only loopback addresses are safe. Anything else may reach somebody else: multica
 addresses embedded in IPv6 ones, link-local addresses without a zone, and the unspecified address, which other systems
 treat differently from Linux. Even this machine's own network addresses are unsafe, because a program listening there
 may belong to a larger cluster. The only exception is the address of the node that receives the message.
+
+The check fails closed. A message only passes if we have seen every address in it, or know that nodes drop it.
 """
 
 from __future__ import annotations
@@ -14,15 +16,17 @@ from typing import NamedTuple
 
 from scapy_chitchat.net.hosts import has_other_host, may_have_host
 from scapy_chitchat.net.targets import stays_here
-from scapy_chitchat.records.classes import KeyValueOp, Message, NodeOp
+from scapy_chitchat.records.checks import CODES
+from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeOp
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
 from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.records.skimming import RawBlock, distinct_operations, raw_streams
 from scapy_chitchat.wire.stream import DISPUTED_ERROR
 
 LARGEST_DECODED = 1024 * 1024
-"""We don't decompress more bytes than this, because a hostile message would take us longer than it takes the node."""
+"""We don't decode more bytes than this, because a hostile message would take us longer than it takes the node."""
 
 
 def named_nodes(message: Message | None) -> list[ChitchatId]:
@@ -42,11 +46,12 @@ class HeardNodes(NamedTuple):
     """The nodes that the message mentions. Empty if the message is invalid."""
     elsewhere: bool
     """True if an address may be on another machine, even if only other chitchat versions would read it. Addresses in
-    keys and values count too, because the node's application may connect to them."""
+    keys and values count too, because the node's application may connect to them. So does a part of the message that a
+    node might read but we can't."""
 
 
 def names_elsewhere(data: bytes, own: str = "") -> bool:
-    """Return True if a message contains an address that may be on another machine.
+    """Return True if a message contains an address that may be on another machine, or can't be checked for one.
 
     ``own``: the address of the receiving node, which doesn't count.
     """
@@ -66,25 +71,55 @@ def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
     try:
         message = decode(data, limit=LARGEST_DECODED)
     except DecodeError as error:
-        hosts = (has_other_host(op["key"], op["value"]) for op in error.partial.get("delta", ()) if "value" in op)
-        return HeardNodes((), may_name_remote_address(error, reader_address) or any(hosts))
+        return HeardNodes((), _undecoded_may_lead_elsewhere(data, error, reader_address))
     nodes = named_nodes(message)
-    hosts = (has_other_host(op.key, op.value) for op in delta_of(message) if type(op) is KeyValueOp)
-    return HeardNodes(nodes, any_remote(nodes, reader_address) or any(hosts))
+    return HeardNodes(nodes, any_remote(nodes, reader_address) or _has_remote_value(delta_of(message)))
 
 
-def may_name_remote_address(error: DecodeError, reader_address: str = "") -> bool:
-    """Return True if a message that cannot be decoded may contain an address of another machine.
+def _has_remote_value(operations: Iterable[DeltaItem]) -> bool:
+    return any(has_other_host(op.key, op.value) for op in operations if type(op) is KeyValueOp)
 
-    Nodes of other versions may accept such a message. ``error``: the decoder's error, with the part that was decoded.
+
+def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_address: str) -> bool:
+    """Return False if we know that a message that we can't decode is dropped, or has no remote address or host."""
+    if has_remote_address_before(error, reader_address):
+        return True
+    decoded = error.partial
+    if any(has_other_host(op["key"], op["value"]) for op in decoded.get("delta", ()) if "value" in op):
+        return True
+    streams = unchecked_streams(data, error)
+    if not streams:
+        return False
+    has_read_digest = "digest" in decoded and error.stream != "digest"
+    if "digest" in streams and not has_read_digest:
+        return True
+
+    # The fuzzer makes deltas huge or corrupt on purpose, so look closer rather than holding all of those back.
+    operations = distinct_operations(streams["delta"], decoded["version"])
+    if operations is None:
+        return True
+    nodes = (id_of(op) for op in operations if type(op) is NodeOp)
+    return any_remote(nodes, reader_address) or _has_remote_value(operations)
+
+
+def has_remote_address_before(error: DecodeError, reader_address: str = "") -> bool:
+    """Return True if the part of a message that was decoded before ``error`` has the address of another machine.
+
+    That matters even if the message is invalid, because chitchat 0.9 accepts some that later releases drop.
     ``reader_address``: the address of the receiving node, which doesn't count.
     """
     items = (*error.partial.get("digest", ()), *error.partial.get("delta", ()))
     addresses = [item["gossip_advertise_addr"] for item in items if item.get("gossip_advertise_addr")]
-    hides_digest = node_may_read_further(error) and error.reason.startswith("digest")
-    return hides_digest or not all(stays_here(address, reader_address) for address in addresses)
+    return not all(stays_here(address, reader_address) for address in addresses)
 
 
-def node_may_read_further(error: DecodeError) -> bool:
-    """Return True if a node might decompress what we couldn't, and find addresses there that we haven't checked."""
-    return error.code == "stream-limit" or (error.code == "bad-zstd" and DISPUTED_ERROR in error.reason)
+def unchecked_streams(data: bytes, error: DecodeError) -> dict[str, list[RawBlock]]:
+    """Return the compressed lists of a message, by name, if a node might read past the point where we gave up.
+
+    The result is empty if there is nothing after ``error`` that could make a node contact anyone.
+    """
+    is_own_limit = CODES[error.code].severity != "error"
+    is_disputed = error.code == "bad-zstd" and DISPUTED_ERROR in error.reason
+    if not (is_own_limit or is_disputed):
+        return {}
+    return raw_streams(data) or {}

@@ -8,6 +8,7 @@ generates the cases. If it passes the cases themselves, given_cases.py converts 
 from __future__ import annotations
 
 import time
+import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from operator import methodcaller
 from os import PathLike
@@ -31,17 +32,20 @@ from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 from scapy_chitchat.testing.given_cases import GivenCases, read_cases
 from scapy_chitchat.testing.given_run import GivenRun
 from scapy_chitchat.util.arguments import check_number, check_type
-from scapy_chitchat.util.text import printable
+from scapy_chitchat.util.text import counted, printable
 
 # When the node fails a test, pytest should show the user's test and the node's panic rather than this module's source.
 __tracebackhide__ = methodcaller("errisinstance", (AssertionError, TargetDownError))
+
+_UNSAFE_ADDRESSES = "non-loopback addresses, or addresses that can't be checked"
 
 
 class NodeUnderTest:
     """A context manager that runs your node for a test. In ``command``, write ``{listen}`` where its address goes.
 
     If the node fails, the smallest case that triggers the failure is saved in a folder under ``findings``, and the node
-    is restarted. Messages that contain non-loopback addresses are never sent.
+    is restarted. Messages that contain non-loopback addresses, or can't be checked for them, are never sent. You get a
+    UserWarning if that affects some of the cases that you supplied.
 
     To generate cases for this node yourself, pass its ``context`` property to ``fuzz.cases``. It is a ``Context`` that
     holds the node's identity and cluster ID.
@@ -139,6 +143,7 @@ class NodeUnderTest:
             given_cases = read_cases(cases)
             campaign = self._new_campaign(None, seed, strategies, known, capture)
             GivenRun(campaign).run(given_cases)
+            _warn_about_unsent_cases(campaign.progress)
         _assert_no_findings(campaign.progress)
         return campaign.progress
 
@@ -213,10 +218,16 @@ def _read_capture(capture: str | Path) -> list[bytes]:
     return captured
 
 
+def _warn_about_unsent_cases(progress: CampaignProgress) -> None:
+    """Warn if only some of a test's own cases were sent, because its pass says nothing about the others."""
+    if progress.cases and progress.kept_back:
+        warnings.warn(f"skipped {counted(progress.kept_back, 'case')} with {_UNSAFE_ADDRESSES}", stacklevel=3)
+
+
 def _assert_no_findings(progress: CampaignProgress) -> None:
     """Raise AssertionError if the campaign found a failure, or ValueError if it sent nothing and so proves nothing."""
     if not progress.cases:
-        why = "all cases contain non-loopback addresses" if progress.kept_back else "there are no cases"
+        why = f"all cases have {_UNSAFE_ADDRESSES}" if progress.kept_back else "there are no cases"
         raise ValueError(f"nothing was sent: {why}")
     findings = [finding for finding in progress.findings if finding.fails]
     if findings:  # an assert statement would be skipped under python -O

@@ -20,6 +20,8 @@ from typing import Any
 import zstandard.backend_cffi as zstd
 
 from scapy_chitchat.util.shell import install_command
+from scapy_chitchat.wire import legacy_zstd
+from scapy_chitchat.wire.legacy_zstd import LegacyFrame
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_BLOCK_OUTPUT, ZSTD_LEVEL, BlockType
 
 ffi: Any = zstd.ffi  # type: ignore[attr-defined]
@@ -31,7 +33,7 @@ class UnpackError(ValueError):
 
 
 class UnpackerMissing(UnpackError):
-    """The optional package that could decompress a block is not installed; the message says what to install."""
+    """We have no decoder for a block that a node might accept. If there is one to install, the message says so."""
 
 
 class _Contexts(threading.local):
@@ -49,39 +51,84 @@ _write = lib.ZSTD_compress2
 
 
 def decompress_block(data: bytes) -> bytes:
-    """Return the decompressed data of a block: up to 65,535 bytes. Raises UnpackError if a node would fail too."""
+    """Return the decompressed data of a block: up to 65,535 bytes.
+
+    Raises UnpackError if a node would fail too, and its subclass UnpackerMissing if we can't tell.
+    """
     contexts = _contexts
     size = _read(contexts.reader, contexts.output, MAX_BLOCK_OUTPUT, data, len(data))
     if size > MAX_BLOCK_OUTPUT:  # libzstd's error codes are the highest values of size_t
-        if _LEGACY_MAGIC.search(data):
-            return _decompress_legacy(data)
-        raise UnpackError(ffi.string(lib.ZSTD_getErrorName(size)).decode())
+        if legacy_zstd.MAGIC.search(data):
+            return _decompress_frame_by_frame(data)
+        raise _unpack_error(size)
     return contexts.view[:size]  # type: ignore[no-any-return]
 
 
+def _unpack_error(code: int) -> UnpackError:
+    return UnpackError(ffi.string(lib.ZSTD_getErrorName(code)).decode())
+
+
 DISPUTED_ERROR = "Data corruption detected"
-"""libzstd's error for the blocks that its releases disagree about. A node may be able to read such a block."""
+"""libzstd's error for the blocks that its releases disagree about."""
 
-_LEGACY_MAGIC = re.compile(rb"[\x1e\x22-\x27]\xb5\x2f\xfd")
+_NODES_LIBZSTD = (1, 5, 7)
 
 
-def _decompress_legacy(data: bytes) -> bytes:
-    """Return the decompressed data of a block in a zstd format older than 0.8. Nodes read these formats, too.
+def nodes_may_disagree(error: UnpackError) -> bool:
+    """Return True if a node may accept a block that we rejected, because our libzstd is a different release."""
+    return zstd.ZSTD_VERSION != _NODES_LIBZSTD and DISPUTED_ERROR in str(error)
 
-    This needs the optional package cramjam. Raises UnpackerMissing without it, and UnpackError for damaged data.
-    """
+
+def _decompress_frame_by_frame(data: bytes) -> bytes:
+    """Decompress a block that may have legacy frames, which nodes can read but the libzstd of zstandard can't."""
+    contexts = _contexts
+    output = b""
+    for frame, legacy in _split_frames(data):
+        room = MAX_BLOCK_OUTPUT - len(output)
+        if legacy:
+            output += _decompress_legacy(frame, legacy, room)
+            continue
+        size = _read(contexts.reader, contexts.output, room, frame, len(frame))
+        if size > room:
+            raise _unpack_error(size)
+        output += contexts.view[:size]
+    return output
+
+
+def _split_frames(data: bytes) -> list[tuple[bytes, LegacyFrame | None]]:
+    """Return the bytes of each frame, and its layout if it is a legacy one. Raises UnpackError if a node would fail."""
+    frames = []
+    start = 0
+    while start < len(data):
+        try:
+            legacy = legacy_zstd.legacy_frame_at(data, start)
+        except ValueError as error:
+            raise UnpackError(str(error)) from None
+        size = legacy.end - start if legacy else lib.ZSTD_findFrameCompressedSize(data[start:], len(data) - start)
+        if size > len(data):
+            raise _unpack_error(size)
+        frames.append((data[start : start + size], legacy))
+        start += size
+    return frames
+
+
+def _decompress_legacy(frame: bytes, layout: LegacyFrame, room: int) -> bytes:
+    """Decompress a legacy frame into at most ``room`` bytes with the optional cramjam. Raises UnpackerMissing."""
+    what = f"this is a legacy zstd frame (version 0.{layout.version})"
+    unsupported = UnpackerMissing(f"{what} that scapy-chitchat cannot decompress, although a node might")
+    if not layout.is_streamable:
+        raise unsupported
     try:
         import cramjam
     except ImportError:
-        raise UnpackerMissing(
-            f"this is a legacy zstd frame (before 0.8): run {install_command('cramjam')} to read it"
-        ) from None
+        raise UnpackerMissing(f"{what}: run {install_command('cramjam')} to read it") from None
 
-    output = bytearray(MAX_BLOCK_OUTPUT)
+    output = bytearray(room)
     try:
-        size = cramjam.zstd.decompress_into(data, output)
-    except cramjam.DecompressionError as error:
-        raise UnpackError(str(error)) from None
+        size = cramjam.zstd.decompress_into(frame, output)
+    except cramjam.DecompressionError:
+        # This doesn't prove that the frame is damaged. Unlike a node, cramjam enforces window sizes and checksums.
+        raise unsupported from None
     return bytes(output[:size])
 
 

@@ -11,6 +11,7 @@ from contextlib import closing
 
 import pytest
 
+from scapy_chitchat import NodeOp
 from scapy_chitchat.fuzz import Campaign, Plan, Target, TargetDownError, read_finding, watched_target
 from scapy_chitchat.fuzz.findings.finding import is_case_capture, write_finding
 from scapy_chitchat.fuzz.oracles import delayed_failures
@@ -19,8 +20,10 @@ from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message
 from scapy_chitchat.fuzz.strategies.pause import Pause, steps_of
 from scapy_chitchat.testing.given_cases import as_finding, read_cases
 from scapy_chitchat.testing.node import NodeUnderTest
+from scapy_chitchat.wire.stream import block_bytes
 from tests.support import ROOT
 from tests.support.fuzzing import some_finding
+from tests.support.legacy import frame_of_version
 from tests.support.processes import run_python
 from tests.support.systems import needs_linux, needs_spawn
 
@@ -182,3 +185,11 @@ with NodeUnderTest(sys.executable + " -S node.py {listen} 0", cluster_id="c") as
 def test_a_failure_is_raised_when_python_skips_assert_statements(tmp_path):
     (tmp_path / "node.py").write_text(NODE)
     assert "exit code 7" in run_python(OPTIMIZED % ACK, tmp_path, PYTHONOPTIMIZE="1")
+
+
+@needs_spawn
+def test_skipping_one_of_several_given_cases_warns(start):
+    unreadable = ACK[:-1] + block_bytes(1, frame_of_version(1, bytes(NodeOp(ip="127.0.0.1")))) + b"\0"
+    with start("inf") as node, pytest.warns(UserWarning, match="skipped 1 case"):
+        progress = node.assert_survives([[ACK], [unreadable]])
+    assert (progress.cases, progress.kept_back) == (1, 1)

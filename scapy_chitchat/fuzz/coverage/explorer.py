@@ -35,10 +35,10 @@ class Explorer:
         self._target = target
         target.environment = coverage.environment
 
-    def prepare(self, start: Callable[[], None]) -> None:
+    def prepare(self, start: Callable[[], None]) -> int:
         """Measure which lines ordinary messages reach. Then drop the cases of the corpus that reach nothing more.
 
-        ``start``: restarts the target.
+        ``start``: restarts the target. Return how many cases were dropped untried, because they may not be sent.
         """
         draw = Draw(1, self._target.context)
         messages = [encode(ordinary_message(draw)) for _ in range(ORDINARY)]
@@ -47,14 +47,17 @@ class Explorer:
         self.coverage.take_new()
         self.ordinary_lines = self.coverage.lines()
         start()
-        self.corpus.cases = [case for case in self.corpus.cases if self._try_for_new_code(case, start)]
+        sendable = [case for case in self.corpus.cases if self._target.may_send(self._for_this_node(case))]
+        kept_back = len(self.corpus.cases) - len(sendable)
+        self.corpus.cases = [case for case in sendable if self._try_for_new_code(case, start)]
+        return kept_back
+
+    def _for_this_node(self, case: CaseMessages) -> CaseMessages:
+        return readdress(case, ANY_NODE, self._target.context)
 
     def _try_for_new_code(self, case: CaseMessages, start: Callable[[], None]) -> bool:
         """Send a case, and return True if it reached new code. ``start``: restarts the target if it fails."""
-        messages = readdress(case, ANY_NODE, self._target.context)
-        if not self._target.may_send(messages):
-            return False
-        self._target.send(messages)
+        self._target.send(self._for_this_node(case))
         if self._target.failure():
             start()
             return False

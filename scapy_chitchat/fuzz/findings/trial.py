@@ -184,7 +184,7 @@ class Trial:
             if may_skip or has_reproduced:
                 return None
             raise TargetDownError(
-                "the case was not sent because it contains other machines' addresses: see --allow-remote"
+                "the case was not sent because it has addresses that are remote or can't be checked: see --allow-remote"
             )
 
         results.has_sent_case = True

@@ -189,7 +189,7 @@ class Report(msgspec.Struct):
     by_strategy: dict[str, int]
     """The number of cases per strategy."""
     kept_back: int
-    """The number of cases that weren't sent because they contain other machines' addresses."""
+    """The number of cases that weren't sent because they have addresses that are remote or can't be checked."""
     findings: list[ReportedFinding]
     suspicions: dict[str, int]
     """State check failures that couldn't be reproduced on a fresh node, as a count per group."""

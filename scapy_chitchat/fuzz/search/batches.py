@@ -47,7 +47,7 @@ class CaseBatch(NamedTuple):
     context: Context
     """What we knew about the target when the cases were generated."""
     kept_back: int = 0
-    """How many cases were left out because they contain other machines' addresses."""
+    """How many cases were left out because they have addresses that are remote or can't be checked."""
     reusable: frozenset[int] = frozenset()
     """The indexes of the cases that don't mention any node in the target's cluster, and so survive a restart as is."""
 

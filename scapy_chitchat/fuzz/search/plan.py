@@ -61,7 +61,7 @@ class CampaignProgress:
     cases: int = 0
     messages: int = 0
     kept_back: int = 0
-    """The number of cases that weren't sent because they contain other machines' addresses."""
+    """The number of cases that weren't sent because they have addresses that are remote or can't be checked."""
     failures: int = 0
     by_strategy: Counter[str] = field(default_factory=Counter)
     findings: list[CampaignFinding] = field(default_factory=list)

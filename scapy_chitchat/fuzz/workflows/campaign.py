@@ -133,7 +133,7 @@ class Campaign:
             return
         if self.progress.kept_back:
             raise TargetDownError(
-                "no cases were sent because they all contain other machines' addresses: see --allow-remote"
+                "no cases were sent because all have addresses that are remote or can't be checked: see --allow-remote"
             )
         raise TargetDownError("no cases were sent")
 
@@ -172,7 +172,8 @@ class Campaign:
             captured = on_loopback(captured, str(target.address[0]))
         target.context = with_captured(target.context, captured)
         if self._explorer:
-            self._explorer.prepare(partial(self._start, with_oracles=KEYS not in self._strategies))
+            restart = partial(self._start, with_oracles=KEYS not in self._strategies)
+            self.progress.kept_back += self._explorer.prepare(restart)
 
     def _start(self, *, with_oracles: bool = True) -> None:
         """Start a fresh node. The time this takes is added to ``narrowing``, which is all time without cases."""

@@ -7,12 +7,15 @@ import sys
 import threading
 from collections import Counter
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from scapy_chitchat import DecodeError, decode, encode
 from scapy_chitchat.fuzz import STRATEGIES
+from scapy_chitchat.fuzz.coverage.corpus import Corpus
+from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.search import batch_sender
 from scapy_chitchat.fuzz.search.batch_sender import MIN_WEIGHT
@@ -127,3 +130,17 @@ def test_each_trap_has_its_turn_early(tmp_path: Path, monkeypatch: pytest.Monkey
     target.close()
     assert batches.count("traps") >= len(TRAPS)
     assert len(set(batches)) > len(STRATEGIES) // 2, "the others have theirs meanwhile"
+
+
+def test_corpus_case_that_may_not_be_sent_counts_as_kept_back(tmp_path):
+    sent = []
+    target = QuietTarget(sent.extend)
+    corpus = Corpus()
+    corpus.cases = [(encode(syn_ack([entry(ChitchatId("n", 1, AWAY))], ())),)]
+    no_coverage = SimpleNamespace(environment={}, begin=lambda: None, take_new=set, new=set, lines=dict)
+    explorer = Explorer(target, no_coverage, corpus)
+    running = Campaign(target, Plan(strategies=("order",), cases=1, rate=1e9), tmp_path, explorer=explorer)
+    running.run()
+    target.close()
+    assert running.progress.kept_back == 1
+    assert [data for data in sent if far_away(data)] == []

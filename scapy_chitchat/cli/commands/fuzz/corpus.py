@@ -56,7 +56,7 @@ def corpus(
     status.clear()
     print(f"{counted(before, 'case')} before, {len(opened.cases):,} now, in {Path(folder)}")
     if kept_back:
-        print(f"skipped {counted(len(kept_back), 'case')} containing other machines' addresses")
+        print(f"skipped {counted(len(kept_back), 'case')} with addresses that are remote or can't be checked")
     return 0
 
 

@@ -43,7 +43,7 @@ def summary(campaign: Campaign) -> Iterable[str]:
         yield _listed("no time left for", campaign.untried)
     if progress.kept_back:
         were = "1 case was" if progress.kept_back == 1 else f"{progress.kept_back:,} cases were"
-        yield f"  {were} not sent because of other machines' addresses: see --allow-remote"
+        yield f"  {were} not sent because of addresses that are remote or can't be checked: see --allow-remote"
     if not progress.cases:
         return
     yield from _about_target(campaign)
