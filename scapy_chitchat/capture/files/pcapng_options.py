@@ -105,6 +105,7 @@ SECTION_OPTIONS: OptionRules = {
     3: _STRING,  # shb_os
     4: _STRING,  # shb_userappl
 }
+"""The options of a section header block."""
 INTERFACE_OPTIONS: OptionRules = {
     **_COMMON_OPTIONS,
     2: _STRING,  # if_name
@@ -125,6 +126,7 @@ INTERFACE_OPTIONS: OptionRules = {
     17: _number(8),  # if_rxspeed
     18: _STRING,  # if_iana_tzname
 }
+"""The options of an interface block."""
 PACKET_OPTIONS: OptionRules = {
     **_COMMON_OPTIONS,
     2: _number(4),  # epb_flags
@@ -139,12 +141,14 @@ PACKET_OPTIONS: OptionRules = {
     **dict.fromkeys((0x8006, 0x8008), _number(2)),
     0x8009: _STRING,
 }
+"""The options of a packet block. The obsolete kind of packet block uses the same codes."""
 APPLE_PROCESS_OPTIONS: OptionRules = {
     **_COMMON_OPTIONS,
     2: _STRING,  # its name
     3: _STRING,  # its path
     4: OptionRule(16, 16),  # its UUID
 }
+"""The options of the blocks in which macOS describes a process."""
 
 
 def padded(size: int) -> int:

@@ -12,6 +12,7 @@ import re
 from scapy_chitchat.capture.files.compression import DECOMPRESSORS
 
 PCAPNG_MAGIC = b"\n\r\r\n"
+"""The type of the block with which every pcapng file begins."""
 PCAP_MAGICS = tuple(map(bytes.fromhex, ("d4c3b2a1", "a1b2c3d4", "4d3cb2a1", "a1b23c4d", "34cdb2a1", "a1b2cd34")))
 """Both byte orders of pcap with microseconds, pcap with nanoseconds, and modified pcap."""
 
