@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Drops root privileges before we read anything from the network, and explains how to get permission to capture.
 
-The difficulty is that Python imports modules lazily, perhaps hours later, from folders that the new user may not be
-able to reach, such as those in root's home. So ``drop`` opens those folders while it is still root, and then points
-Python at /proc/self/fd/N instead. If a package is unreadable even that way, the process keeps the one capability that
-lets it read any file, and the user gets a warning.
+The commands load what they need before this happens. However, a library or the user's ``--unwrap`` function can still
+import a module hours later, from a folder that the new user can't reach, such as one in root's home. So ``drop`` opens
+those folders while it is still root, and then points Python at /proc/self/fd/N instead. If a package is unreadable even
+that way, the process keeps the one capability that lets it read any file, and the user gets a warning.
 """
 
 from __future__ import annotations

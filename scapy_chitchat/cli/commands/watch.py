@@ -18,6 +18,7 @@ from scapy_chitchat.cli.common import BAD_INPUT, CommandFailed, WrongUsage, comp
 from scapy_chitchat.cli.declarations import Command
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.live import LiveOptions
+from scapy_chitchat.cli.options.preloading import NEEDED_BY_WATCH
 from scapy_chitchat.cli.options.probe import ProbeOptions
 from scapy_chitchat.cli.options.shared import FileOptions, Files, Speed
 from scapy_chitchat.cli.reading.captures import Sources
@@ -68,7 +69,7 @@ def watch(
 
     probe = probing.start(add_notice, is_possible=not files, needs="-i")
     with ExitStack() as opened:
-        source = None if files else opened.enter_context(live.open(options, add_notice))
+        source = None if files else opened.enter_context(live.open(options, add_notice, modules=NEEDED_BY_WATCH))
         if source:
             notices.appendleft(source.listening())
             interfaces = WatchedInterfaces(source, options.reading_settings, latest_notice)

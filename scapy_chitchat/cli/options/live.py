@@ -16,6 +16,7 @@ from scapy_chitchat.capture.sniffing.live import LiveSource
 from scapy_chitchat.capture.sniffing.packet_socket import interface_names
 from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain
 from scapy_chitchat.cli.declarations import Option
+from scapy_chitchat.cli.options.preloading import preload
 from scapy_chitchat.cli.options.shared import ReadingOptions, Seconds, Write
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.output_files import is_stream
@@ -169,8 +170,13 @@ class LiveOptions:
         if words and self.write:
             raise WrongUsage("-w saves a live capture, so it needs -i and cannot be used with files")
 
-    def open(self, reading: ReadingOptions, say: Callable[[str], None] = complain) -> LiveSource:
-        """Start capturing on the ports in ``reading``, and drop privileges. ``say`` is called with status messages."""
+    def open(
+        self, reading: ReadingOptions, say: Callable[[str], None] = complain, *, modules: Sequence[str] = ()
+    ) -> LiveSource:
+        """Start capturing on the ports in ``reading``, and drop privileges. ``say`` is called with status messages.
+
+        ``modules``: the names of any modules that only this command will need later. They are imported first.
+        """
         ports = reading.ports
         _ = reading.unwrapper  # import the user's module now, so that it can't fail after the -w file is replaced
         if self.any_port and ports:
@@ -188,6 +194,7 @@ class LiveOptions:
             round(self.file_size * 10**6),
             self.file_count,
         )
+        preload(modules)
         set_deadline()
         try:
             return LiveSource(settings, say)

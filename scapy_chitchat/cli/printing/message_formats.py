@@ -162,9 +162,13 @@ class LinePrinter(Printer):
         self._descriptions: dict[tuple[bytes, int], str] = {}
         """Recent results of ``_describe``, by payload and number of missing bytes. About half of payloads repeat."""
         if options.verbose:
+            # Load Scapy now, because it reads files in the home folder and sniff is about to drop root.
             from scapy.config import conf
             from scapy.themes import DefaultTheme, NoTheme
 
+            from scapy_chitchat.wire.layers import Chitchat
+
+            self._dissect = Chitchat
             conf.color_theme = DefaultTheme() if self.colour else NoTheme()
 
     def show(self, captured: CapturedMessage) -> None:
@@ -192,14 +196,12 @@ class LinePrinter(Printer):
 
     def _show_tree(self, captured: CapturedMessage) -> None:
         """Print all the fields of a message, unless it has too many items: 250,000 would take many seconds."""
-        from scapy_chitchat.wire.layers import Chitchat
-
         values = captured.values()
         items = len(values.get("digest", ())) + len(values.get("delta", ()))
         if 0 < self.options.limit < items:
             print(f"        {items:,} items not shown; use --limit 0 or --json to see them")
         else:
-            Chitchat(captured.data).show()
+            self._dissect(captured.data).show()
 
     def line(self, captured: CapturedMessage) -> str:
         """Return the line for a message: its frame number, time, addresses, type and contents."""

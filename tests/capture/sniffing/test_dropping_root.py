@@ -1,0 +1,160 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Each live command and output format works without root's files, because it loads everything before dropping root."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import urllib.request
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat import Chitchat, ChitchatSyn, NodeOp
+from scapy_chitchat.wire.stream import block_bytes
+from tests.support.commands import PROGRAM
+from tests.support.legacy import legacy_frame
+from tests.support.peers import PATIENCE, eventually, running, why_no_peer
+from tests.support.sniffing import ACK, SYN, needs_root
+from tests.support.systems import needs_linux, unix_module
+
+pytestmark = [needs_root, needs_linux("packet sockets")]
+
+MESSAGES = [
+    SYN,
+    ACK,
+    ACK[:-5],
+    b"not gossip",
+    b"\x53\xb0\7\0",  # an unknown protocol version
+    b"\x53\xb0\0\2" + block_bytes(1, legacy_frame(bytes(NodeOp(node_id="a")))) + b"\0",
+    bytes(Chitchat() / ChitchatSyn(cluster_id="\x1b[2J 日本 \N{FIRE}")),
+]
+
+RECORD_LATE_IMPORTS = """
+import atexit, os, sys
+report = open(os.environ["LATE_IMPORTS"], "w")
+setuid = os.setuid
+def setuid_and_record(uid):
+    loaded = set(sys.modules)
+    atexit.register(lambda: print(*sorted(sys.modules.keys() - loaded), file=report, flush=True))
+    setuid(uid)
+os.setuid = setuid_and_record
+"""
+
+
+class LiveRun:
+    """A live command on a terminal, whose home folder is open to everyone except for its subfolders."""
+
+    def __init__(self, stack, arguments):
+        home = Path(stack.enter_context(tempfile.TemporaryDirectory()))  # pytest's folders are private
+        home.chmod(0o755)
+        for name in (".cache", ".config", ".local"):
+            (home / name).mkdir(mode=0o700)
+        self._late_imports = home / "late-imports"
+        self._socket = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+        self._socket.bind(("127.0.0.1", 0))
+        self._screen, terminal = unix_module("pty").openpty()
+        stack.callback(os.close, self._screen)
+        os.set_blocking(self._screen, False)
+        self._output = b""
+
+        env = {name: value for name, value in os.environ.items() if not name.startswith(("XDG_", "SUDO_"))}
+        env |= {"HOME": str(home), "LATE_IMPORTS": str(self._late_imports), "TERM": "xterm", "COLUMNS": "200"}
+        where = ["-i", "lo", "--port", str(self._socket.getsockname()[1])]
+        command = [sys.executable, "-c", RECORD_LATE_IMPORTS + PROGRAM, *arguments.format(home=home).split(), *where]
+        self._process = subprocess.Popen(
+            command, env=env, cwd=home / ".config", stdin=terminal, stdout=terminal, stderr=terminal
+        )
+        os.close(terminal)
+        stack.callback(self._process.wait)
+        stack.callback(self._process.kill)
+
+    @property
+    def output(self):
+        try:
+            while chunk := os.read(self._screen, 65536):
+                self._output += chunk
+        except OSError:  # there is nothing more for now, or the command has exited
+            pass
+        return self._output.decode(errors="replace")
+
+    def wait_for(self, text):
+        eventually(lambda: text in self.output or self._process.poll() is not None)
+        assert text in self.output
+
+    def send_messages(self):
+        for message in MESSAGES:
+            self._socket.sendto(message, self._socket.getsockname())
+
+    def interrupt(self):
+        self._process.send_signal(signal.SIGINT)
+
+    def finish(self):
+        """Wait for the command to exit. Return its exit code, and the modules that it imported after dropping root."""
+        eventually(lambda: self.output and self._process.poll() is not None)
+        return self._process.wait(PATIENCE), self._late_imports.read_text().split()
+
+
+@pytest.fixture
+def start():
+    with ExitStack() as stack:
+        yield lambda arguments: LiveRun(stack, arguments)
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ("--findings --from 127.0.0.1", "bad-version"),
+        ("-v -w {home}/saved.pcapng", "日本"),
+        ("--json --summary --stats --cluster-id c", '"cluster_id":"c"'),
+        ("--fields delta.node_id,type --rows", "a\tAck"),
+    ],
+)
+def test_sniff_imports_nothing_after_dropping_root(start, options, expected):
+    run = start(f"sniff {options}")
+    run.wait_for("listening on")
+    run.send_messages()
+    run.wait_for(expected)
+    run.interrupt()
+    assert run.finish() == (0, []), run.output
+
+
+@pytest.mark.skipif(bool(why_no_peer()), reason=why_no_peer())
+def test_metrics_with_a_probe_import_nothing_after_dropping_root(start):
+    with running({"version": "0.13", "node_id": "real", "cluster_id": "c"}) as nodes:
+        run = start(f"sniff --metrics 127.0.0.1:0 --per-node --probe {nodes.address['real']}")
+        run.wait_for("/metrics")
+        # The probe only makes progress when a message arrives.
+        assert eventually(lambda: run.send_messages() or "sent the keys" in run.output), run.output
+    url = run.output.partition("metrics at ")[2].split()[0]
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=PATIENCE) as response:
+        assert b"chitchat_messages_total" in response.read()
+    run.interrupt()
+    assert run.finish() == (0, []), run.output
+
+
+@pytest.mark.parametrize("options", ["--local", "--json"])
+def test_diagnose_imports_nothing_after_dropping_root(start, options):
+    run = start(f"diagnose {options}")
+    run.wait_for("listening on")
+    run.send_messages()
+    run.interrupt()
+    assert run.finish() == (1, []), run.output  # there is too little traffic for an all-clear
+    assert "of 7 messages" in run.output
+
+
+def test_watch_imports_no_package_after_dropping_root(start):
+    run = start("watch")
+    run.wait_for("? for help")
+    run.send_messages()
+    run.wait_for("127.0.0.1")
+    run.interrupt()
+    code, late_imports = run.finish()
+    assert code == 0, run.output
+    # Textual's own modules vary between its releases, and can still be imported through /proc.
+    assert [name for name in late_imports if not name.startswith("textual.")] == []
