@@ -4,13 +4,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.capture.address_filter import End, names_a_node
-from scapy_chitchat.net.addresses import as_in_packets
+from scapy_chitchat.capture.address_filter import End
+from scapy_chitchat.capture.address_owners import AddressOwners, Names
+from scapy_chitchat.capture.owner_clues import clues_in
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
 from scapy_chitchat.records.sections import delta_of, digest_of
@@ -37,19 +38,10 @@ class Criteria:
         """True if the criteria select individual key-values within a message."""
         return bool(self.key or self.statuses)
 
-
-@dataclass
-class Learned:
-    """The addresses of the nodes that ``--from`` and ``--to`` name, as learned from earlier messages."""
-
-    senders: set[str] = field(default_factory=set)
-    """The addresses of the nodes of ``--from``, according to digests."""
-    receivers: set[str] = field(default_factory=set)
-    """The addresses of the nodes of ``--to``, according to digests."""
-
-    def with_more(self, later: Learned) -> Learned:
-        """Return a copy that also has the addresses in ``later``, which were learned from later messages."""
-        return Learned(self.senders | later.senders, self.receivers | later.receivers)
+    @property
+    def selects_ends(self) -> bool:
+        """True if the criteria select messages by their sender or receiver."""
+        return bool(self.sender or self.receiver)
 
 
 class Selection:
@@ -58,55 +50,51 @@ class Selection:
     def __init__(
         self,
         criteria: Criteria,
-        learned: Learned | None = None,
+        names_of: Callable[[CapturedMessage], Names] | None = None,
         cluster_of: Callable[[CapturedMessage], str | None] | None = None,
         period: TimeRange | None = None,
     ) -> None:
-        """Prepare the filters. ``learned``: facts from earlier messages, if there were any.
+        """Prepare the filters.
 
+        ``names_of``: returns a message's sender and receiver. It defaults to the function from ``name_finder``.
         ``cluster_of``: returns a message's cluster_id. It defaults to the function from ``cluster_finder``.
         ``period``: the times that pass. By default it is made from the criteria alone, without looking at any files.
         """
         self.criteria = criteria
         self.period = period or TimeRange(criteria.since, criteria.until)
-        self.learned = learned or Learned()
-        self.sender = End(criteria.sender, self.learned.senders)
-        self.receiver = End(criteria.receiver, self.learned.receivers)
-        self.learns = bool(criteria.sender or criteria.receiver)
-        """True if the digest of a message can decide whether later messages pass."""
+        self.sender = End(criteria.sender)
+        self.receiver = End(criteria.receiver)
+        self._names_of = names_of
+        if names_of is None and criteria.selects_ends:
+            self._names_of = name_finder()
         self._cluster_of = cluster_of
         if cluster_of is None and criteria.cluster:
             self._cluster_of = cluster_finder()
         self.filters = filters_of(criteria)
         self.cluster_id: str | None = None
         """The cluster of the message that ``keeps`` is testing; only known with ``--cluster``."""
+        self.sender_name: str | None = None
+        """The node that sent that message; only known with ``--from`` or ``--to``."""
+        self.receiver_name: str | None = None
+        """The node that it was sent to; only known with ``--from`` or ``--to``."""
         self._values: JsonObject | None = None
 
     def keeps(self, captured: CapturedMessage) -> bool:
         """Return True if a message passes. Call this for every message in order: filters learn addresses from them."""
         self.cluster_id = self._cluster_of(captured) if self._cluster_of else None
         self._values = None
-        if self.learns:
-            self.learn(captured)
-        return all(message_filter.passes(self, captured) for message_filter in self.filters)
+        if self._names_of:
+            self.sender_name, self.receiver_name = self._names_of(captured)
+        for message_filter in self.filters:  # noqa: SIM110 (this runs for every message, and all() is slower)
+            if not message_filter.passes(self, captured):
+                return False
+        return True
 
     def values(self, captured: CapturedMessage) -> JsonObject:
         """Return the message that ``keeps`` is testing as JSON. It is converted once for all filters."""
         if self._values is None:
             self._values = captured.values()
         return self._values
-
-    def learn(self, captured: CapturedMessage) -> None:
-        """Read the digest of a message to learn the addresses of the nodes that ``--from`` and ``--to`` name."""
-        message = captured.message
-        for end in (self.sender, self.receiver):
-            if not end.patterns:
-                continue
-            if message is None:  # part of an invalid message may still be readable
-                entries = captured.values().get("digest", ())
-                end.learn(entry.get("gossip_advertise_addr") for entry in entries if end.means(entry.get("node_id")))
-            else:
-                end.learn(entry.gossip_advertise_addr for entry in digest_of(message) if end.means(entry.node_id))
 
 
 class Filter(NamedTuple):
@@ -117,8 +105,18 @@ class Filter(NamedTuple):
     passes: Callable[[Selection, CapturedMessage], bool]
     noun: str
     """What the hint calls the ``values``, such as "keys"."""
-    values: Callable[[Criteria, CapturedMessage], Iterable[object]]
-    """Returns the values in a message that this filter could match, such as its keys."""
+    values: Callable[[Selection, CapturedMessage], Iterable[object]]
+    """Returns the values in a message that this filter could match, such as its keys. Call it after ``keeps``."""
+
+
+def _is_from_sender(selection: Selection, captured: CapturedMessage) -> bool:
+    datagram = captured.datagram
+    return selection.sender.is_at(datagram.source, datagram.source_port, selection.sender_name)
+
+
+def _is_to_receiver(selection: Selection, captured: CapturedMessage) -> bool:
+    datagram = captured.datagram
+    return selection.receiver.is_at(datagram.destination, datagram.destination_port, selection.receiver_name)
 
 
 def _has_node(selection: Selection, captured: CapturedMessage) -> bool:
@@ -132,17 +130,16 @@ def _has_key_value(selection: Selection, captured: CapturedMessage) -> bool:
     return any(True for _ in selected_key_values(selection.criteria, selection.values(captured)))
 
 
-def _node_ids(_: Criteria, captured: CapturedMessage) -> Iterator[str]:
+def _node_ids(_: Selection, captured: CapturedMessage) -> Iterator[str]:
     yield from (entry.node_id for entry in digest_of(captured.message))
     yield from (op.node_id for op in delta_of(captured.message) if isinstance(op, NodeOp))
 
 
-def _names_or_address(asked: Patterns, captured: CapturedMessage, address: str) -> list[str]:
-    """Return one end of a message in the form that the user asked for: the node_ids at its address, or the address."""
-    if not names_a_node(asked):
+def _name_or_address(asked: End, name: str | None, address: str) -> list[str]:
+    """Return one end of a message in the form that the user asked for: its node_id if it is known, or its address."""
+    if not asked.is_by_name:
         return [address]
-    digest = digest_of(captured.message)
-    return [entry.node_id for entry in digest if as_in_packets(entry.gossip_advertise_addr) == address]
+    return [] if name is None else [name]
 
 
 def _key_values(captured: CapturedMessage, node: Patterns = "") -> Iterator[KeyValueOp]:
@@ -168,15 +165,15 @@ FILTERS = (
     ),
     Filter(
         ("sender",),
-        lambda selection, captured: selection.sender.is_at(captured.datagram.source, captured.source),
+        _is_from_sender,
         "senders",
-        lambda criteria, captured: _names_or_address(criteria.sender, captured, captured.source),
+        lambda selection, captured: _name_or_address(selection.sender, selection.sender_name, captured.source),
     ),
     Filter(
         ("receiver",),
-        lambda selection, captured: selection.receiver.is_at(captured.datagram.destination, captured.destination),
+        _is_to_receiver,
         "receivers",
-        lambda criteria, captured: _names_or_address(criteria.receiver, captured, captured.destination),
+        lambda selection, captured: _name_or_address(selection.receiver, selection.receiver_name, captured.destination),
     ),
     Filter(
         ("types",),
@@ -189,7 +186,7 @@ FILTERS = (
         ("key",),
         _has_key_value,
         "keys",
-        lambda criteria, captured: (op.key for op in _key_values(captured, criteria.node)),
+        lambda selection, captured: (op.key for op in _key_values(captured, selection.criteria.node)),
     ),
     Filter(("statuses",), _has_key_value, "statuses", lambda _, captured: (op.status for op in _key_values(captured))),
     Filter(
@@ -205,6 +202,15 @@ FILTERS = (
 def filters_of(criteria: Criteria) -> list[Filter]:
     """Return the filters that the criteria ask for."""
     return [candidate for candidate in FILTERS if any(getattr(criteria, name) for name in candidate.fields)]
+
+
+def name_finder() -> Callable[[CapturedMessage], Names]:
+    """Return a function that returns the node IDs of a message's sender and receiver.
+
+    Call that function with all messages in order: it learns from their digests who has each address.
+    """
+    owners = AddressOwners()
+    return lambda captured: owners.identify(clues_in(captured))
 
 
 def cluster_finder() -> Callable[[CapturedMessage], str | None]:

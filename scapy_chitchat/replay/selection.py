@@ -12,9 +12,11 @@ from scapy_chitchat.capture import (
     Datagram,
 )
 from scapy_chitchat.capture.address_filter import End
+from scapy_chitchat.capture.address_owners import AddressOwners
+from scapy_chitchat.capture.owner_clues import clues_in
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.records.classes import Message
-from scapy_chitchat.records.sections import digest_of
+from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.tally import REFUSED, kind_of
 from scapy_chitchat.util.text import Patterns
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
@@ -73,7 +75,9 @@ class Selector:
         """Prepare the choice. ``limit``: as for ``decode``."""
         self.sender = End(choice.sender)
         self.senders: set[str] = set()
-        """The node_ids and addresses of all senders so far, if the choice names a sender."""
+        """The source addresses so far, and the node_ids in their digests, if the choice names a sender."""
+        self.identified_senders: set[str] = set()
+        """The node_ids among ``senders`` that are known to have sent a message."""
         self.wanted_but_truncated = False
         """Whether a truncated message matched the choice. Truncated messages count as skipped even if they don't."""
         self.wanted_but_lost = 0
@@ -81,10 +85,17 @@ class Selector:
         self._choice = choice
         self._skip_refused = skip_refused
         self._limit = limit
+        self._owners = AddressOwners()
+        self._members: set[str] = set()
+        """The node_ids in the valid messages of this pass."""
+        self._last_members: tuple[ChitchatId, ...] = ()
+        """The digest that last added to them. Most digests list the same generations, and can be skipped."""
 
     def rewind(self) -> None:
-        """Forget the sender's addresses, so that each reading of the captures selects the same messages."""
-        self.sender = End(self._choice.sender)
+        """Forget who has each address, so that each reading of the captures selects the same messages."""
+        self._owners = AddressOwners()
+        self._members = set()
+        self._last_members = ()
 
     def select(self, datagram: Datagram, *, is_echo: bool = False) -> Selected | None:
         """Return the message in a datagram, or None if the user does not want it. Raises SkipError."""
@@ -94,15 +105,16 @@ class Selector:
         if is_echo:
             raise SkipError(ECHO)
         captured = CapturedMessage(datagram, self._limit)
+        is_from_sender = not self.sender.patterns or self._is_from_sender(captured)
+        if not is_from_sender and not datagram.cut:
+            return None
         message = captured.message
         header_kind = kind_of(datagram.data)
         kind = REFUSED if message is None and captured.error else header_kind
         if datagram.cut:
-            if self._has_wanted_type(kind, header_kind) and self.sender.is_at(datagram.source, captured.source):
+            if is_from_sender and self._has_wanted_type(kind, header_kind):
                 self.wanted_but_truncated = True
             raise SkipError(TRUNCATED)
-        if self.sender.patterns and not self._is_from_sender(captured):
-            return None
         if not self._has_wanted_type(kind, header_kind):
             return None
         if len(datagram.data) > MAX_DATAGRAM:
@@ -132,8 +144,23 @@ class Selector:
 
     def _is_from_sender(self, captured: CapturedMessage) -> bool:
         """Return True if this message is from the sender that the user wants. Remember its sender for ``senders``."""
-        digest = digest_of(captured.message)
-        self.senders.update(entry.node_id for entry in digest)
-        self.sender.learn(entry.gossip_advertise_addr for entry in digest if self.sender.means(entry.node_id))
-        self.senders.add(captured.source)
-        return self.sender.is_at(captured.datagram.source, captured.source)
+        datagram = captured.datagram
+        clues = clues_in(captured)
+        owner, _ = self._owners.identify(clues)
+        if not datagram.cut:
+            self.senders.add(clues.source)
+            if clues.members and clues.members is not self._last_members:
+                self._add_members(clues.members, captured)
+        if owner not in self._members:
+            owner = None  # a damaged digest can take an address away from a node, but we don't send on its word alone
+        elif not datagram.cut:
+            self.identified_senders.add(owner)
+        return self.sender.is_at(datagram.source, datagram.source_port, owner)
+
+    def _add_members(self, members: tuple[ChitchatId, ...], captured: CapturedMessage) -> None:
+        """Record the node_ids in a message's digest, if the message is valid."""
+        if captured.message is not None:
+            node_ids = [member.node_id for member in members]
+            self._members.update(node_ids)
+            self.senders.update(node_ids)
+            self._last_members = members

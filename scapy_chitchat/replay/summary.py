@@ -243,13 +243,18 @@ def _why_nothing_was_sent(messages: Messages) -> str:
     if captures.has_generators and messages.tally.ended_early and not captures.counters.datagrams:
         return "nothing to send: the time limit ran out before the first packet arrived"
     if _is_sender_unknown(messages):
-        by_name = names_a_node(messages.sender.patterns)  # suggest node IDs for a node ID, and addresses for an address
-        alike = {name for name in messages.senders if names_a_node(name) == by_name}
         wanted = printable(", ".join(messages.sender.patterns))
-        return f"{wanted} sent nothing in {names}; choose from {_first_names(alike or messages.senders)}"
+        return f"{wanted} sent nothing in {names}; choose from {_first_names(_senders_to_suggest(messages))}"
     if captures.counters.datagrams > captures.counters.other:
         return f"nothing to send: no message in {names} matches the filters"
     return "" if captures.failed else captures.nothing_found(messages.filter.ports or ())
+
+
+def _senders_to_suggest(messages: Messages) -> set[str]:
+    """Return the senders that the user could select: by node ID if that is what they tried, or else by address."""
+    if messages.sender.is_by_name and messages.identified_senders:
+        return messages.identified_senders
+    return {name for name in messages.senders if not names_a_node(name)}
 
 
 def _is_sender_unknown(messages: Messages) -> bool:

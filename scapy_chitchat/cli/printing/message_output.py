@@ -66,7 +66,7 @@ class Output:
             if on_message is not None:
                 on_message(captured)
             if has_filters and not selection.keeps(captured):
-                self.unmatched.add(captured)
+                self.unmatched.add(selection, captured)
                 continue
             seen.passed = True
             if summary:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scapy_chitchat.analysis.formatting.times import SECOND, date_text
-from scapy_chitchat.analysis.message_filters import PERIOD, Filter, filters_of
+from scapy_chitchat.analysis.message_filters import PERIOD, Filter, Selection, filters_of
 from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.declarations import words_of
 from scapy_chitchat.cli.options.shared import MessageOptions
@@ -39,15 +39,14 @@ class NoMatchHint:
 
     def __init__(self, options: MessageOptions) -> None:
         self._options = options
-        self._criteria = options.criteria()
-        self._filters = filters_of(self._criteria)
+        self._filters = filters_of(options.criteria())
         self.seen = SeenValues()
 
-    def add(self, captured: CapturedMessage) -> None:
-        """Collect values from a message that the filters rejected."""
+    def add(self, selection: Selection, captured: CapturedMessage) -> None:
+        """Collect values from the message that ``selection`` has just rejected."""
         if not self.seen.passed:
             for message_filter in self._filters:
-                self._add(message_filter, message_filter.values(self._criteria, captured))
+                self._add(message_filter, message_filter.values(selection, captured))
 
     def join(self, later: SeenValues) -> None:
         """Add what another process has collected from later messages."""

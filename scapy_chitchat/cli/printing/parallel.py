@@ -7,10 +7,11 @@ The main process reads the captures and splits the datagrams into batches. A wor
 Some filters depend on earlier messages, so they can't be applied to a batch in isolation:
 
 - For ``--cluster``, the main process works out each message's cluster as it reads, and sends that with the batch.
-- ``--from indexer-0`` needs that node's address, which is *learned* from digests. So a batch takes two requests. The
-  worker first learns from its own batch, in parallel with the others. The results are then passed down a chain of
-  futures, so that batch 3 starts filtering with everything that was learned from batches 1 and 2. Each batch's task
-  runs in its own thread of the main process (util/workers.py), so it can wait for the batch before it.
+- ``--from indexer-0`` needs to know who had each address at the time, which takes all the earlier digests. So a batch
+  takes two requests. The worker first extracts the *clues* from its batch, in parallel with the others. The main
+  process turns those into node IDs, strictly in order, and the worker then filters by them. Each batch's task runs in
+  its own thread of the main process (util/workers.py), so it can wait for its turn: a single ``AddressOwners`` is
+  passed from task to task through a chain of futures.
 """
 
 from __future__ import annotations
@@ -21,12 +22,14 @@ from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple, TextIO
+from typing import NamedTuple, TextIO, TypeVar
 
 from scapy_chitchat.analysis.formatting.times import TimeRange
-from scapy_chitchat.analysis.message_filters import Learned, Selection, cluster_finder
+from scapy_chitchat.analysis.message_filters import Selection, cluster_finder
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Datagram, Frame
+from scapy_chitchat.capture.address_owners import AddressOwners, Names
 from scapy_chitchat.capture.datagrams import bundled, unbundled
+from scapy_chitchat.capture.owner_clues import Clues, clues_in
 from scapy_chitchat.cli.common import complain, hush_scapy, prepare_streams, worker_errors
 from scapy_chitchat.cli.options.shared import ReadOptions
 from scapy_chitchat.cli.printing.message_output import Output, OutputTotals
@@ -40,6 +43,8 @@ DATAGRAM_OVERHEAD = 64
 
 PIECE_BYTES = 4096
 """The most that is written to standard output at once, unless a single line is longer."""
+
+_Found = TypeVar("_Found")
 
 
 @dataclass
@@ -113,15 +118,15 @@ def _tasks(
     sources: CaptureSet, output: Output, options: ReadOptions, period: TimeRange, unprinted: list[DatagramBatch]
 ) -> Iterator[Callable[[Worker], tuple[DatagramBatch, BatchOutput]]]:
     """Yield one task per batch. Given a worker, a task returns its batch together with the worker's output."""
-    learns = Selection(options.criteria()).learns
-    learned: Future[Learned] = Future()
-    learned.set_result(Learned())
+    needs_names = options.criteria().selects_ends
+    owners: Future[AddressOwners] = Future()
+    owners.set_result(AddressOwners())
     for batch in _batches(sources, output, options, unprinted):
         if period:
             _count_in_period(batch, period)
-        if learns:
-            learned_before, learned = learned, Future()
-            yield partial(_learn_and_show, batch, period, learned_before, learned)
+        if needs_names:
+            owners_before, owners = owners, Future()
+            yield partial(_identify_and_show, batch, period, owners_before, owners)
         else:
             yield partial(_show, batch, period)
 
@@ -141,21 +146,22 @@ def _show(batch: DatagramBatch, period: TimeRange, worker: Worker) -> tuple[Data
     return batch, worker.ask(BatchPrinter.show_bundle.__name__, bundled(batch.datagrams), period, batch.clusters)
 
 
-def _learn_and_show(
-    batch: DatagramBatch, period: TimeRange, before: Future[Learned], after: Future[Learned], worker: Worker
+def _identify_and_show(
+    batch: DatagramBatch, period: TimeRange, before: Future[AddressOwners], after: Future[AddressOwners], worker: Worker
 ) -> tuple[DatagramBatch, BatchOutput]:
-    """Have a worker learn node addresses from a batch, and then filter and format it.
+    """Identify the senders and receivers in a batch, and then have a worker filter and format it.
 
-    ``before`` provides the addresses from all earlier batches. We add this batch's, and pass them on through ``after``.
+    ``before`` provides the owners once they have seen all earlier batches. We pass them on through ``after``.
     """
     try:
-        from_batch: Learned = worker.ask(BatchPrinter.learn.__name__, bundled(batch.datagrams))
-        learned = before.result()
-        after.set_result(learned.with_more(from_batch))
+        clues: list[Clues] = worker.ask(BatchPrinter.find_clues.__name__, bundled(batch.datagrams))
+        owners = before.result()
+        names = list(map(owners.identify, clues))
+        after.set_result(owners)
     except BaseException as error:
         after.set_exception(error)  # otherwise the next batch would wait forever
         raise
-    return batch, worker.ask(BatchPrinter.show_kept.__name__, period, learned, batch.clusters)
+    return batch, worker.ask(BatchPrinter.show_kept.__name__, period, names, batch.clusters)
 
 
 def _batches(
@@ -202,28 +208,27 @@ class BatchPrinter:
         self._text = io.BytesIO()
         sys.stdout = _OutputBuffer(self._text, sys.stdout)
 
-    def learn(self, bundle: bytes) -> Learned:
-        """Return what the filters learn from the datagrams in ``bundle``, and keep the messages for ``show_kept``."""
+    def find_clues(self, bundle: bytes) -> list[Clues]:
+        """Return the clues in each datagram of ``bundle``, and keep the messages for ``show_kept``."""
         self._messages = list(self._captured(bundle))
-        selection = Selection(self._options.criteria())
-        for message in self._messages:
-            selection.learn(message)
-        return selection.learned
+        return list(map(clues_in, self._messages))
 
-    def show_kept(self, period: TimeRange, learned: Learned, clusters: list[str | None]) -> BatchOutput:
-        """Filter and format the batch that ``learn`` received. ``learned`` comes from the earlier batches."""
-        return self._show(iter(self._messages), period, learned, clusters)
+    def show_kept(self, period: TimeRange, names: list[Names], clusters: list[str | None]) -> BatchOutput:
+        """Filter and format the batch that ``find_clues`` received. ``names`` has the two ends of each message."""
+        return self._show(iter(self._messages), period, names, clusters)
 
     def show_bundle(self, bundle: bytes, period: TimeRange, clusters: list[str | None]) -> BatchOutput:
-        """Filter and format a batch, for filters that don't need to learn anything."""
+        """Filter and format a batch, for filters that don't need to know the senders and receivers."""
         # The bundle is decoded lazily, so that each message can be freed before the next one is created.
-        return self._show(self._captured(bundle), period, Learned(), clusters)
+        return self._show(self._captured(bundle), period, [], clusters)
 
     def _show(
-        self, messages: Iterator[CapturedMessage], period: TimeRange, learned: Learned, clusters: list[str | None]
+        self, messages: Iterator[CapturedMessage], period: TimeRange, names: list[Names], clusters: list[str | None]
     ) -> BatchOutput:
-        cluster_of = _prepared_cluster_finder(clusters) if self._options.cluster else None
-        selection = Selection(self._options.criteria(), learned, cluster_of, period)
+        criteria = self._options.criteria()
+        names_of = _prepared_finder(names) if criteria.selects_ends else None
+        cluster_of = _prepared_finder(clusters) if criteria.cluster else None
+        selection = Selection(criteria, names_of, cluster_of, period)
         output = Output(self._options)
         passed = []
         for _ in output.show(messages, selection):  # yields right after printing a message
@@ -244,12 +249,12 @@ class BatchPrinter:
         return (CapturedMessage(datagram, self._options.stream_bytes) for datagram in unbundled(bundle))
 
 
-def _prepared_cluster_finder(clusters: list[str | None]) -> Callable[[CapturedMessage], str | None]:
-    """Return a stand-in for ``cluster_finder()`` that hands out the cluster IDs that the main process has found.
+def _prepared_finder(found: list[_Found]) -> Callable[[CapturedMessage], _Found]:
+    """Return a stand-in for ``cluster_finder()`` or ``name_finder()`` that hands out the main process's results.
 
     It doesn't need to look at the message, because ``Selection.keeps`` asks exactly once per message, in order.
     """
-    remaining = iter(clusters)
+    remaining = iter(found)
     return lambda _message: next(remaining)
 
 
