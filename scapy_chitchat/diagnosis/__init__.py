@@ -15,7 +15,7 @@ raise an alarm at all. So we first collect everything that looks wrong, and then
 There are two families of rules:
 
 - Whether a node's disappearance matters depends on what happens next, so the *outage rules* (outages.py) run over the
-  whole history each time a result is requested. They build on history.py, roles.py and turnover.py.
+  whole history each time a result is requested. They build on history.py, moves.py, roles.py and turnover.py.
 - The *finders* (finders.py, readiness.py, links.py, ignored_nodes.py) only say what is wrong right now. We poll them
   every few seconds, and log.py works out when each of their episodes began and ended.
 
@@ -38,14 +38,14 @@ nanoseconds, and a *round* is the cluster's gossip interval, which is usually on
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from math import inf
 
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
-from scapy_chitchat.diagnosis.commands import time_option, with_source_addresses
+from scapy_chitchat.diagnosis.commands import cluster_option, time_option, with_source_addresses
 from scapy_chitchat.diagnosis.episode import Episode, Period
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
 from scapy_chitchat.diagnosis.finders import addresses_taken, find, splits
@@ -136,15 +136,15 @@ class Diagnosis(ProblemsInFigures):
             origin = min((facts.reach.began for facts in all_facts), default=0)
 
         # A node can move from one cluster to another, so the outage rules need to know about all of them.
-        starts = _node_starts(all_facts)
-        all_outages = [OutageRules(facts, starts, period) for facts in all_facts]
+        all_outages = [OutageRules(facts, all_facts, period) for facts in all_facts]
         moves = {move for outages in all_outages for move in outages.moves}
+        shared_names = _shared_names(all_facts)
 
         problems = []
         for facts, outages in zip(all_facts, all_outages, strict=True):
             episodes = self._episodes(facts, outages, moves)
             for incident in self._judge(episodes, facts, period, with_dropped=with_dropped):
-                problems.append(self._problem(incident, facts, origin, period))
+                problems.append(self._problem(incident, facts, origin, period, shared_names))
         return sorted(problems, key=sort_key)
 
     def forget(self, before: int) -> None:
@@ -171,7 +171,7 @@ class Diagnosis(ProblemsInFigures):
         episodes = [*outages.episodes, *splits(facts), *turned_ready(facts), *addresses_taken(facts)]
         for episode in self._logs[cluster_id].episodes(find(facts), facts):
             # When nodes move to another cluster, Syns between the two get rejected. The move is reported already.
-            if frozenset((cluster_id, *episode.others)) in moves:
+            if episode.kind == "other-cluster" and frozenset((cluster_id, *episode.others)) in moves:
                 continue
             if episode.is_starting:
                 episode = with_startup(episode, outages.history, facts.reach)
@@ -200,10 +200,13 @@ class Diagnosis(ProblemsInFigures):
         start, end = period
         return with_vetoes(incidents, facts, slow, (max(start, self._forgotten_before), end))
 
-    def _problem(self, incident: Incident, facts: ClusterFacts, origin: int | None, period: Period) -> Problem:
+    def _problem(
+        self, incident: Incident, facts: ClusterFacts, origin: int | None, period: Period, shared_names: set[str]
+    ) -> Problem:
         """Put an incident into words. Times in its command count from ``origin``, or are dates if that is None."""
         words = describe(incident)
         command = with_source_addresses(words.command, facts.reach.past.sends_from)
+        command += cluster_option(command, incident.main, facts.reach.cluster_id, shared_names)
         command += time_option(command, incident.main, origin, period)
         first = min(incident.episodes, key=lambda episode: episode.since)
         return Problem(
@@ -223,11 +226,9 @@ class Diagnosis(ProblemsInFigures):
         )
 
 
-def _node_starts(all_facts: Iterable[ClusterFacts]) -> dict[str, dict[str, int]]:
-    """Return when each node last started in each cluster, by node_id and then by cluster_id."""
-    starts: defaultdict[str, dict[str, int]] = defaultdict(dict)
+def _shared_names(all_facts: Iterable[ClusterFacts]) -> set[str]:
+    """Return the node IDs that occur in more than one cluster."""
+    clusters_with: Counter[str] = Counter()
     for facts in all_facts:
-        for member in facts.reach.past.members:
-            if member.lived and member.started:
-                starts[member.node_id][facts.reach.cluster_id] = member.started
-    return starts
+        clusters_with.update({member.node_id for member in facts.reach.past.members})
+    return {node_id for node_id, count in clusters_with.items() if count > 1}

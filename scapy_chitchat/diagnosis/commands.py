@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from datetime import datetime, timezone
 
 from scapy_chitchat.cluster.base.units import SECOND
@@ -42,6 +42,19 @@ def with_source_addresses(command: str, sends_from: Sequence[tuple[str, str]]) -
             by_name = f" {option} {shell.quote(node_id)} "
             command = command.replace(by_name, f"{by_name}{option} {shell.quote(address)} ")
     return command.removesuffix(" ")
+
+
+def cluster_option(command: str, episode: Episode, cluster_id: str, shared_names: Set[str]) -> str:
+    """Return the option that keeps a command from also selecting namesakes, or an empty string if it needs none.
+
+    ``shared_names`` are the node IDs that occur in more than one cluster.
+    """
+    if episode.kind == "other-cluster":
+        return ""  # The user needs to see both clusters.
+    selectors = (f" {option} {shell.quote(name)} " for name in shared_names for option in ("--node", "--from", "--to"))
+    if not any(selector in f"{command} " for selector in selectors):
+        return ""
+    return f" --cluster-id {shell.quote(cluster_id)}"
 
 
 def time_option(command: str, episode: Episode, origin: int | None, period: Period) -> str:

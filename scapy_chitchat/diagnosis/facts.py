@@ -16,6 +16,8 @@ Generation = tuple[str, int]
 """A node_id and a generation_id."""
 _MAX_NODES = 1000
 """How many nodes we remember for each kind of event, to limit memory use. The oldest are forgotten first."""
+_MAX_REJECTIONS = 10_000
+"""The same for rejections, of which a node has one per peer that it has tried."""
 _KEPT = (
     "restarted",
     "same-name",
@@ -43,6 +45,18 @@ class EventSeries(msgspec.Struct):
         return self.last.node_id or "", self.last.generation_id or 0
 
 
+class Rejection(NamedTuple):
+    """A generation whose Syns were answered with BadCluster, and who sent that answer."""
+
+    asker: Generation
+    address: str
+    """The address that the answer came from."""
+    refuser: Generation | None
+    """The generation at that address, if we know it."""
+    cluster_id: str | None
+    """The cluster at that address, if we know it."""
+
+
 class KeptEvents:
     """The latest series of events for each node in one cluster, for each kind of event that the rules need."""
 
@@ -51,15 +65,19 @@ class KeptEvents:
         """The number of decimal places in the capture's timestamps."""
         self.by_kind: dict[str, dict[str, EventSeries]] = {kind: {} for kind in _KEPT}
         """The events by kind, then by node_id."""
+        self.rejections: dict[Rejection, None] = {}
+        """Who has been rejected by whom, as an ordered set. A series of events only has the first and the last."""
 
     def see(self, event: Event) -> bool:
         """Record an event if the rules need it. Return whether the finders should run right away."""
         self.decimals = event.decimals
         if event.node_id is None or event.generation_id is None or event.event not in self.by_kind:
             return False
-        if event.event == "bad-cluster" and event.why:
-            # This isn't a wrong seed. Nodes keep trying the addresses of former members, which other pods may have now.
-            return False
+        if event.event == "bad-cluster":
+            if event.why:
+                # This isn't a wrong seed. Nodes keep trying the addresses of former members, and those get reused.
+                return False
+            self._add_rejection((event.node_id, event.generation_id), event)
         by_node = self.by_kind[event.event]
         series = by_node.get(event.node_id)
         if series and event.time - series.last.time <= RECENT:
@@ -71,8 +89,15 @@ class KeptEvents:
             del by_node[next(iter(by_node))]
         return event.event not in ("dead", "restarted")
 
+    def _add_rejection(self, asker: Generation, event: Event) -> None:
+        refuser = (event.observer.node_id, event.observer.generation_id) if event.observer else None
+        self.rejections[Rejection(asker, event.to or "", refuser, event.other_cluster or None)] = None
+        if len(self.rejections) > _MAX_REJECTIONS:
+            del self.rejections[next(iter(self.rejections))]
+
     def forget(self, generations: Set[Generation]) -> None:
         """Forget all events except those about these ``generations``."""
+        self.rejections = {rejection: None for rejection in self.rejections if rejection.asker in generations}
         for by_node in self.by_kind.values():
             for node_id, series in list(by_node.items()):
                 if series.generation not in generations:

@@ -35,7 +35,7 @@ The severities are only proposals. ``Diagnosis._judge`` has the steps that can s
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import partial
 from operator import attrgetter
 from typing import TypeVar
@@ -49,6 +49,7 @@ from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import Episode, Period
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, possibly_cut_off
+from scapy_chitchat.diagnosis.moves import Moves
 from scapy_chitchat.diagnosis.outage_damage import Damage, is_long
 from scapy_chitchat.diagnosis.outage_pool import OutagePool, Wording
 from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
@@ -64,12 +65,13 @@ _Key = TypeVar("_Key", bound=Hashable)
 class OutageRules:
     """Applies the rules to the outages in one cluster. The result is in ``episodes``."""
 
-    def __init__(self, facts: ClusterFacts, starts: Mapping[str, Mapping[str, int]], period: Period) -> None:
-        """Run the rules. ``starts`` has the latest start of every node, by node_id and then by cluster_id."""
+    def __init__(self, facts: ClusterFacts, all_facts: Sequence[ClusterFacts], period: Period) -> None:
+        """Run the rules. ``all_facts`` has the facts of every cluster in the capture, including this one."""
         self.history = OutageHistory(facts.reach, facts.now)
         self._now = facts.now
         self._reach = facts.reach
-        self._starts = starts
+        self._facts = facts
+        self._all_facts = all_facts
         self._period = period
         self._roles = self.history.roles
         self._damage = Damage(self._roles, facts.now)
@@ -103,15 +105,18 @@ class OutageRules:
     # --- nodes that may not have exited at all, or have turned up elsewhere ---
 
     def _moved(self) -> Iterator[Episode]:
-        """Warn about nodes that started in another cluster while they were missing from this one."""
+        """Warn about nodes that are missing from this cluster because they have changed their cluster_id."""
         own = self._reach.cluster_id
-        by_new_cluster: defaultdict[str, list[Outage]] = defaultdict(list)
-        for outage in self._pool.unclaimed("gone", "restarted", "replaced"):
-            for cluster_id, started in self._starts.get(outage.member.node_id, {}).items():
-                started_meanwhile = outage.from_start or outage.since <= started <= outage.end
-                if cluster_id != own and started_meanwhile:
-                    by_new_cluster[cluster_id].append(outage)
-        for cluster_id, outages in by_new_cluster.items():
+        for other in self._all_facts:
+            exits = self._pool.unclaimed("gone", "restarted", "replaced")
+            if not exits:
+                return
+            if other is self._facts:
+                continue
+            outages = Moves(self._facts, other).among(exits)
+            if not outages:
+                continue
+            cluster_id = other.reach.cluster_id
             self.moves.add(frozenset((own, cluster_id)))
             words = partial(wording.moved, own, cluster_id)
             episode = self._pool.claim(outages, words, kind="other-cluster", severity="warning")
