@@ -28,6 +28,7 @@ from scapy_chitchat import __version__
 from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, PROGRAM, SECTIONS
 from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.cli.declarations import Argument, Group, Option, Parameter, arguments_of, parameters_of
+from scapy_chitchat.cli.typer_speedup import skip_conversion
 from scapy_chitchat.util import shell
 
 _EXAMPLE_WIDTH = 76
@@ -51,12 +52,13 @@ class _Unpadded:
 
 
 class _TidyHelp:
-    """A mixin for typer's command classes that tidies up their help."""
+    """A mixin for typer's command classes that tidies up their help, and makes them start faster."""
 
     def get_params(self, ctx: Any) -> list[Any]:
         """Return the command's parameters, changed so that the help shows no types for flags and arguments."""
         parameters = super().get_params(ctx)  # type: ignore[misc]
         for parameter in parameters:
+            skip_conversion(parameter)
             if getattr(parameter, "is_flag", False):
                 parameter.metavar = ""
             elif parameter.param_type_name == "argument":
