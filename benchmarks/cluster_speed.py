@@ -30,7 +30,7 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Settings
 from tests.support import PCAPS
-from tests.support.synthetic_cluster import Gossip, merged, write_capture
+from tests.support.synthetic_cluster import SyntheticCluster, interleaved_rounds, write_synthetic_capture
 
 SMALL = 10
 """Nodes of a small cluster."""
@@ -116,9 +116,9 @@ def main() -> int:
         table.add_column(name, justify="right")
     with tempfile.TemporaryDirectory() as folder:
         small, large = Path(folder) / "small.pcap", Path(folder) / "large.pcap"
-        clusters = [Gossip(SMALL, number) for number in range(options.nodes // SMALL)]
-        write_capture(small, merged(clusters, 20))
-        write_capture(large, Gossip(options.nodes).rounds(12))
+        clusters = [SyntheticCluster(SMALL, number) for number in range(options.nodes // SMALL)]
+        write_synthetic_capture(small, interleaved_rounds(clusters, 20))
+        write_synthetic_capture(large, SyntheticCluster(options.nodes).rounds(12))
         story = PCAPS / "story.pcap.gz"
         named = [
             (f"{len(clusters)} clusters of {SMALL}", small, 1),

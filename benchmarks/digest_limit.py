@@ -35,7 +35,7 @@ from scapy_chitchat.records.classes import Message, NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import decode
 from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-from tests.support.peers import PATIENCE, RunningNodes, running
+from tests.support.peers import TIMEOUT, RunningNodes, running_nodes
 
 VERSIONS = ("0.9", "0.10", "0.11", "0.12", "0.13")
 CLUSTER = "test"
@@ -112,7 +112,7 @@ def members(size: int, protocol: int, address: str) -> list[NodeDigest]:
 def teach(line: Line, digest: list[NodeDigest]) -> None:
     """Have a node learn members, without having it send its own digest."""
     for start in range(0, len(digest), 30):
-        assert ask(line, empty_syn_ack(0, digest[start : start + 30]), PATIENCE, lambda data, _: data)
+        assert ask(line, empty_syn_ack(0, digest[start : start + 30]), TIMEOUT, lambda data, _: data)
 
 
 def outcome(question: Question, size: int) -> str:
@@ -120,7 +120,7 @@ def outcome(question: Question, size: int) -> str:
     node = {"node_id": "a", "generation": 1, "version": question.version, "cluster_id": CLUSTER, "interval": NEVER}
     if question.node_protocol:
         node["protocol"] = 1
-    with running(node, stderr=subprocess.DEVNULL) as nodes:
+    with running_nodes(node, stderr=subprocess.DEVNULL) as nodes:
         host, _, port = nodes.address["a"].rpartition(":")
         with Line((host, int(port))) as line:
             return _outcome(question, size, nodes, line)
@@ -132,7 +132,7 @@ def _outcome(question: Question, size: int, nodes: RunningNodes, line: Line) -> 
     known = members(size, measured_in, here)
     teach(line, known)
     # the node's own heartbeat rises with each message: with the last entry, and with the Syn
-    heartbeat = nodes.known("a")["a"]["heartbeat"] + 1 + (question.what != "own Syn")
+    heartbeat = nodes.members_known_to("a")["a"]["heartbeat"] + 1 + (question.what != "own Syn")
     digest = [NodeDigest("a", 1, nodes.address["a"], heartbeat, 0, 0), *known]
     last = with_size(digest, size, measured_in)
     teach(line, [last])

@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 import psutil
 
-from tests.support.synthetic_cluster import FANOUT, Gossip, write_capture
+from tests.support.synthetic_cluster import FANOUT, SyntheticCluster, write_synthetic_capture
 
 
 class Cost(NamedTuple):
@@ -91,7 +91,7 @@ def main() -> None:
         if capture is None:
             capture = Path(folder) / "long.pcap"
             rounds = -(-options.messages // (3 * FANOUT * options.nodes))
-            messages = write_capture(capture, Gossip(options.nodes).rounds(rounds))
+            messages = write_synthetic_capture(capture, SyntheticCluster(options.nodes).rounds(rounds))
             print(f"{messages:,} messages of {options.nodes} nodes, {capture.stat().st_size / 1e6:,.0f} MB")
         compare(capture, Path(folder))
 

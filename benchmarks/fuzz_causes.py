@@ -16,19 +16,22 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from itertools import product
 
-from tests.support.model_applications import Application, campaign_of, virtual_time
+from tests.support.model_applications import Application, run_campaign, virtual_time
 
 
 def judge(seed: int, start: float, seconds: float) -> Counter[str]:
     """Count the bugs of one application that are found and rightly explained. Print each wrong cause."""
     application = Application.with_late_keys(seed, start)
     with virtual_time() as clock:
-        findings = campaign_of(application, clock, seed, seconds).progress.findings
+        findings = run_campaign(application, clock, seed, seconds).progress.findings
     causes = [(application.bug_of(each), each.cause) for each in findings if each.cause]
-    wrong = [(bug, cause) for bug, cause in causes if not bug.is_true(cause)]
+    wrong = [(bug, cause) for bug, cause in causes if not bug.is_described_by(cause)]
     for bug, cause in wrong:
         print(f"seed {seed}: {bug}: {cause}")
-    found, explained = set(map(application.bug_of, findings)), {bug for bug, cause in causes if bug.is_true(cause)}
+    found, explained = (
+        set(map(application.bug_of, findings)),
+        {bug for bug, cause in causes if bug.is_described_by(cause)},
+    )
     return Counter(bugs=len(application.bugs), found=len(found), explained=len(explained), wrong=len(wrong))
 
 

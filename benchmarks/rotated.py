@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.support import ROOT
-from tests.support.synthetic_cluster import Gossip, write_capture
+from tests.support.synthetic_cluster import SyntheticCluster, write_synthetic_capture
 from tools.cpu_time import cost
 
 FILES, NODES = 24, 7
@@ -22,9 +22,9 @@ def main() -> None:
     parser.add_argument("--minutes", type=int, default=10, help="the length of a file")
     seconds = 60 * parser.parse_args().minutes
     with TemporaryDirectory() as folder:
-        cluster = Gossip(NODES)
+        cluster = SyntheticCluster(NODES)
         for number in range(FILES):
-            write_capture(Path(folder, f"gossip{number:02}.pcap"), cluster.rounds(seconds, number * seconds))
+            write_synthetic_capture(Path(folder, f"gossip{number:02}.pcap"), cluster.rounds(seconds, number * seconds))
 
         def least(*words: str) -> float:
             return min(cost(ROOT, ["diagnose", *words])[0] for _ in range(3))

@@ -22,7 +22,7 @@ from scapy_chitchat.export.distributed.capture_parts import Captures
 from scapy_chitchat.export.distributed.tasks import Work, export_events, export_messages, place_before, walk
 from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
-from tests.support.synthetic_cluster import FANOUT, Gossip, write_capture
+from tests.support.synthetic_cluster import FANOUT, SyntheticCluster, write_synthetic_capture
 
 DAY = 24 * 3600
 """Rounds of gossip, one a second."""
@@ -56,9 +56,9 @@ def main() -> None:
     parser.add_argument("--workers", default="2,8,32")
     wish = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
-        gossip, files = Gossip(wish.nodes), [Path(folder) / "0.pcap", Path(folder) / "1.pcap"]
+        gossip, files = SyntheticCluster(wish.nodes), [Path(folder) / "0.pcap", Path(folder) / "1.pcap"]
         half = wish.rounds // 2
-        counts = [write_capture(path, gossip.rounds(half, half * turn)) for turn, path in enumerate(files)]
+        counts = [write_synthetic_capture(path, gossip.rounds(half, half * turn)) for turn, path in enumerate(files)]
         captures = Captures(tuple(map(str, files)), (), stream_limit=STREAM_LIMIT)
         work = Work(captures, f"{folder}/tables", "parquet", tuple(TABLES), Settings())
         costs(work, 0)

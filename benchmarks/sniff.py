@@ -44,10 +44,10 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from scapy_chitchat import read_messages
 from tests.support import ROOT
-from tests.support.hostile import dense_ack
+from tests.support.decompression_bombs import dense_ack
 from tests.support.peers import eventually, free_port
-from tests.support.sniffing import SNIFF, has_packet_socket
-from tests.support.synthetic_cluster import FANOUT, PORT, Gossip, merged
+from tests.support.sniffing import SNIFF_COMMAND, has_packet_socket
+from tests.support.synthetic_cluster import FANOUT, PORT, SyntheticCluster, interleaved_rounds
 
 CAPTURE = ROOT / "pcaps" / "v0-gc-resets.pcap.gz"
 HOSTILE_RATE = 50
@@ -93,7 +93,7 @@ def hostile_messages(ordinary: int) -> Iterator[Traffic]:
 @contextmanager
 def gossip(count: int) -> Iterator[Traffic]:
     """``count`` messages of 30 clusters of ten nodes, each between the sockets of its two nodes."""
-    clusters = [Gossip(10, number, network=127) for number in range(1, 31)]
+    clusters = [SyntheticCluster(10, number, network=127) for number in range(1, 31)]
     rounds = count // sum(10 * 3 * FANOUT for _ in clusters) + 1
     with ExitStack() as opened:
         sockets: dict[str, tuple[socket.socket, Address]] = {}
@@ -103,7 +103,7 @@ def gossip(count: int) -> Iterator[Traffic]:
             made = opened.enter_context(socket.socket(type=socket.SOCK_DGRAM))
             made.bind(address)
             sockets[text] = made, address
-        packets = merged(clusters, rounds)
+        packets = interleaved_rounds(clusters, rounds)
         yield Traffic(PORT, [(sockets[here][0], data, sockets[there][1]) for _, here, there, data in packets])
 
 
@@ -161,7 +161,7 @@ def run(
 ) -> tuple[int, float, Seen, Seen | None]:
     """One run: offered, how fast, and what each saw."""
     cores, port = sorted(os.sched_getaffinity(0)), str(traffic.port)
-    sniffer = Watcher([*SNIFF, "-i", "lo", "--port", port, *options], cores[-1], folder / "sniffed")
+    sniffer = Watcher([*SNIFF_COMMAND, "-i", "lo", "--port", port, *options], cores[-1], folder / "sniffed")
     beside = None
     if shutil.which("tcpdump"):
         tcpdump = ["tcpdump", "-i", "lo", "-n", "-w", str(folder / "beside.pcap"), "udp", "port", port]

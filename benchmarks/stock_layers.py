@@ -34,8 +34,8 @@ from scapy.packet import Packet, fuzz
 
 from scapy_chitchat.wireshark.translator.dissector import Ports, StockDissector
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
-from tests.support.readings import Shown, differences, forms_of, scapy_readings, shown
-from tests.support.tsharks import write_capture
+from tests.support.field_comparison import TsharkField, field_differences, field_types, scapy_fields, tshark_fields
+from tests.support.tsharks import write_datagrams
 
 FIRST_PORT = 20000
 
@@ -110,30 +110,32 @@ def check(layers: Sequence[type[Packet]], number: int, folder: Path, verdicts: C
         script = folder / f"stock{index}.lua"
         script.write_text(made.text("a benchmark", Ports([FIRST_PORT + index])))
         scripts.append(script)
-        forms[f"stock{index}"] = forms_of(made)
+        forms[f"stock{index}"] = field_types(made)
         sent.append([data for data in messages(layer, number) if data])
     captures = [
-        write_capture(folder / f"stock{index}.pcap", each, port=FIRST_PORT + index) for index, each in enumerate(sent)
+        write_datagrams(folder / f"stock{index}.pcap", each, port=FIRST_PORT + index) for index, each in enumerate(sent)
     ]
     subprocess.run(["mergecap", "-a", "-F", "pcap", "-w", folder / "all.pcap", *captures], check=True)
     options = [word for script in scripts for word in ("-X", f"lua_script:{script}")]
     command = ["tshark", *options, "-r", str(folder / "all.pcap"), "-T", "pdml"]
     ran = subprocess.run(command, capture_output=True, text=True, errors="replace")
     yield from (f"tshark: {line}" for line in ran.stderr.splitlines() if "could be danger" not in line)
-    leaves, frame = shown(ran.stdout, forms), 0
+    leaves, frame = tshark_fields(ran.stdout, forms), 0
     for index, layer in enumerate(layers):
         for data in sent[index]:
             frame += 1
             yield from compare(layer, f"stock{index}", data, leaves.get(frame, []), verdicts)
 
 
-def compare(layer: type[Packet], name: str, data: bytes, leaves: list[Shown], verdicts: Counter[str]) -> Iterator[str]:
+def compare(
+    layer: type[Packet], name: str, data: bytes, leaves: list[TsharkField], verdicts: Counter[str]
+) -> Iterator[str]:
     """What is shown of one message otherwise than Scapy reads it."""
-    readings = scapy_readings(layer, data)
+    readings = scapy_fields(layer, data)
     if readings is None or any(leaf.name == f"{name}.too_short" for leaf in leaves):
         verdicts["ends within a field" if readings is not None else "no message to Scapy"] += 1
         return
-    found = next(differences(name, readings, leaves), None)
+    found = next(field_differences(name, readings, leaves), None)
     verdicts["otherwise" if found else "same"] += 1
     if found:
         yield f"{layer.__module__}:{layer.__name__} {data[:40].hex()}: {found}"

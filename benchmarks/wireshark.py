@@ -27,8 +27,8 @@ from scapy.utils import wrpcap
 
 from scapy_chitchat.wireshark.c.plugin import CannotBuildError, built_for
 from tests.support import PCAPS
-from tests.support.synthetic_cluster import Gossip, write_capture
-from tests.support.tsharks import DISSECTOR, Tshark
+from tests.support.synthetic_cluster import SyntheticCluster, write_synthetic_capture
+from tests.support.tsharks import LUA_DISSECTOR, Tshark
 
 USES = ("list", "filter", "filter -2", "-V")
 
@@ -58,9 +58,9 @@ def commands(tshark: Tshark, scripts: list[Path], capture: Path, key: str, use: 
 
     found = {"tshark alone": command(tshark, [], "udp.port == 1")}
     for script in scripts:
-        found["Lua" if script == DISSECTOR else str(script)] = command(tshark, tshark.dissector(script))
+        found["Lua" if script == LUA_DISSECTOR else str(script)] = command(tshark, tshark.dissector(script))
     try:
-        built_for(tshark.within())
+        built_for(tshark.command_prefix())
         found["C"] = command(replace(tshark, in_c=True), [])
     except CannotBuildError:
         pass
@@ -81,7 +81,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         quickwit, synthetic = Path(folder, "quickwit.pcap"), Path(folder, "synthetic.pcap")
         subprocess.run(["mergecap", "-aFpcap", "-w", quickwit, *sorted(PCAPS.glob("quickwit*")) * 20], check=True)
-        write_capture(synthetic, islice(Gossip(30).rounds(20_000), 20_000))
+        write_synthetic_capture(synthetic, islice(SyntheticCluster(30).rounds(20_000), 20_000))
         foreign, ip = Path(folder, "foreign.pcap"), IP(src="10.0.0.1", dst="10.0.0.2")
         wrpcap(str(foreign), [bytes(ip / UDP() / DNS()), bytes(ip / TCP())] * 50_000, linktype=DLT_IPV4)
         usual = [
@@ -92,7 +92,7 @@ def main() -> None:
         for capture, key, uses in [(given.capture, "readiness", USES)] if given.capture else usual:
             for use in (each for each in uses if given.use in (None, each)):
                 print(f"{tshark}, {capture.name}, {use}")
-                readers = commands(tshark, [DISSECTOR, *given.others], capture, key, use)
+                readers = commands(tshark, [LUA_DISSECTOR, *given.others], capture, key, use)
                 runs = [costs(readers.values()) for _ in range(given.runs)]
                 best = list(map(min, zip(*runs, strict=True)))
                 for name, (seconds, megabytes) in zip(readers, best, strict=True):

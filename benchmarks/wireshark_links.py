@@ -15,7 +15,7 @@ from collections import Counter
 from pathlib import Path
 
 from tests.support import PCAPS
-from tests.support.links import first_alike, judge, links, without_a_tenth
+from tests.support.response_links import drop_tenth_of_frames, first_duplicates, response_links, score_links
 from tests.support.tsharks import Tshark
 
 PASSES = {"two passes": ("-2",), "one pass": ()}
@@ -40,12 +40,12 @@ def main() -> None:
     tshark, total = Tshark(), {name: Counter[str]() for name in PASSES}
     with tempfile.TemporaryDirectory() as folder:
         for capture in given.captures:
-            whole, counts = links(tshark, capture), {name: Counter[str]() for name in PASSES}
-            alike = first_alike(capture)
+            whole, counts = response_links(tshark, capture), {name: Counter[str]() for name in PASSES}
+            alike = first_duplicates(capture)
             for seed in range(given.seeds):
-                kept = without_a_tenth(capture, lossy := Path(folder) / "lossy.pcap", seed)
+                kept = drop_tenth_of_frames(capture, lossy := Path(folder) / "lossy.pcap", seed)
                 for name, options in PASSES.items():
-                    judged = judge(whole, links(tshark, lossy, options), kept, alike)
+                    judged = score_links(whole, response_links(tshark, lossy, options), kept, alike)
                     counts[name] += judged
                     total[name] += judged
             print(f"{capture.name}: {words(counts)}", flush=True)

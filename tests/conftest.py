@@ -21,7 +21,7 @@ from typing import Any
 import pytest
 
 from tests.support import ROOT
-from tests.support.captures import SHARED, capture_paths, is_quick, name_of
+from tests.support.captures import SHARED, capture_id, capture_paths, is_quick_capture
 from tests.support.loopback_only import confine_to_loopback
 from tests.support.namespaces import NOT_IN_KERNEL, NoNamespaces, check_namespaces
 from tests.support.peers import NoPeer, peer_program
@@ -41,8 +41,8 @@ def captures() -> list[Path]:
 
 @pytest.fixture(
     scope="session",
-    params=[pytest.param(path, marks=[] if is_quick(path) else pytest.mark.long) for path in capture_paths()],
-    ids=name_of,
+    params=[pytest.param(path, marks=[] if is_quick_capture(path) else pytest.mark.long) for path in capture_paths()],
+    ids=capture_id,
 )
 def capture(request: pytest.FixtureRequest) -> Path:
     """Each capture."""
@@ -99,7 +99,7 @@ def peer() -> Path:
 
 
 @pytest.fixture(scope="session")
-def ask_node(peer: Path) -> Callable[[list[bytes]], list[dict[str, Any]]]:
+def ask_oracle(peer: Path) -> Callable[[list[bytes]], list[dict[str, Any]]]:
     """A function that gives the answers of chitchat 0.13 to messages, with its own encoding of what it read."""
 
     def ask(messages: list[bytes]) -> list[dict[str, Any]]:

@@ -22,10 +22,10 @@ from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
 from tests.support.commands import output_of, run
-from tests.support.finding_examples import EXAMPLES
-from tests.support.tsharks import EVERY_DATAGRAM, Tshark, every_dissector, write_capture
+from tests.support.finding_examples import FINDING_EXAMPLES
+from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, every_dissector, write_datagrams
 
-FRAMES = {code: (3 * place + 2, 3 * place + 3) for place, code in enumerate([*EXAMPLES, "cut"])}
+FRAMES = {code: (3 * place + 2, 3 * place + 3) for place, code in enumerate([*FINDING_EXAMPLES, "cut"])}
 """The numbers of the two frames that have each example."""
 IN_WIRESHARK = [code for code in FRAMES if code not in UNSEEN]
 EMPTY = encode(SynAck())
@@ -55,9 +55,9 @@ def clean_before(example: bytes) -> bytes:
 def capture(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Each example twice after its clean message. The last example is a clean message that lacks a byte."""
     path = tmp_path_factory.mktemp("findings") / "examples.pcap"
-    messages = [data for example, _ in EXAMPLES.values() for data in (clean_before(example), example, example)]
-    whole = write_capture(path, [*messages, EMPTY]).read_bytes()
-    cut = write_capture(path, [EMPTY, EMPTY], cut=1).read_bytes()
+    messages = [data for example, _ in FINDING_EXAMPLES.values() for data in (clean_before(example), example, example)]
+    whole = write_datagrams(path, [*messages, EMPTY]).read_bytes()
+    cut = write_datagrams(path, [EMPTY, EMPTY], truncate_by=1).read_bytes()
     path.write_bytes(whole + cut[PCAP_HEADER_SIZE:])
     return path
 
@@ -100,12 +100,12 @@ def test_report(capture: Path, tmp_path: Path) -> None:
 @every_dissector
 def test_filter(tshark: Tshark, capture: Path) -> None:
     wanted = " || ".join(f"chitchat.{code.replace('-', '_')}" for code in IN_WIRESHARK)
-    check(flags_in(tshark.run(capture, *EVERY_DATAGRAM, "-Y", wanted)), IN_WIRESHARK, WIRESHARK_HINT)
+    check(flags_in(tshark.run(capture, *DISSECT_ALL_DATAGRAMS, "-Y", wanted)), IN_WIRESHARK, WIRESHARK_HINT)
 
 
 @every_dissector
 def test_packet_list(tshark: Tshark, capture: Path) -> None:
-    check(flags_in(tshark.run(capture, *EVERY_DATAGRAM)), IN_WIRESHARK, WIRESHARK_HINT)
+    check(flags_in(tshark.run(capture, *DISSECT_ALL_DATAGRAMS)), IN_WIRESHARK, WIRESHARK_HINT)
 
 
 def flags_in(packet_list: str) -> list[tuple[str, int]]:

@@ -26,7 +26,7 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support.commands import run
 from tests.support.large_messages import SHAPES, write_exchanges
-from tests.support.tsharks import DISSECTOR, Tshark, last_tshark
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, last_tshark
 
 FEW, MANY = 25, 100
 MAX_GROWTH = 8
@@ -147,7 +147,7 @@ end
 @pytest.mark.parametrize("shape", SHAPES)
 def test_the_dissector_in_lua(tshark: Tshark, shape: str, tmp_path: Path) -> None:
     script = tmp_path / "counting.lua"
-    script.write_text(f"do {' '.join(COUNTING_LUA.split())} end {DISSECTOR.read_text('utf-8')}", "utf-8")
+    script.write_text(f"do {' '.join(COUNTING_LUA.split())} end {LUA_DISSECTOR.read_text('utf-8')}", "utf-8")
 
     def count(capture: Path) -> Counter[str]:
         lines = tshark.run(capture, "-n", "-V", script=script).splitlines()

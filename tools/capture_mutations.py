@@ -26,7 +26,7 @@ from typing import Literal, NamedTuple
 
 from scapy_chitchat.capture import CaptureError, CaptureFile, Frame
 from tests.support import ROOT
-from tests.support.wiretap import Libpcap, Reading, Seen, Wiretap
+from tests.support.wiretap import Libpcap, LibraryFrame, ReadResult, Wiretap
 
 LARGEST_SEED = 4096
 ROOM = 4 << 20
@@ -160,7 +160,7 @@ def ours(path: Path) -> Ours:
     return Ours(frames, "")
 
 
-def same(mine: Frame, theirs: Seen) -> bool:
+def same(mine: Frame, theirs: LibraryFrame) -> bool:
     """Whether two readers saw the same frame."""
     _, _, _, linktype, data, length, _, _ = mine
     if linktype not in PLAIN:  # Wireshark takes some headers off, and keeps them elsewhere
@@ -184,21 +184,21 @@ PCAP_MAGICS = (0xA1B2C3D4, 0xA1B23C4D, 0xD4C3B2A1, 0x4D3CB2A1)
 """Seconds of what others take for an empty frame where another capture begins."""
 
 
-def judged(mine: Ours, theirs: Reading) -> str:
+def judged(mine: Ours, theirs: ReadResult) -> str:
     """What is to be said of two readings of one file; what begins with ``!`` is a fault of ours."""
     common = min(len(mine.frames), len(theirs.frames))
     for frame, seen in zip(mine.frames, theirs.frames, strict=False):
         if not same(frame, seen):
             is_header = not seen.data and seen.nanoseconds // 10**9 in PCAP_MAGICS
             return "read on in a capture behind the first" if is_header else "! another frame"
-    if len(mine.frames) > common or (theirs.trouble and not mine.trouble):
-        harmless = any(each in theirs.trouble for each in ELSEWHERE)
+    if len(mine.frames) > common or (theirs.error and not mine.error):
+        harmless = any(each in theirs.error for each in ELSEWHERE)
         return "read on: the damage hurts no frame" if harmless else "! read on behind the damage"
     if len(theirs.frames) > common:
-        return "stopped earlier, and said why" if mine.trouble else "! frames are missing"
-    if mine.trouble and not theirs.trouble:
+        return "stopped earlier, and said why" if mine.error else "! frames are missing"
+    if mine.error and not theirs.error:
         return "the same frames, damage told by us alone"
-    return "the same frames, damage told" if mine.trouble else "the same frames, nothing to tell"
+    return "the same frames, damage told" if mine.error else "the same frames, nothing to tell"
 
 
 class Judges:
@@ -207,7 +207,7 @@ class Judges:
     def __init__(self) -> None:
         self._wireshark, self._tcpdump = Wiretap(), Libpcap()
 
-    def read(self, path: Path) -> Reading:
+    def read(self, path: Path) -> ReadResult:
         """The frames of a file."""
         theirs = self._wireshark.read(path)
         return theirs if theirs.kind in ("", "pcap", "nsecpcap", "pcapng") else self._tcpdump.read(path)
@@ -225,7 +225,7 @@ def as_tshark_says(path: Path) -> list[tuple[int, int, int]]:
     return found
 
 
-def as_fields(reading: Reading) -> list[tuple[int, int, int]]:
+def as_fields(reading: ReadResult) -> list[tuple[int, int, int]]:
     """The same of a reading; tshark's fields end at 2^31."""
     return [(each.number, each.nanoseconds, min(each.length, 2**31 - 1)) for each in reading.frames]
 
@@ -262,7 +262,7 @@ def run(count: int, seed: int, tsharks: int, keep: Path) -> Counter[str]:
             if verdict.startswith("!"):
                 kept = keep / f"damaged-{seed}-{number}.pcap"
                 kept.write_bytes(data)
-                print(f"{kept}: {verdict[2:]}; {mine.trouble or 'no trouble'}; {theirs.trouble or 'no trouble'}")
+                print(f"{kept}: {verdict[2:]}; {mine.error or 'no trouble'}; {theirs.error or 'no trouble'}")
     return found
 
 

@@ -22,8 +22,8 @@ from pathlib import Path
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster, Settings
-from tests.support.judging.mutate import lossy, mutated
-from tests.support.judging.ours import Judged, captures_with_truth
+from tests.support.judging.engine_adapter import EngineAdapter, captures_with_truth
+from tests.support.judging.mutate import drop_messages, mutate_messages
 from tests.support.judging.score import Judge
 from tests.support.judging.traffic import Messages
 from tests.support.truth import Truth, read_truth
@@ -76,15 +76,15 @@ def run(captures: Sequence[tuple[Messages, Truth]], choice: random.Random, numbe
     messages, truth = choice.choice(captures)
     outcome.runs += 1
     if number % LOSSES == 0:
-        kept = lossy(messages, choice)
+        kept = drop_messages(messages, choice)
         # the end alone: liveness is another matter, and slow to ask
-        score = Judge(Judged(truth), replace(truth, samples=[]), kept, messages).run()
+        score = Judge(EngineAdapter(truth), replace(truth, samples=[]), kept, messages).run()
         outcome.losses += 1
         outcome.certain += score.certain
         if score.false:
             outcome.wrong.append(f"run {number}: {score.false} false of {score.certain} certain: {score.examples}")
         return
-    changed = mutated(piece(messages, choice), choice)
+    changed = mutate_messages(piece(messages, choice), choice)
     outcome.messages += len(changed)
     began = time.perf_counter()
     try:

@@ -23,9 +23,9 @@ from rich.console import Console
 from rich.table import Table
 
 from scapy_chitchat import read_messages
-from tests.support.judging.ours import Judged, captures_with_truth
-from tests.support.judging.score import Judge, Score, total
-from tests.support.judging.traffic import VARIANTS
+from tests.support.judging.engine_adapter import EngineAdapter, captures_with_truth
+from tests.support.judging.score import Judge, Score, total_score
+from tests.support.judging.traffic import CAPTURE_VARIANTS
 from tests.support.truth import read_truth
 
 
@@ -57,7 +57,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folders", nargs="*", type=Path, help="where more captures with truth are")
     parser.add_argument("--capture", help="only this one, by its name without .pcap")
-    parser.add_argument("--variant", choices=VARIANTS, help="only this one")
+    parser.add_argument("--variant", choices=CAPTURE_VARIANTS, help="only this one")
     parser.add_argument("--examples", action="store_true", help="show some of what is not explained")
     options = parser.parse_args()
     table = Table(*HEADINGS, *LAST_HEADINGS, box=box.SIMPLE_HEAD, pad_edge=False)
@@ -67,11 +67,11 @@ def main() -> int:
         if options.capture not in (None, name):
             continue
         truth, messages = read_truth(beside), list(read_messages(capture))
-        for variant, some in VARIANTS.items():
+        for variant, some in CAPTURE_VARIANTS.items():
             if options.variant not in (None, variant):
                 continue
             began = time.perf_counter()
-            score = Judge(Judged(truth), truth, some(messages), messages).run()
+            score = Judge(EngineAdapter(truth), truth, some(messages), messages).run()
             scores.setdefault(variant, []).append(score)
             table.add_row(name, variant, *row(score), f"{time.perf_counter() - began:.1f}")
             print(f"{name}, {variant}", file=sys.stderr, flush=True)
@@ -86,12 +86,12 @@ def show(table: Table, scores: dict[str, list[Score]]) -> int:
         sys.exit("there is no such capture with a truth beside it")
     table.add_section()
     for variant, each in scores.items():
-        table.add_row("all", variant, *row(total(each)), "")
+        table.add_row("all", variant, *row(total_score(each)), "")
     console = Console(width=200)
     console.print(table)
     reasons = Table("variant", "what differs", "why", "times", box=box.SIMPLE_HEAD, pad_edge=False)
     for variant, each in scores.items():
-        for (what, why), times in sorted(total(each).reasons.items()):
+        for (what, why), times in sorted(total_score(each).reasons.items()):
             reasons.add_row(variant, what, why, f"{times:,}")
     console.print(reasons)
     return 1 if any(score.false or score.contradictions for each in scores.values() for score in each) else 0

@@ -14,7 +14,7 @@ from rich.console import Console
 from rich.text import Text
 
 from tests.support import PCAPS, ROOT
-from tests.support.processes import on_terminal
+from tests.support.processes import run_on_terminal
 
 PICTURE = ROOT / "docs" / "pictures" / "diagnose.svg"
 COMMAND = ("diagnose", (PCAPS / "story.pcap.gz").relative_to(ROOT))
@@ -26,7 +26,7 @@ def picture() -> str:
     out = Console(record=True, width=WIDTH, file=io.StringIO(), color_system="truecolor", force_terminal=True)
     words = " ".join(map(str, COMMAND))
     out.print(Text(f"$ scapy-chitchat {words}", "bold"))
-    out.print(Text.from_ansi(on_terminal(WIDTH, *COMMAND).replace("\r", "").rstrip()))
+    out.print(Text.from_ansi(run_on_terminal(WIDTH, *COMMAND).replace("\r", "").rstrip()))
     return out.export_svg(title="scapy-chitchat diagnose", unique_id="diagnose")
 
 

@@ -32,7 +32,7 @@ from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import Section, sections
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.support import debug_text
-from tests.support.debug_text import REASONS
+from tests.support.debug_text import CODES_BY_CRATE_ERROR
 from tests.support.mutator import Mutator
 from tests.support.peers import NoPeer, Oracle, peer_program
 
@@ -41,7 +41,7 @@ BATCH = 2000
 
 def means(code: str, reason: str) -> bool:
     """Whether our code says what the node's reason says."""
-    return any(re.match(words, reason) and code in codes for words, codes in REASONS.items())
+    return any(re.match(words, reason) and code in codes for words, codes in CODES_BY_CRATE_ERROR.items())
 
 
 def as_a_node_sends_it(message: Message) -> Message:
@@ -149,7 +149,7 @@ class Judge:
             return
         text = answer["debug"]
         theirs = debug_text.parse(text if version == "0.13" else f"ChitchatEnvelope {{ version: V0, message: {text} }}")
-        kept = debug_text.as_a_node_keeps_it(ours.message.as_dict())
+        kept = debug_text.to_debug_form(ours.message.as_dict())
         if kept != theirs:
             tally.differ(f"values of {version}", data, kept, theirs)
         elif answer["hex"] is not None:

@@ -24,8 +24,8 @@ from typing import Any
 
 from scapy_chitchat import read_messages
 from tests.support.namespaces import namespace
-from tests.support.peers import PATIENCE, NoPeer, RunningNodes, running
-from tests.support.sniffing import sniffing, tcpdump
+from tests.support.peers import TIMEOUT, NoPeer, RunningNodes, running_nodes
+from tests.support.sniffing import running_sniff, running_tcpdump
 
 NODES = 5
 PORT = 7280
@@ -81,14 +81,17 @@ def run(seconds: float, folder: Path) -> Figures:
     """Run the cluster and both watchers, and compare what they saw."""
     ours, theirs = folder / "ours.jsonl", folder / "theirs.pcap"
     with (
-        namespace("live") as within,
+        namespace("live") as command_prefix,
         ours.open("wb") as output,
-        sniffing("-i", "lo", "--json", "--stats", within=within, output=output) as sniffer,
+        running_sniff("-i", "lo", "--json", "--stats", command_prefix=command_prefix, output=output) as sniffer,
     ):
-        with tcpdump("lo", theirs, within), running(*cluster(), within=within) as nodes:
+        with (
+            running_tcpdump("lo", theirs, command_prefix),
+            running_nodes(*cluster(), command_prefix=command_prefix) as nodes,
+        ):
             large_changes(nodes, seconds)
         sniffer.send_signal(signal.SIGTERM)
-        said = sniffer.communicate(timeout=PATIENCE)[1]
+        said = sniffer.communicate(timeout=TIMEOUT)[1]
         assert sniffer.returncode == 0, said
     return compare(ours, theirs, said)
 

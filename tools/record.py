@@ -30,9 +30,9 @@ from typing import NamedTuple
 import msgspec
 
 from scapy_chitchat import read_messages
-from tests.support.namespaces import TUNNEL, VETH, NoNamespaces, add_tunnel, linked, namespace
-from tests.support.peers import PATIENCE, NoPeer
-from tests.support.sniffing import tcpdump
+from tests.support.namespaces import TUNNEL, VETH, NoNamespaces, add_tunnel, linked_namespaces, namespace
+from tests.support.peers import TIMEOUT, NoPeer
+from tests.support.sniffing import running_tcpdump
 from tools.recording.recorder import Recorder
 from tools.recording.scenario import Scenario, host_of
 from tools.recording.scenarios import JUDGED, SCENARIOS, STORIES
@@ -55,16 +55,16 @@ def network(scenario: Scenario) -> Iterator[Network]:
     """Make the network of a scenario."""
     ends = scenario.ends
     if len(ends) == 1:
-        with namespace("recorded") as within:
-            yield Network([within], {"": ("lo", within)})
+        with namespace("recorded") as command_prefix:
+            yield Network([command_prefix], {"": ("lo", command_prefix)})
         return
     addresses = [sorted({f"{host_of(node)}/{64 if ':' in host_of(node) else 24}" for node in nodes}) for nodes in ends]
     if scenario.tunnel:
-        with linked(*([f"{each}/24"] for each in OUTER)) as inside:
+        with linked_namespaces(*([f"{each}/24"] for each in OUTER)) as inside:
             add_tunnel(inside, scenario.tunnel, OUTER, addresses)
             yield Network(inside, {"": (VETH, inside[0]), "inside": (TUNNEL, inside[0])})
     else:
-        with linked(*addresses) as inside:
+        with linked_namespaces(*addresses) as inside:
             yield Network(inside, {"": (VETH, inside[0])})
 
 
@@ -74,10 +74,12 @@ def record(scenario: Scenario, capture: Path, seconds: float) -> None:
         raw: dict[Path, Path] = {}
         with ExitStack() as opened:
             made = opened.enter_context(network(scenario))
-            for suffix, (interface, within) in made.captures.items():
+            for suffix, (interface, command_prefix) in made.captures.items():
                 path = beside(capture, f"{suffix}.pcap") if suffix else capture
                 raw[path] = Path(folder) / f"{len(raw)}.pcap"
-                opened.enter_context(tcpdump(interface, raw[path], within, mebibytes=8 if suffix else 64))
+                opened.enter_context(
+                    running_tcpdump(interface, raw[path], command_prefix, mebibytes=8 if suffix else 64)
+                )
             recorder = Recorder(scenario, made.inside)
             opened.callback(settled, list(raw.values()))
             opened.callback(recorder.stop)
@@ -93,7 +95,7 @@ def record(scenario: Scenario, capture: Path, seconds: float) -> None:
 def settled(captures: list[Path]) -> None:
     """Wait until tcpdump, which writes once a second, has written all that came."""
     sizes: list[int] = []
-    for _ in range(PATIENCE):
+    for _ in range(TIMEOUT):
         before, sizes = sizes, [each.stat().st_size for each in captures if each.exists()]
         if before == sizes:
             return

@@ -17,7 +17,7 @@ from html.parser import HTMLParser
 from pathlib import Path
 
 from tests.support import PCAPS, ROOT
-from tests.support.browser import chromium, opened
+from tests.support.browser import chromium, open_page
 
 FOLDER = ROOT / "docs" / "pictures"
 TEXT = FOLDER / "report.txt"
@@ -67,7 +67,7 @@ def main() -> int:
         story_page(path)
         TEXT.write_text(text_of(path.read_text(encoding="utf-8")), encoding="utf-8")
         for scheme in ("light", "dark"):
-            with opened(browser, path, _WIDTH, scheme) as shown:
+            with open_page(browser, path, _WIDTH, scheme) as shown:
                 chart = shown.page.locator("[data-chart=members]").first
                 bottom = chart.evaluate("chart => chart.getBoundingClientRect().bottom + window.scrollY")
                 shown.page.screenshot(

@@ -21,8 +21,8 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from tests.support.peers import why_no_peer
-from tests.support.trust.stories import Blips, Story
+from tests.support.peers import peer_skip_reason
+from tests.support.trust.stories import ShortFaultsStory, Story
 from tests.support.trust.trial import try_seed
 
 
@@ -35,18 +35,20 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of processes")
     parser.add_argument("--blips", action="store_true", help="stories of short faults that repeat, on several nodes")
     options = parser.parse_args()
-    if why := why_no_peer():
+    if why := peer_skip_reason():
         sys.exit(why)
     diagnoses = wrong = 0
     by_check: Counter[str] = Counter()
     with ProcessPoolExecutor(options.jobs) as pool:
         seeds = range(options.first, (options.last or options.first) + 1)
-        for results in pool.map(partial(try_seed, keep=options.keep, kind=Blips if options.blips else Story), seeds):
+        for results in pool.map(
+            partial(try_seed, keep=options.keep, kind=ShortFaultsStory if options.blips else Story), seeds
+        ):
             diagnoses += len(results)
             for result in results:
-                if result.wrongs:
+                if result.mistakes:
                     wrong += 1
-                    by_check.update({name for name, _ in result.wrongs})
+                    by_check.update({name for name, _ in result.mistakes})
                     print(result, flush=True)
     print(f"{wrong:,} of {diagnoses:,} diagnoses are wrong ({wrong / diagnoses:.1%})")
     for name, count in by_check.most_common():

@@ -11,8 +11,8 @@ from __future__ import annotations
 import asyncio
 
 from tests.support import ROOT
-from tests.support.captures import STORY
-from tests.support.watching import stand_at, table, until, watching
+from tests.support.captures import STORY_PCAP
+from tests.support.watching import pause_at, running_watch, table_widget, wait_in_app
 
 PICTURES = ROOT / "docs" / "pictures"
 SIZE = (110, 32)
@@ -20,19 +20,19 @@ SIZE = (110, 32)
 
 async def _screens() -> dict[str, str]:
     made = {}
-    async with watching(STORY, SIZE) as pilot:
-        await stand_at(pilot, 50)
+    async with running_watch(STORY_PCAP, SIZE) as pilot:
+        await pause_at(pilot, 50)
         made["watch-members"] = pilot.app.export_screenshot(title="scapy-chitchat watch")
         await pilot.press("j", "j", "j", "enter")
-        await until(pilot, lambda: len(table(pilot, "keys").shown) > 0)
-        table(pilot, "keys").move(7)
-        await until(pilot, lambda: len(table(pilot, "propagation").shown) > 9)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "keys").shown) > 0)
+        table_widget(pilot, "keys").move(7)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "propagation").shown) > 9)
         made["watch-keys"] = pilot.app.export_screenshot(title="scapy-chitchat watch")
         await pilot.press("escape", "l")
-        await until(pilot, lambda: len(table(pilot, "peers").shown) > 9)
-        table(pilot, "peers").move(3)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "peers").shown) > 9)
+        table_widget(pilot, "peers").move(3)
         await pilot.press("enter")
-        await until(pilot, lambda: len(table(pilot, "messages").shown) > 9)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "messages").shown) > 9)
         made["watch-ladder"] = pilot.app.export_screenshot(title="scapy-chitchat watch")
     return made
 

@@ -32,7 +32,7 @@ import zstandard
 
 from scapy_chitchat import Block, Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
 from tests.support.mutator import Mutator
-from tests.support.tsharks import DISSECTOR, Tshark, write_capture
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, write_datagrams
 
 TIMER = """
 local slowest, PROTOCOL, dissect = 0, require("fields").PROTOCOL, require("dissector").dissect
@@ -177,7 +177,7 @@ class Subject:
         wrong = outcome.complaints[:5]
         if outcome.slowest > SLOW:
             wrong.append(f"frame {outcome.slowest_frame} took {outcome.slowest:.3f} s")
-        if outcome.kilobytes > (4 if self.tshark.is_guarded else 1) * BIG:
+        if outcome.kilobytes > (4 if self.tshark.has_sanitizers else 1) * BIG:
             wrong.append(f"tshark took {outcome.kilobytes / 1024:,.0f} MB")
         self.failed += bool(wrong)
         return wrong
@@ -186,9 +186,9 @@ class Subject:
 def run(subjects: Sequence[Subject], count: int, seed: int, size: int, folder: Path) -> None:
     """Run every batch through every tshark, and keep the batches that cause problems."""
     script, capture = folder / "timed.lua", folder / "batch.pcap"
-    script.write_text(DISSECTOR.read_text("utf-8") + TIMER)
+    script.write_text(LUA_DISSECTOR.read_text("utf-8") + TIMER)
     for number, batch in enumerate(itertools.islice(batches(seed, size), -(-count // size))):
-        write_capture(capture, batch)
+        write_datagrams(capture, batch)
         for subject in subjects:
             if wrong := subject.take(script, capture, len(batch)):
                 kept = Path(f"failed-{seed}-{number}.pcap")

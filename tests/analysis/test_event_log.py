@@ -13,7 +13,7 @@ from scapy_chitchat.analysis.formatting.events import together
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.captures import STORY
+from tests.support.captures import STORY_PCAP
 
 
 def event(kind: str, node_id: str, at: float, observer: str = "", **more: Any) -> Event:
@@ -31,7 +31,7 @@ def logged(*events: Event) -> tuple[Entry, ...]:
 
 @cache
 def story() -> tuple[Event, ...]:
-    return tuple(Cluster().events(read_messages(STORY)))
+    return tuple(Cluster().events(read_messages(STORY_PCAP)))
 
 
 def test_every_event_of_the_story_is_in_an_entry() -> None:

@@ -14,14 +14,14 @@ from scapy_chitchat.capture.owner_clues import clues_in
 from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.replay import Choice, Messages
 from tests.support.commands import run
-from tests.support.peers import why_no_peer
-from tests.support.scripted_messages import Telling, Who
-from tests.support.trust.simulation import Simulation, address_of, write, write_rotated
+from tests.support.peers import peer_skip_reason
+from tests.support.scripted_messages import ScriptedEngine, ScriptedNode
+from tests.support.trust.simulation import Simulation, address_of, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP
 
 # --- real nodes ---
 
-NO_PEER = why_no_peer()
+NO_PEER = peer_skip_reason()
 needs_peer = pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
 
 END = 80
@@ -77,7 +77,7 @@ def selected(*arguments):
 def test_from_and_to_follow_the_owner_of_an_address(tmp_path, story, ids):
     pods = SEEDS + STORIES[story]
     captured = simulate(pods, GENERATION_IDS[ids])
-    path = write(tmp_path / "story.pcap", captured)
+    path = write_simulated_capture(tmp_path / "story.pcap", captured)
     # It can take one round to find out that an address has changed hands, or who has it when the capture starts.
     for name in ("a", "b"):
         sent, got = frames_of(name, "source", pods, captured), selected("--from", name, path)
@@ -92,7 +92,7 @@ def test_two_clusters_with_the_same_addresses_are_told_apart(tmp_path):
     prod = simulate([*SEEDS, ("a", X, 0.5, END)])
     test = simulate([(f"test-{name}", host, start + 0.1, END) for name, host, start, _ in [*SEEDS, ("a", X, 0.5, END)]])
     merged = sorted(prod + test, key=lambda sighting: sighting[0])
-    path = write(tmp_path / "both.pcap", merged)
+    path = write_simulated_capture(tmp_path / "both.pcap", merged)
     for option, end in (("--from", "source"), ("--to", "destination")):
         own = {sighting for sighting in prod if address_of(getattr(sighting[1], end)) == X}
         expected = {frame for frame, sighting in enumerate(merged, start=1) if sighting in own}
@@ -109,18 +109,18 @@ def swap():
 @pytest.mark.parametrize("option", ["--from", "--to"])
 def test_jobs_rotated_files_and_pipes_select_the_same_messages(tmp_path, monkeypatch, swap, option):
     monkeypatch.setattr(parallel, "MAX_BYTES", 3000)
-    whole = write(tmp_path / "whole.pcap", swap)
+    whole = write_simulated_capture(tmp_path / "whole.pcap", swap)
     rotated = write_rotated(tmp_path / "part.pcap", swap, seconds=6)
     command = ("read", option, "a", "--fields", "time,source,destination")
     expected = run(*command, whole).stdout
     assert run(*command, "--jobs", 2, whole).stdout == expected
     assert run(*command, "--jobs", 2, *rotated).stdout == expected
-    assert run(*command, "-", given=whole.read_bytes()).stdout == expected
+    assert run(*command, "-", stdin=whole.read_bytes()).stdout == expected
 
 
 @needs_peer
 def test_replay_selects_what_read_does_in_every_pass(tmp_path, swap):
-    path = write(tmp_path / "swap.pcap", swap)
+    path = write_simulated_capture(tmp_path / "swap.pcap", swap)
     replayed = [message.datagram.frame for message in Messages([path], choice=Choice(sender="a"), passes=2)]
     assert replayed == 2 * sorted(selected("--from", "a", path))
     assert set(replayed) <= frames_of("a", "source", SEEDS + STORIES["swap"], swap)
@@ -128,7 +128,7 @@ def test_replay_selects_what_read_does_in_every_pass(tmp_path, swap):
 
 @needs_peer
 def test_hints_do_not_suggest_a_node_that_sent_nothing(tmp_path):
-    path = write(tmp_path / "reused.pcap", simulate(SEEDS + STORIES["reused before the capture"]))
+    path = write_simulated_capture(tmp_path / "reused.pcap", simulate(SEEDS + STORIES["reused before the capture"]))
     assert next(read_messages(path)).time >= EPOCH + WARM_UP
     assert run("read", "--from", "b", path).stderr.endswith(" a, seed-1, seed-2\n")
     assert run("replay", "-w", os.devnull, "--from", "nobody", path).stderr.endswith(" a, seed-1, seed-2\n")
@@ -136,11 +136,11 @@ def test_hints_do_not_suggest_a_node_that_sent_nothing(tmp_path):
 
 # --- scripted messages ---
 
-PEER = Who(1, name="peer")
-OLD, NEW = Who(2, name="old"), Who(2, name="new")
+PEER = ScriptedNode(1, name="peer")
+OLD, NEW = ScriptedNode(2, name="old"), ScriptedNode(2, name="new")
 
 
-class Script(Telling):
+class Script(ScriptedEngine):
     """Records the sender and receiver of each scripted message."""
 
     def __init__(self):
@@ -172,7 +172,7 @@ def test_a_node_does_not_reject_its_own_cluster(cluster_id, refuser):
 def test_a_digest_without_the_owner_is_not_from_the_owner():
     script = Script()
     script.syn(OLD, PEER, beats((OLD, 5)))
-    script.syn(NEW, PEER, beats((Who(2, name="new", advertised="0.0.0.0:7280"), 1)))
+    script.syn(NEW, PEER, beats((ScriptedNode(2, name="new", advertised="0.0.0.0:7280"), 1)))
     script.syn(OLD, PEER, beats((OLD, 6)))
     assert [sender for sender, _ in script.names] == ["old", None, "old"]
 
@@ -194,7 +194,7 @@ def test_heartbeats_show_who_has_an_address_that_never_sends():
 
 
 def test_a_node_that_advertises_someone_elses_address_does_not_get_its_messages():
-    impostor = Who(3, name="impostor", advertised=OLD.address)
+    impostor = ScriptedNode(3, name="impostor", advertised=OLD.address)
     script = Script()
     script.syn(OLD, PEER, beats((OLD, 5)))
     script.syn_ack(PEER, OLD, beats((PEER, 1), (OLD, 5), (impostor, 1)))
@@ -236,7 +236,7 @@ def test_a_truncated_digest_that_ends_before_the_owner_changes_nothing():
 def test_owners_are_learned_again_after_too_many_generations(monkeypatch):
     monkeypatch.setattr(address_owners, "MAX_REMEMBERED", 10)
     script = Script()
-    script.syn(OLD, PEER, beats((OLD, 5), *((Who(number), 1) for number in range(10, 30))))
+    script.syn(OLD, PEER, beats((OLD, 5), *((ScriptedNode(number), 1) for number in range(10, 30))))
     script.syn(PEER, OLD, beats((PEER, 1)))
     script.syn_ack(OLD, PEER, beats((PEER, 1), (OLD, 6)))
     assert script.names[1:] == [("peer", None), ("old", "peer")]

@@ -23,9 +23,9 @@ from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.packets import PROTOCOL_UDP
 from tests.support import ROOT
-from tests.support.capture_files import ACK, capture
+from tests.support.capture_files import EMPTY_ACK, timed_pcap_bytes
 from tests.support.commands import run
-from tests.support.wrapped import SYN
+from tests.support.encapsulations import SYN
 
 FOLDER = ROOT / "tests" / "capture" / "faults"
 CAPTURES = ["gro-list.pcap", "gro-list-checksums.pcap", "gro-forwarding.pcap"]
@@ -35,7 +35,7 @@ TYPES = ["Syn", "Syn", "Ack"] * 2
 def read(*frames: Packet, **options: object) -> tuple[list[bytes], list[str]]:
     """The messages in frames, and the notes about them."""
     counters = Counters()
-    data = io.BytesIO(capture([(0.0, bytes(each)) for each in frames]))
+    data = io.BytesIO(timed_pcap_bytes([(0.0, bytes(each)) for each in frames]))
     found = [each.data for each in read_messages(data, counters=counters, **options)]  # type: ignore[arg-type]
     return found, list(notes(counters))
 
@@ -67,17 +67,17 @@ def test_sniff_gives_a_packet_for_each(name: str, session: type[ChitchatSession]
         assert [bytes(each[UDP].payload) for each in packets] == messages
 
 
-JOINED = SYN + SYN + ACK
+JOINED = SYN + SYN + EMPTY_ACK
 IPV6 = IPv6(src="fd00::1", dst="fd00::2")
 
 
 @pytest.mark.parametrize("ip", [None, IPV6], ids=["IPv4", "IPv6"])
 @pytest.mark.parametrize("signature", [b"", b"\xaa" * 64])
 def test_the_checksum_of_the_first_datagram_proves_it(ip: Packet | None, signature: bytes) -> None:
-    parts = [signature + each for each in (SYN, SYN, ACK)]
+    parts = [signature + each for each in (SYN, SYN, EMPTY_ACK)]
     checksum = datagram(parts[0], ip=ip)[UDP].chksum
     joined = datagram(b"".join(parts), checksum=checksum, ip=ip)
-    assert read(joined, skip_bytes=len(signature)) == ([SYN, SYN, ACK], [])
+    assert read(joined, skip_bytes=len(signature)) == ([SYN, SYN, EMPTY_ACK], [])
 
 
 def test_what_was_sent_in_one_datagram_stays_one() -> None:
@@ -100,15 +100,15 @@ def test_if_the_checksum_shows_nothing_the_note_says_how_to_capture_again() -> N
 
 
 def test_a_longer_datagram_is_never_joined_to_a_shorter_one() -> None:
-    first = datagram(ACK)[UDP].chksum
-    assert read(datagram(ACK + SYN, checksum=first)) == ([ACK + SYN], [])
+    first = datagram(EMPTY_ACK)[UDP].chksum
+    assert read(datagram(EMPTY_ACK + SYN, checksum=first)) == ([EMPTY_ACK + SYN], [])
 
 
 def test_a_number_that_looks_like_a_header_begins_no_message() -> None:
     """As captured where it was sent, the checksum is only the sum of addresses and length."""
-    entry = NodeDigest(node_id="n" * 100, generation_id=int.from_bytes(ACK[:4], "little"))
+    entry = NodeDigest(node_id="n" * 100, generation_id=int.from_bytes(EMPTY_ACK[:4], "little"))
     syn = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[entry]))
-    assert ACK[:4] in syn[4:]
+    assert EMPTY_ACK[:4] in syn[4:]
     packet = datagram(syn)
     partial = (int.from_bytes(bytes(packet)[12:20], "big") + PROTOCOL_UDP + 8 + len(syn)) % 0xFFFF
     for checksum in (partial, 0x1234):

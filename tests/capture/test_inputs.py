@@ -11,7 +11,7 @@ from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, analyze_captu
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from tests.support import PCAPS
-from tests.support.replaying import CLUSTER, THREE, mock_node
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, mock_node
 
 FORMS = {
     "rdpcap": lambda path: rdpcap(str(path), count=200),
@@ -65,9 +65,9 @@ def test_a_crafted_message_counts_whatever_its_header():
 
 
 def test_packets_are_replayed_in_each_pass():
-    packets = rdpcap(str(THREE), count=1)
+    packets = rdpcap(str(THREE_NODES_PCAP), count=1)
     packets[0].digest[0].node_id = "edited"
-    with mock_node(CLUSTER) as (node, taken):
+    with mock_node(THREE_NODES_CLUSTER_ID) as (node, taken):
         assert replay_captures(iter(packets), node, loop=2, fill_gaps=True, verify=False).ok
     assert taken.count(bytes(packets[0][Chitchat])) == 2
 

@@ -12,9 +12,9 @@ from scapy.packet import Raw
 
 from scapy_chitchat.capture import notes
 from scapy_chitchat.net.addresses import address_text
-from tests.support.capture_files import START, capture
-from tests.support.small_captures import read
-from tests.support.wrapped import FRAME4, SYN
+from tests.support.capture_files import START_SECONDS, timed_pcap_bytes
+from tests.support.encapsulations import IPV4_FRAME, SYN
+from tests.support.small_captures import read_capture_bytes
 
 
 def sealed(port: int, data: bytes) -> bytes:
@@ -22,17 +22,17 @@ def sealed(port: int, data: bytes) -> bytes:
 
 
 def test_a_signature_before_the_message_is_told_of_and_can_be_skipped() -> None:
-    data = capture([(0, sealed(7280, b"\xaa" * 64 + SYN))])
-    found, counters = read(data)
+    data = timed_pcap_bytes([(0, sealed(7280, b"\xaa" * 64 + SYN))])
+    found, counters = read_capture_bytes(data)
     assert found == []
     assert list(notes(counters)) == [
         "1 datagram skipped on a chitchat port: a message starts after 64 bytes, so try --skip-bytes 64"
     ]
-    assert read(data, skip_bytes=64)[0] == [SYN]
+    assert read_capture_bytes(data, skip_bytes=64)[0] == [SYN]
 
 
 def test_messages_on_ports_that_are_not_asked_for_are_no_strange_datagrams() -> None:
-    found, counters = read(capture([(0, sealed(7280, SYN))]), ports=[53])
+    found, counters = read_capture_bytes(timed_pcap_bytes([(0, sealed(7280, SYN))]), ports=[53])
     assert found == []
     assert list(notes(counters)) == []
 
@@ -43,13 +43,13 @@ def test_sealed_messages_are_opened_by_who_can() -> None:
     def unwrap(data: bytes) -> bytes | None:
         return None if data == b"\xff" else bytes(each ^ 0x55 for each in data)
 
-    found, counters = read(capture(frames), unwrap=unwrap)
+    found, counters = read_capture_bytes(timed_pcap_bytes(frames), unwrap=unwrap)
     assert (found, counters.other) == ([SYN], 1)
 
 
 @pytest.mark.parametrize(("port", "said"), [(7280, 1), (7282, 1), (10000, 0), (9999, 0)])
 def test_foreign_datagrams_are_spoken_of_where_gossip_alone_is_at_home(port: int, said: int) -> None:
-    _, counters = read(capture([(0, sealed(port, b"\xffsomething else"))]))
+    _, counters = read_capture_bytes(timed_pcap_bytes([(0, sealed(port, b"\xffsomething else"))]))
     assert len(list(notes(counters))) == said
 
 
@@ -71,32 +71,34 @@ RUN, PLACE, VERSIONS = bytes(8), b"\x04\x7f\0\0\1\x70\x1c", bytes(16)
     ids=["0.7", "0.5", "STUN request", "STUN request with attributes", "STUN answer", "zeros", "one byte"],
 )
 def test_only_what_names_nodes_is_called_an_old_message(data: bytes, said: int) -> None:
-    found, counters = read(capture([(0, sealed(10000, data))]))
+    found, counters = read_capture_bytes(timed_pcap_bytes([(0, sealed(10000, data))]))
     assert (found, counters.old) == ([], said)
     assert ["older than 0.8" in line for line in notes(counters)] == [True] * said
 
 
 def in_vxlan(snap: int) -> bytes:
     """A message in VXLAN, of whose packet a traffic mirror sends only the start."""
-    return bytes(IP(src="10.0.0.8", dst="10.0.0.9") / UDP(sport=4789, dport=4789) / VXLAN(vni=1) / bytes(FRAME4)[:snap])
+    return bytes(
+        IP(src="10.0.0.8", dst="10.0.0.9") / UDP(sport=4789, dport=4789) / VXLAN(vni=1) / bytes(IPV4_FRAME)[:snap]
+    )
 
 
 def test_packets_that_a_mirror_cut_are_distinguished_from_a_snap_length() -> None:
-    mirrored = in_vxlan(len(FRAME4) - 4)
-    _, counters = read(capture([(0, mirrored)]))
+    mirrored = in_vxlan(len(IPV4_FRAME) - 4)
+    _, counters = read_capture_bytes(timed_pcap_bytes([(0, mirrored)]))
     (note,) = notes(counters)
     assert note.startswith("1 message truncated before reaching the capture")
     assert "mirror session's packet length" in note
-    record = struct.pack("<IIII", START, 0, len(mirrored) - 4, len(mirrored))
-    _, counters = read(capture([]) + record + mirrored[:-4])
+    record = struct.pack("<IIII", START_SECONDS, 0, len(mirrored) - 4, len(mirrored))
+    _, counters = read_capture_bytes(timed_pcap_bytes([]) + record + mirrored[:-4])
     assert list(notes(counters)) == ["1 message truncated by the capture's snap length: capture with -s 0"]
 
 
 @pytest.mark.parametrize("kept", [0, 1, 2, 3])
 def test_datagrams_that_are_cut_before_their_header_are_not_called_encrypted(kept: int) -> None:
     packet = sealed(7280, SYN)
-    record = struct.pack("<IIII", START, 0, 28 + kept, len(packet))
-    _, counters = read(capture([]) + record + packet[: 28 + kept])
+    record = struct.pack("<IIII", START_SECONDS, 0, 28 + kept, len(packet))
+    _, counters = read_capture_bytes(timed_pcap_bytes([]) + record + packet[: 28 + kept])
     assert list(notes(counters)) == ["1 message truncated by the capture's snap length: capture with -s 0"]
 
 

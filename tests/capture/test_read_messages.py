@@ -22,7 +22,7 @@ from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeD
 from scapy_chitchat.capture import CaptureError, Counters, reassembly
 from scapy_chitchat.capture.reassembly import FRAGMENT_TIMEOUT, PACKET_COST, PIECE_COST
 from tests.support import PCAPS
-from tests.support.tools import want
+from tests.support.programs import skip_unless_installed
 
 SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")]))
 LARGE = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
@@ -330,7 +330,7 @@ def test_garbage_frames_never_raise() -> None:
 
 @pytest.mark.parametrize("name", ["v0-large-fragmented.pcap.gz", "v0-ipv6.pcap", "v0-bad-cluster.pcap"])
 def test_datagrams_are_those_that_wireshark_puts_together(name: str) -> None:
-    want("tshark")
+    skip_unless_installed("tshark")
     command = ["tshark", "-r", str(PCAPS / name), "-Y", "udp", "-T", "fields"]
     fields = ["-e", "frame.number", "-e", "udp.srcport", "-e", "udp.dstport", "-e", "udp.payload"]
     lines = subprocess.run([*command, *fields], capture_output=True, text=True, check=True).stdout.splitlines()

@@ -13,36 +13,36 @@ from scapy.packet import Raw
 
 from scapy_chitchat.capture import Counters, notes
 from scapy_chitchat.capture.reassembly import MAX_REMEMBERED, MAX_WAITING_BYTES, Piece, Reassembler
-from tests.support.capture_files import capture
-from tests.support.small_captures import LARGE, pieces, read
-from tests.support.wrapped import IP4, SYN
+from tests.support.capture_files import timed_pcap_bytes
+from tests.support.encapsulations import IPV4_PACKET, SYN
+from tests.support.small_captures import LARGE_SYN, ip_fragments, read_capture_bytes
 
 
 def test_a_frame_with_a_time_far_ahead_throws_nothing_away() -> None:
-    first, *rest = pieces()
-    ahead = (100.0, IP4)
-    found, counters = read(capture([(0, first), ahead, *((0.001, each) for each in rest)]))
-    assert (found, counters.incomplete) == ([SYN, LARGE], 0)
+    first, *rest = ip_fragments()
+    ahead = (100.0, IPV4_PACKET)
+    found, counters = read_capture_bytes(timed_pcap_bytes([(0, first), ahead, *((0.001, each) for each in rest)]))
+    assert (found, counters.incomplete) == ([SYN, LARGE_SYN], 0)
     late = [(0, first), (100.0, rest[0]), *((0.001, each) for each in rest[1:])]
-    assert read(capture(late))[0] == [LARGE]
+    assert read_capture_bytes(timed_pcap_bytes(late))[0] == [LARGE_SYN]
 
 
 def test_a_fragment_that_comes_twice_at_the_end_is_no_loss() -> None:
-    doubled = [(0.0, each) for each in pieces() for _ in range(2)]
-    found, counters = read(capture(doubled))
-    assert (found, counters.incomplete) == ([LARGE], 0)
+    doubled = [(0.0, each) for each in ip_fragments() for _ in range(2)]
+    found, counters = read_capture_bytes(timed_pcap_bytes(doubled))
+    assert (found, counters.incomplete) == ([LARGE_SYN], 0)
 
 
 def test_a_datagram_with_the_number_of_an_old_one_is_not_mixed_with_it() -> None:
-    other = LARGE[:-1] + b"\x07"
-    old, new = pieces(), pieces(payload=other)
-    found, counters = read(capture([(0, old[0]), *((60, each) for each in new)]))
+    other = LARGE_SYN[:-1] + b"\x07"
+    old, new = ip_fragments(), ip_fragments(payload=other)
+    found, counters = read_capture_bytes(timed_pcap_bytes([(0, old[0]), *((60, each) for each in new)]))
     assert (found, counters.incomplete) == ([other], 1)
 
 
 def part(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
-    """A fragment of LARGE in UDP: so many bytes from a place on, or others."""
-    payload = bytes(UDP(sport=7280, dport=7281) / Raw(LARGE))
+    """A fragment of LARGE_SYN in UDP: so many bytes from a place on, or others."""
+    payload = bytes(UDP(sport=7280, dport=7281) / Raw(LARGE_SYN))
     place = at // 8 | (0x2000 if more else 0)
     head = struct.pack(">BBHHHBBH", 0x45, 0, 20 + size, 7, place, 64, 17, 0) + bytes([10, 0, 0, 1, 10, 0, 0, 2])
     return head + (fill * size or payload[at : at + size].ljust(size, b"x"))
@@ -55,7 +55,7 @@ def part6(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
     return head + struct.pack(">BBHI", 17, 0, at | more, 7) + data
 
 
-REST = len(LARGE) + 8 - 2400
+REST = len(LARGE_SYN) + 8 - 2400
 
 
 @pytest.mark.parametrize("made", [part, part6])
@@ -75,11 +75,11 @@ def test_fragments_that_overlap_are_dropped_with_their_datagram(
     """As Linux does for both versions (net/ipv4/inet_fragment.c) and RFC 5722 demands."""
     last = made(2400, REST, more=False)
     frames = [(0.0, each) for each in (made(0, 1200), last, made(**liar), made(1200, 1200))]
-    found, counters = read(capture(frames))
+    found, counters = read_capture_bytes(timed_pcap_bytes(frames))
     assert (found, counters.overlapping, counters.incomplete) == ([], 1, 0)
     assert list(notes(counters)) == ["1 datagram skipped: the fragments overlap, so a node would drop them too"]
     later = [(60.0, each) for each in (made(0, 1200), made(1200, 1200), last)]
-    assert read(capture([*frames, *later]))[0] == [LARGE]
+    assert read_capture_bytes(timed_pcap_bytes([*frames, *later]))[0] == [LARGE_SYN]
 
 
 @pytest.mark.parametrize("made", [part, part6])
@@ -87,20 +87,20 @@ def test_fragments_that_were_split_once_more_on_the_way_are_copies(made: Callabl
     """A router captured on both sides, the second of which takes smaller packets."""
     last = made(2400, REST, more=False)
     frames = [made(0, 2400), made(0, 1200), made(1200, 1200), made(0, 2400), last]
-    found, counters = read(capture([(0, each) for each in frames]))
-    assert (found, counters.overlapping, counters.incomplete) == ([LARGE], 0, 0)
+    found, counters = read_capture_bytes(timed_pcap_bytes([(0, each) for each in frames]))
+    assert (found, counters.overlapping, counters.incomplete) == ([LARGE_SYN], 0, 0)
 
 
 @pytest.mark.parametrize("before", ["whole", "incomplete"])
 def test_a_number_that_is_used_again_with_the_last_fragments_first(before: str) -> None:
     """No other frame lies between, so nothing but the fragments' own times tells the datagrams apart."""
-    first, *rest = pieces()
+    first, *rest = ip_fragments()
     changed = bytearray(first)
     changed[40] ^= 1
     old = [first, *rest] if before == "whole" else [first]
     new = [(60 + number / 1000, each) for number, each in enumerate([*reversed(rest), bytes(changed)])]
-    found, counters = read(capture([*((0, each) for each in old), *new]))
-    wanted = bytearray(LARGE)
+    found, counters = read_capture_bytes(timed_pcap_bytes([*((0, each) for each in old), *new]))
+    wanted = bytearray(LARGE_SYN)
     wanted[40 - 28] ^= 1
     assert (found[-1], len(found)) == (bytes(wanted), 1 + (before == "whole"))
     assert counters.incomplete == (before == "incomplete")

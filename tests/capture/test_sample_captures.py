@@ -14,7 +14,7 @@ from scapy_chitchat import ChitchatSession, read_messages
 from scapy_chitchat.capture import CaptureError, CaptureFile, Counters, DatagramReader, notes
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.net.addresses import join_address
-from tests.support.captures import FAULTS
+from tests.support.captures import UNUSUAL_CAPTURES
 
 PODS, PODS_6 = ("10.244.1.5:7280", "10.244.2.7:7280"), ("[fd00::1]:7280", "[fd00::2]:7280")
 CARRIED = "192.168.1.10 > 192.168.1.11"
@@ -61,7 +61,7 @@ RIGHT = {
 @pytest.mark.parametrize("name", RIGHT)
 def test_messages_and_addresses_are_those_inside(name: str) -> None:
     right = RIGHT[name]
-    found = list(read_messages(FAULTS / name))
+    found = list(read_messages(UNUSUAL_CAPTURES / name))
     assert [(each.source, each.destination) for each in found] == [right.ends] * right.messages
     assert {each.tunnel for each in found} == {right.tunnel}
     assert all((b'"tunnel":[' in each.as_json()) == bool(right.tunnel) for each in found)
@@ -70,7 +70,7 @@ def test_messages_and_addresses_are_those_inside(name: str) -> None:
 @pytest.mark.parametrize("name", RIGHT)
 def test_the_session_gives_the_same_messages(name: str) -> None:
     right = RIGHT[name]
-    packets = sniff(opened_socket=CaptureSocket(FAULTS / name), session=ChitchatSession, quiet=True)
+    packets = sniff(opened_socket=CaptureSocket(UNUSUAL_CAPTURES / name), session=ChitchatSession, quiet=True)
     found = []
     for each in packets:
         ip = each.getlayer(IP) or each.getlayer(IPv6)
@@ -87,12 +87,12 @@ SCAPY_OPENS = [
 
 @pytest.mark.parametrize("name", SCAPY_OPENS)
 def test_the_session_reads_them_from_scapys_own_reader(name: str) -> None:
-    packets = sniff(offline=str(FAULTS / name), session=ChitchatSession, quiet=True)
+    packets = sniff(offline=str(UNUSUAL_CAPTURES / name), session=ChitchatSession, quiet=True)
     assert len(packets) == RIGHT[name].messages
 
 
 def test_plain_messages_and_messages_in_a_tunnel_are_told_apart() -> None:
-    found = [each.tunnel for each in read_messages(FAULTS / "mixed-plain-and-vxlan.pcap")]
+    found = [each.tunnel for each in read_messages(UNUSUAL_CAPTURES / "mixed-plain-and-vxlan.pcap")]
     assert sorted(map(len, found)) == [0] * 4 + [1] * 4
 
 
@@ -107,11 +107,15 @@ def test_plain_messages_and_messages_in_a_tunnel_are_told_apart() -> None:
     ],
 )
 def test_a_datagram_knows_the_network_that_its_addresses_are_of(name: str, networks: set[str]) -> None:
-    assert {each.datagram.network for each in read_messages(FAULTS / name)} == networks
+    assert {each.datagram.network for each in read_messages(UNUSUAL_CAPTURES / name)} == networks
 
 
 def test_a_datagram_knows_its_capture_and_its_interface() -> None:
-    files = [FAULTS / "lt1-fcsbits.pcap", FAULTS / "ng-2sect-lt.pcapng", FAULTS / "vlan.pcap"]
+    files = [
+        UNUSUAL_CAPTURES / "lt1-fcsbits.pcap",
+        UNUSUAL_CAPTURES / "ng-2sect-lt.pcapng",
+        UNUSUAL_CAPTURES / "vlan.pcap",
+    ]
     for as_given in (False, True):
         found = [each.datagram for each in read_messages(files, as_given=as_given)]
         assert sorted(each.capture for each in found) == [0] * 4 + [1] * 4 + [2] * 4
@@ -130,7 +134,7 @@ def test_a_datagram_knows_its_capture_and_its_interface() -> None:
     ],
 )
 def test_times_are_those_of_the_interface_in_its_section(name: str, first: str, apart: float) -> None:
-    times = [each.time for each in read_messages(FAULTS / name)]
+    times = [each.time for each in read_messages(UNUSUAL_CAPTURES / name)]
     assert str(times[0]) == first
     assert float(times[1] - times[0]) == pytest.approx(apart)
     assert len({int(time) for time in times}) == 1
@@ -146,7 +150,7 @@ def test_times_are_those_of_the_interface_in_its_section(name: str, first: str, 
     ],
 )
 def test_damage_is_said_in_one_line_behind_what_came_before(name: str, before: int, said: str) -> None:
-    messages = read_messages(FAULTS / name)
+    messages = read_messages(UNUSUAL_CAPTURES / name)
     found = [next(messages) for _ in range(before)]
     with pytest.raises(CaptureError, match=said) as raised:
         next(messages)
@@ -156,7 +160,7 @@ def test_damage_is_said_in_one_line_behind_what_came_before(name: str, before: i
 
 def told(name: str) -> str:
     counters = Counters()
-    for _ in read_messages(FAULTS / name, counters=counters):
+    for _ in read_messages(UNUSUAL_CAPTURES / name, counters=counters):
         pass
     return "\n".join(notes(counters))
 
@@ -171,7 +175,7 @@ def test_what_was_lost_is_said() -> None:
 
 def test_fragments_in_the_worst_order_are_put_together() -> None:
     counters = Counters()
-    assert list(read_messages(FAULTS / "dos-fragments.pcap.gz", counters=counters)) == []
+    assert list(read_messages(UNUSUAL_CAPTURES / "dos-fragments.pcap.gz", counters=counters)) == []
     assert (counters.fragments, counters.reassembled, counters.incomplete) == (8189, 1, 0)
 
 

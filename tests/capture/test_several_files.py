@@ -15,8 +15,8 @@ from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.reader import Source, in_time
 from scapy_chitchat.capture.writing import CaptureWriter
 from tests.support import PCAPS
-from tests.support.capture_files import START, capture
-from tests.support.small_captures import LARGE, pieces
+from tests.support.capture_files import START_SECONDS, timed_pcap_bytes
+from tests.support.small_captures import LARGE_SYN, ip_fragments
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-large-fragmented.pcap.gz"])
@@ -41,7 +41,7 @@ def test_captures_of_several_hosts_are_read_by_the_times_of_their_frames(tmp_pat
 
 def test_of_files_that_follow_each_other_one_is_open_at_a_time(tmp_path: Path) -> None:
     for number in range(20):
-        (tmp_path / f"{number:02}.pcap").write_bytes(capture([(number, b"a"), (number + 0.5, b"b")]))
+        (tmp_path / f"{number:02}.pcap").write_bytes(timed_pcap_bytes([(number, b"a"), (number + 0.5, b"b")]))
     now: list[str] = []
     most = 0
 
@@ -57,14 +57,16 @@ def test_of_files_that_follow_each_other_one_is_open_at_a_time(tmp_path: Path) -
 
 
 def test_a_datagram_that_begins_in_one_file_and_ends_in_the_next_is_whole(tmp_path: Path) -> None:
-    parts = pieces()
-    (tmp_path / "a.pcap").write_bytes(capture([(1.0, each) for each in parts[4:]]))
-    (tmp_path / "b.pcap").write_bytes(capture([(0.0, each) for each in parts[:4]]))
+    parts = ip_fragments()
+    (tmp_path / "a.pcap").write_bytes(timed_pcap_bytes([(1.0, each) for each in parts[4:]]))
+    (tmp_path / "b.pcap").write_bytes(timed_pcap_bytes([(0.0, each) for each in parts[:4]]))
     (tmp_path / "notes.txt").write_text("no capture")
     files = expand([str(tmp_path)])
     assert [Path(each).name for each in files] == ["a.pcap", "b.pcap"]
-    assert [(each.data, each.time_text) for each in read_messages(files)] == [(LARGE, f"{START + 1}.000000")]
-    assert [each.time_text for each in read_messages(files, as_given=True)] == [f"{START}.000000"]
+    assert [(each.data, each.time_text) for each in read_messages(files)] == [
+        (LARGE_SYN, f"{START_SECONDS + 1}.000000")
+    ]
+    assert [each.time_text for each in read_messages(files, as_given=True)] == [f"{START_SECONDS}.000000"]
     assert expand([str(tmp_path / "*.pcap")]) == files
 
 

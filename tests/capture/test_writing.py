@@ -10,11 +10,11 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.files.pcapng_options import read_options
 from scapy_chitchat.capture.writing import CaptureWriter
-from tests.support.capture_files import block
+from tests.support.capture_files import pcapng_block
+from tests.support.encapsulations import IPV4_FRAME
 from tests.support.tsharks import all_tsharks
-from tests.support.wrapped import FRAME4
 
-ETHERNET_FRAME = bytes(FRAME4)
+ETHERNET_FRAME = bytes(IPV4_FRAME)
 IP_PACKET = ETHERNET_FRAME[14:]
 SECONDS = 1_790_000_000
 
@@ -34,16 +34,16 @@ def encoded(order, options):
 
 
 def section(order, options=()):
-    return block(order, SECTION, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1) + encoded(order, options))
+    return pcapng_block(order, SECTION, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1) + encoded(order, options))
 
 
 def interface(order, options=(), linktype=ETHERNET):
-    return block(order, INTERFACE, struct.pack(order + "HHI", linktype, 0, 0) + encoded(order, options))
+    return pcapng_block(order, INTERFACE, struct.pack(order + "HHI", linktype, 0, 0) + encoded(order, options))
 
 
 def packet(order, options=(), ticks=SECONDS * 10**6, data=ETHERNET_FRAME):
     header = struct.pack(order + "5I", 0, *divmod(ticks, 1 << 32), len(data), len(data))
-    return block(order, PACKET, header + padded(data) + encoded(order, options))
+    return pcapng_block(order, PACKET, header + padded(data) + encoded(order, options))
 
 
 def pcap(order, network, data):
@@ -133,7 +133,7 @@ def pflog_frame(order):
 def from_macos(order, *processes):
     """A capture with one packet from each process, which are (ID, name). The last process sends first."""
     blocks = [
-        block(order, APPLE_PROCESS, struct.pack(order + "I", process_id) + encoded(order, [(2, name)]))
+        pcapng_block(order, APPLE_PROCESS, struct.pack(order + "I", process_id) + encoded(order, [(2, name)]))
         for process_id, name in processes
     ]
     indexes = reversed(range(len(processes)))
@@ -144,7 +144,7 @@ def from_macos(order, *processes):
 def with_old_packet_block(order):
     size = len(ETHERNET_FRAME)
     header = struct.pack(order + "HH4I", 0, 3, *divmod(SECONDS * 10**6, 1 << 32), size, size)  # 3 packets were dropped
-    return section(order) + interface(order) + block(order, OLD_PACKET, header + ETHERNET_FRAME)
+    return section(order) + interface(order) + pcapng_block(order, OLD_PACKET, header + ETHERNET_FRAME)
 
 
 def test_big_endian_options_are_converted():

@@ -18,7 +18,7 @@ from scapy.utils import wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
 from tests.support import PCAPS
-from tests.support.captures import FAULTS, THREE
+from tests.support.captures import THREE_NODES_PCAP, UNUSUAL_CAPTURES
 from tests.support.commands import COMMAND, run
 from tests.support.systems import needs_unix, unix_module
 
@@ -36,7 +36,7 @@ def test_version_and_help() -> None:
 
 
 def test_a_line_a_message() -> None:
-    lines = lines_of(THREE)
+    lines = lines_of(THREE_NODES_PCAP)
     assert len(lines) == 564
     assert re.search(
         r"^ +3  2026-11-24T06:24:56.380576Z  127.0.0.1:7280 > 127.0.0.3:7280  SynAck +V0 +260 B  "
@@ -46,28 +46,28 @@ def test_a_line_a_message() -> None:
 
 
 def test_json_has_the_keys_of_the_interface_and_the_time_of_the_capture() -> None:
-    first, *_, last = (json.loads(line) for line in lines_of("--json", THREE))
+    first, *_, last = (json.loads(line) for line in lines_of("--json", THREE_NODES_PCAP))
     assert list(first) == [
         "frame", "time", "source", "destination", "length", "version", "type", "cluster_id", "digest", "findings",
     ]  # fmt: skip
-    assert '"time":1795501496.380437,' in lines_of("--json", THREE)[0]
+    assert '"time":1795501496.380437,' in lines_of("--json", THREE_NODES_PCAP)[0]
     assert last["frame"] == 564
 
 
 @pytest.mark.long
 def test_filters_keep_what_they_say() -> None:
-    every = [json.loads(line) for line in lines_of("--json", THREE)]
-    of_type = [json.loads(line) for line in lines_of("--json", "--type", "Ack", "--type", "Syn", THREE)]
+    every = [json.loads(line) for line in lines_of("--json", THREE_NODES_PCAP)]
+    of_type = [json.loads(line) for line in lines_of("--json", "--type", "Ack", "--type", "Syn", THREE_NODES_PCAP)]
     assert of_type == [message for message in every if message["type"] in ("Ack", "Syn")]
-    about = [json.loads(line) for line in lines_of("--json", "--node", "node-2", THREE)]
+    about = [json.loads(line) for line in lines_of("--json", "--node", "node-2", THREE_NODES_PCAP)]
     assert 0 < len(about) < len(every)
     assert all('"node_id": "node-2"' in json.dumps(message) for message in about)
-    with_key = [json.loads(line) for line in lines_of("--json", "--key", "key-*", THREE)]
+    with_key = [json.loads(line) for line in lines_of("--json", "--key", "key-*", THREE_NODES_PCAP)]
     assert with_key == [
         message for message in every if any(op.get("key", "").startswith("key-") for op in message.get("delta", []))
     ]
-    assert lines_of("--cluster", "prod", THREE) == lines_of(THREE)
-    assert "another" not in run("read", "--cluster", "another", THREE).stdout
+    assert lines_of("--cluster", "prod", THREE_NODES_PCAP) == lines_of(THREE_NODES_PCAP)
+    assert "another" not in run("read", "--cluster", "another", THREE_NODES_PCAP).stdout
 
 
 @pytest.mark.long
@@ -81,7 +81,7 @@ def test_each_message_belongs_to_a_cluster() -> None:
 
 
 def test_the_columns_of_one_list_match() -> None:
-    for line in lines_of("--fields", "delta.op,delta.node_id,delta.key", THREE):
+    for line in lines_of("--fields", "delta.op,delta.node_id,delta.key", THREE_NODES_PCAP):
         operations, nodes, keys = (column.split(",") for column in line.split("\t"))
         assert len(operations) == len(nodes) == len(keys)
         if operations != [""]:
@@ -90,18 +90,18 @@ def test_the_columns_of_one_list_match() -> None:
 
 
 def test_chosen_fields_are_columns() -> None:
-    line = lines_of("--fields", "frame,type,digest.node_id,delta.key", THREE)[2]
+    line = lines_of("--fields", "frame,type,digest.node_id,delta.key", THREE_NODES_PCAP)[2]
     assert line == "3\tSynAck\tnode-0,node-2\tkey-0,key-1,key-2,key-3,key-4"
 
 
 def test_the_tree() -> None:
-    done = run("read", "-v", "--type", "SynAck", THREE)
+    done = run("read", "-v", "--type", "SynAck", THREE_NODES_PCAP)
     assert "###[ ChitchatSynAck ]###" in done.stdout
     assert "node_id   = 'node-0'" in done.stdout
 
 
 def test_tables() -> None:
-    out = run("read", "--summary", "--stats", THREE).stdout
+    out = run("read", "--summary", "--stats", THREE_NODES_PCAP).stdout
     assert re.search(r"SynAck +V0 +188", out)
     assert re.search(r"prod +188", out)
     assert re.search(r"messages +564", out)
@@ -114,15 +114,19 @@ def test_tables() -> None:
         (["read", __file__], 1, "not a pcap or pcapng capture"),
         (["read", "/"], 1, "no captures in this folder"),
         (["read", ""], 1, "the capture's file name is empty: check for an unset shell variable"),
-        (["read", "--type", "Sin", THREE], 2, "unknown type 'Sin'; choose from Syn, SynAck, Ack, BadCluster"),
-        (["read", "--bogus", THREE], 2, "No such option"),
-        (["read", "--json", "-v", THREE], 2, "choose one"),
-        (["read", "--fields", "time,nosuch", THREE], 2, "unknown field 'nosuch'; choose from frame, time, "),
-        (["read", "--fields", "delta.nosuch", THREE], 2, "choose from delta.from_version_excluded, "),
+        (
+            ["read", "--type", "Sin", THREE_NODES_PCAP],
+            2,
+            "unknown type 'Sin'; choose from Syn, SynAck, Ack, BadCluster",
+        ),
+        (["read", "--bogus", THREE_NODES_PCAP], 2, "No such option"),
+        (["read", "--json", "-v", THREE_NODES_PCAP], 2, "choose one"),
+        (["read", "--fields", "time,nosuch", THREE_NODES_PCAP], 2, "unknown field 'nosuch'; choose from frame, time, "),
+        (["read", "--fields", "delta.nosuch", THREE_NODES_PCAP], 2, "choose from delta.from_version_excluded, "),
         (["reed"], 2, "No such command"),
         (["probe", "127.0.0.1:9", "--cluster", "\udcff"], 2, "cluster_id: 'utf-8' codec can't encode"),
         (["probe", "127.0.0.1:9", "--cluster", "x" * 65536], 2, "cluster_id: 65,536 bytes, at most"),
-        (["replay", THREE, "--to", "127.0.0.1:9", "--cluster-id", "\udcff"], 2, "cluster_id: 'utf-8' codec"),
+        (["replay", THREE_NODES_PCAP, "--to", "127.0.0.1:9", "--cluster-id", "\udcff"], 2, "cluster_id: 'utf-8' codec"),
         (["fuzz", "generate", "--json", "--cluster-id", "\udcff"], 2, "cluster_id: 'utf-8' codec"),
         (["fuzz", "generate", "--json", "--receiver", "n,1,10.0.0.1"], 2, "is not in the form ID,GENERATION,IP:PORT"),
         (
@@ -148,23 +152,23 @@ def test_odd_standard_streams_are_no_error() -> None:
             ["bash", "-c", command], capture_output=True, text=True, env={**os.environ, **environment}
         )
 
-    assert shell(f"read {THREE} >&-").stderr == ""
+    assert shell(f"read {THREE_NODES_PCAP} >&-").stderr == ""
     assert shell("read - <&-").stderr == "scapy-chitchat: standard input: not a pcap or pcapng capture\n"
     assert shell("--version >/dev/full").stderr == "scapy-chitchat: standard output: No space left on device\n"
-    tree = shell(f"read -v {THREE} | tail -n 3", PYTHONIOENCODING="ascii")
+    tree = shell(f"read -v {THREE_NODES_PCAP} | tail -n 3", PYTHONIOENCODING="ascii")
     assert tree.stderr == ""
     assert tree.stdout.isascii()
 
 
 def test_a_capture_cut_in_the_middle_prints_what_came_before() -> None:
-    done = run("read", "-", given=THREE.read_bytes()[:50_000])
+    done = run("read", "-", stdin=THREE_NODES_PCAP.read_bytes()[:50_000])
     assert done.returncode == 1
     assert len(done.stdout.splitlines()) == 276
     assert done.stderr == "scapy-chitchat: standard input: the capture is cut off after frame 276\n"
 
 
 def test_one_bad_file_does_not_keep_the_others_from_being_read() -> None:
-    done = run("read", "nowhere.pcap", THREE)
+    done = run("read", "nowhere.pcap", THREE_NODES_PCAP)
     assert done.returncode == 1
     assert len(done.stdout.splitlines()) == 564
 
@@ -180,7 +184,7 @@ def test_no_messages_are_explained(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_a_key_and_a_node_are_looked_for_in_one_section() -> None:
-    path = FAULTS / "key-of-another-node.pcap"
+    path = UNUSUAL_CAPTURES / "key-of-another-node.pcap"
     for more in ([], ["--node", "b"]):
         message, row = run("read", "--key", "y", *more, path).stdout.splitlines()
         assert message.split()[4:6] == ["10.0.0.2:7280", "Ack"], message
@@ -214,7 +218,7 @@ def test_a_key_and_a_node_are_looked_for_in_one_section() -> None:
     ],
 )
 def test_filters_that_nothing_passes_are_explained(options: list[str], line: str | None) -> None:
-    done = run("read", *options, THREE)
+    done = run("read", *options, THREE_NODES_PCAP)
     assert done.returncode == 0
     assert bool(done.stdout) == (line is None)
     assert done.stderr.startswith("" if line is None else f"scapy-chitchat: 0 of 564 messages match {line}")
@@ -233,7 +237,7 @@ def test_of_many_names_a_few_are_listed(tmp_path: Path) -> None:
 
 
 def test_what_was_lost_is_said_at_the_end_whatever_is_asked_for() -> None:
-    done = run("read", "--json", FAULTS / "port-filtered-first-fragments.pcap")
+    done = run("read", "--json", UNUSUAL_CAPTURES / "port-filtered-first-fragments.pcap")
     assert done.returncode == 0
     assert len(done.stdout.splitlines()) == 4
     assert "2 datagrams whose later fragments are not in the capture" in done.stderr
@@ -249,17 +253,17 @@ def test_a_file_of_a_link_type_that_cannot_be_read_is_bad_input(tmp_path: Path) 
 
 @pytest.mark.long
 def test_tunnels_are_shown_on_request() -> None:
-    path = FAULTS / "gre-ip.pcap"
+    path = UNUSUAL_CAPTURES / "gre-ip.pcap"
     assert run("read", "-v", path).stdout.count("        in gre 192.168.1.10 > 192.168.1.11\n") == 4
     assert run("read", "--fields", "tunnel", path).stdout == "gre 192.168.1.10 > 192.168.1.11\n" * 4
 
 
 @pytest.mark.long
 def test_a_port_with_nothing_on_it_is_explained() -> None:
-    done = run("read", "--port", 9, THREE)
+    done = run("read", "--port", 9, THREE_NODES_PCAP)
     assert (done.returncode, done.stdout) == (0, "")
     assert "no traffic to or from port 9 among 564 UDP datagrams: leave out --port" in done.stderr
-    assert run("read", "--port", 99999, THREE).returncode == 2
+    assert run("read", "--port", 99999, THREE_NODES_PCAP).returncode == 2
 
 
 EVIL = "\x1b[31mred\x07\u202egnp.exe\n\x7f\x85\u2067"
@@ -335,7 +339,7 @@ def test_a_refused_message_shows_what_was_read_and_why(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_colours_are_for_terminals() -> None:
-    assert "\x1b" not in run("read", THREE).stdout
+    assert "\x1b" not in run("read", THREE_NODES_PCAP).stdout
     master, slave = unix_module("pty").openpty()
     process = subprocess.Popen([*COMMAND, "read", str(PCAPS / "v0-bad-cluster.pcap")], stdout=slave, stderr=slave)
     os.close(slave)
@@ -350,7 +354,7 @@ def test_colours_are_for_terminals() -> None:
 
 @needs_unix("bash and head")
 def test_a_reader_that_has_seen_enough_is_no_error() -> None:
-    command = f"{' '.join(map(_quoted, COMMAND))} read {THREE} | head -1"
+    command = f"{' '.join(map(_quoted, COMMAND))} read {THREE_NODES_PCAP} | head -1"
     done = subprocess.run(["bash", "-o", "pipefail", "-c", command], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.count("\n") == 1
@@ -372,7 +376,7 @@ def test_ctrl_c_keeps_what_was_read() -> None:
     )
     assert process.stdin is not None
     assert process.stdout is not None
-    process.stdin.write(THREE.read_bytes()[:50_000])
+    process.stdin.write(THREE_NODES_PCAP.read_bytes()[:50_000])
     out = b""
     while out.count(b"\n") < 100:
         out += process.stdout.read(4096)

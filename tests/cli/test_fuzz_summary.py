@@ -7,13 +7,13 @@ import pytest
 
 from scapy_chitchat.cli.commands.fuzz.summary import LONGEST_LINE, summary
 from scapy_chitchat.fuzz import Report
-from tests.support.model_applications import KEYS, Application, Bug, campaign_of, virtual_time
+from tests.support.model_applications import KEYS, Application, Bug, run_campaign, virtual_time
 
 
 def test_long_lists_are_counted_and_whole_in_the_report():
     keys = {f"a_rather_long_key_{letter}": "x" for letter in "abcdefghijkl"}
     with virtual_time() as clock:
-        campaign = campaign_of(Application((), keys), clock, 1, 8)
+        campaign = run_campaign(Application((), keys), clock, 1, 8)
         lines, report = list(summary(campaign)), Report.of(campaign)
     assert max(map(len, lines)) <= 80
     assert sorted(report.keys) == sorted(keys)
@@ -23,14 +23,14 @@ def test_long_lists_are_counted_and_whole_in_the_report():
 
 def test_after_a_finding_the_advice_is_to_fix_it():
     with virtual_time() as clock:
-        text = "\n".join(summary(campaign_of(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)))
+        text = "\n".join(summary(run_campaign(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)))
     assert "fix them first" in text
     assert "--seconds" not in text
 
 
 def test_there_is_no_advice_to_fix_a_known_finding_first():
     with virtual_time() as clock:
-        campaign = campaign_of(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)
+        campaign = run_campaign(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)
         for finding in campaign.progress.findings:
             finding.known = True
         text = "\n".join(summary(campaign))
@@ -41,7 +41,7 @@ def test_there_is_no_advice_to_fix_a_known_finding_first():
 
 def test_the_times_and_the_speed_add_up():
     with virtual_time() as clock:
-        campaign = campaign_of(Application((Bug("key", "panic"),), KEYS), clock, 1, 60)
+        campaign = run_campaign(Application((Bug("key", "panic"),), KEYS), clock, 1, 60)
         text = "\n".join(summary(campaign))
     total, testing, starting, minimizing = map(float, re.findall(r"([\d.]+) s\b", text)[:4])
     speed = float(re.search(r"([\d.,]+) cases/s", text)[1].replace(",", ""))
@@ -51,7 +51,7 @@ def test_the_times_and_the_speed_add_up():
 
 def test_the_details_of_an_unconfirmed_finding_are_split_over_several_lines():
     with virtual_time() as clock:
-        campaign = campaign_of(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)
+        campaign = run_campaign(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)
         for finding in campaign.progress.findings:
             finding.tries = finding.reproduced = 0
             finding.folder = "findings/20260101-120000/01-main.rs-27"

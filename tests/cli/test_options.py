@@ -32,8 +32,8 @@ from scapy_chitchat.cli.typer_app import application, flattened
 from scapy_chitchat.util import shell
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS, ROOT, commands
-from tests.support.commands import COMMAND, Done
-from tests.support.options import USES
+from tests.support.commands import COMMAND, CommandResult
+from tests.support.options import ALL_OPTIONS
 from tests.support.systems import IS_WINDOWS, unix_module
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
@@ -64,7 +64,7 @@ TWO_MEANINGS = {
 """Options that are declared twice, since they mean two things."""
 
 
-def run_80_wide(*arguments: str, **environment: str) -> Done:
+def run_80_wide(*arguments: str, **environment: str) -> CommandResult:
     """The command line, in a terminal's width."""
     return commands.run(*arguments, env={**os.environ, "COLUMNS": "80", **environment})
 
@@ -194,7 +194,7 @@ def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path)
 def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
     options = {bool, str, int, float, Path, str | None, int | None, float | None, Path | None, list[str], list[int]}
     options.add(Sequence[str])
-    for use in USES:
+    for use in ALL_OPTIONS:
         assert use.parameter.kind in (options if use.option else {str, list[str]}), use
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from tests.support import PCAPS
 from tests.support.commands import COMMAND, PROGRAM
-from tests.support.peers import PATIENCE
+from tests.support.peers import TIMEOUT
 
 pytestmark = pytest.mark.long
 
@@ -37,7 +37,7 @@ def test_what_was_read_so_far_is_written(command: str, way: str, tmp_path: Path)
         for _ in range(2):
             os.kill(process.pid, signal.Signals[way])
             time.sleep(0.02)  # or the kernel makes one of them
-        assert process.wait(PATIENCE) == 130
+        assert process.wait(TIMEOUT) == 130
         assert b"interrupted: the " in process.stderr.read()
     assert written.exists()
 
@@ -53,5 +53,5 @@ def test_an_ignored_hangup_stays_ignored() -> None:
         process.stdin.flush()
         process.stdout.readline()
         os.kill(process.pid, signal.SIGHUP)
-        process.communicate(timeout=PATIENCE)
+        process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0

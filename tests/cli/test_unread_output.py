@@ -23,11 +23,11 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.fuzz.findings.finding import write_finding
 from tests.support import PCAPS
 from tests.support.commands import COMMAND, PROGRAM, run
-from tests.support.fuzzing import some_finding
-from tests.support.options import USES
-from tests.support.peers import PATIENCE, eventually
-from tests.support.replaying import at_moments
-from tests.support.sniffing import SYN, needs_root, send
+from tests.support.fuzzing import sample_finding
+from tests.support.options import ALL_OPTIONS
+from tests.support.peers import TIMEOUT, eventually
+from tests.support.replaying import write_syns_at
+from tests.support.sniffing import SYN, needs_root, send_udp
 from tests.support.systems import IS_ROOT, needs_linux, needs_unix, unix_module
 from tools.reference.exit_codes import OWN
 
@@ -130,7 +130,7 @@ def closed(kind: str = "pipe") -> Iterator[int]:
 
 def end_of(process: subprocess.Popen[bytes]) -> tuple[int, str]:
     """Wait for a command. Return its exit code and its standard error."""
-    said = process.communicate(timeout=PATIENCE)[1] or b""
+    said = process.communicate(timeout=TIMEOUT)[1] or b""
     return process.returncode, said.decode()
 
 
@@ -139,7 +139,7 @@ def count_of(path: Path) -> int:
 
 
 def test_no_command_is_left_out() -> None:
-    commands = {use.command for use in USES} | {name for names in OWN for name in names}
+    commands = {use.command for use in ALL_OPTIONS} | {name for names in OWN for name in names}
     assert [name for name in commands if not any(f"{line} ".startswith(f"{name} ") for line in CODES)] == []
 
 
@@ -148,7 +148,7 @@ def test_no_command_is_left_out() -> None:
 def test_every_command_keeps_its_code_and_its_files(line: str, start: Start, tmp_path: Path) -> None:
     if line.startswith("sniff") and not IS_ROOT:
         pytest.skip("capturing on an interface needs root")
-    write_finding(some_finding((SYN,)), tmp_path / "finding")
+    write_finding(sample_finding((SYN,)), tmp_path / "finding")
 
     def files_with(**streams: int) -> dict[Path, bytes | bool]:
         folder = Path(mkdtemp(dir=tmp_path))
@@ -213,7 +213,7 @@ def test_a_command_with_endless_input_stops_without_its_reader(line: str, code: 
     with closed() as output:
         process = start(line, grace=0.1, stdout=output, bufsize=0)
     feed(process)
-    process.wait(PATIENCE)
+    process.wait(TIMEOUT)
     ended, said = end_of(process)
     assert "Traceback" not in said
     assert (ended, "standard output was closed" in said) == (code, code == 130), said
@@ -230,29 +230,29 @@ def test_a_named_pipe_without_a_writer_does_not_keep_a_command_alive(start: Star
 @pytest.mark.parametrize("command", ["read -v", "replay"])
 def test_a_pipe_that_ends_is_saved_in_full(command: str, start: Start, tmp_path: Path) -> None:
     with closed() as output:
-        process = start(f"{command} - -w out", grace=PATIENCE, stdout=output)
-    process.communicate(THREE.read_bytes(), timeout=PATIENCE)
+        process = start(f"{command} - -w out", grace=TIMEOUT, stdout=output)
+    process.communicate(THREE.read_bytes(), timeout=TIMEOUT)
     assert (process.returncode, count_of(tmp_path / "out")) == (0, count_of(THREE))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_named", [False, True])
 def test_a_paced_replay_finishes_a_pipe_whose_writer_is_blocked(is_named: bool, start: Start, tmp_path: Path) -> None:
-    capture = at_moments(tmp_path / "in", 0, *[3] * 5000).read_bytes()
+    capture = write_syns_at(tmp_path / "in", 0, *[3] * 5000).read_bytes()
     if is_named:
         os.mkfifo(tmp_path / "pipe")
     with closed() as output:
         process = start(f"replay {'pipe' if is_named else '-'} -v --to {{node}} --type Syn", grace=1, stdout=output)
     if is_named:
         (tmp_path / "pipe").write_bytes(capture)
-    _, errors = process.communicate(b"" if is_named else capture, timeout=PATIENCE)
+    _, errors = process.communicate(b"" if is_named else capture, timeout=TIMEOUT)
     assert process.returncode != 130, errors
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("source", ["file", "finished pipe", "live pipe with a limit"])
 def test_a_replay_that_will_end_outlasts_the_grace_period(source: str, start: Start, tmp_path: Path) -> None:
-    capture = at_moments(tmp_path / "in", 0, 1)
+    capture = write_syns_at(tmp_path / "in", 0, 1)
     reading, writing = os.pipe()
     with open(reading, "rb") as pipe, open(writing, "wb", 0) as writer, capture.open("rb") as file, closed() as output:
         writer.write(capture.read_bytes())
@@ -281,7 +281,7 @@ def test_a_command_that_only_prints_does_not_wait_for_its_end(line: str, kind: s
     assert process.stdin
     with suppress(BrokenPipeError):
         process.stdin.write(gzip.decompress(KILLED.read_bytes()))
-    process.wait(PATIENCE)
+    process.wait(TIMEOUT)
     assert end_of(process) == (0, "")
 
 
@@ -321,10 +321,10 @@ def test_sniff_saves_up_to_its_limit_or_says_that_it_ends(limit: str, start: Sta
         process = start(f"sniff -i lo --port {port} -w out {limit}", stdout=output)
 
     def has_ended() -> bool:
-        send(port, SYN)
+        send_udp(port, SYN)
         return process.poll() is not None
 
-    assert eventually(has_ended, PATIENCE)
+    assert eventually(has_ended, TIMEOUT)
     code, said = end_of(process)
     assert (code, "the capture in out ends here" in said) == (0, not limit)
     assert count_of(tmp_path / "out") >= (20 if limit else 1)
@@ -365,7 +365,7 @@ def test_an_endless_replay_ends(options: str, code: int, start: Start) -> None:
         assert end_of(start("replay {three} " + options, stdout=output))[0] == code
 
 
-@pytest.mark.parametrize("command", [use.command for use in USES if use.option == ["-w"]])
+@pytest.mark.parametrize("command", [use.command for use in ALL_OPTIONS if use.option == ["-w"]])
 def test_a_name_that_promises_compression_gets_a_note(command: str, tmp_path: Path) -> None:
     rest = ["-c", "1"] if command == "fuzz generate" else ["missing"]
     for name, notes in (("a.pcap.gz", 1), ("a.ZST", 1), ("a.gz.pcapng", 0)):

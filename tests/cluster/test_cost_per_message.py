@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.support.scripted_messages import A, B, Telling, Who, kv
+from tests.support.scripted_messages import A, B, ScriptedEngine, ScriptedNode, kv
 
 FEW, MANY = 100, 400
 
@@ -30,31 +30,33 @@ def lines(work: Callable[[], object]) -> int:
     return count
 
 
-def restarts(told: Telling, number: int) -> None:
+def restarts(engine: ScriptedEngine, number: int) -> None:
     """A node starts once more: it tells a node of its key, which tells another."""
-    node = Who(3, number)
-    told.wait(500)
-    told.syn(node, A, {node: (2, 0, 1)})
-    told.syn_ack(A, node, {A: (4 * number, 0, 0), node: (2, 0, 0), B: (4 * number, 0, 0)})
-    told.ack(node, A, (node, 0, 0, [kv("k", 1, f"v{number}")]))
-    told.syn(A, B, {A: (4 * number + 2, 0, 0), node: (2, 0, 1), B: (4 * number, 0, 0)})
+    node = ScriptedNode(3, number)
+    engine.wait(500)
+    engine.syn(node, A, {node: (2, 0, 1)})
+    engine.syn_ack(A, node, {A: (4 * number, 0, 0), node: (2, 0, 0), B: (4 * number, 0, 0)})
+    engine.ack(node, A, (node, 0, 0, [kv("k", 1, f"v{number}")]))
+    engine.syn(A, B, {A: (4 * number + 2, 0, 0), node: (2, 0, 1), B: (4 * number, 0, 0)})
 
 
-def appears(told: Telling, number: int) -> None:
+def appears(engine: ScriptedEngine, number: int) -> None:
     """Another cluster of two nodes gossips."""
-    one, two = Who(2 * number), Who(2 * number + 1)
-    told.syn(one, two, {one: (2, 0, 1)}, f"cluster {number}")
-    told.syn_ack(two, one, {one: (2, 0, 0), two: (3, 0, 0)})
-    told.ack(one, two, (one, 0, 0, [kv("k", 1)]))
-    told.syn(two, one, {one: (4, 0, 1), two: (5, 0, 0)}, f"cluster {number}")
+    one, two = ScriptedNode(2 * number), ScriptedNode(2 * number + 1)
+    engine.syn(one, two, {one: (2, 0, 1)}, f"cluster {number}")
+    engine.syn_ack(two, one, {one: (2, 0, 0), two: (3, 0, 0)})
+    engine.ack(one, two, (one, 0, 0, [kv("k", 1)]))
+    engine.syn(two, one, {one: (4, 0, 1), two: (5, 0, 0)}, f"cluster {number}")
 
 
 @pytest.mark.parametrize("happens", [restarts, appears])
-def test_messages_cost_the_same_after_hundreds_of_runs_and_clusters(happens: Callable[[Telling, int], None]) -> None:
-    told = Telling()
+def test_messages_cost_the_same_after_hundreds_of_runs_and_clusters(
+    happens: Callable[[ScriptedEngine, int], None],
+) -> None:
+    engine = ScriptedEngine()
     costs = []
     for number in range(1, MANY + 1):
-        work = lambda number=number: happens(told, number)  # noqa: E731
+        work = lambda number=number: happens(engine, number)  # noqa: E731
         if FEW - 10 < number <= FEW or number > MANY - 10:
             costs.append(lines(work))
         else:
@@ -66,12 +68,12 @@ def test_messages_cost_the_same_after_hundreds_of_runs_and_clusters(happens: Cal
 @pytest.mark.parametrize("happens", [restarts, appears])
 @pytest.mark.parametrize("asks", [lambda cluster: cluster.at(), lambda cluster: cluster.coverage()])
 def test_a_state_costs_as_much_as_there_are_runs_and_clusters(
-    happens: Callable[[Telling, int], None], asks: Callable[[object], object]
+    happens: Callable[[ScriptedEngine, int], None], asks: Callable[[object], object]
 ) -> None:
-    told = Telling()
+    engine = ScriptedEngine()
     costs = []
     for number in range(1, MANY + 1):
-        happens(told, number)
+        happens(engine, number)
         if number in (FEW, MANY):
-            costs.append(lines(lambda: asks(told.cluster)))
+            costs.append(lines(lambda: asks(engine.cluster)))
     assert costs[1] < 1.2 * MANY / FEW * costs[0], costs

@@ -11,7 +11,7 @@ import pytest
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.decoding import Sections
-from tests.support.scripted_messages import START, A, B, C, Telling, Who, introduced, kv
+from tests.support.scripted_messages import START, A, B, C, ScriptedEngine, ScriptedNode, engine_after_handshake, kv
 
 HOUR = 3600 * 10**9
 
@@ -33,125 +33,125 @@ def reachable(root: object) -> int:
     return len(seen)
 
 
-def life(told: Telling, generation: int) -> None:
+def life(engine: ScriptedEngine, generation: int) -> None:
     """Three nodes are started, tell of a key each, and hear of it."""
-    one, two, three = (Who(number, generation) for number in (1, 2, 3))
+    one, two, three = (ScriptedNode(number, generation) for number in (1, 2, 3))
     for mine, other in ((one, two), (two, three), (three, one)):
-        told.syn(mine, other, {mine: (2, 0, 1)})
-        told.syn_ack(other, mine, {mine: (2, 0, 0), other: (3, 0, 1)}, (other, 0, 0, [kv("of", 1)]))
-        told.ack(mine, other, (mine, 0, 0, [kv("key", 1)]))
+        engine.syn(mine, other, {mine: (2, 0, 1)})
+        engine.syn_ack(other, mine, {mine: (2, 0, 0), other: (3, 0, 1)}, (other, 0, 0, [kv("of", 1)]))
+        engine.ack(mine, other, (mine, 0, 0, [kv("key", 1)]))
     for heartbeat in range(5, 9):
-        told.wait(1000)
-        told.syn(one, two, {one: (heartbeat, 0, 1), two: (heartbeat, 0, 1), three: (heartbeat, 0, 1)})
+        engine.wait(1000)
+        engine.syn(one, two, {one: (heartbeat, 0, 1), two: (heartbeat, 0, 1), three: (heartbeat, 0, 1)})
 
 
 @pytest.mark.parametrize("forgets", [True, False])
 def test_nodes_that_come_and_go_leave_nothing_behind(forgets: bool) -> None:
-    told = Telling()
+    engine = ScriptedEngine()
     sizes = []
     for generation in range(1, 31):
-        life(told, generation)
-        told.wait(2 * 3600 * 1000)
+        life(engine, generation)
+        engine.wait(2 * 3600 * 1000)
         if forgets:
-            told.cluster.forget(told.now - HOUR)
-        told.events.clear()
-        sizes.append(reachable(told.cluster))
+            engine.cluster.forget(engine.now - HOUR)
+        engine.events.clear()
+        sizes.append(reachable(engine.cluster))
     grown = (sizes[-1] - sizes[14]) / (15 * 3)
     assert (grown < 12) == forgets, f"{grown:.0f} objects a run; its number and its name stay"
 
 
 def test_what_is_gone_is_in_no_state_and_joins_anew() -> None:
-    told = introduced()
-    told.wait(2 * 3600 * 1000)
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.cluster.forget(told.now - HOUR)
-    assert runs(told.cluster) == [("n3", 1)]
-    assert told.kinds().count("joined") == 3
-    told.syn(A, C, {A: (9000, 0, 1)})
-    assert told.kinds().count("joined") == 4
-    assert ("n1", 1) in runs(told.cluster)
+    engine = engine_after_handshake()
+    engine.wait(2 * 3600 * 1000)
+    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.cluster.forget(engine.now - HOUR)
+    assert runs(engine.cluster) == [("n3", 1)]
+    assert engine.event_kinds().count("joined") == 3
+    engine.syn(A, C, {A: (9000, 0, 1)})
+    assert engine.event_kinds().count("joined") == 4
+    assert ("n1", 1) in runs(engine.cluster)
 
 
 def test_who_is_named_is_not_forgotten_though_silent() -> None:
-    told = introduced()
-    told.wait(2 * 3600 * 1000)
-    told.syn(A, C, {A: (7200, 0, 1), B: (3, 0, 0)})
-    told.cluster.forget(told.now - HOUR)
-    assert runs(told.cluster) == [("n1", 1), ("n2", 1)]
-    assert told.keys(A, A) == {"k": ("v", 1, True)}
+    engine = engine_after_handshake()
+    engine.wait(2 * 3600 * 1000)
+    engine.syn(A, C, {A: (7200, 0, 1), B: (3, 0, 0)})
+    engine.cluster.forget(engine.now - HOUR)
+    assert runs(engine.cluster) == [("n1", 1), ("n2", 1)]
+    assert engine.keys(A, A) == {"k": ("v", 1, True)}
 
 
 def test_what_waits_to_be_read_does_not_bring_it_back() -> None:
-    told = introduced()
-    told.wait(2 * 3600 * 1000)
+    engine = engine_after_handshake()
+    engine.wait(2 * 3600 * 1000)
     said = {A: (7200, 0, 1), C: (2, 0, 0)}
-    told.syn(A, C, {**said, B: (3, 0, 0)})
-    told.syn(A, C, said | {A: (7201, 0, 1)})
-    told.cluster.forget(told.now - HOUR)
-    assert ("n2", 1) not in runs(told.cluster)
-    told.syn_ack(C, A, {C: (5, 0, 0), A: (7201, 0, 0)})
-    assert "n2" not in {each.node_id for state in told.cluster.at() for o in state.observers for each in o.replicas}
+    engine.syn(A, C, {**said, B: (3, 0, 0)})
+    engine.syn(A, C, said | {A: (7201, 0, 1)})
+    engine.cluster.forget(engine.now - HOUR)
+    assert ("n2", 1) not in runs(engine.cluster)
+    engine.syn_ack(C, A, {C: (5, 0, 0), A: (7201, 0, 0)})
+    assert "n2" not in {each.node_id for state in engine.cluster.at() for o in state.observers for each in o.replicas}
 
 
 def test_nothing_is_forgotten_too_early() -> None:
-    told = introduced()
-    before = told.cluster.at()
-    told.cluster.forget(told.now - HOUR)
-    assert told.cluster.at() == before
+    engine = engine_after_handshake()
+    before = engine.cluster.at()
+    engine.cluster.forget(engine.now - HOUR)
+    assert engine.cluster.at() == before
 
 
 def test_a_dead_node_that_others_still_name_keeps_no_replicas() -> None:
-    told = introduced()
-    told.syn(A, B, {A: (5, 0, 1), B: (3, 0, 0)})
-    told.wait(110_000)
-    told.syn(A, C, {A: (115, 0, 1), B: (3, 0, 0)})
-    told.cluster.forget(told.now - HOUR)
-    assert [each.node_id for each in told.cluster.at()[0].observers] == ["n1", "n2"]
-    told.wait(20_000)
-    told.syn(A, C, {A: (135, 0, 1), B: (3, 0, 0)})
-    told.cluster.forget(told.now - HOUR)
-    (state,) = told.cluster.at()
+    engine = engine_after_handshake()
+    engine.syn(A, B, {A: (5, 0, 1), B: (3, 0, 0)})
+    engine.wait(110_000)
+    engine.syn(A, C, {A: (115, 0, 1), B: (3, 0, 0)})
+    engine.cluster.forget(engine.now - HOUR)
+    assert [each.node_id for each in engine.cluster.at()[0].observers] == ["n1", "n2"]
+    engine.wait(20_000)
+    engine.syn(A, C, {A: (135, 0, 1), B: (3, 0, 0)})
+    engine.cluster.forget(engine.now - HOUR)
+    (state,) = engine.cluster.at()
     assert [each.node_id for each in state.observers] == ["n1"]
     assert [each.node_id for each in state.nodes] == ["n1", "n2"]
-    assert len(told.cluster._peers.at("127.0.0.2", 7280).inbox.waiting) == 0, "nobody reads it any more"
+    assert len(engine.cluster._peers.at("127.0.0.2", 7280).inbox.waiting) == 0, "nobody reads it any more"
 
 
 def test_an_address_where_nothing_arrived_is_forgotten_too() -> None:
-    told = introduced()
-    told.ack(Who(9), B)
-    told.cluster.forget(START)
-    assert told.cluster.runs()["c"]
+    engine = engine_after_handshake()
+    engine.ack(ScriptedNode(9), B)
+    engine.cluster.forget(START)
+    assert engine.cluster.runs()["c"]
 
 
 def test_the_addresses_of_forgotten_runs_are_forgotten() -> None:
-    told = introduced()
-    told.wait(2 * 3600 * 1000)
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.cluster.forget(told.now - SECOND)
-    assert len(told.cluster._peers) == 1
+    engine = engine_after_handshake()
+    engine.wait(2 * 3600 * 1000)
+    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.cluster.forget(engine.now - SECOND)
+    assert len(engine.cluster._peers) == 1
 
 
 @pytest.mark.parametrize(("milliseconds", "observers"), [(119_500, ["n1", "n2", "n3"]), (120_500, ["n3"])])
 def test_what_a_node_knew_is_freed_after_two_minutes(milliseconds: int, observers: list[str]) -> None:
-    told = introduced()
-    told.wait(milliseconds)
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.cluster.forget(0)
-    assert [each.node_id for each in told.cluster.at()[0].observers] == observers
+    engine = engine_after_handshake()
+    engine.wait(milliseconds)
+    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.cluster.forget(0)
+    assert [each.node_id for each in engine.cluster.at()[0].observers] == observers
 
 
 def test_requests_without_an_answer_are_forgotten_after_two_minutes() -> None:
-    told = introduced()
-    told.syn(A, B, {A: (9, 0, 1)})
-    told.wait(121_000)
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.cluster.forget(0)
-    assert [len(each.open_requests) for each in told.cluster._peers._pairs.values() if each.open_requests] == [1]
+    engine = engine_after_handshake()
+    engine.syn(A, B, {A: (9, 0, 1)})
+    engine.wait(121_000)
+    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.cluster.forget(0)
+    assert [len(each.open_requests) for each in engine.cluster._peers._pairs.values() if each.open_requests] == [1]
 
 
 def test_who_was_heard_at_that_very_time_still_names_others() -> None:
-    told = introduced()
-    told.wait(1000)
-    told.syn(A, B, {A: (7, 0, 1), B: (3, 0, 0)})
-    told.cluster.forget(told.now)
-    assert {name for name, _ in told.cluster.runs()["c"]} == {"n1", "n2"}
+    engine = engine_after_handshake()
+    engine.wait(1000)
+    engine.syn(A, B, {A: (7, 0, 1), B: (3, 0, 0)})
+    engine.cluster.forget(engine.now)
+    assert {name for name, _ in engine.cluster.runs()["c"]} == {"n1", "n2"}

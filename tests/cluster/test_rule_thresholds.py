@@ -17,16 +17,16 @@ from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.scripted_messages import A, B, C, Telling, Who, introduced, kv
+from tests.support.scripted_messages import A, B, C, ScriptedEngine, ScriptedNode, engine_after_handshake, kv
 
 
 def test_a_run_that_speaks_again_has_its_name_back() -> None:
-    told = introduced()
-    again = Who(1, generation=0)
-    told.syn(again, B, {again: (2, 0, 0)})
-    told.syn(A, B, {A: (8, 0, 1), B: (3, 0, 0)})
+    engine = engine_after_handshake()
+    again = ScriptedNode(1, generation=0)
+    engine.syn(again, B, {again: (2, 0, 0)})
+    engine.syn(A, B, {A: (8, 0, 1), B: (3, 0, 0)})
     current = {
-        node.generation_id for node in told.cluster.at()[0].nodes if (node.node_id, node.run) == ("n1", "current")
+        node.generation_id for node in engine.cluster.at()[0].nodes if (node.node_id, node.run) == ("n1", "current")
     }
     assert current == {A.generation}
 
@@ -57,10 +57,10 @@ def test_a_guess_is_the_median_as_round_as_can_be() -> None:
 
 @pytest.mark.parametrize(("statements", "events"), [(4, 0), (5, 1), (6, 1)])
 def test_five_statements_from_elsewhere_show_a_loopback_address(statements: int, events: int) -> None:
-    told = Telling()
+    engine = ScriptedEngine()
     for heartbeat in range(2, 2 + statements):
-        told.syn(A, B, {A: (heartbeat, 0, 0)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
-    assert len(told.of("odd-address")) == events
+        engine.syn(A, B, {A: (heartbeat, 0, 0)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
+    assert len(engine.events_of("odd-address")) == events
 
 
 def test_a_version_with_another_key_is_contested() -> None:
@@ -80,11 +80,11 @@ def test_nobody_is_patient_for_a_whole_window_of_heartbeats() -> None:
 
 
 def test_a_node_that_spoke_once_and_began_again() -> None:
-    told = Telling()
-    told.syn(A, B, {A: (50, 0, 0)})
-    told.wait(11_000)
-    told.syn(A, B, {A: (2, 0, 0)})
-    assert len(told.of("restarted")) == 1
+    engine = ScriptedEngine()
+    engine.syn(A, B, {A: (50, 0, 0)})
+    engine.wait(11_000)
+    engine.syn(A, B, {A: (2, 0, 0)})
+    assert len(engine.events_of("restarted")) == 1
 
 
 def test_stretches_of_known_versions_are_kept_apart() -> None:
@@ -95,19 +95,19 @@ def test_stretches_of_known_versions_are_kept_apart() -> None:
 
 
 def test_a_state_can_be_asked_for_at_a_later_time() -> None:
-    told = introduced()
+    engine = engine_after_handshake()
     for turn in range(4):
-        told.wait(1000)
-        told.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
-    told.cluster.finish()
-    now, later = (told.cluster.at(time)[0].observers[1].replicas[0].phi for time in (None, told.now + 2 * SECOND))
+        engine.wait(1000)
+        engine.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
+    engine.cluster.finish()
+    now, later = (engine.cluster.at(time)[0].observers[1].replicas[0].phi for time in (None, engine.now + 2 * SECOND))
     assert now is not None
     assert later is not None
     assert later > now + 0.1
 
 
 def test_a_state_is_json_with_its_nodes_and_observers() -> None:
-    state = json.loads(introduced().cluster.at()[0].as_json())
+    state = json.loads(engine_after_handshake().cluster.at()[0].as_json())
     assert [(node["node_id"], node["max_version"], node["run"]) for node in state["nodes"]] == [
         ("n1", 1, "current"),
         ("n2", 0, "current"),
@@ -116,36 +116,38 @@ def test_a_state_is_json_with_its_nodes_and_observers() -> None:
 
 
 def test_a_node_that_was_not_dead_shows_no_grace_period() -> None:
-    told = introduced()
+    engine = engine_after_handshake()
     for turn in range(4):
-        told.wait(1000)
-        told.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
-    told.syn(B, A, {B: (18, 0, 0)})
-    assert [event.event for event in told.events if event.event in ("alive", "dropped")] == ["alive", "dropped"]
-    assert told.cluster.estimates()[0].dead_grace is None
+        engine.wait(1000)
+        engine.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
+    engine.syn(B, A, {B: (18, 0, 0)})
+    assert [event.event for event in engine.events if event.event in ("alive", "dropped")] == ["alive", "dropped"]
+    assert engine.cluster.estimates()[0].dead_grace is None
 
 
 def test_who_claims_too_much_is_named_once() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 7), B: (5, 0, 0)})
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 7), B: (5, 0, 0)})
     for heartbeat in (20, 30, 40):
-        told.wait(11_000)
-        told.syn(A, B, {A: (heartbeat, 0, 6), B: (3, 0, 0)})
-    assert len(told.of("contradiction")) == 1
+        engine.wait(11_000)
+        engine.syn(A, B, {A: (heartbeat, 0, 6), B: (3, 0, 0)})
+    assert len(engine.events_of("contradiction")) == 1
 
 
 def test_a_node_that_answers_first_has_read_all_that_its_heartbeat_allows() -> None:
-    told = Telling()
-    told.syn(C, B, {C: (2, 0, 6)})
-    told.ack(C, B, (C, 0, 5, [kv("k", 6)]))
-    told.syn(A, B, {A: (2, 0, 0)})
-    told.syn_ack(B, A, {A: (2, 0, 0), B: (4, 0, 0), C: (2, 0, 0)})
-    assert [(event.node_id, event.observer and event.observer.node_id) for event in told.of("gap")] == [("n3", "n2")]
+    engine = ScriptedEngine()
+    engine.syn(C, B, {C: (2, 0, 6)})
+    engine.ack(C, B, (C, 0, 5, [kv("k", 6)]))
+    engine.syn(A, B, {A: (2, 0, 0)})
+    engine.syn_ack(B, A, {A: (2, 0, 0), B: (4, 0, 0), C: (2, 0, 0)})
+    assert [(event.node_id, event.observer and event.observer.node_id) for event in engine.events_of("gap")] == [
+        ("n3", "n2")
+    ]
 
 
 def test_who_said_nothing_for_long_is_no_observer() -> None:
-    told = introduced()
-    counts = [told.cluster.figures(time)[0].observers for time in (None, told.now + 3600 * SECOND)]
+    engine = engine_after_handshake()
+    counts = [engine.cluster.figures(time)[0].observers for time in (None, engine.now + 3600 * SECOND)]
     assert counts == [2, 0]
 
 
@@ -158,9 +160,9 @@ def test_old_versions_are_looked_for_when_there_are_twice_as_many(monkeypatch: p
         tidy(self, subject, history)
 
     monkeypatch.setattr(KeyValues, "tidy", counted)
-    told = introduced()
+    engine = engine_after_handshake()
     for version in range(2, 140):
-        told.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
+        engine.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
     assert sizes == [129]
 
 
@@ -173,7 +175,7 @@ def test_the_defaults_are_those_of_the_crate() -> None:
 def test_a_digest_near_the_limit_is_told_of_once(size: int, events: int) -> None:
     said: list[object] = []
     anomalies = Anomalies([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
-    digest = introduced().cluster._trackers["c"].observers[0].last_digest
+    digest = engine_after_handshake().cluster._trackers["c"].observers[0].last_digest
     for _ in range(2):
         anomalies.check_digest(0, digest, size)
     assert len(said) == events

@@ -23,7 +23,7 @@ from scapy_chitchat.report.texts import member_rows
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.watcher import Snapshot
 from tests.support import PCAPS
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
 from tests.support.watching import watcher_of
 
@@ -55,9 +55,9 @@ def watched(path: Path) -> Snapshot:
 @pytest.mark.parametrize(
     "path",
     [
-        KNOWN_FAULTS / "split-in-two.pcap.gz",
+        DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz",
         PCAPS / "v0-bad-cluster.pcap",
-        pytest.param(KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz", marks=pytest.mark.long),
+        pytest.param(DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz", marks=pytest.mark.long),
         pytest.param(PCAPS / "story.pcap.gz", marks=pytest.mark.long),
         pytest.param(PCAPS / "v1-five-nodes.pcap", marks=pytest.mark.long),
     ],
@@ -102,7 +102,7 @@ def check(path: Path) -> None:
 def test_all_commands_say_the_same_of_each_node() -> None:
     """How many observers consider it alive, versions behind, phi, and its keys without the deleted ones."""
     cluster = Cluster()
-    for _ in cluster.events(read_messages(KNOWN_FAULTS / "unsteady.pcap.xz")):
+    for _ in cluster.events(read_messages(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")):
         pass
     (state,) = cluster.at()
     tables = StateTables(state, state, None, StateOptions(), Clock("start", 0))
@@ -119,7 +119,7 @@ def test_all_commands_say_the_same_of_each_node() -> None:
 
 
 def test_timeline_and_diagnose_name_the_sides_of_a_split_alike() -> None:
-    path = KNOWN_FAULTS / "split-in-two.pcap.gz"
+    path = DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"
     (problem,) = [each for each in diagnosed(path) if each["kind"] == "split"]
     sides = [side(each) for each in problem["sides"]]
     said = run("timeline", "--kind", "split", path).stdout

@@ -13,13 +13,13 @@ import pytest
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.diagnosis import Diagnosis
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 
 
 @pytest.mark.parametrize("seed", range(15))
 def test_random_damage_stops_nothing(seed):
     chance = random.Random(seed)
-    data = bytearray(gzip.decompress((KNOWN_FAULTS / "split-in-two.pcap.gz").read_bytes()))
+    data = bytearray(gzip.decompress((DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz").read_bytes()))
     for _ in range(chance.choice((20, 60, 200))):
         data[chance.randrange(24, len(data))] = chance.randrange(256)
     cluster = Cluster()

@@ -19,17 +19,17 @@ from scapy_chitchat.cli.application import run as run_here
 from scapy_chitchat.cli.options.shared import FileOptions
 from scapy_chitchat.cli.printing.problems import capture_words
 from tests.support import PCAPS
-from tests.support.captures import KNOWN_FAULTS, THREE
+from tests.support.captures import DIAGNOSIS_CAPTURES, THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
 from tests.support.peers import free_port
-from tests.support.processes import interrupt
-from tests.support.sniffing import SYN, needs_root, send
+from tests.support.processes import run_and_interrupt
+from tests.support.sniffing import SYN, needs_root, send_udp
 from tests.support.systems import needs_linux
-from tests.support.watching import text_in
+from tests.support.watching import screenshot_text
 from tools.diagnose_picture import PICTURE
 
 STORY = PCAPS / "story.pcap.gz"
-SPLIT = KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz"
+SPLIT = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
 
 
 def test_the_answer_is_short_and_the_worst_stands_first() -> None:
@@ -40,7 +40,7 @@ def test_the_answer_is_short_and_the_worst_stands_first() -> None:
     severities = [line.split()[0] for line in lines if not line.startswith(" ")]
     assert severities[:4] == ["problem", "problem", "warning", "warning"]
     assert max(len(line) for line in lines if "scapy-chitchat" not in line) <= 100
-    picture = "".join(text_in(PICTURE.read_text("utf-8")).split())
+    picture = "".join(screenshot_text(PICTURE.read_text("utf-8")).split())
     said = "".join(done.stdout.replace(str(STORY), "pcaps/story.pcap.gz").split())
     assert picture.endswith(said), "python -m tools.diagnose_picture takes it anew"
 
@@ -71,7 +71,7 @@ def test_json_has_the_names_that_others_rely_on() -> None:
 
 
 def test_without_a_problem_the_exit_code_is_0() -> None:
-    done = run("diagnose", THREE)
+    done = run("diagnose", THREE_NODES_PCAP)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith(
         "No problem found in 564 messages over 6.0 s (+0.000 to +6.000): all 3 members were live"
@@ -83,11 +83,11 @@ def test_without_a_problem_the_exit_code_is_0() -> None:
     ("arguments", "code", "says"),
     [
         ([], 2, "specify either capture files or an interface with -i"),
-        (["-i", "lo", THREE], 2, "specify either capture files or an interface with -i"),
-        (["-w", "x.pcapng", THREE], 2, "cannot be used with files"),
+        (["-i", "lo", THREE_NODES_PCAP], 2, "specify either capture files or an interface with -i"),
+        (["-w", "x.pcapng", THREE_NODES_PCAP], 2, "cannot be used with files"),
         ([__file__], 1, "not a pcap or pcapng capture"),
-        ([KNOWN_FAULTS / "without-times.pcap.gz"], 1, "the packets have no timestamps"),
-        (["--port", "9", THREE], 1, "no traffic to or from port 9"),
+        ([DIAGNOSIS_CAPTURES / "without-times.pcap.gz"], 1, "the packets have no timestamps"),
+        (["--port", "9", THREE_NODES_PCAP], 1, "no traffic to or from port 9"),
     ],
 )
 def test_what_cannot_be_judged_is_no_healthy_cluster(arguments: list[object], code: int, says: str) -> None:
@@ -99,7 +99,7 @@ def test_what_cannot_be_judged_is_no_healthy_cluster(arguments: list[object], co
 
 @needs_linux("/proc")
 def test_ctrl_c_prints_the_answer_so_far() -> None:
-    code, said = interrupt("diagnose", "-")
+    code, said = run_and_interrupt("diagnose", "-")
     assert code == 130
     assert "interrupted: the result only covers what was read so far" in said
 
@@ -119,7 +119,7 @@ def test_state_begins_with_the_worst_problem_that_lasts() -> None:
     assert second.startswith("Cluster quickwit-prod")
     during, *_ = run("state", "--at", "+50", SPLIT).stdout.splitlines()
     assert "(1 more: scapy-chitchat diagnose" in during
-    assert run("state", THREE).stdout.startswith("Cluster")
+    assert run("state", THREE_NODES_PCAP).stdout.startswith("Cluster")
 
 
 @pytest.mark.long
@@ -130,7 +130,7 @@ def test_an_interface_is_listened_to(tmp_path: Path) -> None:
     command = list(map(str, [*COMMAND, "diagnose", *wish]))
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
         while process.poll() is None:
-            send(port, SYN)
+            send_udp(port, SYN)
             time.sleep(0.2)
         assert process.stderr
         assert "not enough traffic to tell which nodes are alive" in process.stderr.read()

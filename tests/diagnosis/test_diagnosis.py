@@ -13,20 +13,20 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from tests.support import PCAPS, ROOT
-from tests.support.captures import KNOWN_FAULTS
-from tests.support.diagnosing import diagnosed
+from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.diagnosing import diagnose_capture
 
 STORY = PCAPS / "story.pcap.gz"
 KILLED = ROOT / "tests" / "trust" / "captures" / "killed.pcap.gz"
 
 
 def kinds(path: Path) -> list[tuple[str, str]]:
-    return [(each.severity, each.kind) for each in diagnosed(path)[1]]
+    return [(each.severity, each.kind) for each in diagnose_capture(path)[1]]
 
 
 def test_the_story_has_its_six_faults_and_no_other() -> None:
     """pcaps/README.md tells what was done to which node, and when."""
-    first, problems = diagnosed(STORY)
+    first, problems = diagnose_capture(STORY)
     found = [
         (
             each.kind,
@@ -47,7 +47,7 @@ def test_the_story_has_its_six_faults_and_no_other() -> None:
 
 
 def test_a_split_is_no_death_and_a_death_no_split() -> None:
-    first, (dead, split) = diagnosed(KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz")
+    first, (dead, split) = diagnose_capture(DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz")
     assert (dead.kind, dead.nodes, dead.until) == ("dead", ["quickwit-searcher-1"], None)
     assert (dead.since - first) / SECOND == pytest.approx(10, abs=1)
     assert dead.text.startswith("quickwit-searcher-1 (10.244.1.13:7280) has been gone for 69")
@@ -57,15 +57,15 @@ def test_a_split_is_no_death_and_a_death_no_split() -> None:
 
 
 def test_two_living_nodes_with_one_name_are_one_problem() -> None:
-    _, (problem,) = diagnosed(KNOWN_FAULTS / "one-name-two-living.pcap.gz")
+    _, (problem,) = diagnose_capture(DIAGNOSIS_CAPTURES / "one-name-two-living.pcap.gz")
     assert (problem.kind, problem.nodes) == ("same-name", ["indexer-0"])
     assert "127.0.0.2:7280 and 127.0.0.3:7280" in problem.text
 
 
 def test_whether_an_unseen_node_is_dead_or_cut_off_is_left_open() -> None:
     """tcpdump on one host: what the lost node sends to others is not in the capture."""
-    assert kinds(KNOWN_FAULTS / "one-hosts-view.pcapng.xz") == [("problem", "unreachable")]
-    _, (problem,) = diagnosed(KNOWN_FAULTS / "one-hosts-view.pcapng.xz")
+    assert kinds(DIAGNOSIS_CAPTURES / "one-hosts-view.pcapng.xz") == [("problem", "unreachable")]
+    _, (problem,) = diagnose_capture(DIAGNOSIS_CAPTURES / "one-hosts-view.pcapng.xz")
     assert problem.check == "Check whether it has crashed, is cut off or was scaled down."
 
 
@@ -114,14 +114,14 @@ def test_what_was_over_can_be_forgotten() -> None:
 
 
 def test_a_slow_node_is_named_with_its_response_time() -> None:
-    _, (problem,) = diagnosed(KNOWN_FAULTS / "far-node.pcapng.gz")
+    _, (problem,) = diagnose_capture(DIAGNOSIS_CAPTURES / "far-node.pcapng.gz")
     assert (problem.severity, problem.kind, problem.nodes) == ("warning", "slow", ["indexer-0"])
     assert "indexer-0 answers slowly: a median of 1" in problem.text
 
 
 def test_an_old_node_that_cannot_read_the_others_is_named() -> None:
     """Real nodes: two of 0.13 send protocol V1, and one of 0.11 answers only what they answer to its own Syns."""
-    _, (problem,) = diagnosed(KNOWN_FAULTS / "old-node-asked-in-v1.pcap.gz")
+    _, (problem,) = diagnose_capture(DIAGNOSIS_CAPTURES / "old-node-asked-in-v1.pcap.gz")
     assert (problem.severity, problem.kind, problem.nodes) == ("warning", "ignored", ["old-1"])
     assert problem.text.startswith("old-1 does not answer Syns from new-1 and new-2")
 
@@ -139,7 +139,7 @@ def test_a_restart_is_a_note() -> None:
 
 def test_what_happens_to_a_node_again_and_again_is_one_entry() -> None:
     """In the capture one node stands still three times, and another one is killed and started three times."""
-    _, found = diagnosed(KNOWN_FAULTS / "unsteady.pcap.xz")
+    _, found = diagnose_capture(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")
     assert [(each.kind, each.nodes, each.until is None, "3 times" in each.text) for each in found[:2]] == [
         ("restarted", ["searcher-0"], True, True),
         ("paused", ["janitor-0"], False, True),  # it has been well for twice as long as between its stalls

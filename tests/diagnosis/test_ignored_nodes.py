@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from scapy_chitchat import analyze_captures
-from tests.support.trust.simulation import Simulation, write
+from tests.support.trust.simulation import Simulation, write_simulated_capture
 from tests.support.trust.stories import EPOCH
 
 pytestmark = pytest.mark.usefixtures("peer")
@@ -45,7 +45,7 @@ def simulate(steps, end, nodes=4, grace=86400, links=()):
 
 def problems(simulation, folder, host, begin=0):
     captured = simulation.captured(host and SimpleNamespace(number=host))
-    path = write(folder / "a.pcap", [packet for packet in captured if packet[0] >= begin])
+    path = write_simulated_capture(folder / "a.pcap", [packet for packet in captured if packet[0] >= begin])
     return [problem for problem in analyze_captures(path).problems if problem.severity != "note"]
 
 

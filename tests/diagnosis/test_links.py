@@ -16,8 +16,8 @@ from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import failing_links
 from scapy_chitchat.diagnosis.log import EpisodeLog
-from tests.support.captures import KNOWN_FAULTS
-from tests.support.diagnosing import facts
+from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.diagnosing import cluster_facts
 
 
 def problems_in(path: Path) -> list[Problem]:
@@ -41,13 +41,13 @@ def problems_in(path: Path) -> list[Problem]:
     ],
 )
 def test_one_host_shows_the_fault(name: str, node: str, words: str) -> None:
-    (problem,) = problems_in(KNOWN_FAULTS / f"{name}.pcap.xz")
+    (problem,) = problems_in(DIAGNOSIS_CAPTURES / f"{name}.pcap.xz")
     assert problem.nodes == [node]
     assert words in problem.text
 
 
 def test_an_answer_that_the_snap_length_has_cut_is_no_loss() -> None:
-    assert problems_in(KNOWN_FAULTS / "snap-length-1400.pcapng.xz") == []
+    assert problems_in(DIAGNOSIS_CAPTURES / "snap-length-1400.pcapng.xz") == []
 
 
 def link(ends: str, milliseconds: Iterable[float | None], large_above: float = 9999, *, is_v1: bool = False) -> Link:
@@ -71,7 +71,7 @@ def link(ends: str, milliseconds: Iterable[float | None], large_above: float = 9
 
 
 def accused(*links: Link, **reach: object) -> list[str]:
-    return [f"{each.kind} {''.join(each.nodes)}" for each in failing_links(facts(links=links, **reach))]
+    return [f"{each.kind} {''.join(each.nodes)}" for each in failing_links(cluster_facts(links=links, **reach))]
 
 
 FAST, BURSTS = [0.4] * 60, [0.4, 0.4, 250, 0.4] * 15
@@ -122,7 +122,7 @@ def test_large_messages_are_not_said_to_come_from_a_node_that_sent_none(are_larg
     losing = link("ab", [None] * 20)
     for outcome in losing.outcomes[:8] + losing.outcomes[12:]:
         outcome.is_large = are_large
-    (episode,) = failing_links(facts(links=[losing], starved=frozenset("a")))
+    (episode,) = failing_links(cluster_facts(links=[losing], starved=frozenset("a")))
     assert f"Large messages {way} are being lost (heartbeats" in episode.words(episode).text
 
 
@@ -130,8 +130,8 @@ def test_large_messages_are_not_said_to_come_from_a_node_that_sent_none(are_larg
 def test_only_an_answer_shows_the_end_of_a_loss(later: list[float | None], ending: str) -> None:
     losing, log = link("ab", [None] * 20), EpisodeLog()
     losing.outcomes.pop()
-    log.update(failing_links(facts(links=[losing])), facts())
-    (episode,) = log.episodes([], facts(links=[link("ab", later), *OTHERS]))
+    log.update(failing_links(cluster_facts(links=[losing])), cluster_facts())
+    (episode,) = log.episodes([], cluster_facts(links=[link("ab", later), *OTHERS]))
     assert episode.ending == ending
 
 
@@ -140,21 +140,21 @@ def test_a_loss_is_not_over_while_requests_keep_failing(later: list[float | None
     requests = [*[0.4, None] * 20, *later]
     losing, log = link("ab", requests), EpisodeLog()
     del losing.outcomes[-len(later) :]
-    earlier = facts(links=[losing])._replace(now=(100 - len(later)) * SECOND)
+    earlier = cluster_facts(links=[losing])._replace(now=(100 - len(later)) * SECOND)
     log.update(failing_links(earlier), earlier)
-    (episode,) = log.episodes([], facts(links=[link("ab", requests)]))
+    (episode,) = log.episodes([], cluster_facts(links=[link("ab", requests)]))
     assert (episode.until is not None) == is_over
 
 
 @pytest.mark.parametrize(("before", "may_be_older"), [([], True), (FAST, False)])
 def test_the_start_of_a_loss_is_only_known_after_a_time_without_one(before: list[float], may_be_older: bool) -> None:
-    (episode,) = failing_links(facts(links=[link("ab", [*before, *[0.4, None] * 15])]))
+    (episode,) = failing_links(cluster_facts(links=[link("ab", [*before, *[0.4, None] * 15])]))
     assert episode.may_be_older == may_be_older
 
 
 def test_slow_answers_are_stated_only_of_captured_links() -> None:
     links = [link("a" + other, [90] * 9 if other in "bc" else FAST) for other in "bcxyz"]
-    (episode,) = failing_links(facts(links=links))
+    (episode,) = failing_links(cluster_facts(links=links))
     assert episode.words(episode).text.startswith("Answers from 2 nodes (b and c) to a are slow")
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
 
 SAID = {
@@ -24,6 +24,6 @@ SAID = {
 @pytest.mark.parametrize("name", SAID)
 def test_only_what_was_seen_is_said(name):
     code, words = SAID[name]
-    done = run("diagnose", KNOWN_FAULTS / "observations" / f"{name}.pcap.xz")
+    done = run("diagnose", DIAGNOSIS_CAPTURES / "observations" / f"{name}.pcap.xz")
     assert done.returncode == code
     assert words in " ".join(done.stdout.split())

@@ -9,7 +9,7 @@ import pytest
 
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.diagnosis import Diagnosis
-from tests.support.scripted_messages import MS, START, Telling, Who
+from tests.support.scripted_messages import MS, START, ScriptedEngine, ScriptedNode
 
 LENGTH = 90
 
@@ -27,7 +27,7 @@ class Pod:
     """The hosts of another cluster that it also sends Syns to."""
 
 
-class Capture(Telling):
+class Capture(ScriptedEngine):
     """Scripted traffic, in which each running pod completes one handshake per second."""
 
     def __init__(self, pods, *, has_timestamps, networks):
@@ -46,7 +46,7 @@ class Capture(Telling):
 
     def who(self, pod):
         generation_id = START + pod.start * 1000 * MS if self.has_timestamps else 1000 + pod.start
-        return Who(pod.host, generation_id, pod.name)
+        return ScriptedNode(pod.host, generation_id, pod.name)
 
     def digest_of(self, pod, second):
         self.heartbeats[self.who(pod)] += 1

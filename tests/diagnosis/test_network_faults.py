@@ -10,10 +10,10 @@ import json
 
 import pytest
 
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
 
-FAULTS = KNOWN_FAULTS / "faults"
+FAULTS = DIAGNOSIS_CAPTURES / "faults"
 
 SAID = {
     # healthy

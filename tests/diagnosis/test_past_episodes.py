@@ -24,12 +24,12 @@ from scapy_chitchat.diagnosis.caveats import unknown_readiness
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Syn
 from tests.support import PCAPS
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
-from tests.support.diagnosing import METASTORE, Gossip, diagnosed
+from tests.support.diagnosing import METASTORE, GossipingCluster, diagnose_capture
 from tests.support.scripted_messages import A, B, C
 
-EPISODES = KNOWN_FAULTS / "episodes"
+EPISODES = DIAGNOSIS_CAPTURES / "episodes"
 
 OVER = {
     "quickwit-metastore-away": ("restarted", "quickwit-metastore-0", 29, 154, "Meanwhile, 3 nodes became NOT_READY"),
@@ -49,7 +49,7 @@ OVER = {
 @pytest.mark.parametrize("name", OVER)
 def test_an_outage_that_is_over_is_one_warning(name):
     kind, node, since, until, words = OVER[name]
-    first, problems = diagnosed(EPISODES / f"{name}.pcap.xz")
+    first, problems = diagnose_capture(EPISODES / f"{name}.pcap.xz")
     (problem,) = [each for each in problems if each.severity != "note"]
     assert (problem.severity, problem.kind, node in problem.nodes) == ("warning", kind, True)
     assert ((problem.since - first) / SECOND, (problem.until - first) / SECOND) == pytest.approx((since, until), abs=3)
@@ -72,11 +72,11 @@ def test_leaving_the_digests_is_no_recovery_but_for_the_metrics():
 
 
 def test_a_calm_rollout_is_a_note_with_its_downtime():
-    _, (problem,) = diagnosed(EPISODES / "quickwit-calm-rolling-restart.pcap.xz")
+    _, (problem,) = diagnose_capture(EPISODES / "quickwit-calm-rolling-restart.pcap.xz")
     assert (problem.severity, "to 16.8 s of silence." in problem.text) == ("note", True)
 
 
-ALL = sorted(path for folder in (KNOWN_FAULTS, PCAPS) for path in folder.rglob("*.pcap*"))
+ALL = sorted(path for folder in (DIAGNOSIS_CAPTURES, PCAPS) for path in folder.rglob("*.pcap*"))
 
 
 @pytest.mark.long
@@ -98,10 +98,10 @@ def test_no_verdict_of_half_a_minute_vanishes_and_asking_changes_nothing(path):
         diagnosis.see(event)
     at_the_end = {node for each in diagnosis.problems() if each.severity != "note" for node in each.nodes}
     assert {node for (_, node), times in named.items() if times >= 6} <= at_the_end
-    assert diagnosis.problems() == diagnosed(path)[1]
+    assert diagnosis.problems() == diagnose_capture(path)[1]
 
 
-class Watched(Gossip):
+class Watched(GossipingCluster):
     """Nodes whose diagnosis looks on while they gossip."""
 
     def __init__(self, *nodes):
@@ -168,7 +168,7 @@ def test_a_node_that_stays_not_ready_after_the_metastore_is_back_has_its_own_ent
     gossip.set(A, "readiness", "NOT_READY")
     gossip.live.append(METASTORE)
     gossip.run(90)
-    assert gossip.found() == [("problem", "not-ready", ["n1"]), ("warning", "paused", ["metastore-0"])]
+    assert gossip.problem_summaries() == [("problem", "not-ready", ["n1"]), ("warning", "paused", ["metastore-0"])]
 
 
 def test_turning_ready_proves_an_outage_from_before_the_capture():
@@ -177,7 +177,7 @@ def test_turning_ready_proves_an_outage_from_before_the_capture():
     gossip.run(40)
     gossip.set(C, "readiness", "READY")
     gossip.run(20)
-    assert gossip.found() == [("warning", "not-ready", ["n3"])]
+    assert gossip.problem_summaries() == [("warning", "not-ready", ["n3"])]
 
 
 def test_a_gap_of_the_capture_accuses_nobody():
@@ -187,7 +187,7 @@ def test_a_gap_of_the_capture_accuses_nobody():
     for who in gossip.live:
         gossip.heartbeats[who] += 400
     gossip.run(20)
-    assert gossip.found() == []
+    assert gossip.problem_summaries() == []
     assert len(gossip.cluster.reach()["c"].gaps) == 1
 
 
@@ -222,7 +222,7 @@ def test_a_node_that_all_peers_consider_dead_is_gone_however_long_a_round_takes(
 
 
 def test_readiness_is_a_caveat_only_where_the_nodes_may_be_quickwit():
-    gossip = Gossip(A, B)
+    gossip = GossipingCluster(A, B)
     gossip.versions[A] = 9
     gossip.run(15)
     assert gossip.cluster.reach()["c"].is_quickwit is False
@@ -314,4 +314,4 @@ def test_a_twin_that_ends_is_not_a_node_that_is_gone():
     gossip.run(40)
     gossip.live.remove(twin)
     gossip.run(40)
-    assert gossip.found() == [("warning", "same-name", ["n3"])]
+    assert gossip.problem_summaries() == [("warning", "same-name", ["n3"])]

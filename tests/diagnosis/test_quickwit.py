@@ -7,10 +7,10 @@ import pytest
 
 from scapy_chitchat.cluster.base.units import SECOND
 from tests.support import PCAPS
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
-from tests.support.diagnosing import METASTORE, Gossip, diagnosed
-from tests.support.scripted_messages import START, A, B, C, Who, kv
+from tests.support.diagnosing import METASTORE, GossipingCluster, diagnose_capture
+from tests.support.scripted_messages import START, A, B, C, ScriptedNode, kv
 
 
 @pytest.mark.parametrize(
@@ -18,7 +18,7 @@ from tests.support.scripted_messages import START, A, B, C, Who, kv
     [("ingester.status", "decommissioning", "note"), ("readiness", "NOT_READY", "problem")],
 )
 def test_only_the_status_of_an_ingester_announces_an_end(key: str, value: str, severity: str) -> None:
-    gossip = Gossip(A, B, C)
+    gossip = GossipingCluster(A, B, C)
     gossip.run(10)
     gossip.set(C, key, value)
     gossip.run(2)
@@ -28,7 +28,7 @@ def test_only_the_status_of_an_ingester_announces_an_end(key: str, value: str, s
 
 
 def test_a_missing_node_has_its_address_and_something_to_check() -> None:
-    gossip = Gossip(A, B, C)
+    gossip = GossipingCluster(A, B, C)
     gossip.run(10)
     gossip.live.remove(C)
     gossip.run(20)
@@ -39,24 +39,24 @@ def test_a_missing_node_has_its_address_and_something_to_check() -> None:
 
 @pytest.mark.parametrize(("seconds", "severities"), [(15, []), (25, ["note"]), (35, ["problem"])])
 def test_a_node_that_stays_not_ready_is_a_problem(seconds: int, severities: list[str]) -> None:
-    gossip = Gossip(A, B, C)
+    gossip = GossipingCluster(A, B, C)
     gossip.run(3)
     gossip.set(C, "readiness", "NOT_READY")
     gossip.run(seconds)
-    assert gossip.found() == [(severity, "not-ready", ["n3"]) for severity in severities]
+    assert gossip.problem_summaries() == [(severity, "not-ready", ["n3"]) for severity in severities]
 
 
 def test_a_later_version_that_the_capture_lacks_may_be_ready() -> None:
-    gossip = Gossip(A, B, C)
+    gossip = GossipingCluster(A, B, C)
     gossip.run(3)
     gossip.set(C, "readiness", "NOT_READY")
     gossip.versions[C] += 1
     gossip.run(70)
-    assert gossip.found() == []
+    assert gossip.problem_summaries() == []
 
 
 def test_nodes_that_turn_not_ready_without_the_metastore_belong_to_its_problem() -> None:
-    gossip = Gossip(A, B, C, METASTORE)
+    gossip = GossipingCluster(A, B, C, METASTORE)
     gossip.run(10)
     gossip.live.remove(METASTORE)
     gossip.run(10)
@@ -73,22 +73,24 @@ def test_nodes_that_turn_not_ready_without_the_metastore_belong_to_its_problem()
     [((90_000, 80, 60, 30, 5), True), ((80, 60, 30, 5), False), ((90_000, 70_000, 50_000, 30_000, 5), False)],
 )
 def test_four_recent_restarts_in_the_digests_are_a_crash_loop(ago: tuple[int, ...], loops: bool) -> None:
-    *earlier, current = (Who(3, START - seconds * SECOND) for seconds in ago)
-    gossip = Gossip(A, B, current, others=dict.fromkeys(earlier, 40))
+    *earlier, current = (ScriptedNode(3, START - seconds * SECOND) for seconds in ago)
+    gossip = GossipingCluster(A, B, current, others=dict.fromkeys(earlier, 40))
     gossip.run(15)
-    assert gossip.found() == [("problem" if loops else "warning", "restarted", ["n3"])]
+    assert gossip.problem_summaries() == [("problem" if loops else "warning", "restarted", ["n3"])]
 
 
 @pytest.mark.parametrize(("heartbeat", "found"), [(0, []), (7, [("problem", "unreachable", ["n4"])])])
 def test_a_generation_with_heartbeat_0_is_not_missing(heartbeat: int, found: list) -> None:
-    gossip = Gossip(A, B, C, others={Who(4): heartbeat})
+    gossip = GossipingCluster(A, B, C, others={ScriptedNode(4): heartbeat})
     gossip.run(20)
-    assert gossip.found() == found
+    assert gossip.problem_summaries() == found
 
 
-@pytest.mark.parametrize(("refuses", "is_wrong"), [(Who(4), False), (Who(9), True)])
-def test_bad_cluster_from_the_address_of_a_former_member_is_no_wrong_seed(refuses: Who, is_wrong: bool) -> None:
-    gossip = Gossip(A, B, C, others={Who(4): 7})
+@pytest.mark.parametrize(("refuses", "is_wrong"), [(ScriptedNode(4), False), (ScriptedNode(9), True)])
+def test_bad_cluster_from_the_address_of_a_former_member_is_no_wrong_seed(
+    refuses: ScriptedNode, is_wrong: bool
+) -> None:
+    gossip = GossipingCluster(A, B, C, others={ScriptedNode(4): 7})
 
     def ask() -> None:
         gossip.syn(A, refuses, gossip.digest())
@@ -98,16 +100,18 @@ def test_bad_cluster_from_the_address_of_a_former_member_is_no_wrong_seed(refuse
     assert any(each.kind == "other-cluster" for each in gossip.problems()) == is_wrong
 
 
-@pytest.mark.parametrize(("nodes", "found"), [((A, B), ["alone"]), ((A, B, C, Who(4), Who(5)), [])])
-def test_a_few_nodes_whose_other_seeds_never_answer_are_alone(nodes: tuple[Who, ...], found: list[str]) -> None:
-    gossip = Gossip(*nodes)
-    gossip.run(20, lambda: gossip.syn(A, Who(9), gossip.digest()))
+@pytest.mark.parametrize(("nodes", "found"), [((A, B), ["alone"]), ((A, B, C, ScriptedNode(4), ScriptedNode(5)), [])])
+def test_a_few_nodes_whose_other_seeds_never_answer_are_alone(
+    nodes: tuple[ScriptedNode, ...], found: list[str]
+) -> None:
+    gossip = GossipingCluster(*nodes)
+    gossip.run(20, lambda: gossip.syn(A, ScriptedNode(9), gossip.digest()))
     assert [each.kind for each in gossip.problems()] == found
 
 
 @pytest.mark.parametrize(("lives_on", "is_named"), [(0, True), (15, False)])
 def test_a_fatal_message_is_named_if_the_node_falls_silent_with_it(lives_on: int, is_named: bool) -> None:
-    gossip = Gossip(A, B, C)
+    gossip = GossipingCluster(A, B, C)
     gossip.run(10)
     gossip.ack(A, C, (B, 0, 0, [kv("", 1), kv("é", 2)]))
     gossip.run(lives_on)
@@ -140,7 +144,7 @@ def test_real_quickwit_gets_a_short_answer(name: str, code: int) -> None:
     ],
 )
 def test_real_faults_are_problems_with_true_words(capture: str, node: str, words: str) -> None:
-    _, (problem, *others) = diagnosed(KNOWN_FAULTS / f"{capture}.pcap.xz")
+    _, (problem, *others) = diagnose_capture(DIAGNOSIS_CAPTURES / f"{capture}.pcap.xz")
     assert (problem.severity, problem.nodes, problem.until) == ("problem", [node], None)
     assert words in problem.text
     assert {each.kind for each in others} <= {"unreachable"}
@@ -150,20 +154,20 @@ def test_real_faults_are_problems_with_true_words(capture: str, node: str, words
 def test_pods_are_recognised_whose_names_kubernetes_has_cut(length: int) -> None:
     deployment = ("observability-prod-eu-west-1-quickwit-control-plane" + "-blue" * 2)[: length - 1] + "a"
     old, new = (
-        Who(number, name=f"{deployment}-{replica_set}-"[:58] + pod)
+        ScriptedNode(number, name=f"{deployment}-{replica_set}-"[:58] + pod)
         for number, replica_set, pod in ((3, "7c6b5f4d8", "m9qzt"), (4, "59b8d7c6f4", "k2xpw"))
     )
-    gossip = Gossip(A, B, old)
+    gossip = GossipingCluster(A, B, old)
     gossip.run(15)
     gossip.live[-1], gossip.heartbeats[new], gossip.versions[new] = new, 1, 0
     gossip.run(20)
-    assert gossip.found() == [("note", "removed", [old.name])]
+    assert gossip.problem_summaries() == [("note", "removed", [old.name])]
 
 
 def test_a_node_that_was_gone_before_is_a_problem() -> None:
-    gossip = Gossip(A, B, others={METASTORE: 7})
+    gossip = GossipingCluster(A, B, others={METASTORE: 7})
     gossip.run(60)
-    assert gossip.found() == [("problem", "unreachable", ["metastore-0"])]
+    assert gossip.problem_summaries() == [("problem", "unreachable", ["metastore-0"])]
 
 
 @pytest.mark.parametrize(("capture", "is_open"), [("quickwit-healthy.pcap.gz", True), ("v1-five-nodes.pcap", False)])

@@ -7,13 +7,13 @@ import pytest
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis
-from tests.support.histories import Engine, node
+from tests.support.histories import StubEngine, lifetime
 
-CONTROL_PLANE = node("boss", services="control_plane")
-DEAD_CONTROL_PLANE = node("boss", until=800, services="control_plane")
+CONTROL_PLANE = lifetime("boss", services="control_plane")
+DEAD_CONTROL_PLANE = lifetime("boss", until=800, services="control_plane")
 
 
-class WaitingEngine(Engine):
+class WaitingEngine(StubEngine):
     """An engine whose first member is NOT_READY from its first appearance on."""
 
     def facts(self, with_past):
@@ -29,23 +29,23 @@ def not_ready_entry(*members):
 
 @pytest.mark.parametrize("service", ["indexer", "janitor", "compactor"])
 def test_the_advice_names_a_control_plane_that_is_gone(service):
-    assert "boss was gone" in not_ready_entry(node("new", 900, services=service), DEAD_CONTROL_PLANE).check
+    assert "boss was gone" in not_ready_entry(lifetime("new", 900, services=service), DEAD_CONTROL_PLANE).check
 
 
-@pytest.mark.parametrize("others", [[CONTROL_PLANE], [DEAD_CONTROL_PLANE, node("spare", services="control_plane")]])
+@pytest.mark.parametrize("others", [[CONTROL_PLANE], [DEAD_CONTROL_PLANE, lifetime("spare", services="control_plane")]])
 def test_a_live_control_plane_is_mentioned_but_not_blamed(others):
-    advice = not_ready_entry(node("new", 900, services="indexer"), *others).check
+    advice = not_ready_entry(lifetime("new", 900, services="indexer"), *others).check
     assert "control plane" in advice
     assert "gone" not in advice
 
 
 @pytest.mark.parametrize("services", ["searcher", "indexer,control_plane"])
 def test_other_nodes_do_not_wait_for_the_control_plane(services):
-    assert "control plane" not in not_ready_entry(node("new", 900, services=services), DEAD_CONTROL_PLANE).check
+    assert "control plane" not in not_ready_entry(lifetime("new", 900, services=services), DEAD_CONTROL_PLANE).check
 
 
 @pytest.mark.parametrize(("since", "is_lower_bound"), [(0, True), (900, False)])
 def test_the_length_is_a_lower_bound_if_the_node_is_older_than_the_capture(since, is_lower_bound):
-    entry = not_ready_entry(node("new", since))
+    entry = not_ready_entry(lifetime("new", since))
     assert entry.since == since * SECOND
     assert ("at least" in entry.text) == is_lower_bound

@@ -11,7 +11,7 @@ import pytest
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.cluster import Event
 from tests.support import PCAPS
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
 
 SECOND = 10**9
@@ -20,7 +20,7 @@ SECOND = 10**9
 @cache
 def splits(name: str) -> tuple[int, list[Event]]:
     """When a capture begins, and its events ``split``."""
-    messages = list(read_messages(KNOWN_FAULTS / name))
+    messages = list(read_messages(DIAGNOSIS_CAPTURES / name))
     events = Cluster().events(messages)
     return messages[0].datagram.nanoseconds, [each for each in events if each.event == "split"]
 
@@ -60,7 +60,7 @@ def test_a_node_that_nobody_hears_is_a_side_of_its_own() -> None:
 
 
 def test_the_timeline_names_a_split() -> None:
-    capture = KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz"
+    capture = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
     begun, ended = run("timeline", "--kind", "split", capture).stdout.splitlines()
     assert "the cluster has been partitioned for 11." in begun
     assert "messages between 2 nodes (quickwit-indexer-0 and " in begun

@@ -9,10 +9,10 @@ import re
 import pytest
 
 from tests.support import PCAPS
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
 
-CHANGING = KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz"
+CHANGING = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
 STORY = PCAPS / "story.pcap.gz"
 
 

@@ -11,14 +11,14 @@ from scapy_chitchat.cluster.results.reachability import Link
 from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.caveats import doubts, proof
 from scapy_chitchat.diagnosis.vetoes import slow_answers
-from tests.support.diagnosing import facts
-from tests.support.histories import Engine, found, node, problems, restarting
+from tests.support.diagnosing import cluster_facts
+from tests.support.histories import StubEngine, diagnose_lifetimes, lifetime, problem_summaries, restarted_lifetimes
 
-HOST = node("host", is_captured=True)
+HOST = lifetime("host", is_captured=True)
 
 
 def silent(name, *starts, **more):
-    return node(name, silences=[(since * SECOND, (since + 7) * SECOND) for since in starts], **more)
+    return lifetime(name, silences=[(since * SECOND, (since + 7) * SECOND) for since in starts], **more)
 
 
 def burst(at, count=10, apart=SECOND // 2):
@@ -27,27 +27,30 @@ def burst(at, count=10, apart=SECOND // 2):
 
 def test_restarts_count_even_if_the_rules_excuse_everything(monkeypatch):
     monkeypatch.setattr(diagnosis, "incidents_of", lambda *_: [])
-    assert found(*restarting("a", (100, 102), (200, 202), (300, 302))) == ["warning restarted a"]
-    assert found(*restarting("a", (100, 102), (200, 202))) == []
+    assert problem_summaries(*restarted_lifetimes("a", (100, 102), (200, 202), (300, 302))) == ["warning restarted a"]
+    assert problem_summaries(*restarted_lifetimes("a", (100, 102), (200, 202))) == []
 
 
 def test_two_short_silences_are_a_warning_and_one_is_a_doubt():
-    (entry,) = problems(HOST, silent("a", 100, 500))
+    (entry,) = diagnose_lifetimes(HOST, silent("a", 100, 500))
     assert (entry.severity, entry.text) == ("warning", "a went silent twice, for 7.0 s at a time.")
-    assert found(HOST, silent("a", 100)) == []
-    assert list(doubts(Engine([silent("a", 100)]).facts(True)["c"], 1)) == ["There was no sign of a for 7.0 s."]
+    assert problem_summaries(HOST, silent("a", 100)) == []
+    assert list(doubts(StubEngine([silent("a", 100)]).facts(True)["c"], 1)) == ["There was no sign of a for 7.0 s."]
 
 
 def test_the_fault_of_another_node_hides_no_count():
-    assert found(HOST, silent("a", 100, 500), node("b", until=50)) == ["problem unreachable b", "warning unreachable a"]
+    assert problem_summaries(HOST, silent("a", 100, 500), lifetime("b", until=50)) == [
+        "problem unreachable b",
+        "warning unreachable a",
+    ]
 
 
 def test_a_host_that_misses_most_nodes_is_named_instead_of_them():
-    assert found(HOST, *(silent(name, 100, 500) for name in "abcde")) == ["warning unreachable host"]
+    assert problem_summaries(HOST, *(silent(name, 100, 500) for name in "abcde")) == ["warning unreachable host"]
 
 
 def test_short_and_long_silences_of_a_node_are_one_entry():
-    (entry,) = problems(HOST, silent("a", 100, 200, 300, away=[(200, 212)]))
+    (entry,) = diagnose_lifetimes(HOST, silent("a", 100, 200, 300, absences=[(200, 212)]))
     assert (entry.since, "3 times" in entry.text) == (100 * SECOND, True)
 
 
@@ -62,7 +65,7 @@ def test_short_and_long_silences_of_a_node_are_one_entry():
     ids=["twice", "too few", "too far apart", "longer rounds"],
 )
 def test_two_bursts_of_losses_are_a_warning(losses, interval, entries):
-    assert found(node("a"), losses=losses, interval=interval) == entries
+    assert problem_summaries(lifetime("a"), losses=losses, interval=interval) == entries
 
 
 @pytest.mark.parametrize("ends", [["ab", "ac", "ad"], ["ba", "ca", "da"]])
@@ -71,7 +74,7 @@ def test_two_bursts_of_losses_are_a_warning(losses, interval, entries):
 )
 def test_a_median_answer_of_a_quarter_round_is_slow_even_if_all_are(ends, taken, interval, named):
     outcomes = [Outcome(at * SECOND, taken * MILLISECOND, True, False, False, 0) for at in range(70, 100)]
-    now = facts(links=[Link(*each, outcomes, response_time=taken * MILLISECOND) for each in ends])
+    now = cluster_facts(links=[Link(*each, outcomes, response_time=taken * MILLISECOND) for each in ends])
     now = now._replace(reach=now.reach._replace(interval=interval * MILLISECOND))
     assert [each.node_id for each in slow_answers(now)] == named
 
@@ -79,10 +82,10 @@ def test_a_median_answer_of_a_quarter_round_is_slow_even_if_all_are(ends, taken,
 @pytest.mark.parametrize(
     ("member", "said"),
     [
-        (node("a"), "all 4 members were live throughout"),
-        (node("a", until=50, announced=45), "4 members were seen, and 3 were live at the end"),
-        (node("a", 50), "4 members were seen, and 4 were live at the end"),
+        (lifetime("a"), "all 4 members were live throughout"),
+        (lifetime("a", until=50, announced=45), "4 members were seen, and 3 were live at the end"),
+        (lifetime("a", 50), "4 members were seen, and 4 were live at the end"),
     ],
 )
 def test_the_all_clear_counts_all_that_gossiped(member, said):
-    assert proof([Engine([member]).facts(True)["c"]]) == said
+    assert proof([StubEngine([member]).facts(True)["c"]]) == said

@@ -16,11 +16,11 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.export.schema import TABLES, VERSION
-from tests.support.captures import KNOWN_FAULTS, THREE
+from tests.support.captures import DIAGNOSIS_CAPTURES, THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
-from tests.support.exports import parsed, rows_of
-from tests.support.hostile_strings import write_hostile
-from tests.support.processes import interrupt
+from tests.support.exports import parse_json_row, read_table
+from tests.support.hostile_strings import write_hostile_capture
+from tests.support.processes import run_and_interrupt
 from tests.support.systems import unix_module
 
 
@@ -29,7 +29,7 @@ def files(folder: Path) -> list[str]:
 
 
 def test_what_was_written_is_said(tmp_path: Path) -> None:
-    done = run("export", THREE, "-o", tmp_path / "new" / "tables")
+    done = run("export", THREE_NODES_PCAP, "-o", tmp_path / "new" / "tables")
     assert (done.returncode, done.stderr) == (0, "")
     said = {words[0]: words[1:] for words in map(str.split, done.stdout.splitlines()) if words and words[0] in TABLES}
     assert said["messages"] == ["564", "1"]
@@ -38,7 +38,7 @@ def test_what_was_written_is_said(tmp_path: Path) -> None:
 
 
 def test_files_say_their_version_and_have_the_types_of_the_tables(tmp_path: Path) -> None:
-    run("export", THREE, "-o", tmp_path)
+    run("export", THREE_NODES_PCAP, "-o", tmp_path)
     for table, columns in TABLES.items():
         (path,) = tmp_path.glob(f"{table}/cluster=*/hour=*/part-*.parquet")
         schema = pq.ParquetFile(path).schema_arrow
@@ -58,24 +58,24 @@ def test_files_say_their_version_and_have_the_types_of_the_tables(tmp_path: Path
 
 @pytest.mark.long
 def test_the_command_writes_what_the_other_commands_print(tmp_path: Path) -> None:
-    run("export", THREE, "-o", tmp_path)
+    run("export", THREE_NODES_PCAP, "-o", tmp_path)
     for command, table in (("read", "messages"), ("timeline", "events")):
-        said = [parsed(line)["time"] for line in run(command, "--json", THREE).stdout.splitlines()]
-        assert [row["time"] for row in rows_of(tmp_path, table)] == said
+        said = [parse_json_row(line)["time"] for line in run(command, "--json", THREE_NODES_PCAP).stdout.splitlines()]
+        assert [row["time"] for row in read_table(tmp_path, table)] == said
 
 
 def test_some_tables_alone_are_the_same_tables(tmp_path: Path) -> None:
-    export(read_messages(THREE), str(tmp_path / "all"))
+    export(read_messages(THREE_NODES_PCAP), str(tmp_path / "all"))
     for name in TABLES:
-        export(read_messages(THREE), str(tmp_path / name), [name])
+        export(read_messages(THREE_NODES_PCAP), str(tmp_path / name), [name])
         assert {path.split("/")[0] for path in files(tmp_path / name)} == {name}
-        assert rows_of(tmp_path / name, name) == rows_of(tmp_path / "all", name)
+        assert read_table(tmp_path / name, name) == read_table(tmp_path / "all", name)
 
 
 @pytest.mark.parametrize("kind", ["jsonl", "csv"])
 @pytest.mark.long
 def test_other_formats_have_the_same_rows(tmp_path: Path, kind: str) -> None:
-    write_hostile(tmp_path / "hostile.pcap")
+    write_hostile_capture(tmp_path / "hostile.pcap")
     export(read_messages(tmp_path / "hostile.pcap"), str(tmp_path / "parquet"))
     export(read_messages(tmp_path / "hostile.pcap"), str(tmp_path / kind), kind=kind)
     for table in TABLES:
@@ -83,7 +83,7 @@ def test_other_formats_have_the_same_rows(tmp_path: Path, kind: str) -> None:
         for path in sorted((tmp_path / kind).glob(f"{table}/**/*.{kind}")):
             assert b"\x1b" not in path.read_bytes() or kind == "csv"
             found += _json_rows(path) if kind == "jsonl" else _csv_rows(path, table)
-        assert found == rows_of(tmp_path / "parquet", table), table
+        assert found == read_table(tmp_path / "parquet", table), table
 
 
 def _json_rows(path: Path) -> list[dict[str, object]]:
@@ -111,10 +111,10 @@ def _in_nanoseconds(row: dict[str, object]) -> dict[str, object]:
 
 
 def test_a_split_has_its_sides_and_times(tmp_path: Path) -> None:
-    capture = KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz"
+    capture = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
     export(read_messages(capture), str(tmp_path / "parquet"), tables=["events"])
-    found = [row for row in rows_of(tmp_path / "parquet", "events") if row["event"] == "split"]
-    assert found == list(map(parsed, run("timeline", "--kind", "split", "--json", capture).stdout.splitlines()))
+    found = [row for row in read_table(tmp_path / "parquet", "events") if row["event"] == "split"]
+    assert found == list(map(parse_json_row, run("timeline", "--kind", "split", "--json", capture).stdout.splitlines()))
     assert "until" in found[1]
     export(read_messages(capture), str(tmp_path / "csv"), tables=["events"], kind="csv")
     (path,) = (tmp_path / "csv").rglob("*.csv")
@@ -129,7 +129,7 @@ def test_a_split_has_its_sides_and_times(tmp_path: Path) -> None:
 
 def test_a_folder_with_something_in_it_is_left_alone(tmp_path: Path) -> None:
     (tmp_path / "notes").write_text("mine")
-    done = run("export", THREE, "-o", tmp_path)
+    done = run("export", THREE_NODES_PCAP, "-o", tmp_path)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1)
     assert "--force" in done.stderr
     assert files(tmp_path) == ["notes"]
@@ -138,23 +138,23 @@ def test_a_folder_with_something_in_it_is_left_alone(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_force_replaces_the_tables_and_nothing_else(tmp_path: Path) -> None:
     mine = tmp_path / "messages" / "notes"
-    export(read_messages(THREE), str(tmp_path), kind="csv")
+    export(read_messages(THREE_NODES_PCAP), str(tmp_path), kind="csv")
     mine.write_text("mine")
     assert run("export", "missing.pcap", "--force", "-o", tmp_path).returncode == 1
     assert len(files(tmp_path)) == len(TABLES) + 1, "an export of nothing takes nothing away"
-    assert run("export", THREE, "--tables", "events", "--force", "-o", tmp_path).returncode == 0
+    assert run("export", THREE_NODES_PCAP, "--tables", "events", "--force", "-o", tmp_path).returncode == 0
     assert [path.rpartition(".")[2] for path in files(tmp_path)] == ["parquet", "messages/notes"]
 
 
 def test_a_file_is_no_folder(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("mine")
-    done = run("export", THREE, "-o", tmp_path / "file", "--force")
+    done = run("export", THREE_NODES_PCAP, "-o", tmp_path / "file", "--force")
     assert (done.returncode, done.stderr.count("\n")) == (2, 1)
 
 
 @pytest.mark.parametrize("words", [["--tables", "nodes"], ["--csv", "--jsonl"]])
 def test_wrong_options(words: list[str], tmp_path: Path) -> None:
-    done = run("export", THREE, "-o", tmp_path / "tables", *words)
+    done = run("export", THREE_NODES_PCAP, "-o", tmp_path / "tables", *words)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1)
     assert not files(tmp_path)
 
@@ -164,15 +164,15 @@ def test_wrong_options(words: list[str], tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_a_capture_that_breaks_off_gives_what_was_read(tmp_path: Path) -> None:
-    (tmp_path / "broken.pcap").write_bytes(THREE.read_bytes()[:50_000])
+    (tmp_path / "broken.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:50_000])
     said = run("read", "--json", tmp_path / "broken.pcap")
     done = run("export", tmp_path / "broken.pcap", "-o", tmp_path / "tables")
     assert (done.returncode, done.stderr) == (1, said.stderr)
-    assert len(rows_of(tmp_path / "tables", "messages")) == said.stdout.count("\n") > 100
+    assert len(read_table(tmp_path / "tables", "messages")) == said.stdout.count("\n") > 100
 
 
 def test_no_message_is_said(tmp_path: Path) -> None:
-    (tmp_path / "empty.pcap").write_bytes(THREE.read_bytes()[:24])
+    (tmp_path / "empty.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:24])
     done = run("export", tmp_path / "empty.pcap", "-o", tmp_path / "tables")
     assert (done.stdout, done.stderr.count("\n")) == ("", 1)
     assert "no chitchat messages" in done.stderr
@@ -181,7 +181,7 @@ def test_no_message_is_said(tmp_path: Path) -> None:
 
 def test_without_the_extra_one_line_says_how_to_get_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pyarrow", None)
-    done = run("export", THREE, "-o", tmp_path / "tables")
+    done = run("export", THREE_NODES_PCAP, "-o", tmp_path / "tables")
     assert (done.returncode, done.stdout) == (1, "")
     assert done.stderr.startswith("scapy-chitchat: an export needs pyarrow, from the 'export' extra: run ")
     assert not list(tmp_path.iterdir())
@@ -189,9 +189,9 @@ def test_without_the_extra_one_line_says_how_to_get_it(tmp_path: Path, monkeypat
 
 @pytest.mark.long
 def test_ctrl_c_leaves_whole_files(tmp_path: Path) -> None:
-    code, error = interrupt("export", "-", "-o", tmp_path)
+    code, error = run_and_interrupt("export", "-", "-o", tmp_path)
     assert code == 130
-    messages = rows_of(tmp_path, "messages")
+    messages = read_table(tmp_path, "messages")
     assert error == f"scapy-chitchat: interrupted: the tables contain the first {len(messages)} messages\n"
     assert len(messages) > 500
     assert {path.split("/")[0] for path in files(tmp_path) if path.endswith(".parquet")} == set(TABLES)
@@ -205,7 +205,7 @@ def test_a_full_disk_is_one_line_and_leaves_no_half_file(tmp_path: Path, form: s
     # to a program a limit on the size of files is what a full disk is: a write fails
     wish = [] if form == "parquet" else [f"--{form}"]
     done = subprocess.run(
-        [*COMMAND, "export", str(THREE), *wish, "--jobs", "1", "-o", str(tmp_path)],
+        [*COMMAND, "export", str(THREE_NODES_PCAP), *wish, "--jobs", "1", "-o", str(tmp_path)],
         capture_output=True,
         text=True,
         preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (6000, 6000)),

@@ -13,11 +13,11 @@ from scapy_chitchat import CaptureError, Cluster, read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.export.exporting import export
 from tests.support import PCAPS
-from tests.support.captures import FAULTS as FAULTS
-from tests.support.exports import lists_of, message_row, operation_rows, parsed, rows_of
-from tests.support.hostile_strings import write_hostile
+from tests.support.captures import UNUSUAL_CAPTURES
+from tests.support.exports import message_row, operation_rows, parse_json_row, read_table, rows_by_message
+from tests.support.hostile_strings import write_hostile_capture
 from tests.support.mutator import Mutator
-from tests.support.synthetic_cluster import START, write_capture
+from tests.support.synthetic_cluster import START_MICROSECONDS, write_synthetic_capture
 
 
 def check(capture: Path, folder: Path) -> tuple[int, int]:
@@ -26,14 +26,14 @@ def check(capture: Path, folder: Path) -> tuple[int, int]:
     lines = [message.as_json() for message in read]
     happened = [event.as_json() for event in Cluster().events(read)]
     export(read, str(folder))
-    messages = rows_of(folder, "messages")
+    messages = read_table(folder, "messages")
     of_message = {row["message"]: row for row in messages}
     entries, operations, findings = (
-        lists_of(rows_of(folder, table)) for table in ("digest_entries", "operations", "findings")
+        rows_by_message(read_table(folder, table)) for table in ("digest_entries", "operations", "findings")
     )
     assert sorted(of_message) == list(range(1, len(lines) + 1))
     for number, line in enumerate(lines, 1):
-        expected, row = parsed(line), of_message[number]
+        expected, row = parse_json_row(line), of_message[number]
         if "cluster_id" not in expected:
             row.pop("cluster_id", None)
         assert row == {"message": number, **message_row(expected)}
@@ -41,8 +41,8 @@ def check(capture: Path, folder: Path) -> tuple[int, int]:
         assert operations.get(number, []) == operation_rows(expected.get("delta", []))
         assert findings.get(number, []) == expected["findings"]
     # events of one cluster keep their order
-    told = sorted(map(parsed, happened), key=lambda event: event.get("cluster_id", ""))
-    assert sorted(rows_of(folder, "events"), key=lambda row: row.get("cluster_id", "")) == told
+    told = sorted(map(parse_json_row, happened), key=lambda event: event.get("cluster_id", ""))
+    assert sorted(read_table(folder, "events"), key=lambda row: row.get("cluster_id", "")) == told
     size = sum(path.stat().st_size for path in folder.rglob("*.parquet"))
     return sum(len(line) + 1 for line in (*lines, *happened)), size
 
@@ -70,19 +70,19 @@ def test_refused_messages_are_there_as_far_as_they_could_be_read(tmp_path: Path)
     capture = tmp_path / "hostile.pcap"
     mutants = zip(range(2000), Mutator(14), strict=False)
     packets = [
-        (START + number * 1000, f"10.0.0.{number % 7}:7280", f"10.0.0.{number % 5}:7280", data)
+        (START_MICROSECONDS + number * 1000, f"10.0.0.{number % 7}:7280", f"10.0.0.{number % 5}:7280", data)
         for number, (_, data) in mutants
     ]
-    write_capture(capture, packets)
+    write_synthetic_capture(capture, packets)
     check(capture, tmp_path / "tables")
-    assert len({row["error"] for row in rows_of(tmp_path / "tables", "messages") if "error" in row}) > 10
+    assert len({row["error"] for row in read_table(tmp_path / "tables", "messages") if "error" in row}) > 10
 
 
 def test_hostile_names_are_values_and_harmless_folders(tmp_path: Path) -> None:
-    write_hostile(tmp_path / "hostile.pcap")
+    write_hostile_capture(tmp_path / "hostile.pcap")
     check(tmp_path / "hostile.pcap", tmp_path / "tables")
 
 
-@pytest.mark.parametrize("capture", sorted(FAULTS.glob("*.pcap*")), ids=lambda path: path.name)
+@pytest.mark.parametrize("capture", sorted(UNUSUAL_CAPTURES.glob("*.pcap*")), ids=lambda path: path.name)
 def test_what_is_cut_damaged_or_in_tunnels(capture: Path, tmp_path: Path) -> None:
     check(capture, tmp_path / "tables")

@@ -15,7 +15,7 @@ from scapy_chitchat.export import parallel
 from scapy_chitchat.export.formats import FORMATS
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.exports import tables_in
+from tests.support.exports import read_tables
 
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 
@@ -26,8 +26,8 @@ def test_several_jobs_write_what_one_writes(tmp_path: Path, monkeypatch: pytest.
     one = run("export", "--jobs", 1, *wish, MIXED, "-o", tmp_path / "one")
     several = run("export", *wish, "--jobs", 3, MIXED, "-o", tmp_path / "several")
     assert (several.returncode, several.stderr) == (one.returncode, one.stderr) == (0, "")
-    assert tables_in(tmp_path / "several") == tables_in(tmp_path / "one")
-    assert tables_in(tmp_path / "one")["messages"]
+    assert read_tables(tmp_path / "several") == read_tables(tmp_path / "one")
+    assert read_tables(tmp_path / "one")["messages"]
 
 
 class Dying(parallel.MessageExporter):

@@ -19,7 +19,7 @@ from scapy_chitchat.export import folders, writer
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
-from tests.support.exports import rows_of
+from tests.support.exports import read_table
 
 NOON = 1_795_608_000
 """Seconds since the epoch: 2026-11-25T12:00."""
@@ -89,7 +89,7 @@ def test_a_message_of_no_known_cluster(tmp_path: Path) -> None:
 def test_a_time_that_no_table_can_hold_is_null(tmp_path: Path) -> None:
     export([sent(Syn(cluster_id="prod"), time) for time in (2**60, NOON)], str(tmp_path))
     assert parts(tmp_path) == {"cluster=prod/hour=2026-11-25T12", "cluster=prod/hour=__HIVE_DEFAULT_PARTITION__"}
-    assert sorted(row.get("time", 0) for row in rows_of(tmp_path, "messages")) == [0, NOON * 10**9]
+    assert sorted(row.get("time", 0) for row in read_table(tmp_path, "messages")) == [0, NOON * 10**9]
 
 
 FORMULAS = ["=1+1", "+1", "-1", "@SUM(A1)", "\tx", "\rx", "\n=x", "＝1", "'=1", "''@x"]  # noqa: RUF001
@@ -140,4 +140,4 @@ def test_a_flood_of_clusters_opens_few_files(tmp_path: Path, monkeypatch: pytest
     export(watched(), str(tmp_path), ["messages"])
     assert max(open_files) - open_files[0] <= 10
     assert len(parts(tmp_path)) == 101
-    assert {row["cluster_id"] for row in rows_of(tmp_path, "messages")} == {f"c{n}" for n in range(3000)}
+    assert {row["cluster_id"] for row in read_table(tmp_path, "messages")} == {f"c{n}" for n in range(3000)}

@@ -9,7 +9,7 @@ from typing import Any
 from scapy_chitchat import DecodeError, decode
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.export.exporting import export
-from tests.support.exports import rows_of
+from tests.support.exports import read_table
 
 
 def test_a_message_has_an_error_if_a_node_refuses_it(verdicts: list[dict[str, Any]], tmp_path: Path) -> None:
@@ -18,7 +18,7 @@ def test_a_message_has_an_error_if_a_node_refuses_it(verdicts: list[dict[str, An
         for row in verdicts
     )
     export(messages, str(tmp_path), ["messages"])
-    errors = {row["message"]: row.get("error") for row in rows_of(tmp_path, "messages")}
+    errors = {row["message"]: row.get("error") for row in read_table(tmp_path, "messages")}
     assert len(errors) == len(verdicts)
     for number, row in enumerate(verdicts, 1):
         assert errors[number] == _code(bytes.fromhex(row["hex"])), row["hex"]

@@ -15,8 +15,8 @@ from scapy_chitchat.export.exporting import TableExporter
 from scapy_chitchat.export.formats import FORMATS
 from scapy_chitchat.export.writer import _File
 from scapy_chitchat.records.classes import Ack
-from tests.support.scripted_gossip import Gossip
-from tests.support.scripted_messages import A, B, Telling, delta, kv
+from tests.support.scripted_gossip import ScriptedGossip
+from tests.support.scripted_messages import A, B, ScriptedEngine, delta_records, kv
 
 
 def test_a_file_without_rows_is_never_there(tmp_path: Path) -> None:
@@ -32,14 +32,14 @@ def test_rows_are_written_when_there_are_many_and_not_at_the_end_alone() -> None
     for full in (False, True):
         columns: Any = SimpleNamespace(is_full=full, add=lambda *_: None, take=lambda: ["a batch"])
         exporter._columns = columns
-        exporter.take(Gossip().rounds(1)[0])
+        exporter.take(ScriptedGossip().rounds(1)[0])
         assert written == ["a batch"] * full
 
 
 def test_an_export_that_ends_early_says_what_was_corrected() -> None:
     writer: Any = SimpleNamespace(take=lambda columns: None, fill=lambda tables: None)
     exporter = TableExporter(writer, ("events",), Cluster())
-    for message in Gossip().rounds(10):
+    for message in ScriptedGossip().rounds(10):
         for _ in range(2):
             exporter.take(message)
     exporter.stop()
@@ -51,7 +51,7 @@ def test_long_texts_make_a_batch_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(columns, "MOST_BYTES", 500)
     for length, full in ((300, False), (600, True)):
         gathered = columns.Columns()
-        told = Telling()
-        ack = Ack(delta=delta([(A, 0, 0, [kv("k", 1, "v" * length)])]))
-        gathered.add(1, told.captured(ack, A.address, B.address), "c")
+        engine = ScriptedEngine()
+        ack = Ack(delta=delta_records([(A, 0, 0, [kv("k", 1, "v" * length)])]))
+        gathered.add(1, engine.next_message(ack, A.address, B.address), "c")
         assert gathered.is_full is full

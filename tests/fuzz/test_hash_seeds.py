@@ -18,13 +18,13 @@ from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.testing.given_cases import as_finding
 from tests.support import ROOT
-from tests.support.model_applications import KEYS, MORE_KEYS, Application, Bug, campaign_of, virtual_time
+from tests.support.model_applications import KEYS, MORE_KEYS, Application, Bug, run_campaign, virtual_time
 
 
 def print_finding_with_late_keys() -> None:
     application = Application((Bug("no role", "hang"),), {**KEYS, **MORE_KEYS}, late_keys=dict.fromkeys(MORE_KEYS, 1))
     with virtual_time() as clock, TemporaryDirectory() as folder:
-        for finding in campaign_of(application, clock, 1, 60).progress.findings:
+        for finding in run_campaign(application, clock, 1, 60).progress.findings:
             write_finding(finding, Path(folder))
             print(Path(folder, "finding.json").read_text("utf-8"))
 

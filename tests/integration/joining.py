@@ -17,7 +17,7 @@ from itertools import takewhile
 from scapy.all import IP, UDP, AsyncSniffer, L3RawSocket, conf, sr, sr1
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, findings, read_messages
-from tests.support.peers import PATIENCE, eventually, running
+from tests.support.peers import TIMEOUT, eventually, running_nodes
 
 LAST = bytes(Chitchat() / ChitchatSyn(cluster_id="the end"))
 FULL = bytes(Chitchat() / ChitchatSyn(cluster_id="c" * 65_499))
@@ -35,7 +35,7 @@ def ask(port):
     conf.L3socket = L3RawSocket
     header = IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=port, dport=7280) / Chitchat()
     valid, invalid = header / ChitchatSyn(cluster_id="test"), header / ChitchatSyn(cluster_id_len=50)
-    options = {"session": ChitchatSession, "timeout": PATIENCE, "verbose": 0}
+    options = {"session": ChitchatSession, "timeout": TIMEOUT, "verbose": 0}
     answer = sr1(valid, **options)
     invalid.sport = port - 1  # so that the pairs are exact
     answered, _ = sr([invalid, valid], stop_filter=lambda packet: packet.dport == port, **options)
@@ -65,10 +65,12 @@ def main(mtu, bufsize=None):
             sniffer.start()
             started.wait()
             own.bind(("127.0.0.1", 7299))
-            with running(*map(node, range(3))) as nodes:
+            with running_nodes(*map(node, range(3))) as nodes:
                 for name in nodes.address:
                     assert eventually(
-                        lambda name=name: sum(each["max_version"] for each in nodes.known(name).values()) == 360
+                        lambda name=name: (
+                            sum(each["max_version"] for each in nodes.members_known_to(name).values()) == 360
+                        )
                     )
                 result = ask(7299)
             own.sendto(FULL, own.getsockname())

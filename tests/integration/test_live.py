@@ -12,7 +12,7 @@ from scapy.config import conf
 from scapy_chitchat.integration import buffers
 from tests.support import ROOT
 from tests.support.namespaces import namespace
-from tests.support.tools import needs
+from tests.support.programs import needs_programs
 
 pytestmark = pytest.mark.usefixtures("namespaces")
 
@@ -25,7 +25,7 @@ def joining(*words):
 
 
 @pytest.mark.long
-@needs("tcpdump")
+@needs_programs("tcpdump")
 @pytest.mark.parametrize("mtu", ["65536", "1500"])
 def test_scapy_gets_what_tcpdump_gets(peer, mtu):
     result, warned = joining(mtu)
@@ -37,7 +37,7 @@ def test_scapy_gets_what_tcpdump_gets(peer, mtu):
 
 
 @pytest.mark.long
-@needs("tcpdump")
+@needs_programs("tcpdump")
 def test_a_small_buffer_of_the_user_stays_and_its_drops_are_reported(peer):
     result, warned = joining("1500", "4096")
     assert result["scapy"] < result["tcpdump"]
@@ -70,7 +70,7 @@ assert sniff(iface="lo", session=ChitchatSession, count=1, timeout=60, started_c
 
 
 @pytest.mark.long
-@needs("tcpdump")  # which brings libpcap
+@needs_programs("tcpdump")  # which brings libpcap
 @pytest.mark.parametrize(("messages", "warnings"), [(1, 0), (500, 1)])
 def test_the_drops_of_libpcap_are_reported(messages, warnings):
     with namespace("libpcap") as inside:

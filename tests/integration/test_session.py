@@ -24,7 +24,7 @@ from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, NodeDigest, r
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.udp import udp_socket
 from tests.support import PCAPS
-from tests.support.peers import PATIENCE, eventually, free_port
+from tests.support.peers import TIMEOUT, eventually, free_port
 from tests.support.systems import IS_ROOT
 
 TOKEN_RING = 6
@@ -127,7 +127,7 @@ def test_messages_from_a_socket_need_no_root() -> None:
         sniffer.start()
         for data in (SMALL, LARGE):
             sender.sendto(data, receiver.getsockname())
-        sniffer.join(timeout=PATIENCE)
+        sniffer.join(timeout=TIMEOUT)
         assert [bytes(packet) for packet in sniffer.results or ()] == [SMALL, LARGE]
 
 
@@ -144,7 +144,7 @@ def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> Non
         started_callback=began.set,
     )
     sniffer.start()
-    assert began.wait(PATIENCE)
+    assert began.wait(TIMEOUT)
     sent = [b"%d" % number for number in range(20)]
     with socket.socket(type=socket.SOCK_DGRAM) as sender:
         sender.bind(("127.0.0.1", port))
@@ -168,7 +168,7 @@ def test_live_messages_come_off_an_interface(host: str) -> None:
         store=False,
         stop_filter=lambda packet: SMALL in seen and LARGE in seen,
     )
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     sniffer.start()
     with socket.socket(family, socket.SOCK_DGRAM) as receiver, socket.socket(family, socket.SOCK_DGRAM) as sender:
         receiver.bind((host, port))

@@ -15,7 +15,7 @@ from tests.manual.reader import commands, lacking
 from tests.support import ROOT
 from tests.support.namespaces import namespace
 from tests.support.peers import eventually
-from tests.support.tools import needs
+from tests.support.programs import needs_programs
 
 PAGE = (ROOT / "docs" / "fuzzing.md").read_text("utf-8")
 KNOWN_LINES = re.findall(r"(?m)^\| `(src/[^`]+)` \|", PAGE)
@@ -68,7 +68,7 @@ def shell(tmp_path, namespaces, peer):
 
 
 @pytest.mark.long
-@needs("jq")
+@needs_programs("jq")
 def test_the_nightly_job_fails_only_for_a_finding_that_is_not_listed(shell):
     assert shell.run(example("> fuzz-known.txt")[0]) == (0, "")
     listed = set((shell.folder / "fuzz-known.txt").read_text().split()) - {"crate"}
@@ -93,7 +93,7 @@ def test_each_line_of_the_table_accepts_more_than_the_line_before():
 
 
 @pytest.mark.long
-@needs("gdb")
+@needs_programs("gdb")
 def test_the_debugger_stops_at_the_panic(shell):
     log = shell.folder / "gdb.log"
     debugger = example("rust-gdb")[0].removeprefix("rust-")  # the wrapper only adds printers for Rust's types

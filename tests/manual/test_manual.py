@@ -13,7 +13,7 @@ from tests.manual.reader import blocks, commands, lacking
 from tests.support import PCAPS, ROOT
 from tests.support.commands import COMMAND
 from tests.support.namespaces import namespace
-from tests.support.tools import needs
+from tests.support.programs import needs_programs
 
 GUIDE = ROOT / "docs" / "guide.md"
 WIRESHARK_REFERENCE = ROOT / "docs" / "reference" / "wireshark-analysis.md"
@@ -36,7 +36,7 @@ def follow(page, folder, *options):
 
 
 @pytest.mark.long
-@needs("tshark")
+@needs_programs("tshark")
 @pytest.mark.usefixtures("namespaces", "peer")
 def test_the_guide_works_as_printed(tmp_path):
     done = follow(GUIDE, tmp_path)
@@ -45,7 +45,7 @@ def test_the_guide_works_as_printed(tmp_path):
 
 
 @pytest.mark.long
-@needs("tshark")
+@needs_programs("tshark")
 @pytest.mark.usefixtures("namespaces")
 def test_the_guide_works_without_rust(tmp_path):
     done = follow(GUIDE, tmp_path, "--without-nodes")
@@ -55,7 +55,7 @@ def test_the_guide_works_without_rust(tmp_path):
 
 
 @pytest.mark.long
-@needs("tshark", "tcpdump", "jq")
+@needs_programs("tshark", "tcpdump", "jq")
 @pytest.mark.usefixtures("namespaces", "peer")
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_the_examples_of_a_page_work(page, tmp_path):

@@ -11,7 +11,7 @@ from scapy_chitchat.records.classes import NodeDigest, Syn
 from scapy_chitchat.records.codec import encode
 from tests.support import PCAPS, ROOT
 from tests.support.commands import run
-from tests.support.peers import eventually, running
+from tests.support.peers import eventually, running_nodes
 
 PAGE = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
 COMMANDS = dict(re.findall(r"(?m)^\| ([^|`]+) \| `([^`]+)` \|", PAGE.partition("## Runbook")[2].partition("\n## ")[0]))
@@ -64,10 +64,12 @@ def probed(symptom, address):
 @pytest.mark.long
 @pytest.mark.usefixtures("peer")
 def test_probe_shows_who_was_not_ready_before_and_that_the_metastore_is_silent():
-    with running({"version": "0.11", "node_id": "searcher", "keys": {"readiness": "NOT_READY"}}) as nodes:
+    with running_nodes({"version": "0.11", "node_id": "searcher", "keys": {"readiness": "NOT_READY"}}) as nodes:
         address = nodes.address["searcher"]
-        with running({"version": "0.11", "node_id": "metastore", "keys": {"readiness": "READY"}, "seeds": [address]}):
-            assert eventually(lambda: nodes.known("searcher").get("metastore", {}).get("key_values"))
+        with running_nodes(
+            {"version": "0.11", "node_id": "metastore", "keys": {"readiness": "READY"}, "seeds": [address]}
+        ):
+            assert eventually(lambda: nodes.members_known_to("searcher").get("metastore", {}).get("key_values"))
         printed = probed(NOT_READY, address).stdout
     assert re.search(r"searcher +readiness +NOT_READY", printed)
     assert re.search(r"metastore .* silent", printed)
@@ -78,7 +80,7 @@ def test_probe_shows_who_was_not_ready_before_and_that_the_metastore_is_silent()
 def test_probe_shows_that_a_running_process_has_stopped_gossiping(tmp_path):
     log = tmp_path / "log"
     node = {"version": "0.13", "node_id": "n", "interval": 3_600_000}
-    with log.open("w") as file, running(node, stderr=file.fileno()) as nodes:
+    with log.open("w") as file, running_nodes(node, stderr=file.fileno()) as nodes:
         address = nodes.address["n"]
         assert probed(STOPPED, address).returncode == 0
         with socket.socket(type=socket.SOCK_DGRAM) as udp:

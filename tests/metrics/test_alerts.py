@@ -13,30 +13,37 @@ from scapy_chitchat.diagnosis import KINDS
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support import PCAPS
-from tests.support.alerts import BETWEEN_SCRAPES, firing, needs_promtool, rules, scrapes, series
-from tests.support.captures import KNOWN_FAULTS
-from tests.support.scripted_messages import A, B, Telling, Who
-from tests.support.trust.recorded import kept, write
-from tests.support.trust.ways import WAYS, losing
+from tests.support.alerts import (
+    SCRAPE_INTERVAL,
+    alert_rules,
+    firing_alerts,
+    needs_promtool,
+    scrape_capture,
+    to_time_series,
+)
+from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.scripted_messages import A, B, ScriptedEngine, ScriptedNode
+from tests.support.trust.capture_methods import CAPTURE_METHODS, with_random_loss
+from tests.support.trust.recorded import load_recording, write_frames
 
 HERE = Path(__file__).parent
 DEAD = {"ChitchatMemberDead", "ChitchatMemberStaysDead"}
 """The warning and the page about a node that no scale-down removes."""
 
 FAULTS = {
-    KNOWN_FAULTS / "one-name-two-living.pcap.gz": {"ChitchatSameName"},
-    KNOWN_FAULTS / "far-node.pcapng.gz": {"ChitchatSlow"},
+    DIAGNOSIS_CAPTURES / "one-name-two-living.pcap.gz": {"ChitchatSameName"},
+    DIAGNOSIS_CAPTURES / "far-node.pcapng.gz": {"ChitchatSlow"},
     HERE / "losing.pcap.xz": {"ChitchatNotRead"},
-    KNOWN_FAULTS / "old-node-asked-in-v1.pcap.gz": {"ChitchatIgnored"},
-    KNOWN_FAULTS / "faults" / "alone.pcap.xz": {"ChitchatAlone"},
-    KNOWN_FAULTS / "faults" / "seed-leads-back.pcap.xz": {"ChitchatAlone"},
-    KNOWN_FAULTS / "faults" / "two-clusters-of-one-name.pcap.xz": {"ChitchatApart"},
-    KNOWN_FAULTS / "faults" / "cut-off-from-two.pcap.xz": {"ChitchatNotRead"},
-    KNOWN_FAULTS / "faults" / "large-answers-lost.pcap.xz": {"ChitchatNotRead"},
-    KNOWN_FAULTS / "faults" / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", *DEAD},
-    KNOWN_FAULTS / "faults" / "gone-before-the-capture.pcap.xz": {"ChitchatMemberDead"},
-    KNOWN_FAULTS / "faults" / "same-generation.pcap.xz": DEAD,
-    KNOWN_FAULTS / "faults" / "stands-still-again.pcap.xz": {"ChitchatSlow"},
+    DIAGNOSIS_CAPTURES / "old-node-asked-in-v1.pcap.gz": {"ChitchatIgnored"},
+    DIAGNOSIS_CAPTURES / "faults" / "alone.pcap.xz": {"ChitchatAlone"},
+    DIAGNOSIS_CAPTURES / "faults" / "seed-leads-back.pcap.xz": {"ChitchatAlone"},
+    DIAGNOSIS_CAPTURES / "faults" / "two-clusters-of-one-name.pcap.xz": {"ChitchatApart"},
+    DIAGNOSIS_CAPTURES / "faults" / "cut-off-from-two.pcap.xz": {"ChitchatNotRead"},
+    DIAGNOSIS_CAPTURES / "faults" / "large-answers-lost.pcap.xz": {"ChitchatNotRead"},
+    DIAGNOSIS_CAPTURES / "faults" / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", *DEAD},
+    DIAGNOSIS_CAPTURES / "faults" / "gone-before-the-capture.pcap.xz": {"ChitchatMemberDead"},
+    DIAGNOSIS_CAPTURES / "faults" / "same-generation.pcap.xz": DEAD,
+    DIAGNOSIS_CAPTURES / "faults" / "stands-still-again.pcap.xz": {"ChitchatSlow"},
     HERE / "two-of-four-killed.pcap.xz": {"ChitchatMembersLost", *DEAD},
 }
 """Captures of real nodes with faults that last, and the alerts that these deserve."""
@@ -50,16 +57,16 @@ def fired(tmp_path):
 
     def alerts(captured, **options):
         if not isinstance(captured, Path) and not isinstance(captured[0], CapturedMessage):
-            captured = write(captured, tmp_path / "captured.pcapng")
+            captured = write_frames(captured, tmp_path / "captured.pcapng")
         messages = read_messages(captured) if isinstance(captured, Path) else captured
-        return set(firing(tmp_path, series(scrapes(messages, **options), minutes=25)))
+        return set(firing_alerts(tmp_path, to_time_series(scrape_capture(messages, **options), minutes=25)))
 
     return alerts
 
 
 def seen(name, way):
     """Return the frames of a recording as somebody captured it."""
-    return WAYS[way](kept(name)).files[0]
+    return CAPTURE_METHODS[way](load_recording(name)).files[0]
 
 
 @needs_promtool
@@ -79,7 +86,7 @@ def test_no_alert_fires_for_a_healthy_cluster(fired, way):
 @needs_promtool
 @pytest.mark.parametrize("name", ["rollout-of-a-deployment", "after-a-rollout", "decommissioned"])
 def test_no_alert_fires_during_a_rollout_or_after_it(fired, name):
-    assert fired(KNOWN_FAULTS / "faults" / f"{name}.pcap.xz") == set()
+    assert fired(DIAGNOSIS_CAPTURES / "faults" / f"{name}.pcap.xz") == set()
 
 
 @needs_promtool
@@ -101,9 +108,9 @@ def test_a_fault_has_one_alert_wherever_it_is_seen(fired, name, way, alerts):
 
 def ever_and_at_the_end(folder, capture, minutes=25):
     """Return which alerts fire for a capture at any time, and which at its end."""
-    stored = series(scrapes(read_messages(capture)), minutes=minutes)
-    last = f"{max(map(len, stored.values())) * BETWEEN_SCRAPES // 60 - 1}m"
-    found = firing(folder, stored)
+    stored = to_time_series(scrape_capture(read_messages(capture)), minutes=minutes)
+    last = f"{max(map(len, stored.values())) * SCRAPE_INTERVAL // 60 - 1}m"
+    found = firing_alerts(folder, stored)
     return set(found), {name for name, minutes in found.items() if last in minutes}
 
 
@@ -127,14 +134,14 @@ def test_alerts_of_faults_that_are_over_end(tmp_path):
 @needs_time
 def test_the_alert_of_a_series_ends_when_the_series_does(tmp_path):
     """One node stalls three times in the first half of the capture, and another keeps restarting in the second."""
-    ever, at_the_end = ever_and_at_the_end(tmp_path, KNOWN_FAULTS / "unsteady.pcap.xz")
+    ever, at_the_end = ever_and_at_the_end(tmp_path, DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")
     assert (ever, at_the_end) == ({"ChitchatFlapping", "ChitchatRestarting"}, {"ChitchatRestarting"})
 
 
 @needs_promtool
 @needs_time
 def test_an_exporter_that_misses_messages_is_named(fired):
-    assert fired(losing(0.15)(kept("healthy")).files[0]) == {"ChitchatExporterBlind"}
+    assert fired(with_random_loss(0.15)(load_recording("healthy")).files[0]) == {"ChitchatExporterBlind"}
     assert fired(seen("healthy", "whole"), dropped=3) == {"ChitchatExporterLoses"}
 
 
@@ -142,20 +149,20 @@ def test_an_exporter_that_misses_messages_is_named(fired):
 def test_an_exporter_on_the_wrong_interface_is_silent(tmp_path):
     """It has never seen a message. That one host of several has no node is no fault."""
     nothing = [families(Tally(), Counters(), 0, 0)] * 4
-    assert set(firing(tmp_path, series(nothing, minutes=10))) == {"ChitchatSilent"}
-    others = series(scrapes(read_messages(PCAPS / "v1-five-nodes.pcap")), "host-2", minutes=10)
-    assert set(firing(tmp_path, series(nothing, minutes=10) | others)) == set()
+    assert set(firing_alerts(tmp_path, to_time_series(nothing, minutes=10))) == {"ChitchatSilent"}
+    others = to_time_series(scrape_capture(read_messages(PCAPS / "v1-five-nodes.pcap")), "host-2", minutes=10)
+    assert set(firing_alerts(tmp_path, to_time_series(nothing, minutes=10) | others)) == set()
 
 
 @needs_promtool
 def test_an_alert_fires_when_all_exporters_are_gone(tmp_path):
     one, other = (f'chitchat_exporter_info{{job="chitchat",instance="{name}"}}' for name in "ab")
     gone = [1] * 4 + [math.nan] * 36
-    assert set(firing(tmp_path, {one: gone, other: gone})) == {"ChitchatExporterGone"}
-    assert set(firing(tmp_path, {one: gone, other: [1] * 40})) == set()
+    assert set(firing_alerts(tmp_path, {one: gone, other: gone})) == {"ChitchatExporterGone"}
+    assert set(firing_alerts(tmp_path, {one: gone, other: [1] * 40})) == set()
 
 
-class Sent(Telling):
+class Sent(ScriptedEngine):
     """Messages made by hand."""
 
     def __post_init__(self):
@@ -168,28 +175,28 @@ class Sent(Telling):
 def quickwit(ends, not_ready=()):
     """Return 75 s of a Quickwit cluster with five searchers. ``ends``: the second at which a node falls silent."""
     names = ["indexer-0", "metastore-5d8f7c9b6-x2k4p", *(f"searcher-{number}" for number in range(5))]
-    first, *others = nodes = [Who(number, name=name) for number, name in enumerate(names, 1)]
-    told = Sent()
+    first, *others = nodes = [ScriptedNode(number, name=name) for number, name in enumerate(names, 1)]
+    engine = Sent()
     for second in range(75):
         said = {node: (20 * min(second, ends.get(node.name, second)) + 20, 0, 1) for node in nodes}
         for other in others:
             if second == 0:
                 readiness = "NOT_READY" if other.name in not_ready else "READY"
-                told.syn(first, other, {**said, other: (20, 0, 0)})
-                told.syn_ack(other, first, said, (other, 0, 0, [("readiness", readiness, 1, "Set")]))
-                told.ack(first, other)
+                engine.syn(first, other, {**said, other: (20, 0, 0)})
+                engine.syn_ack(other, first, said, (other, 0, 0, [("readiness", readiness, 1, "Set")]))
+                engine.ack(first, other)
                 continue
-            told.syn(first, other, said)
+            engine.syn(first, other, said)
             if second <= ends.get(other.name, second):
-                told.syn_ack(other, first, said)
-                told.ack(first, other)
-        told.wait(1000)
-    return told.messages
+                engine.syn_ack(other, first, said)
+                engine.ack(first, other)
+        engine.wait(1000)
+    return engine.messages
 
 
 def pages(alerts):
     """Return those of the alerts that wake somebody up."""
-    return alerts & {rule["alert"] for rule in rules() if rule["labels"]["severity"] == "critical"}
+    return alerts & {rule["alert"] for rule in alert_rules() if rule["labels"]["severity"] == "critical"}
 
 
 @needs_promtool
@@ -233,13 +240,13 @@ def test_a_node_that_stays_not_ready_pages(fired):
 @needs_promtool
 @needs_time
 def test_faults_that_no_capture_shows(fired, tmp_path):
-    away, told = Who(3, advertised="0.0.0.0:7280"), Sent()
+    away, engine = ScriptedNode(3, advertised="0.0.0.0:7280"), Sent()
     for beat in range(2, 12):
         for one, other in ((A, B), (B, A), (away, A)):
-            told.syn(one, other, dict.fromkeys((A, B, away), (beat, 0, 1)))
-            told.syn_ack(other, one, dict.fromkeys((A, B, away), (beat, 0, 1)))
-        told.wait(1000)
-    assert "ChitchatBadAddress" in fired(told.messages)
+            engine.syn(one, other, dict.fromkeys((A, B, away), (beat, 0, 1)))
+            engine.syn_ack(other, one, dict.fromkeys((A, B, away), (beat, 0, 1)))
+        engine.wait(1000)
+    assert "ChitchatBadAddress" in fired(engine.messages)
     fast = Sent()
     for beat in range(10, 50):
         said = {A: (beat, 0, 10 * beat), B: (beat, 0, 1)}
@@ -248,38 +255,40 @@ def test_faults_that_no_capture_shows(fired, tmp_path):
         fast.ack(A, B)
         fast.wait(1000)
     assert fired(fast.messages) == {"ChitchatBehind"}
-    garbage = [CapturedMessage(each.datagram._replace(data=b"S\xb0\x00\x09")) for each in told.messages[:9]]
-    assert "ChitchatRefused" in fired(garbage + told.messages[9:])
+    garbage = [CapturedMessage(each.datagram._replace(data=b"S\xb0\x00\x09")) for each in engine.messages[:9]]
+    assert "ChitchatRefused" in fired(garbage + engine.messages[9:])
     many = Sent()
     for number in range(100):
         many.syn(A, B, {A: (number + 2, 0, 1)}, cluster_id=f"c{number % 20}")
         many.wait(100)
     assert "ChitchatExporterFlooded" in fired(many.messages)
-    healthy = series(scrapes(read_messages(PCAPS / "v1-five-nodes.pcap")), minutes=25)
+    healthy = to_time_series(scrape_capture(read_messages(PCAPS / "v1-five-nodes.pcap")), minutes=25)
     quick = re.compile(r"le='(0|1|2|3|5|10|20|30)\.")
     late = {name: [0.0] * len(each) if quick.search(name) else each for name, each in healthy.items()}
-    assert set(firing(tmp_path, late)) == {"ChitchatPropagationSlow"}
+    assert set(firing_alerts(tmp_path, late)) == {"ChitchatPropagationSlow"}
     unread = {
         name: [60.0 * scrape for scrape in range(len(each))] if "not_read" in name else each
         for name, each in healthy.items()
     }
-    assert set(firing(tmp_path, unread)) == {"ChitchatNotRead"}
+    assert set(firing_alerts(tmp_path, unread)) == {"ChitchatNotRead"}
 
 
 @pytest.mark.parametrize(("way", "nodes"), [("whole", 4), ("another host", 1)])
 def test_an_exporter_says_of_how_many_nodes_it_sees_the_traffic(tmp_path, way, nodes):
-    stored = series(scrapes(read_messages(write(seen("healthy", way), tmp_path / "captured.pcapng"))))
+    stored = to_time_series(
+        scrape_capture(read_messages(write_frames(seen("healthy", way), tmp_path / "captured.pcapng")))
+    )
     last = {name.partition("{")[0]: samples[-1] for name, samples in stored.items()}
     assert last["chitchat_nodes_captured"] == nodes
     assert last["chitchat_captured_ratio"] == 1
 
 
 def test_every_kind_of_problem_that_needs_an_operator_has_an_alert():
-    asked = " ".join(rule["expr"].partition("unless")[0] for rule in rules())
+    asked = " ".join(rule["expr"].partition("unless")[0] for rule in alert_rules())
     silent = {kind for kind in KINDS if not re.search(rf'kind=~?"([^"]*\|)?{kind}["|]', asked)}
     assert silent == {"address-taken", "digest-limit"}, "notes, and what ChitchatDigestNearLimit measures"
 
 
 def test_every_alert_has_a_test():
     tests = Path(__file__).read_text("utf-8") + (HERE / "test_dashboards.py").read_text("utf-8")
-    assert not {rule["alert"] for rule in rules()} - set(re.findall(r'"(Chitchat\w+)"', tests))
+    assert not {rule["alert"] for rule in alert_rules()} - set(re.findall(r'"(Chitchat\w+)"', tests))

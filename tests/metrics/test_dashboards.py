@@ -19,7 +19,7 @@ from scapy_chitchat.metrics.definitions import TABLE
 from scapy_chitchat.metrics.families import families, written
 from scapy_chitchat.metrics.tally import Tally
 from tests.support import PCAPS, ROOT
-from tests.support.alerts import ALERTS, PROMTOOL, needs_promtool, rules
+from tests.support.alerts import ALERTS_FILE, PROMTOOL, alert_rules, needs_promtool
 
 DASHBOARD: dict[str, Any] = json.loads((ROOT / "dashboards" / "chitchat.json").read_text("utf-8"))
 PAGE = (ROOT / "docs" / "monitoring.md").read_text("utf-8")
@@ -33,7 +33,7 @@ def expressions() -> Iterator[tuple[str, str]]:
     for each in DASHBOARD["templating"]["list"]:
         if each["type"] == "query":
             yield each["name"], each["query"]["query"]
-    for rule in rules():
+    for rule in alert_rules():
         yield rule["alert"], rule["expr"]
 
 
@@ -93,7 +93,7 @@ def test_every_panel_says_what_is_normal_and_has_a_place_of_its_own() -> None:
 
 
 def test_every_alert_says_what_it_means_and_what_to_do() -> None:
-    alerts = rules()
+    alerts = alert_rules()
     assert len({rule["alert"] for rule in alerts}) == len(alerts) > 10
     for rule in alerts:
         assert rule["labels"]["severity"] in ("info", "warning", "critical")
@@ -104,7 +104,7 @@ def test_every_alert_says_what_it_means_and_what_to_do() -> None:
 
 @needs_promtool
 def test_promtool_takes_the_alerts() -> None:
-    done = subprocess.run([PROMTOOL, "check", "rules", ALERTS], capture_output=True, text=True, check=False)
+    done = subprocess.run([PROMTOOL, "check", "rules", ALERTS_FILE], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -114,7 +114,7 @@ def check_alert(folder: Path, name: str, series: dict[str, str], firing: dict[st
     ``series`` are the samples of each metric, one per minute, in promtool's notation. ``firing`` has the summaries of
     the alert at some times.
     """
-    (rule,) = (rule for rule in rules() if rule["alert"] == name)
+    (rule,) = (rule for rule in alert_rules() if rule["alert"] == name)
     case = {
         "interval": "1m",
         "input_series": [{"series": metric, "values": values} for metric, values in series.items()],
@@ -131,7 +131,7 @@ def check_alert(folder: Path, name: str, series: dict[str, str], firing: dict[st
         ],
     }
     path = folder / "alerts_test.yml"
-    path.write_text(yaml.safe_dump({"rule_files": [str(ALERTS)], "evaluation_interval": "1m", "tests": [case]}))
+    path.write_text(yaml.safe_dump({"rule_files": [str(ALERTS_FILE)], "evaluation_interval": "1m", "tests": [case]}))
     done = subprocess.run([PROMTOOL, "test", "rules", path], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -139,7 +139,9 @@ def check_alert(folder: Path, name: str, series: dict[str, str], firing: dict[st
 @needs_promtool
 def test_the_alert_of_large_digests_fires_before_nodes_panic_and_while_they_are_silent(tmp_path: Path) -> None:
     size, limit = 'chitchat_digest_bytes{cluster="prod",instance="a"}', 'chitchat_digest_limit_bytes{instance="a"}'
-    summary = next(rule for rule in rules() if rule["alert"] == "ChitchatDigestNearLimit")["annotations"]["summary"]
+    summary = next(rule for rule in alert_rules() if rule["alert"] == "ChitchatDigestNearLimit")["annotations"][
+        "summary"
+    ]
     large = re.sub(r"{{.*?}}", "prod", summary.replace("{{ $value }}", "60000"))
     name = "ChitchatDigestNearLimit"
     check_alert(tmp_path, name, {size: "30000x90 58000x30", limit: "65507x120"}, {"1h": [], "2h": []})
@@ -168,7 +170,7 @@ def example() -> str:
 
 def test_the_page_names_only_metrics_and_alerts_that_exist() -> None:
     assert not unknown_in(PAGE)
-    assert set(re.findall(r"`(Chitchat\w+)`", PAGE)) <= {rule["alert"] for rule in rules()}
+    assert set(re.findall(r"`(Chitchat\w+)`", PAGE)) <= {rule["alert"] for rule in alert_rules()}
 
 
 @pytest.mark.long
@@ -182,7 +184,7 @@ def test_the_page_shows_what_the_command_prints() -> None:
 def test_the_example_of_a_prometheus_configuration_loads_the_alerts() -> None:
     path = ROOT / "examples" / "deploy" / "prometheus.yml"
     (rule_file,) = yaml.safe_load(path.read_text("utf-8"))["rule_files"]
-    assert (path.parent / rule_file).samefile(ALERTS)
+    assert (path.parent / rule_file).samefile(ALERTS_FILE)
 
 
 def test_the_folder_has_what_the_page_names() -> None:

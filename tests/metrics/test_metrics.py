@@ -21,15 +21,15 @@ from scapy_chitchat.metrics.definitions import TABLE, TROUBLES
 from scapy_chitchat.metrics.families import families, state_of, written
 from scapy_chitchat.metrics.tally import MOST_CLUSTERS, OTHER, ClusterLabels, Tally, label
 from tests.support import PCAPS
-from tests.support.alerts import scrapes
-from tests.support.captures import KNOWN_FAULTS
-from tests.support.scripted_messages import A, B, C, Said, Telling, Who
+from tests.support.alerts import scrape_capture
+from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.scripted_messages import A, B, C, Digest, ScriptedEngine, ScriptedNode
 
 STORY = PCAPS / "story.pcap.gz"
 CAPTURES = sorted(PCAPS.glob("*.pcap*"))
 
 
-class Counting(Telling):
+class Counting(ScriptedEngine):
     """What is told goes to a tally."""
 
     def __post_init__(self) -> None:
@@ -166,12 +166,12 @@ def _plausible(state: ClusterState, nodes: list[NodeFigures]) -> bool:
 
 
 def test_versions_behind_are_those_that_the_observer_lacks() -> None:
-    told = Counting()
+    engine = Counting()
     for beat in range(2, 6):
-        told.syn(A, B, {A: (beat, 0, 9), B: (1, 0, 4), C: (1, 0, 1)})
-        told.syn(B, A, {A: (beat, 0, 2), B: (beat, 0, 4), C: (1, 0, 3)})
-        told.wait(1000)
-    text = text_of(told.tally)
+        engine.syn(A, B, {A: (beat, 0, 9), B: (1, 0, 4), C: (1, 0, 1)})
+        engine.syn(B, A, {A: (beat, 0, 2), B: (beat, 0, 4), C: (1, 0, 3)})
+        engine.wait(1000)
+    text = text_of(engine.tally)
     behind = {
         name: value(text, "chitchat_node_versions_behind", cluster="c", node_id=name) for name in ("n1", "n2", "n3")
     }
@@ -181,17 +181,17 @@ def test_versions_behind_are_those_that_the_observer_lacks() -> None:
 
 
 def test_a_member_that_died_is_counted_as_dead_and_silence_makes_no_observer() -> None:
-    told = Counting()
+    engine = Counting()
     for beat in range(2, 40):
-        said: Said = {A: (beat, 0, 0), B: (beat, 0, 0)} | ({C: (beat, 0, 0)} if beat < 10 else {C: (9, 0, 0)})
-        told.syn(A, B, said)
-        told.syn(B, A, said)
-        told.wait(1000)
-    text = text_of(told.tally)
+        said: Digest = {A: (beat, 0, 0), B: (beat, 0, 0)} | ({C: (beat, 0, 0)} if beat < 10 else {C: (9, 0, 0)})
+        engine.syn(A, B, said)
+        engine.syn(B, A, said)
+        engine.wait(1000)
+    text = text_of(engine.tally)
     states = {name: value(text, "chitchat_members", cluster="c", state=name) for name in ("alive", "dead", "unknown")}
     assert states == {"alive": 2, "dead": 1, "unknown": 0}
     assert value(text, "chitchat_node_observers", cluster="c", node_id="n3", verdict="dead") == 2
-    later = text_of(told.tally, now=told.now + 60 * 10**9)
+    later = text_of(engine.tally, now=engine.now + 60 * 10**9)
     assert value(later, "chitchat_observers", cluster="c") == 0
     assert value(later, "chitchat_members", cluster="c", state="alive") == 0
 
@@ -252,14 +252,14 @@ HOSTILE = '<script>alert(1)</script>]]>\x1b[31m\u202e\u2066"\\\n{a="b"}\x00\x7f\
 
 
 def test_strings_off_the_wire_are_text_and_nothing_else() -> None:
-    told = Counting()
+    engine = Counting()
     for beat in range(2, 8):
-        said = {Who(n, name=f"{n}{HOSTILE}"): (beat, 0, beat) for n in (1, 2)}
+        said = {ScriptedNode(n, name=f"{n}{HOSTILE}"): (beat, 0, beat) for n in (1, 2)}
         one, two = said
-        told.syn(one, two, said, cluster_id=HOSTILE)
-        told.syn(two, one, said, cluster_id=HOSTILE)
-        told.wait(1000)
-    text = text_of(told.tally)
+        engine.syn(one, two, said, cluster_id=HOSTILE)
+        engine.syn(two, one, said, cluster_id=HOSTILE)
+        engine.wait(1000)
+    text = text_of(engine.tally)
     assert text.replace("\n", "").isprintable()
     nodes = {each.labels["node_id"] for each in samples(text) if "node_id" in each.labels}
     assert nodes == {label(f"{n}{HOSTILE}") for n in (1, 2)}
@@ -275,11 +275,11 @@ def test_labels_are_short() -> None:
 
 
 def test_clusters_beyond_the_most_share_a_label() -> None:
-    told = Counting()
+    engine = Counting()
     for number in range(MOST_CLUSTERS + 5):
-        told.syn(A, B, {A: (number + 2, 0, 1)}, cluster_id=f"c{number}")
-        told.syn_ack(B, A, {B: (number + 2, 0, 1)})
-    text = text_of(told.tally)
+        engine.syn(A, B, {A: (number + 2, 0, 1)}, cluster_id=f"c{number}")
+        engine.syn_ack(B, A, {B: (number + 2, 0, 1)})
+    text = text_of(engine.tally)
     clusters = {each.labels["cluster"] for each in samples(text) if "cluster" in each.labels}
     assert clusters == {*(f"c{number}" for number in range(MOST_CLUSTERS)), OTHER}
     assert value(text, "chitchat_clusters") == MOST_CLUSTERS + 5
@@ -294,9 +294,11 @@ def test_two_clusters_never_have_the_same_label(second: str) -> None:
 
 def test_nodes_beyond_the_most_are_left_out_and_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(made, "MOST_NODES", 10)
-    told = Counting()
-    told.syn(A, B, {Who(1 + n % 200, generation=1, name=f"node-{n}"): (2, 0, 1) for n in range(13)} | {A: (2, 0, 0)})
-    text = text_of(told.tally)
+    engine = Counting()
+    engine.syn(
+        A, B, {ScriptedNode(1 + n % 200, generation=1, name=f"node-{n}"): (2, 0, 1) for n in range(13)} | {A: (2, 0, 0)}
+    )
+    text = text_of(engine.tally)
     named = {each.labels["node_id"] for each in samples(text) if each.name == "chitchat_node_versions_behind"}
     assert len(named) == 10
     assert value(text, "chitchat_nodes_left_out") == 4
@@ -307,35 +309,35 @@ def test_nodes_beyond_the_most_are_left_out_and_counted(monkeypatch: pytest.Monk
 def test_too_much_is_forgotten_and_said(monkeypatch: pytest.MonkeyPatch, bound: str) -> None:
     monkeypatch.setattr(tallied, bound, 300)
     monkeypatch.setattr(tallied, "_MESSAGES_BETWEEN_CHECKS", 50)
-    told = Counting()
-    told.tally._until_check = 50
+    engine = Counting()
+    engine.tally._until_check = 50
     most = 0
     for number in range(2000):
-        invented = Who(1 + number % 250, name=f"invented-{number}")
-        told.syn(invented, B, {invented: (2, 0, 1), A: (2, 0, 0)})
-        most = max(most, told.tally.cluster.known(), told.tally.cluster.held())
+        invented = ScriptedNode(1 + number % 250, name=f"invented-{number}")
+        engine.syn(invented, B, {invented: (2, 0, 1), A: (2, 0, 0)})
+        most = max(most, engine.tally.cluster.known(), engine.tally.cluster.held())
     assert most < 700
-    text = text_of(told.tally)
-    assert value(text, "chitchat_begun_anew_total") == told.tally.begun_anew > 3
+    text = text_of(engine.tally)
+    assert value(text, "chitchat_begun_anew_total") == engine.tally.begun_anew > 3
     assert value(text, "chitchat_messages_total", type="Syn") == 2000
 
 
 def test_days_of_restarts_end_in_the_same_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tallied, "_MESSAGES_BETWEEN_CHECKS", 50)
-    told = Counting()
-    told.tally._until_check = 50
+    engine = Counting()
+    engine.tally._until_check = 50
     sizes, problems = [], []
     for generation in range(1, 21):
-        runs = [Who(number, generation) for number in range(1, 6)]
+        runs = [ScriptedNode(number, generation) for number in range(1, 6)]
         for beat in range(2, 62):
             sender, to = runs[beat % 5], runs[(beat + 1) % 5]
-            told.syn(sender, to, dict.fromkeys(runs, (beat, 0, generation)))
-            told.wait(60_000)
-        sizes.append(told.tally.cluster.held())
-        problems.append(len(pickle.dumps(told.tally.diagnosis._events)))
+            engine.syn(sender, to, dict.fromkeys(runs, (beat, 0, generation)))
+            engine.wait(60_000)
+        sizes.append(engine.tally.cluster.held())
+        problems.append(len(pickle.dumps(engine.tally.diagnosis._events)))
     assert max(sizes) <= 4 * 25, "four generations of five nodes that know each other; all would be twenty"
     assert max(problems[10:]) < 1.2 * max(problems[5:10])
-    assert told.tally.begun_anew == 0
+    assert engine.tally.begun_anew == 0
 
 
 def test_an_event_that_counts_several_messages_adds_them_all() -> None:
@@ -345,7 +347,7 @@ def test_an_event_that_counts_several_messages_adds_them_all() -> None:
 
 
 def test_running_nodes_of_a_partition_are_not_dead() -> None:
-    *_, last = scrapes(read_messages(KNOWN_FAULTS / "split-in-two.pcap.gz"))
+    *_, last = scrape_capture(read_messages(DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"))
     found = {(each.name, *each.labels.values()): each.value for family in last for each in family.samples}
     ((_, cluster),) = (key for key in found if key[0] == "chitchat_observers")
     assert found["chitchat_problems", cluster, "split", "problem"] == 1

@@ -19,7 +19,7 @@ from scapy_chitchat.metrics import server as module
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.server import Server
 from scapy_chitchat.metrics.tally import Tally
-from tests.support.peers import PATIENCE
+from tests.support.peers import TIMEOUT
 
 
 @pytest.fixture
@@ -32,7 +32,7 @@ def server() -> Iterator[Server]:
 
 def get(server: Server, path: str = "/metrics", method: str = "GET") -> tuple[int, str, str]:
     """Status, content type and text of an answer."""
-    with closing(http.client.HTTPConnection("127.0.0.1", server.server_port, timeout=PATIENCE)) as connection:
+    with closing(http.client.HTTPConnection("127.0.0.1", server.server_port, timeout=TIMEOUT)) as connection:
         connection.request(method, path)
         answer = connection.getresponse()
         return answer.status, answer.headers["Content-Type"], answer.read().decode()
@@ -81,7 +81,7 @@ def test_there_is_a_page_that_links_to_the_metrics(server: Server) -> None:
 
 
 def test_head_gives_the_headers_of_get_alone(server: Server) -> None:
-    with Answering(server), socket.create_connection(("127.0.0.1", server.server_port), PATIENCE) as asking:
+    with Answering(server), socket.create_connection(("127.0.0.1", server.server_port), TIMEOUT) as asking:
         asking.sendall(b"HEAD /metrics HTTP/1.0\r\n\r\n")
         answer = asking.makefile("rb").read()
         assert answer.startswith(b"HTTP/1.0 200 ")
@@ -124,7 +124,7 @@ def test_there_are_never_more_connections_than_may_be(server: Server, monkeypatc
     address = ("127.0.0.1", server.server_port)
     idle = [socket.create_connection(address) for _ in range(module.MAX_AT_ONCE)]
     try:
-        with socket.create_connection(address, timeout=PATIENCE) as further:
+        with socket.create_connection(address, timeout=TIMEOUT) as further:
             assert further.recv(1) == b"", "closed without a word"
     finally:
         for each in idle:

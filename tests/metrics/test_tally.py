@@ -9,7 +9,7 @@ import pytest
 
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.metrics import tally
-from tests.support.scripted_gossip import Gossip
+from tests.support.scripted_gossip import ScriptedGossip
 
 
 def test_the_engine_is_looked_at_now_and_then(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -17,7 +17,7 @@ def test_the_engine_is_looked_at_now_and_then(monkeypatch: pytest.MonkeyPatch) -
     counts = tally.Tally()
     looks: list[int] = []
     monkeypatch.setattr(counts.cluster, "known", lambda: looks.append(counts.traffic["Syn"].messages) or 0)
-    for message in Gossip().rounds(2)[:25]:
+    for message in ScriptedGossip().rounds(2)[:25]:
         counts.take(message)
     assert len(looks) == 2
 

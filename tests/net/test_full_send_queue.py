@@ -14,7 +14,7 @@ import pytest
 from scapy_chitchat import probe, read_messages, replay_captures
 from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.net import udp
-from tests.support.replaying import CLUSTER, THREE, Sink, mock_node
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, UdpReceiver, mock_node
 
 QUEUE_FULL = OSError(errno.ENOBUFS, "No buffer space available")
 
@@ -40,10 +40,10 @@ def congested(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("congested")
 def test_a_replay_sends_every_message() -> None:
-    with mock_node(CLUSTER) as (address, received):
-        result = replay_captures(THREE, address, asap=True, verify=False)
+    with mock_node(THREE_NODES_CLUSTER_ID) as (address, received):
+        result = replay_captures(THREE_NODES_PCAP, address, asap=True, verify=False)
     assert result.ok
-    assert {captured.data for captured in read_messages(THREE)} <= set(received)
+    assert {captured.data for captured in read_messages(THREE_NODES_PCAP)} <= set(received)
 
 
 @pytest.mark.usefixtures("congested")
@@ -54,11 +54,11 @@ def test_a_probe_gets_its_answer() -> None:
 
 @pytest.mark.usefixtures("congested")
 def test_the_fuzzer_sends_each_datagram_once() -> None:
-    sink = Sink()
+    sink = UdpReceiver()
     with sink.socket, closing(TargetSockets(sink.address)) as sockets:
         sockets.tell(b"first")
         sockets.tell(b"second")
-        assert sink.taken() == [b"first", b"second"]
+        assert sink.received() == [b"first", b"second"]
 
 
 def test_a_queue_that_stays_full_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:

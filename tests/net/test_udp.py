@@ -41,9 +41,9 @@ for host in "127.0.0.1", "::1":
 
 @pytest.mark.usefixtures("namespaces")
 def test_a_socket_is_never_connected_to_itself() -> None:
-    with namespace("few-ports") as within:
+    with namespace("few-ports") as command_prefix:
         done = subprocess.run(
-            [*within, sys.executable, "-c", FEW_PORTS], capture_output=True, text=True, check=True, timeout=60
+            [*command_prefix, sys.executable, "-c", FEW_PORTS], capture_output=True, text=True, check=True, timeout=60
         )
     assert done.stdout == "True 0\nTrue 0\n"
 

@@ -24,9 +24,9 @@ from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, KeyValueOp, No
 from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
 from scapy_chitchat.records import classes
-from tests.support.peers import PATIENCE, eventually, free_port, running
+from tests.support.peers import TIMEOUT, eventually, free_port, running_nodes
 from tests.support.systems import IS_WINE, needs_root
-from tests.support.typed import of_type
+from tests.support.typed_messages import expect_type
 
 
 def ghosts(address: str = "127.0.0.1:7280", size: int = 1) -> dict[str, Any]:
@@ -58,10 +58,10 @@ def answering(machine: ChitchatNode_am) -> Iterator[None]:
 def lists_the_ghosts(address: str, **node: Any) -> None:
     """Whether a real node that has the machine as its seed lists its members, alive and with their keys."""
     listen = f"{address.rpartition(':')[0]}:0"
-    with running({"version": "0.13", "node_id": "real", "listen": listen, "seeds": [address], **node}) as nodes:
+    with running_nodes({"version": "0.13", "node_id": "real", "listen": listen, "seeds": [address], **node}) as nodes:
         expected = {"real", "ghost-0", "ghost-1", "ghost-2"}
         assert eventually(lambda: {each["node_id"] for each in nodes.ask("real", "state")["live"]} == expected)
-        known = nodes.known("real")
+        known = nodes.members_known_to("real")
         assert [each["value"] for each in known["ghost-2"]["key_values"]][1] == "2"
         assert known["ghost-1"]["generation_id"] == 7
 
@@ -180,8 +180,8 @@ def test_the_machine_survives_what_it_cannot_answer(caplog: pytest.LogCaptureFix
             asking.connect(listening.ins.getsockname())
             for data in (bomb, b"\x53\xb0", b"", SYN):
                 asking.send(data)
-            asking.settimeout(PATIENCE)
-            assert of_type(classes.SynAck, decode(asking.recv(65536))).digest
+            asking.settimeout(TIMEOUT)
+            assert expect_type(classes.SynAck, decode(asking.recv(65536))).digest
 
 
 def test_what_comes_is_not_taken_apart_into_layers() -> None:

@@ -9,13 +9,13 @@ import pytest
 
 from scapy_chitchat import decode, encode, probe
 from scapy_chitchat.node.probe import NoAnswerError
-from tests.support.replaying import ack, mock_node
+from tests.support.replaying import ack_with_keys, mock_node
 
 SYSCTL = "net.inet.udp.maxdgram"
 
 
 def test_a_silent_node_may_be_at_the_limit() -> None:
-    with mock_node("c", answers=0) as (address, _), pytest.raises(NoAnswerError) as raised:
+    with mock_node("c", max_answers=0) as (address, _), pytest.raises(NoAnswerError) as raised:
         probe(address, "c", timeout=0.01, tries=1)
     assert SYSCTL in str(raised.value).partition("if the node runs on macOS")[2]
 
@@ -24,7 +24,7 @@ def test_a_silent_node_may_be_at_the_limit() -> None:
 def test_a_node_that_only_sends_acks_may_be_at_the_limit_unless_one_exceeds_it(
     value_size: int, is_mentioned: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answer = encode(ack(0, 1, value=random.Random(1).randbytes(value_size).hex()))
+    answer = encode(ack_with_keys(0, 1, value=random.Random(1).randbytes(value_size).hex()))
 
     def answer_only_syn_acks(line, question, seconds, wanted):
         return wanted(answer, line.address) if decode(question).type == "SynAck" else None

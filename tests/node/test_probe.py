@@ -31,9 +31,9 @@ from scapy_chitchat.node.members import KeyValue, Member, Membership
 from scapy_chitchat.node.probe import BadClusterError, NoAnswerError, NotChitchatError, ProbeError, probe
 from scapy_chitchat.records import classes
 from tests.support.commands import run as command
-from tests.support.peers import PATIENCE, RunningNodes, eventually, free_port, running
+from tests.support.peers import TIMEOUT, RunningNodes, eventually, free_port, running_nodes
 from tests.support.systems import IS_WINE
-from tests.support.typed import decoded
+from tests.support.typed_messages import decode_as
 
 # --- probe ---
 
@@ -46,7 +46,7 @@ def nodes() -> Iterator[RunningNodes]:
         for version in ("0.9", "0.10", "0.11", "0.13")
         for host in ("127.0.0.1", "[::1]")
     ]
-    with running(*one_of_each) as started:
+    with running_nodes(*one_of_each) as started:
         yield started
 
 
@@ -63,7 +63,7 @@ def test_a_probe_tells_members_and_keys(
     answer = probe(nodes.address[name], "test", version=protocol)
     assert answer.version == answered_in
     (member,) = answer.cluster.members
-    known = nodes.known(name)[name]
+    known = nodes.members_known_to(name)[name]
     for key in ("node_id", "generation_id", "gossip_advertise_addr", "max_version", "last_gc_version"):
         assert getattr(member, key) == known[key]
     assert [(each.key, each.value, each.version, each.status) for each in member.keys] == [("k", version, 1, "Set")]
@@ -75,7 +75,7 @@ def test_a_probe_tells_members_and_keys(
 @pytest.mark.usefixtures("peer")
 def test_a_probe_leaves_a_cluster_as_it_was() -> None:
     keys = {"a": "1", "b": "2"}
-    with running(
+    with running_nodes(
         {"version": "0.13", "node_id": "one", "keys": keys, "interval": 60_000},
         {"version": "0.10", "node_id": "two", "keys": keys, "interval": 60_000},
     ) as nodes:
@@ -124,8 +124,8 @@ def test_nobody_there_is_said_at_once(host: str) -> None:
     target = f"[{host}]:{free_port(host)}" if ":" in host else f"{host}:{free_port(host)}"
     started = time.monotonic()
     with pytest.raises(NoAnswerError, match="nothing is listening"):
-        probe(target, "test", timeout=PATIENCE, tries=1)
-    assert time.monotonic() - started < PATIENCE, "an answer was waited for"
+        probe(target, "test", timeout=TIMEOUT, tries=1)
+    assert time.monotonic() - started < TIMEOUT, "an answer was waited for"
 
 
 @contextmanager
@@ -217,7 +217,7 @@ def test_keys_without_versions_take_the_next_ones() -> None:
     assert [each.version for each in member.keys] == [3, 2, 4]
     machine = ChitchatNode_am(cluster=Membership("c", [member]))
     request = IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=1, dport=1) / Chitchat() / ChitchatSyn(cluster_id="c")
-    reply = decoded(classes.SynAck, bytes(machine.make_reply(request)[Chitchat]))
+    reply = decode_as(classes.SynAck, bytes(machine.make_reply(request)[Chitchat]))
     assert reply.digest[0].heartbeat == 2**64 - 1
     assert [op.version for op in reply.delta if isinstance(op, classes.KeyValueOp)] == [2, 3, 4]
 
@@ -321,24 +321,24 @@ def test_a_real_node_holds_the_keys_of_a_syn_ack_and_an_ack_of_ours(version: str
         delta=[NodeOp(**ours, from_version_excluded=3), KeyValueOp(key="color", value="blue", version=4)]
     )
     with (
-        running({"version": version, "node_id": "real"}) as nodes,
+        running_nodes({"version": version, "node_id": "real"}) as nodes,
         socket.socket(type=socket.SOCK_DGRAM) as sender,
     ):
         host, _, port = nodes.address["real"].rpartition(":")
         sender.sendto(bytes(first), (host, int(port)))
-        assert eventually(lambda: "ours" in nodes.known("real"))
+        assert eventually(lambda: "ours" in nodes.members_known_to("real"))
         assert held(nodes) == [
             ("color", "green", 1, "Set"),
             ("gone", "", 2, "Delete"),
             ("größe", "日本" * 9000, 3, "DeleteAfterTtl"),
         ]
         sender.sendto(bytes(second), (host, int(port)))
-        assert eventually(lambda: nodes.known("real")["ours"]["max_version"] == 4)
+        assert eventually(lambda: nodes.members_known_to("real")["ours"]["max_version"] == 4)
         assert held(nodes)[0] == ("color", "blue", 4, "Set")
         assert nodes.ask("real", "state")["panics"] == 0
 
 
 def held(nodes: RunningNodes) -> list[tuple[str, str, int, str]]:
     """The keys of our made-up node that the real one holds."""
-    keys = nodes.known("real")["ours"]["key_values"]
+    keys = nodes.members_known_to("real")["ours"]["key_values"]
     return sorted((each["key"], each["value"], each["version"], each["status"]) for each in keys)

@@ -17,9 +17,9 @@ from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, No
 from scapy_chitchat.node.probe import Answer, NoAnswerError, probe
 from scapy_chitchat.node.probe_answers import ToldMember
 from tests.support.commands import run
-from tests.support.peers import RunningNodes, eventually, free_port, running, why_no_peer
+from tests.support.peers import RunningNodes, eventually, free_port, peer_skip_reason, running_nodes
 
-NO_PEER = why_no_peer()
+NO_PEER = peer_skip_reason()
 pytestmark = [
     pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER),
     pytest.mark.long,  # real nodes with more than an answer holds
@@ -77,7 +77,7 @@ def as_held(nodes: RunningNodes, name: str) -> dict[Any, Any]:
 @pytest.mark.parametrize(("count", "size"), [(601, 250), (2000, 100)])
 def test_all_keys_are_told(version: str, protocol: int, count: int, size: int) -> None:
     node = {"version": version, "protocol": protocol, "node_id": "full", "keys": keys(count, size)}
-    with running(node) as nodes:
+    with running_nodes(node) as nodes:
         answer = probe(nodes.address["full"], "test", version=protocol, timeout=5)
         assert answer.answers > 1
         assert answer.is_complete
@@ -93,7 +93,7 @@ def test_all_members_are_told(version: str, protocol: int) -> None:
     names = [f"node-{number}" for number in range(16)]
     members = [{**plain, "node_id": name, "keys": keys(400, 10 * number)} for number, name in enumerate(names, 1)]
     members[0]["listen"] = f"127.0.0.1:{port}"
-    with running(*members) as nodes:
+    with running_nodes(*members) as nodes:
         assert eventually(lambda: all(holds_all(nodes, name) for name in names), 90)
         answer = probe(nodes.address[names[0]], "test", version=protocol, timeout=5)
         assert answer.is_complete
@@ -108,14 +108,18 @@ def holds_all(nodes: RunningNodes, name: str) -> bool:
 @each_version
 def test_what_was_deleted_and_collected_is_told_as_the_node_has_it(version: str, protocol: int) -> None:
     node = {"version": version, "protocol": protocol, "node_id": "n", "keys": keys(300, 300), "grace": 300}
-    with running(node) as nodes:
+    with running_nodes(node) as nodes:
         for number in (3, 77, 200):
             nodes.ask("n", "delete", key=f"key-{number}")
         nodes.ask("n", "set_with_ttl", key="passing", value="v")
-        assert eventually(lambda: nodes.known("n")["n"]["last_gc_version"] >= 303)
+        assert eventually(lambda: nodes.members_known_to("n")["n"]["last_gc_version"] >= 303)
         nodes.ask("n", "set_with_ttl", key="again", value="v")
         answer = probe(nodes.address["n"], "test", version=protocol, timeout=5)
-        assert eventually(lambda: nodes.known("n")["n"]["last_gc_version"] == nodes.known("n")["n"]["max_version"])
+        assert eventually(
+            lambda: (
+                nodes.members_known_to("n")["n"]["last_gc_version"] == nodes.members_known_to("n")["n"]["max_version"]
+            )
+        )
         later = probe(nodes.address["n"], "test", version=protocol, timeout=5)
         assert as_told(later.members) == as_held(nodes, "n")
     assert answer.is_complete
@@ -126,9 +130,9 @@ def test_what_was_deleted_and_collected_is_told_as_the_node_has_it(version: str,
 def test_what_fits_no_datagram_is_said_and_hides_no_other_member(version: str, protocol: int) -> None:
     large = {f"large-{number}": "x" * TOO_LARGE for number in range(3)}
     node = {"version": version, "protocol": protocol, "node_id": "full", "keys": large, "interval": QUIET}
-    with running(node) as nodes:
+    with running_nodes(node) as nodes:
         fill(nodes.address["full"], protocol, members=3, values=90)
-        assert eventually(lambda: len(nodes.known("full").get("crowd-0000", {}).get("key_values", [])) == 90)
+        assert eventually(lambda: len(nodes.members_known_to("full").get("crowd-0000", {}).get("key_values", [])) == 90)
         target = nodes.address["full"]
         answer = probe(target, "test", version=protocol, timeout=5)
         held = as_held(nodes, "full")
@@ -174,9 +178,11 @@ def fill(target: str, version: int, *, members: int, values: int) -> None:
 @contextmanager
 def filled(version: str, protocol: int, members: int) -> Iterator[RunningNodes]:
     node = {"version": version, "protocol": protocol, "node_id": "full", "interval": QUIET}
-    with running(node) as nodes:
+    with running_nodes(node) as nodes:
         fill(nodes.address["full"], protocol, members=members, values=100)
-        assert eventually(lambda: len(nodes.known("full").get("crowd-0000", {}).get("key_values", [])) == 100)
+        assert eventually(
+            lambda: len(nodes.members_known_to("full").get("crowd-0000", {}).get("key_values", [])) == 100
+        )
         yield nodes
 
 
@@ -200,7 +206,7 @@ def test_a_node_that_answers_no_empty_digest_is_asked_for_an_ack() -> None:
 def test_an_answer_from_another_address_is_said() -> None:
     port = free_port("0.0.0.0")
     node = {"version": "0.13", "node_id": "n", "listen": f"0.0.0.0:{port}", "advertise": f"127.0.0.1:{port}"}
-    with running(node), pytest.raises(NoAnswerError, match=rf"but 127\.0\.0\.1:{port} answered instead"):
+    with running_nodes(node), pytest.raises(NoAnswerError, match=rf"but 127\.0\.0\.1:{port} answered instead"):
         probe(f"127.0.0.2:{port}", "test", timeout=0.2, tries=2)
 
 
@@ -210,12 +216,14 @@ def test_an_answer_from_another_address_is_said() -> None:
 @each_version
 def test_asking_on_leaves_a_cluster_as_it_was(version: str, protocol: int) -> None:
     plain = {"version": version, "protocol": protocol, "interval": QUIET}
-    with running(
+    with running_nodes(
         {**plain, "node_id": "one", "keys": keys(601, 250)}, {**plain, "node_id": "two", "keys": keys(20, 9)}
     ) as nodes:
         for _ in range(4):
             assert nodes.ask("one", "gossip", peer=nodes.address["two"])["ok"]
-        assert eventually(lambda: set(nodes.known("one")) == set(nodes.known("two")) == {"one", "two"})
+        assert eventually(
+            lambda: set(nodes.members_known_to("one")) == set(nodes.members_known_to("two")) == {"one", "two"}
+        )
         before = settled(nodes)
         asked = [
             probe(nodes.address[name], "test", version=protocol, timeout=5, watch=0.05).answers
@@ -253,12 +261,12 @@ def test_a_probe_keeps_no_dead_member_alive_and_brings_none_back(version: str, p
     plain = {"version": version, "protocol": protocol, "seeds": [f"127.0.0.1:{port}"], "interval": 10}
     plain["dead_grace"] = 3000
     asked = {**plain, "node_id": "asked", "listen": f"127.0.0.1:{port}", "keys": keys(300, 300)}
-    with running(asked) as nodes:
-        with running({**plain, "node_id": "mortal", "keys": {"k": "v"}}):
+    with running_nodes(asked) as nodes:
+        with running_nodes({**plain, "node_id": "mortal", "keys": {"k": "v"}}):
             assert eventually(lambda: has_lived(nodes, "mortal"))
         # its last messages may still wait in the socket, and this answer comes after them
         probe(nodes.address["asked"], "test", version=protocol, timeout=2)
-        heartbeat = nodes.known("asked")["mortal"]["heartbeat"]
+        heartbeat = nodes.members_known_to("asked")["mortal"]["heartbeat"]
         states: list[str] = []
 
         def until(condition: Callable[[], bool]) -> None:
@@ -273,17 +281,17 @@ def test_a_probe_keeps_no_dead_member_alive_and_brings_none_back(version: str, p
             assert eventually(holds)
 
         until(lambda: "mortal" in listed(nodes, "dead"))
-        assert nodes.known("asked")["mortal"]["heartbeat"] == heartbeat
-        until(lambda: "mortal" not in nodes.known("asked"))
+        assert nodes.members_known_to("asked")["mortal"]["heartbeat"] == heartbeat
+        until(lambda: "mortal" not in nodes.members_known_to("asked"))
         assert "alive" not in states[1:]
         for _ in range(5):
             until(lambda: True)
-        assert "mortal" not in nodes.known("asked")
+        assert "mortal" not in nodes.members_known_to("asked")
 
 
 def has_lived(nodes: RunningNodes, name: str) -> bool:
     """Whether a node is listed as alive and has sent so many heartbeats that its silence will soon be noticed."""
-    return name in listed(nodes, "live") and bool(nodes.known("asked")[name]["heartbeat"] > 500)
+    return name in listed(nodes, "live") and bool(nodes.members_known_to("asked")[name]["heartbeat"] > 500)
 
 
 def listed(nodes: RunningNodes, what: str) -> set[str]:
@@ -296,13 +304,13 @@ def listed(nodes: RunningNodes, what: str) -> set[str]:
 def test_who_is_alive_who_is_silent_and_who_a_ghost() -> None:
     port = free_port()
     seeds = {"version": "0.13", "seeds": [f"127.0.0.1:{port}"], "interval": 10}
-    with running({**seeds, "node_id": "asked", "listen": f"127.0.0.1:{port}"}) as nodes:
-        with running(
+    with running_nodes({**seeds, "node_id": "asked", "listen": f"127.0.0.1:{port}"}) as nodes:
+        with running_nodes(
             {**seeds, "node_id": "restarted", "generation": 1, "keys": {"run": "first"}},
             {**seeds, "node_id": "gone", "generation": 1},
         ):
             assert eventually(lambda: has_lived(nodes, "restarted") and has_lived(nodes, "gone"))
-        with running({**seeds, "node_id": "restarted", "generation": 2, "keys": {"run": "second"}}):
+        with running_nodes({**seeds, "node_id": "restarted", "generation": 2, "keys": {"run": "second"}}):
             assert eventually(lambda: len(nodes.ask("asked", "state")["live"]) == 2)
             target = nodes.address["asked"]
             answer = eventually(lambda: seen_alive(probe(target, "test", watch=0.5)))
@@ -324,7 +332,7 @@ def seen_alive(answer: Answer) -> Answer | None:
 
 def test_tables_end_at_a_limit_and_say_so() -> None:
     values = {"short": "v", "long": "Q" * 5000, "other": "x"}
-    with running({"version": "0.13", "node_id": "n", "keys": values}) as nodes:
+    with running_nodes({"version": "0.13", "node_id": "n", "keys": values}) as nodes:
         asked = ["probe", nodes.address["n"], "--cluster", "test", "--watch", "0"]
         cut = run(*asked, "--limit", "2")
         whole = run(*asked, "--limit", "0")

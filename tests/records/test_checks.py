@@ -10,12 +10,12 @@ import pytest
 
 from scapy_chitchat import *
 from scapy_chitchat.records.checks import CODES, finding
-from tests.support.finding_examples import EXAMPLES, raw
+from tests.support.finding_examples import FINDING_EXAMPLES, message_bytes
 
 
-@pytest.mark.parametrize("code", EXAMPLES)
+@pytest.mark.parametrize("code", FINDING_EXAMPLES)
 def test_each_code_is_found_where_it_is(code: str) -> None:
-    data, offset = EXAMPLES[code]
+    data, offset = FINDING_EXAMPLES[code]
     found = {each.code: each for each in findings(data)}
     assert code in found
     assert found[code].severity == CODES[code].severity
@@ -31,7 +31,7 @@ def test_each_code_is_found_where_it_is(code: str) -> None:
 )
 @pytest.mark.parametrize("version", [0, 1])
 def test_an_ordinary_message_has_no_findings(message: object, version: int) -> None:
-    assert findings(raw(message, version)) == []
+    assert findings(message_bytes(message, version)) == []
 
 
 def test_a_finding_in_a_stream_says_so() -> None:
@@ -49,7 +49,7 @@ def test_a_finding_in_a_stream_says_so() -> None:
 
 def test_a_section_from_zero_in_a_v1_digest_counts_in_the_stream() -> None:
     digest = [NodeDigest(node_id=os.fsdecode(b"b")), NodeDigest(node_id="a")]
-    (found,) = findings(raw(ChitchatSyn(digest=digest), version=1))
+    (found,) = findings(message_bytes(ChitchatSyn(digest=digest), version=1))
     assert (found.code, found.stream, found.offset) == ("unsorted-digest", "digest", len(bytes(digest[0])))
 
 

@@ -31,7 +31,7 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.records import classes
 from tests.support import ROOT
-from tests.support.typed import decoded
+from tests.support.typed_messages import decode_as
 
 PCAPS = sorted((ROOT / "pcaps").glob("*.pcap*"))
 
@@ -134,14 +134,14 @@ def test_an_offset_in_a_stream_counts_decompressed_bytes_and_says_so() -> None:
 def test_the_limit_of_a_stream_is_kept() -> None:
     delta = [NodeOp(node_id="n"), *(KeyValueOp(key="k", value="v" * 60000, version=i + 1) for i in range(20))]
     data = bytes(Chitchat() / ChitchatAck(delta=delta))
-    assert len(decoded(classes.Ack, data).delta) == 21
+    assert len(decode_as(classes.Ack, data).delta) == 21
     with pytest.raises(DecodeError) as caught:
         decode(data, limit=100_000)
     assert caught.value.code == "stream-limit"
 
 
 def test_a_value_that_no_wire_can_hold_is_refused_by_encode() -> None:
-    message = decoded(classes.SynAck, bytes(FULL))
+    message = decode_as(classes.SynAck, bytes(FULL))
     for change, why in (
         ({"node_id": "x" * 70000}, "NodeDigest.node_id: 70,000 bytes, at most 65,535"),
         ({"heartbeat": -1}, "NodeDigest.heartbeat: -1 does not fit in 64 bits"),
@@ -177,7 +177,7 @@ def test_records_and_errors_can_be_pickled() -> None:
 
 
 def test_a_message_that_no_wire_can_hold_is_refused_by_encode() -> None:
-    syn = decoded(classes.Syn, bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="n")])))
+    syn = decode_as(classes.Syn, bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="n")])))
     for change, why in (
         ({"version": 7}, "version: 7 is not a known protocol version"),
         ({"cluster_id": "\udcff"}, "cluster_id: 'utf-8' codec can't encode"),

@@ -25,10 +25,10 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.support import debug_text
-from tests.support.peers import Oracle, why_no_peer
+from tests.support.peers import Oracle, peer_skip_reason
 from tools.differential import compare_seeds
 
-NO_PEER = why_no_peer()
+NO_PEER = peer_skip_reason()
 pytestmark = [
     pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER),
     pytest.mark.long,  # tens of thousands of messages, each put before real nodes
@@ -124,7 +124,7 @@ def test_what_we_build_is_read_as_meant_and_written_alike(node: str, version: in
         assert answer["ok"], (packet.command(), answer)
         text = answer["debug"] if node == "0.13" else f"ChitchatEnvelope {{ version: V0, message: {answer['debug']} }}"
         message = decode(data)
-        assert debug_text.parse(text) == debug_text.as_a_node_keeps_it(message.as_dict())
+        assert debug_text.parse(text) == debug_text.to_debug_form(message.as_dict())
         assert as_meant(packet) == [each for each in message.as_dict().get("delta", []) if each["op"] == "KeyValue"]
         assert answer["hex"] == data.hex() == encode(message).hex()
 

@@ -12,8 +12,8 @@ from scapy_chitchat import Chitchat, ChitchatAck, DecodeError, KeyValueOp, NodeO
 from scapy_chitchat.records import classes
 from scapy_chitchat.wire.protocol import MAX_ITEMS
 from scapy_chitchat.wire.stream import split_stream
-from tests.support.legacy import legacy_frame
-from tests.support.typed import decoded
+from tests.support.legacy_zstd import legacy_frame
+from tests.support.typed_messages import decode_as
 
 NODE = bytes(NodeOp(node_id="n"))
 
@@ -30,7 +30,7 @@ def operations(count: int) -> bytes:
 
 
 def test_a_list_of_as_many_items_as_are_read_is_read_whole() -> None:
-    assert len(decoded(classes.Ack, ack_of(operations(MAX_ITEMS))).delta) == MAX_ITEMS
+    assert len(decode_as(classes.Ack, ack_of(operations(MAX_ITEMS))).delta) == MAX_ITEMS
 
 
 def test_one_item_more_is_refused_where_it_stands() -> None:
@@ -50,7 +50,7 @@ def test_a_stream_of_as_many_bytes_as_the_limit_is_read_whole() -> None:
     delta = [NodeOp(node_id="n"), KeyValueOp(key="k", value="v" * 5000)]
     data = bytes(Chitchat() / ChitchatAck(delta=delta))
     size = sum(len(bytes(op)) for op in delta)
-    assert len(decoded(classes.Ack, data, limit=size).delta) == 2
+    assert len(decode_as(classes.Ack, data, limit=size).delta) == 2
     with pytest.raises(DecodeError) as refused:
         decode(data, limit=size - 1)
     assert refused.value.code == "stream-limit"
@@ -61,7 +61,7 @@ def test_an_old_frame_without_the_extra_has_no_verdict_and_says_what_to_install(
 ) -> None:
     frame = legacy_frame(NODE)
     data = b"\x53\xb0\0\2\1" + struct.pack("<H", len(frame)) + frame + b"\0"
-    assert decoded(classes.Ack, data).delta[0].node_id == "n"
+    assert decode_as(classes.Ack, data).delta[0].node_id == "n"
     monkeypatch.setitem(sys.modules, "cramjam", None)
     with pytest.raises(DecodeError, match=r"pip install .*cramjam") as refused:
         decode(data)

@@ -11,7 +11,7 @@ import zstandard
 
 from scapy_chitchat import DecodeError, decode, findings
 from tests.support import debug_text
-from tests.support.debug_text import REASONS
+from tests.support.debug_text import CODES_BY_CRATE_ERROR
 from tools import mutations
 
 
@@ -27,12 +27,12 @@ def test_every_verdict_and_every_value_is_a_nodes(verdicts: list[dict[str, Any]]
         if row["0.13"] is None:
             with pytest.raises(DecodeError) as caught:
                 decode(data)
-            meanings = [codes for reason, codes in REASONS.items() if re.match(reason, row["0.13_error"])]
+            meanings = [codes for reason, codes in CODES_BY_CRATE_ERROR.items() if re.match(reason, row["0.13_error"])]
             assert [caught.value.code in codes for codes in meanings] == [True], row["0.13_error"]
             assert [each.code for each in findings(data)] == [caught.value.code]
         else:
             message = decode(data).as_dict()
-            assert debug_text.as_a_node_keeps_it(message) == debug_text.parse(row["0.13"])
+            assert debug_text.to_debug_form(message) == debug_text.parse(row["0.13"])
             assert not any(each.severity == "error" for each in findings(data))
             taken += 1
     assert 1000 < taken < len(verdicts)

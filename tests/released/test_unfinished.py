@@ -20,16 +20,16 @@ from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.util.file_formats import Format
 from tests.released import unfinished
 from tests.support.commands import error_of, run
-from tests.support.distributed import Here, run_plan
-from tests.support.exports import tables_in
-from tests.support.released import NEWER, RELEASED
+from tests.support.distributed import InlineExecutor, run_plan
+from tests.support.exports import read_tables
+from tests.support.released import NEWER_FORMAT_ERROR, RELEASED_FOLDER
 
 
 @pytest.fixture
 def copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A copy of the files; the captures are in the current folder."""
     copy = tmp_path / "released"
-    shutil.copytree(RELEASED, copy)
+    shutil.copytree(RELEASED_FOLDER, copy)
     monkeypatch.chdir(copy / "ring")
     export(read_messages(unfinished.CAPTURES), "../expected")
     return copy
@@ -37,13 +37,13 @@ def copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def started_over(work: Work) -> bool:
     made = ExportPlan(work)
-    made.run(Here(), lambda: 2)
+    made.run(InlineExecutor(), lambda: 2)
     return made.is_started_over
 
 
 def without_frames(folder: Path) -> dict[str, list[str]]:
     """The rows of all tables, but for the frames' numbers, which begin anew in each capture."""
-    return {table: sorted(repr({**row, "frame": 0}) for row in rows) for table, rows in tables_in(folder).items()}
+    return {table: sorted(repr({**row, "frame": 0}) for row in rows) for table, rows in read_tables(folder).items()}
 
 
 def test_an_unfinished_export_without_a_version_is_started_over(copied: Path) -> None:
@@ -55,8 +55,8 @@ def test_an_unfinished_export_without_a_version_is_started_over(copied: Path) ->
 def test_an_unfinished_export_is_continued(copied: Path) -> None:
     work = unfinished.work("interrupted")
     with pytest.raises(KeyboardInterrupt):
-        run_plan(work, Here(5))
-    done = Here()
+        run_plan(work, InlineExecutor(5))
+    done = InlineExecutor()
     run_plan(work, done)
     assert "walk 0" not in done.done
     assert without_frames(copied / "interrupted") == without_frames(copied / "expected")
@@ -69,18 +69,18 @@ def test_an_unfinished_export_of_another_version_is_completed(
     monkeypatch.setattr(plan, "source_hash", lambda: "of another version")
     export_plan = ExportPlan(unfinished.work(folder))
     assert (export_plan.is_carried_over, export_plan.is_started_over) == (True, False)
-    export_plan.run(Here(), lambda: 2)
+    export_plan.run(InlineExecutor(), lambda: 2)
     assert without_frames(copied / folder) == without_frames(copied / "expected")
 
 
 def test_tables_of_messages_survive_an_update(copied: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     work = unfinished.work("by-an-earlier-version")
     with pytest.raises(KeyboardInterrupt):
-        run_plan(work, Here(7))
+        run_plan(work, InlineExecutor(7))
     monkeypatch.setattr(plan, "source_hash", lambda: "of another version")
     rows = {path: path.stat().st_mtime_ns for path in copied.glob("by-an-earlier-version/messages/*/*/*")}
     assert rows
-    done = Here()
+    done = InlineExecutor()
     run_plan(work, done)
     assert {"walk 0", "export_events 0"} < set(done.done)
     assert "export_messages 0" not in done.done
@@ -99,8 +99,8 @@ def test_the_command_says_that_an_export_is_started_over_or_refused(
     copied: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     @contextmanager
-    def here(*_: object) -> Iterator[tuple[Here, object]]:
-        yield Here(), lambda: 2
+    def here(*_: object) -> Iterator[tuple[InlineExecutor, object]]:
+        yield InlineExecutor(), lambda: 2
 
     monkeypatch.setattr("scapy_chitchat.export.distributed.dask.dask", here)
     notes = copied / "unfinished" / "_parts" / "work"
@@ -108,10 +108,12 @@ def test_the_command_says_that_an_export_is_started_over_or_refused(
     before = f"0.1.0 Work(captures=Captures(files={tuple(files)!r}, begins=()))"
     notes.write_bytes(f"{Format(plan.FORMAT.name, plan.FORMAT.version + 1)}\n{before}".encode())
     export = ("export", "--scheduler", "local", *unfinished.CAPTURES, "-o", "../unfinished")
-    assert re.search(rf"unfinished: {plan.FORMAT.name} .* {NEWER}, choose another folder, or", error_of(*export))
+    assert re.search(
+        rf"unfinished: {plan.FORMAT.name} .* {NEWER_FORMAT_ERROR}, choose another folder, or", error_of(*export)
+    )
     assert run(*export, "--force").stderr == ""
     shutil.rmtree(copied / "unfinished")
-    shutil.copytree(RELEASED / "unfinished", copied / "unfinished")
+    shutil.copytree(RELEASED_FOLDER / "unfinished", copied / "unfinished")
     notes.write_text(before)
     assert run(*export).stderr == (
         "scapy-chitchat: ../unfinished: this export was started by an earlier version of scapy-chitchat, "

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from scapy_chitchat.export.distributed.plan import FORMAT
 from scapy_chitchat.export.distributed.tasks import Work
-from tests.support.distributed import Here, run_plan, work_of
+from tests.support.distributed import InlineExecutor, export_work, run_plan
 
 RELEASED = Path(__file__).parent
 CAPTURES = [Path(f"ring-{number}.pcapng") for number in range(3)]
@@ -22,11 +22,11 @@ NAME = f"unfinished-{FORMAT.version}"
 
 def work(name: str) -> Work:
     """The export whose folder has this name, beside the current one, which is ``ring``."""
-    return work_of(CAPTURES, f"../{name}")
+    return export_work(CAPTURES, f"../{name}")
 
 
 if __name__ == "__main__":
     shutil.rmtree(RELEASED / NAME, ignore_errors=True)
     os.chdir(RELEASED / "ring")
     with suppress(KeyboardInterrupt):
-        run_plan(work(NAME), Here(7))
+        run_plan(work(NAME), InlineExecutor(7))

@@ -8,18 +8,18 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.replaying import Node, Sink
+from tests.support.replaying import FreshNode, UdpReceiver
 
 
 @pytest.fixture
-def sink() -> Iterator[Sink]:
-    sink = Sink()
-    yield sink
-    sink.socket.close()
+def udp_receiver() -> Iterator[UdpReceiver]:
+    udp_receiver = UdpReceiver()
+    yield udp_receiver
+    udp_receiver.socket.close()
 
 
 @pytest.fixture(params=["0.10", "0.13"])
-def node(peer: Path, request: pytest.FixtureRequest) -> Iterator[Node]:
-    node = Node(peer, request.param)
+def node(peer: Path, request: pytest.FixtureRequest) -> Iterator[FreshNode]:
+    node = FreshNode(peer, request.param)
     yield node
     node.close()

@@ -14,15 +14,15 @@ from scapy_chitchat.wire.stream import compress_block
 from tests.replay.trials import DAY
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.peers import running
-from tests.support.replaying import HERE, THREE, mock_node
+from tests.support.peers import running_nodes
+from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_PCAP, mock_node
 
 ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
 
 
 def test_a_production_capture_is_verified_only_once_the_node_has_it(peer):
     options = {"cluster_id": "test", "to_loopback": True, "asap": True}
-    with running(*({"version": "0.13", "node_id": name, "interval": DAY} for name in "ab")) as nodes:
+    with running_nodes(*({"version": "0.13", "node_id": name, "interval": DAY} for name in "ab")) as nodes:
         plain = replay_captures(PCAPS / "quickwit-metastore-killed.pcap.gz", nodes.address["a"], **options)
         with pytest.warns(UserWarning, match="other machines") as caught:
             filled = replay_captures(ROLLOUT, nodes.address["b"], fill_gaps=True, **options)
@@ -59,7 +59,7 @@ def test_remote_values_are_reported_once_and_before_they_are_sent(fill_gaps):
             *["--fill-gaps"] * fill_gaps,
         ]
         assert run("replay", *words, ROLLOUT).stderr.count("values still contain") == 1
-        assert "values still contain" not in run("replay", *words, THREE).stderr
+        assert "values still contain" not in run("replay", *words, THREE_NODES_PCAP).stderr
 
 
 ENTRIES = bytes(NodeDigest(ip="192.0.2.7")) * 390
@@ -71,7 +71,7 @@ UNREAD = {
 
 @pytest.mark.parametrize("blocks", UNREAD.values(), ids=UNREAD)
 @pytest.mark.parametrize("more", [[], ["--to-loopback"]])
-def test_a_block_that_only_a_node_may_read_is_not_sent(tmp_path, sink, blocks, more):
+def test_a_block_that_only_a_node_may_read_is_not_sent(tmp_path, udp_receiver, blocks, more):
     blocks = [*blocks, Block(type=0)]
     syn, ack = (
         bytes(Chitchat(version=1) / body)
@@ -80,17 +80,17 @@ def test_a_block_that_only_a_node_may_read_is_not_sent(tmp_path, sink, blocks, m
     no_zstd = bytes(Chitchat(version=1) / ChitchatSyn(digest_blocks=[Block(type=1, data=b"not zstd at all")]))
     with CaptureWriter(tmp_path / "a.pcapng") as writer:
         for data in (syn, ack, no_zstd):
-            writer.datagram(HERE, data, 1)
-    done = run("replay", "--to", sink.text, "--stream-limit", 1, *more, tmp_path / "a.pcapng")
+            writer.datagram(LOOPBACK_ENDPOINTS, data, 1)
+    done = run("replay", "--to", udp_receiver.endpoint, "--stream-limit", 1, *more, tmp_path / "a.pcapng")
     assert f"2 messages {UNREAD_BLOCK}" in done.stderr
-    assert sink.taken() == [no_zstd]
+    assert udp_receiver.received() == [no_zstd]
     assert names_elsewhere(syn), "the fuzzer's guard"
 
 
-def test_a_wrong_argument_is_named_before_anything_is_sent(sink):
+def test_a_wrong_argument_is_named_before_anything_is_sent(udp_receiver):
     wrong = {
         "captures": [[], 5, [None], b"a.pcap"],
-        "to": [sink.address, "", "127.0.0.1:x"],
+        "to": [udp_receiver.address, "", "127.0.0.1:x"],
         "cluster_id": [5, "c" * 70_000],
         "allow_remote": ["no"],
         "speed": [0, "2", float("nan")],
@@ -107,14 +107,14 @@ def test_a_wrong_argument_is_named_before_anything_is_sent(sink):
     for name, values in wrong.items():
         for value in values:
             with pytest.raises((TypeError, ValueError), match=rf"\b{name}\b"):
-                replay_captures(**{"captures": THREE, "to": sink.text, name: value})
+                replay_captures(**{"captures": THREE_NODES_PCAP, "to": udp_receiver.endpoint, name: value})
     with pytest.raises(CaptureError, match="missing"):
-        replay_captures([THREE, "missing.pcap"], sink.text)
-    assert not sink.taken()
+        replay_captures([THREE_NODES_PCAP, "missing.pcap"], udp_receiver.endpoint)
+    assert not udp_receiver.received()
 
 
 def test_a_truncated_capture_is_a_failure(tmp_path):
-    (tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:5000])
+    (tmp_path / "cut.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:5000])
     with mock_node("prod") as (node, _):
         result = replay_captures(tmp_path / "cut.pcap", node, asap=True, verify=False, fill_gaps=True)
     (failure,) = result.failures

@@ -13,10 +13,10 @@ from scapy_chitchat import encode
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import NodeDigest, Syn
-from tests.support.lab import socket_in
+from tests.support.lab import socket_in_namespace
 from tests.support.namespaces import namespace
-from tests.support.peers import eventually, running
-from tests.support.replaying import MEMBER, REPLAY, ack
+from tests.support.peers import eventually, running_nodes
+from tests.support.replaying import MEMBER_ID, REPLAY_COMMAND, ack_with_keys
 
 
 @pytest.mark.long
@@ -28,14 +28,16 @@ def test_a_node_gets_the_messages_of_its_own_cluster_only(ip: str, tmp_path: Pat
     def replay(cluster_id: str) -> subprocess.CompletedProcess[str]:
         capture = tmp_path / f"{cluster_id}.pcapng"
         with CaptureWriter(capture) as writer:
-            for message in (Syn(cluster_id=cluster_id, digest=(NodeDigest(*MEMBER, 1, 0, 1),)), ack(0, 1)):
+            for message in (Syn(cluster_id=cluster_id, digest=(NodeDigest(*MEMBER_ID, 1, 0, 1),)), ack_with_keys(0, 1)):
                 writer.datagram(Endpoints(ip, 7281, ip, 7280), encode(message), 1)
-        return subprocess.run([*inside, *REPLAY, "--as-captured", "-i", "lo", capture], capture_output=True, text=True)
+        return subprocess.run(
+            [*inside, *REPLAY_COMMAND, "--as-captured", "-i", "lo", capture], capture_output=True, text=True
+        )
 
     with (
         namespace() as inside,
-        running(node, within=inside) as nodes,
-        socket_in(inside, socket.AF_INET6, socket.SOCK_DGRAM) as sender,
+        running_nodes(node, command_prefix=inside) as nodes,
+        socket_in_namespace(inside, socket.AF_INET6, socket.SOCK_DGRAM) as sender,
     ):
         sender.bind(("::", 7281))  # receives the node's answers
         subprocess.run([*inside, "ip", "addr", "replace", f"{ip}/128", "dev", "lo", "nodad"], check=True)
@@ -43,4 +45,4 @@ def test_a_node_gets_the_messages_of_its_own_cluster_only(ip: str, tmp_path: Pat
         assert (refused.returncode, "cluster" in refused.stderr) == (1, True), refused.stderr
         delivered = replay("test")
         assert delivered.returncode == 0, delivered.stderr
-        assert eventually(lambda: nodes.known("n").get("a", {}).get("max_version") == 1)
+        assert eventually(lambda: nodes.members_known_to("n").get("a", {}).get("max_version") == 1)

@@ -10,28 +10,28 @@ from contextlib import ExitStack
 import pytest
 
 from scapy_chitchat import analyze_captures, probe, replay_captures
-from tests.support.replaying import CLUSTER, THREE, mock_node
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, mock_node
 from tests.support.systems import needs_unix
 
 pytestmark = needs_unix("named pipes, alarms and limits of open files")
 
 
 def use_functions(node):
-    assert probe(node, CLUSTER).members
-    assert replay_captures(THREE, node, rate=2000, verify=False).tally.answered
-    assert analyze_captures(THREE).states
+    assert probe(node, THREE_NODES_CLUSTER_ID).members
+    assert replay_captures(THREE_NODES_PCAP, node, rate=2000, verify=False).tally.answered
+    assert analyze_captures(THREE_NODES_PCAP).states
 
 
 @pytest.mark.parametrize("has_writer", [False, True])
 @pytest.mark.parametrize("in_thread", [False, True])
-def test_a_quiet_pipe_ends_at_the_time_limit_without_an_alarm(tmp_path, sink, has_writer, in_thread):
+def test_a_quiet_pipe_ends_at_the_time_limit_without_an_alarm(tmp_path, udp_receiver, has_writer, in_thread):
     os.mkfifo(pipe := tmp_path / "pipe")
     before = signal.getsignal(signal.SIGALRM), signal.getitimer(signal.ITIMER_REAL)[0] > 0
     with ExitStack() as opened:
         call = opened.enter_context(ThreadPoolExecutor()).map if in_thread else map
         if has_writer:
-            opened.enter_context(pipe.open("r+b", buffering=0)).write(THREE.read_bytes()[:30])
-        (result,) = call(lambda path: replay_captures(path, sink.text, seconds=0.1), [pipe])
+            opened.enter_context(pipe.open("r+b", buffering=0)).write(THREE_NODES_PCAP.read_bytes()[:30])
+        (result,) = call(lambda path: replay_captures(path, udp_receiver.endpoint, seconds=0.1), [pipe])
     assert result.tally.ended_early
     assert not result.ok
     assert (signal.getsignal(signal.SIGALRM), signal.getitimer(signal.ITIMER_REAL)[0] > 0) == before
@@ -40,7 +40,7 @@ def test_a_quiet_pipe_ends_at_the_time_limit_without_an_alarm(tmp_path, sink, ha
 def test_the_garbage_collector_is_left_alone(monkeypatch):
     for name in ("freeze", "unfreeze", "disable", "set_threshold"):
         monkeypatch.setattr(gc, name, lambda *_: pytest.fail("the collector was changed"))
-    with mock_node(CLUSTER) as (node, _):
+    with mock_node(THREE_NODES_CLUSTER_ID) as (node, _):
         use_functions(node)
 
 
@@ -50,7 +50,7 @@ def test_functions_work_in_a_thread_with_thousands_of_open_files():
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     if 0 <= limits[1] < 4096:
         pytest.skip("too few open files are allowed")
-    with ExitStack() as opened, mock_node(CLUSTER) as (node, _), ThreadPoolExecutor() as pool:
+    with ExitStack() as opened, mock_node(THREE_NODES_CLUSTER_ID) as (node, _), ThreadPoolExecutor() as pool:
         opened.callback(resource.setrlimit, resource.RLIMIT_NOFILE, limits)
         resource.setrlimit(resource.RLIMIT_NOFILE, (4096, limits[1]))
         for _ in range(2100):

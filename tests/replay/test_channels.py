@@ -13,7 +13,7 @@ from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.replay import Messages, Outgoing, Pace, Rewriting, Tally, ToNode, channels, play, player
 from scapy_chitchat.replay.channels import BUFFER_BUDGET, DATAGRAM_OVERHEAD, QUIET_SECONDS, ToInterface, endpoints
 from scapy_chitchat.replay.runs import NodeReplay
-from tests.support.replaying import at_moments
+from tests.support.replaying import write_syns_at
 
 SYN, SYN_ACK = encode(Syn(cluster_id="c")), encode(SynAck())
 OURS, THEIRS = ("127.0.0.1", 1), ("127.0.0.1", 2)
@@ -233,13 +233,13 @@ def test_a_file_can_be_read_while_the_replay_waits_for_input(tmp_path):
 def test_messages_are_sent_when_they_are_due_and_long_pauses_are_announced(tmp_path, clock):
     moments, times, pauses, watched = [*range(19), 100], [], [], []
     channel = Mock(send=lambda _: times.append(clock.now), wait=clock.sleep)
-    messages = Messages([at_moments(tmp_path / "a", *moments)])
+    messages = Messages([write_syns_at(tmp_path / "a", *moments)])
     tally = play(messages, channel, watch=lambda: watched.append(len(times)), pauses=pauses.append, seconds=500)
     assert (times, pauses, watched, tally.ended_early) == (moments, [82], [16], False)
 
 
 def test_a_time_limit_also_ends_a_replay_without_pauses(tmp_path, clock):
-    messages = Messages([at_moments(tmp_path / "a", *range(9))], pace=Pace(asap=True))
+    messages = Messages([write_syns_at(tmp_path / "a", *range(9))], pace=Pace(asap=True))
     tally = play(messages, Mock(send=lambda _: clock.sleep(1)), seconds=3)
     assert (tally.sent.total(), tally.ended_early) == (3, True)
 
@@ -249,7 +249,7 @@ def test_a_time_limit_also_ends_a_replay_without_pauses(tmp_path, clock):
 def test_a_few_messages_are_prepared_while_there_is_time(tmp_path, clock, monkeypatch, limit, value, speed, expected):
     monkeypatch.setattr(player, limit, value)
     read, counts = Mock(return_value=False), []
-    messages = Messages([at_moments(tmp_path / "a", *range(5))], pace=Pace(speed))
+    messages = Messages([write_syns_at(tmp_path / "a", *range(5))], pace=Pace(speed))
     messages.is_echo = read
     play(messages, Mock(send=lambda _: counts.append(read.call_count), wait=clock.sleep))
     assert counts == expected

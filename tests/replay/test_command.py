@@ -18,8 +18,14 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from tests.support.commands import COMMAND, run
 from tests.support.namespaces import NoNamespaces, check_namespaces
-from tests.support.peers import PATIENCE
-from tests.support.replaying import CLUSTER, HERE, REPLAY, THREE, Sink
+from tests.support.peers import TIMEOUT
+from tests.support.replaying import (
+    LOOPBACK_ENDPOINTS,
+    REPLAY_COMMAND,
+    THREE_NODES_CLUSTER_ID,
+    THREE_NODES_PCAP,
+    UdpReceiver,
+)
 from tests.support.systems import IS_ROOT, needs_unix
 
 # --- into a file, and onto an interface ---
@@ -27,9 +33,11 @@ from tests.support.systems import IS_ROOT, needs_unix
 
 def test_a_written_capture_is_read_back(tmp_path: Path) -> None:
     path = tmp_path / "out.pcapng"
-    done = run("replay", "-w", path, "--cluster-id", "c", "--map-addr", "127.0.0.1=10.0.0.1", "--speed", "2", THREE)
+    done = run(
+        "replay", "-w", path, "--cluster-id", "c", "--map-addr", "127.0.0.1=10.0.0.1", "--speed", "2", THREE_NODES_PCAP
+    )
     assert done.returncode == 0, done.stderr
-    before, after = list(read_messages(THREE)), list(read_messages(path))
+    before, after = list(read_messages(THREE_NODES_PCAP)), list(read_messages(path))
     assert len(before) == len(after)
     assert {captured.source for captured in after} == {"10.0.0.1:7280", "127.0.0.2:7280", "127.0.0.3:7280"}
     assert {getattr(captured.message, "cluster_id", "c") for captured in after} == {"c"}
@@ -40,7 +48,7 @@ def test_a_file_is_written_without_pauses(tmp_path: Path) -> None:
     capture = tmp_path / "rare.pcapng"
     with CaptureWriter(capture) as out:
         for moment in (0, 3600 * 10**9):
-            out.datagram(HERE, bytes(Chitchat() / ChitchatSyn()), moment)
+            out.datagram(LOOPBACK_ENDPOINTS, bytes(Chitchat() / ChitchatSyn()), moment)
     done = run("replay", "-w", tmp_path / "out.pcapng", "--cluster-id", "c", capture)
     assert done.returncode == 0
     assert "due" not in done.stderr
@@ -56,14 +64,14 @@ def test_a_file_is_written_without_pauses(tmp_path: Path) -> None:
     ],
 )
 def test_an_unknown_name_is_answered_with_names(option: tuple[str, str], ending: str, tmp_path: Path) -> None:
-    assert run("replay", "-w", tmp_path / "out.pcapng", *option, THREE).stderr.strip().endswith(ending)
+    assert run("replay", "-w", tmp_path / "out.pcapng", *option, THREE_NODES_PCAP).stderr.strip().endswith(ending)
 
 
 def test_packets_and_their_fragments_carry_right_checksums() -> None:
     from scapy.layers.inet import IP, UDP
     from scapy.layers.inet6 import IPv6
 
-    for ends, layer in ((HERE, IP), (Endpoints("::1", 1, "fe80::2", 2), IPv6)):
+    for ends, layer in ((LOOPBACK_ENDPOINTS, IP), (Endpoints("::1", 1, "fe80::2", 2), IPv6)):
         for data in (b"", b"odd", bytes(range(256)) * 200):
             (packet,) = ip_packets(ends, data, 7)
             again = layer(packet)
@@ -73,12 +81,12 @@ def test_packets_and_their_fragments_carry_right_checksums() -> None:
             assert bytes(again) == packet
             pieces = list(ip_packets(ends, data, 7, mtu=1500))
             assert max(map(len, pieces)) <= 1500
-    assert len(list(ip_packets(HERE, bytes(65507), 7))) == 1
+    assert len(list(ip_packets(LOOPBACK_ENDPOINTS, bytes(65507), 7))) == 1
 
 
 def test_fragments_are_put_together_again(tmp_path: Path) -> None:
     data = bytes(Chitchat() / ChitchatSyn(cluster_id="x" * 60000))
-    for ends in (HERE, Endpoints("::1", 7280, "::1", 7280)):
+    for ends in (LOOPBACK_ENDPOINTS, Endpoints("::1", 7280, "::1", 7280)):
         path = tmp_path / "fragments.pcapng"
         with CaptureWriter(path) as out:
             for packet in ip_packets(ends, data, 5, mtu=1500):
@@ -94,8 +102,18 @@ def test_whole_packets_reach_who_listens() -> None:
             listening.bind(("127.0.0.3", 7280))
         except OSError:
             pytest.skip("something else listens at 127.0.0.3:7280")
-        listening.settimeout(PATIENCE)
-        done = run("replay", "--as-captured", "-i", "lo", "--speed", "50", "--cluster-id", CLUSTER, THREE)
+        listening.settimeout(TIMEOUT)
+        done = run(
+            "replay",
+            "--as-captured",
+            "-i",
+            "lo",
+            "--speed",
+            "50",
+            "--cluster-id",
+            THREE_NODES_CLUSTER_ID,
+            THREE_NODES_PCAP,
+        )
         assert done.returncode == 0, done.stderr
         assert listening.recv(65536)[:2] == b"\x53\xb0"
 
@@ -108,7 +126,9 @@ def test_an_interface_is_looked_for_where_we_are() -> None:
     except NoNamespaces as why:
         pytest.skip(str(why))
     outer = sorted(set(os.listdir("/sys/class/net")) - {"lo"})
-    inner = shlex.join(map(str, [*REPLAY, "--as-captured", "--allow-remote", "-i", "inner0", "--asap", THREE]))
+    inner = shlex.join(
+        map(str, [*REPLAY_COMMAND, "--as-captured", "--allow-remote", "-i", "inner0", "--asap", THREE_NODES_PCAP])
+    )
     link = "ip link add inner0 type veth peer name inner1 && ip link set inner0 up && ip link set inner1 up"
     done = subprocess.run(["unshare", "-n", "sh", "-c", f"{link} && exec {inner}"], capture_output=True, text=True)
     if "nknown device type" in done.stderr:
@@ -116,7 +136,16 @@ def test_an_interface_is_looked_for_where_we_are() -> None:
     assert done.returncode == 0, done.stderr
     assert done.stdout.startswith("sent        564 ")
     for name in (*outer[:1], "nothere"):
-        words = ["unshare", "-n", *map(str, REPLAY), "--as-captured", "--allow-remote", "-i", name, str(THREE)]
+        words = [
+            "unshare",
+            "-n",
+            *map(str, REPLAY_COMMAND),
+            "--as-captured",
+            "--allow-remote",
+            "-i",
+            name,
+            str(THREE_NODES_PCAP),
+        ]
         done = subprocess.run(words, capture_output=True, text=True, timeout=60)
         assert done.returncode == 1
         assert f"there is no interface {name}; choose from lo" in done.stderr
@@ -126,7 +155,7 @@ def test_an_interface_is_looked_for_where_we_are() -> None:
 
 
 def test_targets_off_this_machine_are_refused() -> None:
-    done = run("replay", "--to", "192.0.2.1:7280", THREE)
+    done = run("replay", "--to", "192.0.2.1:7280", THREE_NODES_PCAP)
     assert done.returncode == 2
     assert "--allow-remote" in done.stderr
 
@@ -147,32 +176,32 @@ def test_targets_off_this_machine_are_refused() -> None:
     ],
 )
 def test_wrong_usage_is_one_line(options: list[str], sentence: str) -> None:
-    done = run("replay", *options, THREE)
+    done = run("replay", *options, THREE_NODES_PCAP)
     assert done.returncode == 2
     assert sentence in done.stderr
     assert done.stderr.count("\n") == 1
 
 
 @pytest.mark.long
-def test_nobody_there_is_said(sink: Sink) -> None:
-    sink.socket.close()
-    done = run("replay", "--to", sink.text, "--asap", THREE)
+def test_nobody_there_is_said(udp_receiver: UdpReceiver) -> None:
+    udp_receiver.socket.close()
+    done = run("replay", "--to", udp_receiver.endpoint, "--asap", THREE_NODES_PCAP)
     assert done.returncode == 1
     assert "nothing is listening" in done.stderr
 
 
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
 @needs_unix("SIGINT for one process; tests/windows/walk.py presses Ctrl-C")
-def test_a_stopped_replay_says_what_it_sent(sink: Sink, stop: signal.Signals) -> None:
+def test_a_stopped_replay_says_what_it_sent(udp_receiver: UdpReceiver, stop: signal.Signals) -> None:
     command = [*COMMAND, "replay"]
-    options = ["--to", sink.text, "--type", "Syn", "--loop", "0", "--rate", "500", str(THREE)]
+    options = ["--to", udp_receiver.endpoint, "--type", "Syn", "--loop", "0", "--rate", "500", str(THREE_NODES_PCAP)]
     process = subprocess.Popen([*command, *options], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     try:
-        sink.socket.settimeout(PATIENCE)
+        udp_receiver.socket.settimeout(TIMEOUT)
         for _ in range(20):
-            sink.socket.recv(65536)
+            udp_receiver.socket.recv(65536)
         process.send_signal(stop)
-        out, _ = process.communicate(timeout=PATIENCE)
+        out, _ = process.communicate(timeout=TIMEOUT)
     finally:
         process.kill()
     assert process.returncode == 130
@@ -180,8 +209,8 @@ def test_a_stopped_replay_says_what_it_sent(sink: Sink, stop: signal.Signals) ->
 
 
 @pytest.mark.long
-def test_a_capture_of_all_times_is_replayed(tmp_path: Path, sink: Sink) -> None:
-    messages = list(read_messages(THREE))[:2]
+def test_a_capture_of_all_times_is_replayed(tmp_path: Path, udp_receiver: UdpReceiver) -> None:
+    messages = list(read_messages(THREE_NODES_PCAP))[:2]
     first, last = tmp_path / "first.pcapng", tmp_path / "last.pcapng"
     for path, moment in ((first, 0), (last, 2**64 - 1)):
         with CaptureWriter(path) as out:
@@ -192,11 +221,14 @@ def test_a_capture_of_all_times_is_replayed(tmp_path: Path, sink: Sink) -> None:
     assert done.returncode == 0, done.stderr
     assert [message.data for message in read_messages(written)] == [messages[n].data for n in (0, 1, 0, 1)]
     process = subprocess.Popen(
-        [*REPLAY, "--to", sink.text, str(first)], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+        [*REPLAY_COMMAND, "--to", udp_receiver.endpoint, str(first)],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
     )
-    sink.socket.settimeout(PATIENCE)
-    assert sink.socket.recv(65536) == messages[0].data  # the next is due in 584 years
+    udp_receiver.socket.settimeout(TIMEOUT)
+    assert udp_receiver.socket.recv(65536) == messages[0].data  # the next is due in 584 years
     process.send_signal(signal.SIGINT)
-    output, errors = process.communicate(timeout=PATIENCE)
+    output, errors = process.communicate(timeout=TIMEOUT)
     assert re.match("sent +(1 message|0 messages),", output)  # the first may not be counted yet
     assert "Traceback" not in errors

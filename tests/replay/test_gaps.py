@@ -14,7 +14,7 @@ from scapy_chitchat.replay import Messages, Rewriting
 from scapy_chitchat.replay.gaps import GapFiller, GapFinder, find_late_keys, halves
 from tests.replay.trials import NONE, piped, replayed, trial
 from tests.support import PCAPS
-from tests.support.replaying import MEMBER, ack, saved, store
+from tests.support.replaying import MEMBER_ID, ack_with_keys, apply_message, write_messages
 
 
 @pytest.mark.long
@@ -38,15 +38,15 @@ def shuffled_sections(chance):
         version, collected, ops = chance.choice(snapshots)
         start = chance.choice((0, chance.randrange(version), chance.randrange(version)))
         changes = [op for op in ops if op.version > start][: chance.randint(1, 6)] or [SetMaxVersionOp(version)]
-        digest = (NodeDigest(*MEMBER, heartbeat, collected, version),) * chance.randrange(2)
-        yield SynAck(digest=digest, delta=(NodeOp(*MEMBER, collected, start), *changes))
+        digest = (NodeDigest(*MEMBER_ID, heartbeat, collected, version),) * chance.randrange(2)
+        yield SynAck(digest=digest, delta=(NodeOp(*MEMBER_ID, collected, start), *changes))
 
 
 @pytest.mark.parametrize("seed", range(40))
 def test_sections_in_any_order(peer, tmp_path, seed):
     chance = random.Random(seed)
     messages, release = list(shuffled_sections(chance)), chance.choice(("0.9", "0.10", "0.13"))
-    capture, rewriting = saved(tmp_path, messages), Rewriting(nodes={"a": "renamed a"})
+    capture, rewriting = write_messages(tmp_path, messages), Rewriting(nodes={"a": "renamed a"})
     _, plain = replayed(capture, release, rewriting, verify=False)
     _, filled = replayed(piped(capture) if seed % 2 else capture, release, rewriting, fill_gaps=True, verify=False)
     check_no_key_is_lost(messages, plain, filled)
@@ -55,7 +55,7 @@ def test_sections_in_any_order(peer, tmp_path, seed):
 def stored(messages):
     members = []
     for message in messages:
-        store(members, message)
+        apply_message(members, message)
     return {(member.node_id, 1, key.key): (key.version, key.value) for member in members for key in member.keys}
 
 
@@ -82,15 +82,15 @@ def check_no_key_is_lost(messages, plain, filled):
 
 def test_late_keys_keep_their_versions_even_if_they_need_more_datagrams(peer, tmp_path):
     values = [random.Random(n).randbytes(25_000).hex() for n in range(6)]
-    messages = [ack(6, 7), *(ack(n, n + 1, value=value) for n, value in enumerate(values))]
-    result, held = replayed(saved(tmp_path, messages), "0.13", Rewriting(), fill_gaps=True)
+    messages = [ack_with_keys(6, 7), *(ack_with_keys(n, n + 1, value=value) for n, value in enumerate(values))]
+    result, held = replayed(write_messages(tmp_path, messages), "0.13", Rewriting(), fill_gaps=True)
     assert held == {("a", 1, f"k{n}"): (n, value) for n, value in enumerate([*values, "v"], 1)}
     assert result.verified
 
 
 @pytest.mark.parametrize("nodes", [{}, {"a": "renamed a"}])
 def test_a_pipe_gives_late_keys_new_versions_only_if_the_member_is_not_the_real_one(peer, tmp_path, nodes):
-    capture = piped(saved(tmp_path, [ack(2, 3), ack(0, 1, 2, 3), ack(3, 4)]))
+    capture = piped(write_messages(tmp_path, [ack_with_keys(2, 3), ack_with_keys(0, 1, 2, 3), ack_with_keys(3, 4)]))
     result, held = replayed(capture, "0.13", Rewriting(nodes=nodes), fill_gaps=True)
     versions = {key: version for (_, _, key), (version, _) in held.items()}
     assert versions == ({"k3": 3, "k1": 4, "k2": 5, "k4": 6} if nodes else {"k3": 3, "k4": 4})
@@ -100,7 +100,9 @@ def test_a_pipe_gives_late_keys_new_versions_only_if_the_member_is_not_the_real_
 
 def test_a_delta_that_outgrows_a_datagram_is_divided(tmp_path):
     values = [random.Random(n).randbytes(25_000).hex() for n in range(6)]
-    capture = saved(tmp_path, [ack(6, 7), *(ack(n, n + 1, value=value) for n, value in enumerate(values))])
+    capture = write_messages(
+        tmp_path, [ack_with_keys(6, 7), *(ack_with_keys(n, n + 1, value=value) for n, value in enumerate(values))]
+    )
     messages = Messages([capture], rewriting=Rewriting(fill_gaps=True))
     sent = [decode(each.data) for each in messages]
     assert stored(sent) == {("a", 1, f"k{n}"): (n, value) for n, value in enumerate([*values, "v"], 1)}
@@ -115,16 +117,18 @@ def test_a_delta_that_outgrows_a_datagram_is_divided(tmp_path):
     ],
 )
 def test_other_messages_that_cannot_be_rewritten_are_skipped(tmp_path, rewriting, reason):
-    large = ack(0, 1, 2, name="b", value=random.Random(2).randbytes(25_000).hex())
-    messages = Messages([saved(tmp_path, [Ack(delta=ack(0, 1).delta + large.delta)])], rewriting=rewriting)
+    large = ack_with_keys(0, 1, 2, name="b", value=random.Random(2).randbytes(25_000).hex())
+    messages = Messages(
+        [write_messages(tmp_path, [Ack(delta=ack_with_keys(0, 1).delta + large.delta)])], rewriting=rewriting
+    )
     assert "Ack" not in [each.kind for each in messages]
     assert [reason in text for text in messages.tally.skipped] == [True]
 
 
 def test_a_message_is_divided_between_sections_then_between_keys_then_after_its_digest():
-    digest, other = (NodeDigest(*MEMBER, 1, 0, 1),), ack(0, 1, name="b")
-    assert halves(Ack(delta=ack(0, 1, 2).delta + other.delta)) == [ack(0, 1, 2), other]
-    assert halves(ack(0, 1, 2, 3)) == [ack(0, 1), ack(1, 2, 3)]
+    digest, other = (NodeDigest(*MEMBER_ID, 1, 0, 1),), ack_with_keys(0, 1, name="b")
+    assert halves(Ack(delta=ack_with_keys(0, 1, 2).delta + other.delta)) == [ack_with_keys(0, 1, 2), other]
+    assert halves(ack_with_keys(0, 1, 2, 3)) == [ack_with_keys(0, 1), ack_with_keys(1, 2, 3)]
     assert halves(SynAck(digest=digest, delta=other.delta)) == [SynAck(digest=digest), other]
     assert halves(other) == halves(SynAck(digest=digest)) == []
 
@@ -132,34 +136,38 @@ def test_a_message_is_divided_between_sections_then_between_keys_then_after_its_
 @pytest.mark.parametrize("is_renamed", [False, True])
 def test_unforeseen_late_keys_are_renumbered_or_counted_as_lost(is_renamed):
     filler = GapFiller({}, lambda _: is_renamed)
-    held = stored(part for each in (ack(2, 3), ack(0, 1, 2, 3), ack(3, 4)) for part in filler.fill(each))
+    held = stored(
+        part
+        for each in (ack_with_keys(2, 3), ack_with_keys(0, 1, 2, 3), ack_with_keys(3, 4))
+        for part in filler.fill(each)
+    )
     versions = {key: version for (_, _, key), (version, _) in held.items()}
     assert versions == ({"k3": 3, "k1": 4, "k2": 5, "k4": 6} if is_renamed else {"k3": 3, "k4": 4})
     assert (filler.renumbered, filler.lost) == ((["a"], 0) if is_renamed else ([], 2))
 
 
 def test_late_keys_do_not_lower_the_version_that_a_section_reaches():
-    messages = [Ack(delta=(*ack(2).delta, SetMaxVersionOp(5))), ack(0, 1)]
+    messages = [Ack(delta=(*ack_with_keys(2).delta, SetMaxVersionOp(5))), ack_with_keys(0, 1)]
     _, filled = GapFiller(find_late_keys(messages), lambda _: False).fill(messages[0])
-    assert filled.delta == (*ack(0, 1).delta, SetMaxVersionOp(5))
+    assert filled.delta == (*ack_with_keys(0, 1).delta, SetMaxVersionOp(5))
 
 
 @pytest.mark.parametrize(
     ("messages", "held", "is_ignored"),
     [
-        ([ack(0, 1), ack(1, 2)], 0, False),
-        ([ack(0, 1), ack(2, 3)], 1, True),
-        ([ack(0, 1), ack(2, 3)], 3, False),
-        ([ack(0, 1), ack(1, 6, collected=5)], 1, True),
-        ([ack(2, 3), ack(0, 1)], 1, True),
-        ([ack(2, 3), ack(0, 6, collected=5)], 0, False),
+        ([ack_with_keys(0, 1), ack_with_keys(1, 2)], 0, False),
+        ([ack_with_keys(0, 1), ack_with_keys(2, 3)], 1, True),
+        ([ack_with_keys(0, 1), ack_with_keys(2, 3)], 3, False),
+        ([ack_with_keys(0, 1), ack_with_keys(1, 6, last_gc_version=5)], 1, True),
+        ([ack_with_keys(2, 3), ack_with_keys(0, 1)], 1, True),
+        ([ack_with_keys(2, 3), ack_with_keys(0, 6, last_gc_version=5)], 0, False),
     ],
 )
 def test_a_delta_counts_as_ignored_after_a_gap_and_until_a_reset(messages, held, is_ignored):
     finder = GapFinder()
     for message in messages:
         finder.see(message.delta)
-    assert finder.ignored([NodeDigest(*MEMBER, 1, 0, held)]) == ["a"] * is_ignored
+    assert finder.ignored([NodeDigest(*MEMBER_ID, 1, 0, held)]) == ["a"] * is_ignored
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-gc-resets.pcap.gz"])
@@ -174,7 +182,7 @@ def test_memory_does_not_grow_with_the_number_of_messages():
         for version in range(2, count, 2):
             for late in (0, 1):
                 yield Ack(
-                    delta=(NodeOp(*MEMBER, 0, version - late), KeyValueOp(f"k{late}", "", version + 1 - late, "Set"))
+                    delta=(NodeOp(*MEMBER_ID, 0, version - late), KeyValueOp(f"k{late}", "", version + 1 - late, "Set"))
                 )
 
     def peak(count):
@@ -201,7 +209,7 @@ def test_memory_does_not_grow_with_the_number_of_messages():
     ids=["same name", "long name"],
 )
 def test_a_rewriting_error_is_counted_under_its_released_key(tmp_path, nodes, key):
-    capture = saved(tmp_path, [Ack(delta=ack(0, 1).delta + ack(0, 1, name="b").delta)])
+    capture = write_messages(tmp_path, [Ack(delta=ack_with_keys(0, 1).delta + ack_with_keys(0, 1, name="b").delta)])
     messages = Messages([capture], rewriting=Rewriting(nodes=nodes))
     list(messages)
     assert messages.tally.skipped == {key: 1}

@@ -17,7 +17,7 @@ from scapy_chitchat.capture import inputs
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.replay import Choice, Rewriting, player
 from scapy_chitchat.replay.channels import ToNode
-from tests.support.replaying import CLUSTER, THREE, ack, mock_node, saved
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, ack_with_keys, mock_node, write_messages
 from tests.support.systems import needs_unix
 
 
@@ -43,7 +43,7 @@ def sent(monkeypatch):
 
 @pytest.fixture
 def replay():
-    with mock_node(CLUSTER) as (node, _):
+    with mock_node(THREE_NODES_CLUSTER_ID) as (node, _):
         yield lambda captures, **options: replay_captures(captures, node, verify=False, **options)
 
 
@@ -77,7 +77,7 @@ def test_messages_from_a_quiet_pipe_stop_at_the_time_limit(replay, size, bufferi
 
     reader, writer = os.pipe()
     with open(reader, "rb", buffering=buffering) as pipe, open(writer, "wb", buffering=0) as capture:
-        capture.write(THREE.read_bytes()[:size])
+        capture.write(THREE_NODES_PCAP.read_bytes()[:size])
         tally = replay(stubborn(pipe), seconds=0.5, asap=True).tally
     assert (tally.ended_early, bool(tally.sent)) == (True, size == 3000)
 
@@ -91,11 +91,13 @@ def test_messages_from_a_quiet_pipe_stop_at_the_time_limit(replay, size, bufferi
     ],
 )
 def test_a_finite_generator_sends_the_same_as_its_file(replay, sent, tmp_path, options):
-    path = saved(tmp_path, [next(read_messages(THREE)).data, ack(5, 6), ack(2, 3)])
-    expected = replay(path, cluster_id=CLUSTER, **options)
+    path = write_messages(
+        tmp_path, [next(read_messages(THREE_NODES_PCAP)).data, ack_with_keys(5, 6), ack_with_keys(2, 3)]
+    )
+    expected = replay(path, cluster_id=THREE_NODES_CLUSTER_ID, **options)
     from_file = sent[:]
     sent.clear()
-    result = replay(read_messages(path), cluster_id=CLUSTER, **options)
+    result = replay(read_messages(path), cluster_id=THREE_NODES_CLUSTER_ID, **options)
     assert (sent, result.failures, result.warnings) == (from_file, expected.failures, expected.warnings)
 
 
@@ -108,7 +110,7 @@ def test_several_generators_are_merged_by_time(replay, sent, monkeypatch, outer,
 
 
 def test_paths_and_lists_may_follow_the_packets_of_a_generator(replay, sent, tmp_path):
-    path = saved(tmp_path, [Syn(cluster_id="2")])
+    path = write_messages(tmp_path, [Syn(cluster_id="2")])
     expected = [encode(Syn(cluster_id=name)) for name in "1234"]
     items = [syn(1, 0), path, [syn(3, 3)], syn(4, 4)]
     assert [message.data for message in read_messages(iter(items))] == expected
@@ -119,7 +121,7 @@ def test_paths_and_lists_may_follow_the_packets_of_a_generator(replay, sent, tmp
 
 def test_errors_at_the_start_of_a_generator_are_raised_before_sending(replay, sent, tmp_path):
     missing = tmp_path / "missing"
-    for captures in (iter([THREE, missing]), [THREE, read_messages(missing)]):
+    for captures in (iter([THREE_NODES_PCAP, missing]), [THREE_NODES_PCAP, read_messages(missing)]):
         with pytest.raises(CaptureError, match="missing"):
             replay(captures)
     with pytest.raises(ValueError, match="empty"):

@@ -17,9 +17,16 @@ from scapy_chitchat.replay import Messages, Pace, ToNode, play
 from scapy_chitchat.replay.tally import kind_of
 from tests.support.commands import run
 from tests.support.peers import eventually
-from tests.support.replaying import CLUSTER, HERE, THREE, Node, Sink, mock_node
+from tests.support.replaying import (
+    LOOPBACK_ENDPOINTS,
+    THREE_NODES_CLUSTER_ID,
+    THREE_NODES_PCAP,
+    FreshNode,
+    UdpReceiver,
+    mock_node,
+)
 
-CAPTURED = list(read_messages(THREE))
+CAPTURED = list(read_messages(THREE_NODES_PCAP))
 
 
 def part(path: Path, start: int, end: int) -> Path:
@@ -30,12 +37,12 @@ def part(path: Path, start: int, end: int) -> Path:
 
 
 @pytest.mark.parametrize("options", [[], ["--cluster-id", "typo"], ["--type", "SynAck,Ack"], ["--since", "+1"]])
-def test_a_real_node_of_another_cluster_learns_nothing(node: Node, options: list[str]) -> None:
-    done = run("replay", "--to", node.address, "--asap", *options, THREE)
+def test_a_real_node_of_another_cluster_learns_nothing(node: FreshNode, options: list[str]) -> None:
+    done = run("replay", "--to", node.address, "--asap", *options, THREE_NODES_PCAP)
     assert done.returncode == 1
     assert "SynAck or Ack messages: the node is not in cluster" in done.stderr
     assert "--cluster-id" in done.stderr
-    assert node.held() == {}
+    assert node.stored_keys() == {}
 
 
 def test_of_two_clusters_the_node_gets_its_own(tmp_path: Path) -> None:
@@ -43,7 +50,7 @@ def test_of_two_clusters_the_node_gets_its_own(tmp_path: Path) -> None:
     own = part(tmp_path / "own.pcapng", 0, 30)
     moves = [word for n in "123" for word in ("--map-addr", f"127.0.0.{n}=127.9.0.{n}")]
     assert run("replay", "-w", other, "--cluster-id", "other", *moves, own).returncode == 0
-    with mock_node(CLUSTER) as (address, taken):
+    with mock_node(THREE_NODES_CLUSTER_ID) as (address, taken):
         done = run("replay", "--to", address, "--asap", other, own)
     assert [data for data in taken if kind_of(data) != "Syn"] == [
         captured.data for captured in CAPTURED[:30] if captured.message.type != "Syn"
@@ -54,7 +61,7 @@ def test_of_two_clusters_the_node_gets_its_own(tmp_path: Path) -> None:
 
 def test_a_capture_that_begins_within_an_exchange_is_sent_whole(tmp_path: Path) -> None:
     first = next(n for n, captured in enumerate(CAPTURED) if captured.message.type == "SynAck")
-    with mock_node(CLUSTER) as (address, _):
+    with mock_node(THREE_NODES_CLUSTER_ID) as (address, _):
         done = run("replay", "--to", address, "--asap", part(tmp_path / "late.pcapng", first, first + 30))
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith("sent        30 messages")
@@ -62,7 +69,7 @@ def test_a_capture_that_begins_within_an_exchange_is_sent_whole(tmp_path: Path) 
 
 def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
     with CaptureWriter(path := tmp_path / "ack.pcapng") as out:
-        out.datagram(HERE, encode(Ack()), 10**18)
+        out.datagram(LOOPBACK_ENDPOINTS, encode(Ack()), 10**18)
     with mock_node("c") as (address, taken):
         done = run("replay", "--to", address, path)
         assert (done.returncode, taken) == (1, [])
@@ -72,18 +79,20 @@ def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_stalled_node_gets_only_syns(sink: Sink, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_stalled_node_gets_only_syns(
+    udp_receiver: UdpReceiver, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(cluster_guard, "TIMEOUT", 0.01)
-    done = run("replay", "--to", sink.text, "--asap", part(tmp_path / "few.pcapng", 0, 9))
-    assert {kind_of(data) for data in sink.taken()} == {"Syn"}
+    done = run("replay", "--to", udp_receiver.endpoint, "--asap", part(tmp_path / "few.pcapng", 0, 9))
+    assert {kind_of(data) for data in udp_receiver.received()} == {"Syn"}
     assert done.returncode == 1
     assert "did not say whether it is in their cluster" in done.stderr
 
 
 @pytest.mark.long
 def test_a_program_that_reads_and_never_answers_gets_everything() -> None:
-    with mock_node(CLUSTER, answers=0) as (address, taken):
-        done = run("replay", "--to", address, "--asap", THREE)
+    with mock_node(THREE_NODES_CLUSTER_ID, max_answers=0) as (address, taken):
+        done = run("replay", "--to", address, "--asap", THREE_NODES_PCAP)
     assert taken[-500:] == [captured.data for captured in CAPTURED[-500:]]
     assert "nothing at" in done.stderr
 
@@ -91,34 +100,36 @@ def test_a_program_that_reads_and_never_answers_gets_everything() -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("types", ["Syn,SynAck,Ack", "Ack"])
 def test_a_node_that_stops_answering_is_a_failure(types: str) -> None:
-    with mock_node(CLUSTER, answers=20) as (address, _):
-        done = run("replay", "--to", address, "--asap", "--type", types, THREE)
+    with mock_node(THREE_NODES_CLUSTER_ID, max_answers=20) as (address, _):
+        done = run("replay", "--to", address, "--asap", "--type", types, THREE_NODES_PCAP)
     assert done.returncode == 1
     assert "stopped answering during the replay" in done.stderr
 
 
-def test_a_node_that_reads_nothing_is_waited_for_once(sink: Sink, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_that_reads_nothing_is_waited_for_once(
+    udp_receiver: UdpReceiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
     waits = []
     wait = ToNode._wait_for_room
     monkeypatch.setattr("scapy_chitchat.replay.channels.STUCK_SECONDS", 0.01)
     monkeypatch.setattr(ToNode, "_wait_for_room", lambda *given: waits.append(wait(*given)))
-    messages = Messages([THREE], pace=Pace(asap=True))
-    assert play(messages, ToNode(sink.address, messages.tally, window=True), patience=0).sent.total() == 564
+    messages = Messages([THREE_NODES_PCAP], pace=Pace(asap=True))
+    assert play(messages, ToNode(udp_receiver.address, messages.tally, window=True), patience=0).sent.total() == 564
     assert len(waits) < 300
 
 
 @pytest.mark.long
-def test_whole_packets_give_a_listening_node_nothing_of_another_cluster(node: Node, tmp_path: Path) -> None:
+def test_whole_packets_give_a_listening_node_nothing_of_another_cluster(node: FreshNode, tmp_path: Path) -> None:
     try:
         socket.socket(socket.AF_PACKET, socket.SOCK_RAW).close()
     except (AttributeError, PermissionError):
         pytest.skip("whole packets need root on Linux")
-    with CaptureWriter(path := tmp_path / "to-node.pcapng") as out, Sink().socket as sender:
+    with CaptureWriter(path := tmp_path / "to-node.pcapng") as out, UdpReceiver().socket as sender:
         for captured in CAPTURED[:30]:
             ends = Endpoints(*sender.getsockname(), "127.0.0.1", int(node.address.rpartition(":")[2]))
             out.datagram(ends, captured.data, captured.nanoseconds)
         out.flush()
         assert run("replay", "--as-captured", "-i", "lo", "--asap", path).returncode == 1
-        assert node.held() == {}
+        assert node.stored_keys() == {}
         assert run("replay", "--as-captured", "-i", "lo", "--asap", "--cluster-id", "laptop", path).returncode == 0
-        assert eventually(node.held)
+        assert eventually(node.stored_keys)

@@ -25,63 +25,63 @@ from scapy_chitchat.replay.rewrite import Rewriting, parse_address_mapping
 from scapy_chitchat.replay.verify import RecordingChannel
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.peers import PATIENCE, eventually, unread
-from tests.support.replaying import HERE, THREE, Node, carried
+from tests.support.peers import TIMEOUT, eventually, receive_queue_bytes
+from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_PCAP, FreshNode, keys_in_capture
 
 
 class AtTheNodesPace(ToNode):
     """Sends when the node has taken all that came before: a socket without room drops what comes, on a busy machine."""
 
-    def __init__(self, node: Node, tally: Tally) -> None:
+    def __init__(self, node: FreshNode, tally: Tally) -> None:
         host, _, port = node.address.rpartition(":")
         super().__init__((host, int(port)), tally)
         self._node = node
 
     def send(self, message: Outgoing) -> None:
-        assert eventually(lambda: unread(self._node.address) == 0), "the node takes nothing any more"
+        assert eventually(lambda: receive_queue_bytes(self._node.address) == 0), "the node takes nothing any more"
         super().send(message)
 
 
-def replayed(node: Node, capture: Path, **changes: Any) -> Tally:
+def replayed(node: FreshNode, capture: Path, **changes: Any) -> Tally:
     """A capture, sent to a node whose cluster is called otherwise."""
     messages = Messages([capture], rewriting=Rewriting(cluster_id="laptop", **changes), pace=Pace(asap=True))
-    tally = play(messages, AtTheNodesPace(node, messages.tally), patience=PATIENCE)
+    tally = play(messages, AtTheNodesPace(node, messages.tally), patience=TIMEOUT)
     assert not tally.skipped
     return tally
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v1-five-nodes.pcap", "v0-large-fragmented.pcap.gz"])
-def test_a_fresh_node_holds_what_the_capture_carried(node: Node, name: str) -> None:
+def test_a_fresh_node_holds_what_the_capture_carried(node: FreshNode, name: str) -> None:
     replayed(node, PCAPS / name, version=0 if node.version == "0.10" else None)
-    expected = carried(PCAPS / name)
-    eventually(lambda: node.held() == expected)
-    assert node.held() == expected
+    expected = keys_in_capture(PCAPS / name)
+    eventually(lambda: node.stored_keys() == expected)
+    assert node.stored_keys() == expected
 
 
-def test_a_node_holds_renamed_members_under_their_new_names(node: Node) -> None:
+def test_a_node_holds_renamed_members_under_their_new_names(node: FreshNode) -> None:
     addresses = parse_address_mapping(["127.0.0.1=127.1.0.1", "127.0.0.1:9=::1"])
-    replayed(node, THREE, new_generation=True, nodes={"node-0": "indexer"}, addresses=addresses)
-    expected = carried(THREE)
+    replayed(node, THREE_NODES_PCAP, new_generation=True, nodes={"node-0": "indexer"}, addresses=addresses)
+    expected = keys_in_capture(THREE_NODES_PCAP)
     expected["indexer", "127.1.0.1:7280"] = expected.pop(("node-0", "127.0.0.1:7280"))
-    eventually(lambda: node.held() == expected)
-    assert node.held() == expected
+    eventually(lambda: node.stored_keys() == expected)
+    assert node.stored_keys() == expected
 
 
-def test_a_capture_from_the_middle_is_taken_when_gaps_are_filled(node: Node, tmp_path: Path) -> None:
+def test_a_capture_from_the_middle_is_taken_when_gaps_are_filled(node: FreshNode, tmp_path: Path) -> None:
     whole = list(read_messages(PCAPS / "v0-ipv6.pcap"))
     late = tmp_path / "late.pcapng"
     with CaptureWriter(late) as out:
         for captured in whole[len(whole) // 3 :]:
-            out.datagram(HERE, captured.data, captured.datagram.time * 1000)
-    expected = carried(late)
+            out.datagram(LOOPBACK_ENDPOINTS, captured.data, captured.datagram.time * 1000)
+    expected = keys_in_capture(late)
     assert any(expected.values())
     tally = replayed(node, late)
     assert tally.unanswered == 0, "so all before the last message has been read"
-    assert not any(node.held().values()), "without filling, a node ignores all of it"
+    assert not any(node.stored_keys().values()), "without filling, a node ignores all of it"
 
     def holds_all() -> bool:
-        held = node.held()
+        held = node.stored_keys()
         return all(values.items() <= held[identity].items() for identity, values in expected.items())
 
     replayed(node, late, fill_gaps=True)
@@ -90,9 +90,11 @@ def test_a_capture_from_the_middle_is_taken_when_gaps_are_filled(node: Node, tmp
 
 @pytest.mark.long
 def test_answers_are_counted_and_shown(peer: Path) -> None:
-    node = Node(peer, "0.13")
+    node = FreshNode(peer, "0.13")
     try:
-        done = run("replay", "--to", node.address, "--json", "--rate", "1000", "--cluster-id", "laptop", THREE)
+        done = run(
+            "replay", "--to", node.address, "--json", "--rate", "1000", "--cluster-id", "laptop", THREE_NODES_PCAP
+        )
         answers = [json.loads(line) for line in done.stdout.splitlines()]
         shown = Counter(answer["type"] for answer in answers)
         assert set(shown) == {"SynAck", "Ack"}
@@ -101,7 +103,7 @@ def test_answers_are_counted_and_shown(peer: Path) -> None:
         summary = re.search(r"answered +(\d+) of 376", done.stderr)
         assert summary, done.stderr
         assert int(summary[1]) == shown.total()
-        foreign = run("replay", "--to", node.address, "--rate", "1000", "--type", "Syn", THREE)
+        foreign = run("replay", "--to", node.address, "--rate", "1000", "--type", "Syn", THREE_NODES_PCAP)
         assert foreign.returncode == 1
         assert re.search(r"BadCluster +[1-9]", foreign.stdout)
         assert "pass its cluster ID with --cluster-id" in foreign.stderr
@@ -111,15 +113,15 @@ def test_answers_are_counted_and_shown(peer: Path) -> None:
 
 @pytest.mark.long
 def test_what_the_node_does_not_hold_is_told(peer: Path, tmp_path: Path) -> None:
-    node = Node(peer, "0.13")
+    node = FreshNode(peer, "0.13")
     try:
         options = ("--verify", "--to", node.address, "--asap", "--cluster-id", "laptop")
-        done = run("replay", *options, THREE)
+        done = run("replay", *options, THREE_NODES_PCAP)
         assert (done.returncode, done.stderr) == (0, "")
         late = tmp_path / "late.pcapng"
         with CaptureWriter(late) as out:
             for captured in list(read_messages(PCAPS / "v0-ipv6.pcap"))[20:]:
-                out.datagram(HERE, captured.data, captured.datagram.time * 1000)
+                out.datagram(LOOPBACK_ENDPOINTS, captured.data, captured.datagram.time * 1000)
         done = run("replay", *options, late)
         assert done.returncode == 1
         assert re.search(r"node-\d \(\[::1\]:\d+, \d+\): key-\d is missing, but version \d+ was sent", done.stderr)
@@ -133,7 +135,7 @@ def test_differences_are_members_and_keys_that_are_missing_or_older() -> None:
     ops = [KeyValueOp("k", "v", 3, "Set"), KeyValueOp("gone", "", 4, "Delete"), KeyValueOp("new", "", 5, "Set")]
     data = encode(syn_ack([entry(node)], section(node, ops)))
     recording = RecordingChannel(ToFile(os.devnull, Rewriting()))
-    recording.send(Outgoing(0.0, data, "SynAck", next(iter(read_messages(THREE))).datagram, b""))
+    recording.send(Outgoing(0.0, data, "SynAck", next(iter(read_messages(THREE_NODES_PCAP))).datagram, b""))
 
     def differences(*keys: KeyValue, last_gc_version: int = 0) -> list[str]:
         member = ToldMember("a", "127.0.0.1:1", 1, last_gc_version=last_gc_version, key_values=list(keys))

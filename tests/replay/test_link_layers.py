@@ -13,8 +13,8 @@ from scapy_chitchat import encode
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.records.classes import Syn
-from tests.support.namespaces import VETH, linked, namespace
-from tests.support.replaying import REPLAY
+from tests.support.namespaces import VETH, linked_namespaces, namespace
+from tests.support.replaying import REPLAY_COMMAND
 
 ENDS = Endpoints("10.77.0.1", 7280, "10.77.0.2", 7280)
 LARGE = encode(Syn(cluster_id="c" * 3000))
@@ -44,11 +44,11 @@ def one_message(path: Path, link: str) -> Path:
 def test_a_host_on_ethernet_receives_packets_of_any_capture(namespaces: None, link: str, tmp_path: Path) -> None:
     words = ["--as-captured", "--allow-remote", "-i", VETH, one_message(tmp_path / "in", link)]
     with (
-        linked(["10.77.0.9/24"], ["10.77.0.2/24"]) as (near, far),
+        linked_namespaces(["10.77.0.9/24"], ["10.77.0.2/24"]) as (near, far),
         subprocess.Popen([*far, sys.executable, "-c", RECEIVE], stdout=subprocess.PIPE) as node,
     ):
         node.stdout.readline()
-        subprocess.run([*near, *REPLAY, *words], check=True)
+        subprocess.run([*near, *REPLAY_COMMAND, *words], check=True)
         assert int(node.stdout.readline()) == len(LARGE)
 
 
@@ -68,6 +68,8 @@ print(packet[0], len(packet))
 @pytest.mark.long
 def test_a_tunnel_gets_plain_ip_and_nothing_while_it_is_down(namespaces: None, tmp_path: Path) -> None:
     words = ["--as-captured", "--allow-remote", "-i", "t0", one_message(tmp_path / "in", "loopback")]
-    with namespace() as within:
-        done = subprocess.run([*within, sys.executable, "-c", TUN, *REPLAY, *words], capture_output=True, text=True)
+    with namespace() as command_prefix:
+        done = subprocess.run(
+            [*command_prefix, sys.executable, "-c", TUN, *REPLAY_COMMAND, *words], capture_output=True, text=True
+        )
     assert done.stdout.split() == [str(0x45), "1500"], done.stderr

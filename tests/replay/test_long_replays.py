@@ -15,8 +15,8 @@ from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.replay import Messages, Pace, ToNode, play
 from scapy_chitchat.replay.summary import failures_of
 from tests.support.commands import run
-from tests.support.peers import PATIENCE, free_port, running
-from tests.support.replaying import HERE, REPLAY, Sink, mock_node
+from tests.support.peers import TIMEOUT, free_port, running_nodes
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, UdpReceiver, mock_node
 
 SYN = encode(Syn(cluster_id="test"))
 
@@ -25,7 +25,7 @@ SYN = encode(Syn(cluster_id="test"))
 def syns(tmp_path):
     with CaptureWriter(tmp_path / "syns.pcapng") as out:
         for second in range(50):
-            out.datagram(HERE, SYN, second * 10**9)
+            out.datagram(LOOPBACK_ENDPOINTS, SYN, second * 10**9)
     return tmp_path / "syns.pcapng"
 
 
@@ -43,27 +43,27 @@ def test_a_restart_is_noticed_also_with_the_same_generation(peer, syns, generati
     node = {"version": "0.13", "node_id": "n", "listen": f"127.0.0.1:{address[1]}", "interval": 10**6}
     messages = Messages([syns], pace=Pace(asap=True))
     with ExitStack() as nodes:
-        nodes.enter_context(running({**node, "generation": 1}))
-        play(messages, ToNode(address, messages.tally), patience=PATIENCE)
+        nodes.enter_context(running_nodes({**node, "generation": 1}))
+        play(messages, ToNode(address, messages.tally), patience=TIMEOUT)
         if restarts:
             nodes.close()
-            nodes.enter_context(running({**node, "generation": generation}))
+            nodes.enter_context(running_nodes({**node, "generation": generation}))
         said = list(failures_of(messages, ClusterGuard(address)))
     assert ["restarted during the replay" in line for line in said] == [True] * restarts
 
 
 @pytest.mark.long
 def test_a_live_capture_of_the_replay_is_not_sent_again_and_a_silent_pipe_ends():
-    sink = Sink()
-    words = [*REPLAY, "--to", sink.text, "--seconds", "5", "--asap", "-"]
-    with sink.socket, subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as replay:
+    udp_receiver = UdpReceiver()
+    words = [*REPLAY_COMMAND, "--to", udp_receiver.endpoint, "--seconds", "5", "--asap", "-"]
+    with udp_receiver.socket, subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as replay:
         capture = CaptureWriter(replay.stdin)
-        capture.datagram(HERE, SYN, time.time_ns())
+        capture.datagram(LOOPBACK_ENDPOINTS, SYN, time.time_ns())
         capture.flush()
-        sink.socket.settimeout(PATIENCE)
-        _, source = sink.socket.recvfrom(100)
-        capture.datagram(Endpoints(*source, *sink.address), SYN, time.time_ns())
-        capture.datagram(Endpoints(*sink.address, *source), encode(Ack()), time.time_ns())
+        udp_receiver.socket.settimeout(TIMEOUT)
+        _, source = udp_receiver.socket.recvfrom(100)
+        capture.datagram(Endpoints(*source, *udp_receiver.address), SYN, time.time_ns())
+        capture.datagram(Endpoints(*udp_receiver.address, *source), encode(Ack()), time.time_ns())
         capture.flush()
-        replay.wait(PATIENCE)
+        replay.wait(TIMEOUT)
         assert b"skipped     2 captured from this replay" in replay.stdout.read()

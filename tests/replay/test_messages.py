@@ -16,28 +16,32 @@ from scapy_chitchat.replay import Messages, Pace, Rewriting, ToFile, play
 from scapy_chitchat.replay.rewrite import parse_mapping
 from tests.support import commands
 from tests.support.commands import run
-from tests.support.peers import PATIENCE
-from tests.support.replaying import HERE, REPLAY, THREE, Sink, at_moments
+from tests.support.peers import TIMEOUT
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, THREE_NODES_PCAP, UdpReceiver, write_syns_at
 
 
 @pytest.mark.parametrize("pace", [[], ["--asap"]])
-def test_a_live_pipe_is_sent_as_it_comes(sink: Sink, pace: list[str]) -> None:
-    process = subprocess.Popen([*REPLAY, "--to", sink.text, *pace, "-"], stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+def test_a_live_pipe_is_sent_as_it_comes(udp_receiver: UdpReceiver, pace: list[str]) -> None:
+    process = subprocess.Popen(
+        [*REPLAY_COMMAND, "--to", udp_receiver.endpoint, *pace, "-"], stdin=subprocess.PIPE, stderr=subprocess.PIPE
+    )
     try:
-        sink.socket.settimeout(PATIENCE)
+        udp_receiver.socket.settimeout(TIMEOUT)
         with CaptureWriter(f"/dev/fd/{process.stdin.fileno()}") as out:
             for number in range(3):
-                out.datagram(HERE, data := encode(Syn(cluster_id=str(number))), 10**18 + number)
+                out.datagram(LOOPBACK_ENDPOINTS, data := encode(Syn(cluster_id=str(number))), 10**18 + number)
                 out.flush()
-                assert sink.socket.recv(65536) == data
+                assert udp_receiver.socket.recv(65536) == data
     finally:
         process.kill()
         process.communicate()
 
 
 def test_a_pipe_is_looped_or_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def looped(*options: str) -> commands.Done:
-        return commands.run("replay", "-w", tmp_path / "out", "--loop", "3", *options, "-", given=THREE.read_bytes())
+    def looped(*options: str) -> commands.CommandResult:
+        return commands.run(
+            "replay", "-w", tmp_path / "out", "--loop", "3", *options, "-", stdin=THREE_NODES_PCAP.read_bytes()
+        )
 
     assert looped().stdout.startswith("written     1,692 ")
     done = looped("--new-generation")
@@ -50,7 +54,7 @@ def test_a_pipe_is_looped_or_refused(tmp_path: Path, monkeypatch: pytest.MonkeyP
 
 
 def test_losses_are_reported_once_however_often_the_capture_is_read(tmp_path: Path) -> None:
-    (cut := tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:-5])
+    (cut := tmp_path / "cut.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:-5])
     done = run("replay", "-w", tmp_path / "out", "--loop", "2", "--heartbeat-offset", "9", "--dedup", cut, cut)
     assert done.stdout.startswith("written     1,126 ")
     assert done.stderr.count("is cut off") == 1
@@ -58,7 +62,7 @@ def test_losses_are_reported_once_however_often_the_capture_is_read(tmp_path: Pa
 
 
 def test_the_library_sends_what_is_before_a_cut(tmp_path: Path) -> None:
-    (cut := tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:-5])
+    (cut := tmp_path / "cut.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:-5])
     messages = Messages([cut])
     with pytest.raises(CaptureError):
         play(messages, ToFile(str(tmp_path / "out"), Rewriting()))
@@ -70,16 +74,16 @@ def test_the_library_sends_what_is_before_a_cut(tmp_path: Path) -> None:
     [((5000, 5002), False, [0, 10, 10, 12]), ((4, 12), False, [0, 4, 10, 12]), ((4, 12), True, [0, 10, 10, 18])],
 )
 def test_only_the_gap_between_captures_is_left_out(tmp_path: Path, second, as_given: bool, due) -> None:
-    files = [at_moments(tmp_path / "a", 0, 10), at_moments(tmp_path / "b", *second)]
+    files = [write_syns_at(tmp_path / "a", 0, 10), write_syns_at(tmp_path / "b", *second)]
     assert [message.due for message in Messages(CaptureSet(files, as_given=as_given), pace=Pace())] == due
 
 
 def test_a_period_selects_as_in_read(tmp_path: Path) -> None:
     period = ["--since", "+1", "--until", "+2s"]
-    assert run("replay", "-w", tmp_path / "out", *period, THREE).returncode == 0
-    count = commands.run("read", *period, THREE).stdout.count("\n")
+    assert run("replay", "-w", tmp_path / "out", *period, THREE_NODES_PCAP).returncode == 0
+    count = commands.run("read", *period, THREE_NODES_PCAP).stdout.count("\n")
     assert 0 < count == len(list(read_messages(tmp_path / "out"))) < 564
-    assert "matches the filters" in run("replay", "-w", tmp_path / "out", "--since", "+1h", THREE).stderr
+    assert "matches the filters" in run("replay", "-w", tmp_path / "out", "--since", "+1h", THREE_NODES_PCAP).stderr
 
 
 def test_a_comma_between_two_mappings_is_questioned() -> None:

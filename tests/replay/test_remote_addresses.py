@@ -17,10 +17,10 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.replay import Messages, Pace, names_elsewhere
 from scapy_chitchat.wire import stream
 from scapy_chitchat.wire.stream import block_bytes
-from tests.support.legacy import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
-from tests.support.peers import Oracle, why_no_peer
+from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
+from tests.support.peers import Oracle, peer_skip_reason
 
-needs_peer = pytest.mark.skipif(bool(why_no_peer()), reason=why_no_peer())
+needs_peer = pytest.mark.skipif(bool(peer_skip_reason()), reason=peer_skip_reason())
 
 REMOTE, LOCAL = "192.0.2.7", "127.0.0.1"
 SKIPPABLE = struct.pack("<II", 0x184D2A50, 4) + b"skip"

@@ -30,35 +30,43 @@ from scapy_chitchat.replay.channels import ToNode
 from scapy_chitchat.replay.remote_addresses import named_nodes
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 from tests.support.commands import run
-from tests.support.peers import PATIENCE, eventually
-from tests.support.replaying import CLUSTER, HERE, REPLAY, THREE, Sink, at_moments, mock_node
+from tests.support.peers import TIMEOUT, eventually
+from tests.support.replaying import (
+    LOOPBACK_ENDPOINTS,
+    REPLAY_COMMAND,
+    THREE_NODES_CLUSTER_ID,
+    THREE_NODES_PCAP,
+    UdpReceiver,
+    mock_node,
+    write_syns_at,
+)
 from tests.support.systems import needs_linux
 
 
-def sent_to(sink: Sink, messages: Messages, tally: Tally | None = None) -> list[bytes]:
-    play(messages, ToNode(sink.address, tally or messages.tally), patience=0.0)
-    return sink.taken()
+def sent_to(udp_receiver: UdpReceiver, messages: Messages, tally: Tally | None = None) -> list[bytes]:
+    play(messages, ToNode(udp_receiver.address, tally or messages.tally), patience=0.0)
+    return udp_receiver.received()
 
 
-def test_messages_arrive_unchanged_and_in_order(sink: Sink) -> None:
-    expected = [captured.data for captured in read_messages(THREE)]
-    assert sent_to(sink, Messages([THREE], pace=Pace(rate=5000))) == expected
-    assert sent_to(sink, Messages([THREE], pace=Pace(rate=5000), skip_refused=True)) == expected
+def test_messages_arrive_unchanged_and_in_order(udp_receiver: UdpReceiver) -> None:
+    expected = [captured.data for captured in read_messages(THREE_NODES_PCAP)]
+    assert sent_to(udp_receiver, Messages([THREE_NODES_PCAP], pace=Pace(rate=5000))) == expected
+    assert sent_to(udp_receiver, Messages([THREE_NODES_PCAP], pace=Pace(rate=5000), skip_refused=True)) == expected
 
 
 @pytest.mark.parametrize("pace", [Pace(speed=10), Pace(rate=2000)])
-def test_the_pace(sink: Sink, pace: Pace) -> None:
+def test_the_pace(udp_receiver: UdpReceiver, pace: Pace) -> None:
     started = time.perf_counter()
-    sent_to(sink, Messages([THREE], pace=pace))
+    sent_to(udp_receiver, Messages([THREE_NODES_PCAP], pace=pace))
     expected = 6.02 / 10 if pace.rate is None else 564 / 2000
     assert time.perf_counter() - started > expected * 0.95, "sent too early"
 
 
 @pytest.fixture(scope="module")
 def away(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """THREE, as if its second node were on another machine."""
+    """THREE_NODES_PCAP, as if its second node were on another machine."""
     path = tmp_path_factory.mktemp("away") / "away.pcapng"
-    assert run("replay", "-w", path, "--map-addr", "127.0.0.2=192.0.2.7", THREE).returncode == 0
+    assert run("replay", "-w", path, "--map-addr", "127.0.0.2=192.0.2.7", THREE_NODES_PCAP).returncode == 0
     return path
 
 
@@ -71,26 +79,39 @@ def addresses_of(datas: list[bytes]) -> set[str]:
 def test_messages_that_name_other_machines_are_kept_back(away: Path) -> None:
     whole = [captured.data for captured in read_messages(away)]
     at_home = [data for data in whole if "192.0.2.7:7280" not in addresses_of([data])]
-    with mock_node(CLUSTER) as (address, taken):
+    with mock_node(THREE_NODES_CLUSTER_ID) as (address, taken):
         done = run("replay", "--to", address, "--asap", away)
     assert without_requests(taken) == at_home
     assert 0 < len(at_home) < len(whole)
     kept_back = len(whole) - len(at_home)
     assert f"skipped {kept_back} messages with non-loopback addresses" in done.stderr
-    with mock_node(CLUSTER) as (address, taken):
+    with mock_node(THREE_NODES_CLUSTER_ID) as (address, taken):
         assert run("replay", "--to", address, "--asap", "--allow-remote", away).stdout.startswith("sent        564 ")
     assert without_requests(taken) == whole
 
 
 def without_requests(datas: list[bytes]) -> list[bytes]:
     """The messages without those by which replay asks for the node's cluster."""
-    requests = {syn(version, cluster) for version in (0, 1) for cluster in (CLUSTER, f"not {CLUSTER}")}
+    requests = {
+        syn(version, cluster)
+        for version in (0, 1)
+        for cluster in (THREE_NODES_CLUSTER_ID, f"not {THREE_NODES_CLUSTER_ID}")
+    }
     return [data for data in datas if data not in requests]
 
 
-def test_when_all_is_kept_back_one_line_says_why(sink: Sink) -> None:
+def test_when_all_is_kept_back_one_line_says_why(udp_receiver: UdpReceiver) -> None:
     done = run(
-        "replay", "--to", sink.text, "--map-addr", "127.0.0.1=192.0.2.7", "--type", "SynAck", "--map-node", "x=y", THREE
+        "replay",
+        "--to",
+        udp_receiver.endpoint,
+        "--map-addr",
+        "127.0.0.1=192.0.2.7",
+        "--type",
+        "SynAck",
+        "--map-node",
+        "x=y",
+        THREE_NODES_PCAP,
     )
     assert done.returncode == 1
     assert done.stderr.count("\n") == 1
@@ -100,7 +121,7 @@ def test_when_all_is_kept_back_one_line_says_why(sink: Sink) -> None:
 
 @pytest.mark.long
 def test_a_whole_capture_is_brought_home(away: Path) -> None:
-    with mock_node(CLUSTER) as (address, taken):
+    with mock_node(THREE_NODES_CLUSTER_ID) as (address, taken):
         assert run("replay", "--to", address, "--asap", "--to-loopback", away).returncode == 0
     sent = without_requests(taken)
     assert len(sent) == 564
@@ -123,37 +144,47 @@ def test_loopback_addresses_are_distinct_and_stay() -> None:
 
 
 @pytest.fixture
-def slow() -> Iterator[tuple[Sink, list[bytes], threading.Event]]:
+def slow() -> Iterator[tuple[UdpReceiver, list[bytes], threading.Event]]:
     """A sink with a small buffer, which takes one message in a while, and none while the event is not set."""
-    sink, taken, takes = Sink(), [], threading.Event()
+    udp_receiver, taken, takes = UdpReceiver(), [], threading.Event()
     takes.set()
-    sink.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 100 * 1024)  # which Linux doubles
+    udp_receiver.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 100 * 1024)  # which Linux doubles
 
     def take() -> None:
         with suppress(OSError):
             while takes.wait():
-                taken.append(sink.socket.recv(65536))
+                taken.append(udp_receiver.socket.recv(65536))
                 time.sleep(0.001)
 
     thread = threading.Thread(target=take, daemon=True)
     thread.start()
-    yield sink, taken, takes
-    sink.socket.close()
+    yield udp_receiver, taken, takes
+    udp_receiver.socket.close()
 
 
 @pytest.mark.long
 @pytest.mark.skipif(not Path("/proc/net/udp").exists(), reason="there is no /proc/net/udp, which tells of drops")
 def test_a_slow_node_gets_all_unless_it_is_flooded(
-    slow: tuple[Sink, list[bytes], threading.Event],
+    slow: tuple[UdpReceiver, list[bytes], threading.Event],
 ) -> None:
-    sink, taken, takes = slow
-    done = run("replay", "--to", sink.text, "--asap", "--loop", "3", THREE)
+    udp_receiver, taken, takes = slow
+    done = run("replay", "--to", udp_receiver.endpoint, "--asap", "--loop", "3", THREE_NODES_PCAP)
     assert "dropped" not in done.stdout + done.stderr
     assert eventually(lambda: len(without_requests(taken)) == 3 * 564)
     taken.clear()
     takes.clear()
     flood = "--asap", "--no-window", "--loop", "3"
-    done = run("replay", "--to", sink.text, *flood, "--type", "Ack", "--cluster-id", CLUSTER, THREE)
+    done = run(
+        "replay",
+        "--to",
+        udp_receiver.endpoint,
+        *flood,
+        "--type",
+        "Ack",
+        "--cluster-id",
+        THREE_NODES_CLUSTER_ID,
+        THREE_NODES_PCAP,
+    )
     lost = re.search(r"dropped +([\d,]+)\n", done.stdout)
     assert lost, done.stdout
     assert done.returncode == 1
@@ -165,15 +196,15 @@ def test_a_slow_node_gets_all_unless_it_is_flooded(
 
 
 def test_due_moments_are_those_of_the_capture() -> None:
-    times = [float(captured.time) for captured in read_messages(THREE)]
-    twice = [message.due for message in Messages([THREE], passes=2, pace=Pace(speed=2))]
+    times = [float(captured.time) for captured in read_messages(THREE_NODES_PCAP)]
+    twice = [message.due for message in Messages([THREE_NODES_PCAP], passes=2, pace=Pace(speed=2))]
     first, second = twice[: len(times)], twice[len(times) :]
     assert first == pytest.approx([(time - times[0]) / 2 for time in times], abs=1e-5)
     assert second == pytest.approx([first[-1] + due for due in first], abs=1e-5)
 
 
 def test_a_rate_begins_at_once_and_is_exact(tmp_path: Path) -> None:
-    path = at_moments(tmp_path / "gaps.pcapng", 0, 90, 90.5)
+    path = write_syns_at(tmp_path / "gaps.pcapng", 0, 90, 90.5)
     due = [message.due for message in Messages([path], passes=2, pace=Pace(rate=4))]
     assert due == [0, 0.25, 0.5, 0.75, 1, 1.25]
 
@@ -192,50 +223,50 @@ def test_what_a_node_dropped_before_is_not_counted(tmp_path: Path) -> None:
         before = queue_at(full.getsockname())
         assert before
         assert before.dropped
-        messages = Messages([at_moments(tmp_path / "three.pcapng", 0, 0, 0)], pace=Pace(asap=True))
+        messages = Messages([write_syns_at(tmp_path / "three.pcapng", 0, 0, 0)], pace=Pace(asap=True))
         tally = play(messages, ToNode(full.getsockname(), messages.tally), patience=0.0)
     assert tally.dropped == 3
 
 
 def test_a_clock_that_was_set_back_goes_on_from_there(tmp_path: Path) -> None:
-    path = at_moments(tmp_path / "back.pcapng", 5000, 5001, 5000.5, 5002, 1000, 1003, 1004, 999)
+    path = write_syns_at(tmp_path / "back.pcapng", 5000, 5001, 5000.5, 5002, 1000, 1003, 1004, 999)
     due = [message.due for message in Messages([path])]
     assert due == pytest.approx([0, 1, 1, 2, 2, 5, 6, 6])
 
 
 def test_pauses_are_cut_to_the_longest(tmp_path: Path) -> None:
-    path = at_moments(tmp_path / "gaps.pcapng", 0, 2, 90000, 90000.25)
+    path = write_syns_at(tmp_path / "gaps.pcapng", 0, 2, 90000, 90000.25)
     due = [message.due for message in Messages([path], pace=Pace(speed=2, max_gap=0.5))]
     assert due == pytest.approx([0, 0.5, 1, 1.125])
 
 
 @pytest.mark.long
-def test_a_long_pause_is_said(tmp_path: Path, sink: Sink) -> None:
-    path = at_moments(tmp_path / "long.pcapng", 0, 59, 3719)
-    assert run("replay", "--to", sink.text, "--max-gap", "0.1", path).stderr.count("due in") == 0
+def test_a_long_pause_is_said(tmp_path: Path, udp_receiver: UdpReceiver) -> None:
+    path = write_syns_at(tmp_path / "long.pcapng", 0, 59, 3719)
+    assert run("replay", "--to", udp_receiver.endpoint, "--max-gap", "0.1", path).stderr.count("due in") == 0
     process = subprocess.Popen(
-        [*REPLAY, "--to", sink.text, "--speed", "59", str(path)], stderr=subprocess.PIPE, text=True
+        [*REPLAY_COMMAND, "--to", udp_receiver.endpoint, "--speed", "59", str(path)], stderr=subprocess.PIPE, text=True
     )
     assert process.stderr
     warning = process.stderr.readline()
     process.send_signal(signal.SIGINT)
-    process.communicate(timeout=PATIENCE)
+    process.communicate(timeout=TIMEOUT)
     # 3,660 seconds at 59 times the speed, less what a busy machine needs until it says so
     assert re.search(r"the next message is due in 0:0(0:[3-5]\d|1:0[0-2]); --max-gap shortens pauses", warning)
 
 
 def test_what_one_node_sent() -> None:
-    whole = list(read_messages(THREE))
+    whole = list(read_messages(THREE_NODES_PCAP))
     expected = [captured.data for captured in whole if captured.source == "127.0.0.2:7280"]
     syn_ack: Any = whole[1].message
     node_id = next(entry.node_id for entry in syn_ack.digest if entry.gossip_advertise_addr == "127.0.0.2:7280")
     for name in ("127.0.0.2:7280", "127.0.0.2", node_id):
-        assert [message.data for message in Messages([THREE], choice=Choice(sender=name))] == expected
-    assert node_id in run("replay", "-w", os.devnull, "--from", "nobody", THREE).stderr
+        assert [message.data for message in Messages([THREE_NODES_PCAP], choice=Choice(sender=name))] == expected
+    assert node_id in run("replay", "-w", os.devnull, "--from", "nobody", THREE_NODES_PCAP).stderr
 
 
 def test_types_are_chosen() -> None:
-    kinds = [message.kind for message in Messages([THREE], choice=Choice(types=frozenset({"Ack"})))]
+    kinds = [message.kind for message in Messages([THREE_NODES_PCAP], choice=Choice(types=frozenset({"Ack"})))]
     assert kinds == ["Ack"] * 188
 
 
@@ -245,7 +276,7 @@ def test_refused_messages_are_passed_on_or_left_out(tmp_path: Path) -> None:
     bad = bytes(Chitchat() / ChitchatAck(delta_blocks=b"\x09"))
     with CaptureWriter(path) as out:
         for data in (good, bad, good):
-            out.datagram(HERE, data, 10**18)
+            out.datagram(LOOPBACK_ENDPOINTS, data, 10**18)
     messages = Messages([path], rewriting=Rewriting(cluster_id="d"))
     assert [message.data for message in messages][1] == bad
     skipping = Messages([path], skip_refused=True)
@@ -256,8 +287,8 @@ def test_refused_messages_are_passed_on_or_left_out(tmp_path: Path) -> None:
 @pytest.mark.parametrize("skip_refused", [False, True])
 def test_what_the_capture_cut_is_not_sent_but_counted(tmp_path: Path, skip_refused: bool) -> None:
     path = tmp_path / "cut.pcap"
-    whole = [captured.data for captured in read_messages(THREE)][:3]
-    packets = [next(ip_packets(HERE, data, 1)) for data in whole]
+    whole = [captured.data for captured in read_messages(THREE_NODES_PCAP)][:3]
+    packets = [next(ip_packets(LOOPBACK_ENDPOINTS, data, 1)) for data in whole]
     kept = [packets[0], packets[1][:60], packets[2]]
     out = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101)
     for second, (packet, frame) in enumerate(zip(packets, kept, strict=True)):
@@ -281,7 +312,8 @@ def test_answers_beyond_those_that_are_wanted_do_not_count() -> None:
 def test_another_pass_is_rewritten_anew() -> None:
     rewriting = Rewriting(heartbeat_offset=1000)
     syns = [
-        message.data for message in Messages([THREE], rewriting=rewriting, passes=2, choice=Choice(frozenset({"Syn"})))
+        message.data
+        for message in Messages([THREE_NODES_PCAP], rewriting=rewriting, passes=2, choice=Choice(frozenset({"Syn"})))
     ]
     assert len(syns) == 2 * 188
     assert not set(syns[:188]) & set(syns[188:])

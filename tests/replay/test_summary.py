@@ -18,9 +18,9 @@ from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.replay import Choice, Messages, Rewriting, Tally, ToFile, ToNode, restarts, runs, summary
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.guards import NOT_ITS_CLUSTER
-from tests.support.replaying import MEMBER, THREE, ack, mock_node, saved
+from tests.support.replaying import MEMBER_ID, THREE_NODES_PCAP, ack_with_keys, mock_node, write_messages
 
-DIGEST = (NodeDigest(*MEMBER, 1, 0, 0),)
+DIGEST = (NodeDigest(*MEMBER_ID, 1, 0, 0),)
 SYN = Syn(cluster_id="c", digest=DIGEST)
 
 
@@ -29,8 +29,8 @@ def replay(tmp_path, monkeypatch):
     """A function that replays messages, each time into the same mock node."""
     wait = ToNode.wait
     monkeypatch.setattr(ToNode, "wait", lambda channel, seconds: wait(channel, min(seconds, 0.001)))
-    with mock_node("c", stores=True) as (node, _):
-        yield lambda *messages, **options: replay_captures(saved(tmp_path, messages), node, **options)
+    with mock_node("c", stores_state=True) as (node, _):
+        yield lambda *messages, **options: replay_captures(write_messages(tmp_path, messages), node, **options)
 
 
 @pytest.fixture
@@ -41,25 +41,31 @@ def as_if_piped(monkeypatch):
 @pytest.mark.parametrize(
     ("last", "keys"),
     [
-        (ack(0, 1), 2),
-        (ack(0, 6, collected=5), 1),
-        (Ack(delta=(*ack(2).delta, SetMaxVersionOp(3))), 2),
+        (ack_with_keys(0, 1), 2),
+        (ack_with_keys(0, 6, last_gc_version=5), 1),
+        (Ack(delta=(*ack_with_keys(2).delta, SetMaxVersionOp(3))), 2),
     ],
     ids=["repeated", "reset", "no key"],
 )
 def test_a_node_that_has_everything_is_verified(replay, last, keys):
-    result = replay(SYN, ack(0, 1, 2), last, cluster_id="c")
+    result = replay(SYN, ack_with_keys(0, 1, 2), last, cluster_id="c")
     assert (result.verified, result.members, result.keys, result.failures, result.warnings) == (True, 1, keys, [], [])
 
 
 def test_an_ignored_section_replaces_no_key_that_is_looked_for(replay):
-    result = replay(SYN, ack(0, 1, 2), ack(0, 1, value="other"), ack(2, 6, collected=5), cluster_id="c")
+    result = replay(
+        SYN,
+        ack_with_keys(0, 1, 2),
+        ack_with_keys(0, 1, value="other"),
+        ack_with_keys(2, 6, last_gc_version=5),
+        cluster_id="c",
+    )
     assert (result.keys, len(result.differences)) == (3, 1)
 
 
 @pytest.mark.parametrize(("keys", "more"), [(20, []), (22, ["and 2 more differences"])])
 def test_keys_after_a_gap_are_missing_until_it_is_filled(replay, keys, more):
-    messages = SYN, ack(4, *range(5, 5 + keys))
+    messages = SYN, ack_with_keys(4, *range(5, 5 + keys))
     plain = replay(*messages, cluster_id="c")
     *lines, advice = plain.failures
     assert (plain.verified, len(plain.differences), plain.warnings) == (False, keys, [])
@@ -75,13 +81,15 @@ def test_keys_after_a_gap_are_missing_until_it_is_filled(replay, keys, more):
 def test_the_advice_about_gaps_names_three_members_and_claims_nothing_of_a_silent_node():
     gaps = GapFinder()
     for name in "abcd":
-        gaps.see(ack(1, 2, name=name).delta)
+        gaps.see(ack_with_keys(1, 2, name=name).delta)
     assert summary.ignored_deltas(gaps, guard()).startswith("a node ignores key updates from 4 members (a, b, c …)")
 
 
 @pytest.mark.parametrize("nodes", [{}, {"a": "b"}])
 def test_late_keys_of_a_pipe_are_reported(replay, as_if_piped, nodes):
-    result = replay(ack(2, 3), ack(0, 1, 2), cluster_id="c", fill_gaps=True, rewriting=Rewriting(nodes=nodes))
+    result = replay(
+        ack_with_keys(2, 3), ack_with_keys(0, 1, 2), cluster_id="c", fill_gaps=True, rewriting=Rewriting(nodes=nodes)
+    )
     (line,) = result.warnings + result.failures
     assert line.startswith("some keys of a turned up late" if nodes else "2 keys came after higher versions")
     assert line.endswith("save the capture to a file")
@@ -145,14 +153,14 @@ def test_a_replay_of_nothing_has_one_failure_and_no_warning(replay, sender):
 def test_an_error_of_the_output_is_not_blamed_on_the_network(tmp_path, kind, number):
     channel = Mock(kind, send=Mock(side_effect=OSError(number, "broken")))
     with pytest.raises(OSError, match="broken"):
-        runs.Replay(Messages([saved(tmp_path, [SYN])]), channel).play(1000)
+        runs.Replay(Messages([write_messages(tmp_path, [SYN])]), channel).play(1000)
 
 
 @pytest.mark.parametrize("is_live", [False, True])
 def test_only_a_live_capture_can_have_the_replays_own_messages(tmp_path, request, is_live):
     if is_live:
         request.getfixturevalue("as_if_piped")
-    messages = Messages([saved(tmp_path, [SYN, Ack()])])
+    messages = Messages([write_messages(tmp_path, [SYN, Ack()])])
     channel = Mock(ToNode, is_echo=lambda datagram: datagram.data == encode(SYN))
     runs.Replay(messages, channel).play(1000)
     assert channel.send.call_count == 2 - is_live
@@ -165,15 +173,17 @@ def test_a_node_of_an_unknown_cluster_is_not_verified(replay, monkeypatch):
 
 
 def test_the_callers_own_loopback_addresses_are_used(replay):
-    loopback = Mock(instead_of=Mock(return_value=MEMBER[2]))
+    loopback = Mock(instead_of=Mock(return_value=MEMBER_ID[2]))
     assert replay(SYN, to_loopback=True, rewriting=Rewriting(loopback=loopback)).verified
     assert loopback.instead_of.called
 
 
-def test_a_capture_without_a_readable_frame_is_one_failure(tmp_path, sink):
+def test_a_capture_without_a_readable_frame_is_one_failure(tmp_path, udp_receiver):
     with CaptureWriter(tmp_path / "a.pcapng", 281) as out:
         out.write(bytes(60), 1)
-    assert replay_captures(tmp_path / "a.pcapng", sink.text).failures == ["one of the captures has no readable frames"]
+    assert replay_captures(tmp_path / "a.pcapng", udp_receiver.endpoint).failures == [
+        "one of the captures has no readable frames"
+    ]
 
 
 def test_only_ipv6_has_room_for_the_largest_messages(tmp_path):
@@ -185,11 +195,13 @@ def test_only_ipv6_has_room_for_the_largest_messages(tmp_path):
 
 @pytest.mark.parametrize(("kind", "count"), [("Syn", 1), ("refused", 1), ("Ack", 0)])
 def test_a_damaged_message_is_chosen_as_refused_and_by_its_header(tmp_path, kind, count):
-    assert len(list(Messages([saved(tmp_path, [encode(SYN)[:-1]])], choice=Choice(frozenset({kind}))))) == count
+    assert (
+        len(list(Messages([write_messages(tmp_path, [encode(SYN)[:-1]])], choice=Choice(frozenset({kind}))))) == count
+    )
 
 
 def test_a_message_beyond_our_limit_does_not_count_as_refused(tmp_path):
-    messages = Messages([saved(tmp_path, [ack(0, 1)])], limit=5, skip_refused=True)
+    messages = Messages([write_messages(tmp_path, [ack_with_keys(0, 1)])], limit=5, skip_refused=True)
     assert [each.kind for each in messages] == ["Ack"]
 
 
@@ -236,13 +248,13 @@ HELD_BACK = {"skipped": Counter({NOT_ITS_CLUSTER: 1})}
 )
 def test_a_failure_has_one_reason(monkeypatch, counts, node, reason):
     monkeypatch.setattr(summary, "has_restarted", lambda address, cluster_id, *_: cluster_id != "other")
-    messages = Messages([THREE])
+    messages = Messages([THREE_NODES_PCAP])
     messages.tally = replace(Tally(sent=Counter(Syn=2), answers=Counter(SynAck=2)), **counts)
     assert [reason in line for line in summary.failures_of(messages, node)] == [True] * bool(reason)
 
 
 def answer(heartbeat, generation=1, collected=0):
-    return encode(SynAck(digest=(NodeDigest("n", generation, MEMBER[2], heartbeat, collected, 0),)))
+    return encode(SynAck(digest=(NodeDigest("n", generation, MEMBER_ID[2], heartbeat, collected, 0),)))
 
 
 @pytest.mark.parametrize(
@@ -305,7 +317,7 @@ def test_the_summary_leaves_out_what_does_not_apply():
 
 
 def test_the_line_of_a_verification_counts_what_was_held_back(tmp_path):
-    messages = Messages([saved(tmp_path, [ack(0, 1)])], allows=lambda *_: False)
+    messages = Messages([write_messages(tmp_path, [ack_with_keys(0, 1)])], allows=lambda *_: False)
     assert summary.verified(messages, 2, 1).endswith("2 members, 1 key")
     assert not list(messages)
     assert summary.verified(messages, 2, 1).endswith("1 key; the safety checks held back 1 message and 1 other member")

@@ -14,7 +14,7 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.replay import Choice, LoopbackAddresses, Messages, Rewriting, ToFile, ToNode, play
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.replaying import CLUSTER, HERE, THREE, mock_node
+from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, mock_node
 
 ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
 REAL = [each.datagram for each in islice(read_messages(ROLLOUT), 1500)]
@@ -64,11 +64,13 @@ def test_the_counts_add_up_and_rewriting_does_not_change_them(seed, tmp_path):
 
 
 def test_the_summary_names_what_was_left_out(tmp_path):
-    lines = run("replay", "-w", tmp_path / "a.pcapng", "--type", "Syn", THREE).stdout
-    others = sum(each.message.type != "Syn" for each in read_messages(THREE))
+    lines = run("replay", "-w", tmp_path / "a.pcapng", "--type", "Syn", THREE_NODES_PCAP).stdout
+    others = sum(each.message.type != "Syn" for each in read_messages(THREE_NODES_PCAP))
     assert f"unselected  {others} filtered out" in lines
     assert "stopped" not in lines
-    assert "stopped" in run("replay", "-w", tmp_path / "b.pcapng", "--rate", 1, "--seconds", 30, THREE).stdout
+    assert (
+        "stopped" in run("replay", "-w", tmp_path / "b.pcapng", "--rate", 1, "--seconds", 30, THREE_NODES_PCAP).stdout
+    )
 
 
 def test_generated_cases_are_read_whole_also_after_a_replay_into_a_file(tmp_path):
@@ -85,7 +87,7 @@ def syns(path, *addresses):
     """Write a Syn without members, and one with a member for each address."""
     with CaptureWriter(path) as out:
         for digest in ([], *([NodeDigest(node_id="m", ip=ip, heartbeat=1)] for ip in addresses)):
-            out.datagram(HERE, bytes(Chitchat() / ChitchatSyn(cluster_id="laptop", digest=digest)), 1)
+            out.datagram(LOOPBACK_ENDPOINTS, bytes(Chitchat() / ChitchatSyn(cluster_id="laptop", digest=digest)), 1)
     return path
 
 
@@ -99,7 +101,10 @@ def test_verification_fails_if_the_guard_held_back_every_member(tmp_path):
 
 
 def test_verification_names_what_the_guard_held_back(tmp_path):
-    with mock_node("laptop", stores=True) as (node, _):  # if the guard broke, a real node would gossip to that address
+    with mock_node("laptop", stores_state=True) as (
+        node,
+        _,
+    ):  # if the guard broke, a real node would gossip to that address
         done = run("replay", "--to", node, "--verify", syns(tmp_path / "a.pcapng", "192.0.2.1", "127.0.0.9"))
     assert done.returncode == 0
     assert "1 member, 0 keys; the safety checks held back 1 message and 1 other member" in done.stdout
@@ -108,12 +113,14 @@ def test_verification_names_what_the_guard_held_back(tmp_path):
 def test_second_copies_of_members_are_reported(node):
     def warnings(**addresses):
         rewriting = Rewriting(addresses=addresses)
-        return replay_captures(THREE, node.address, cluster_id="laptop", asap=True, rewriting=rewriting).warnings
+        return replay_captures(
+            THREE_NODES_PCAP, node.address, cluster_id="laptop", asap=True, rewriting=rewriting
+        ).warnings
 
     assert warnings() == warnings() == []
     (warning,) = warnings(**{"127.0.0.2": "127.0.0.9"})
     assert "duplicates of 1 member" in warning
-    assert len(node.held()) == 4
+    assert len(node.stored_keys()) == 4
 
 
 def test_a_send_error_ends_with_the_counts(monkeypatch):
@@ -122,7 +129,7 @@ def test_a_send_error_ends_with_the_counts(monkeypatch):
             raise OSError(errno.EPERM, "Operation not permitted")
 
     monkeypatch.setattr(ToNode, "send", send)
-    with mock_node(CLUSTER) as (node, _):
-        result = replay_captures(THREE, node, asap=True)
+    with mock_node(THREE_NODES_CLUSTER_ID) as (node, _):
+        result = replay_captures(THREE_NODES_PCAP, node, asap=True)
     assert (result.verified, result.tally.sent.total(), result.tally.ended_early) == (False, 7, True)
     assert "after 7 messages: Operation not permitted" in result.failures[0]

@@ -19,8 +19,8 @@ from scapy_chitchat.node.requests import syn
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.peers import eventually, running
-from tests.support.replaying import HERE, REPLAY, THREE, Node, mock_node
+from tests.support.peers import eventually, running_nodes
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, THREE_NODES_PCAP, FreshNode, mock_node
 
 QUICKWIT = PCAPS / "quickwit-healthy.pcap.gz"
 HOME = ["--cluster-id", "laptop", "--to-loopback", "--asap", "--until", "+2"]
@@ -31,7 +31,9 @@ def test_every_process_sends_what_the_file_shows(tmp_path: Path) -> None:
     written = [message.data for message in read_messages(tmp_path / "out")]
     for seed in "12":
         with mock_node("laptop") as (address, taken):
-            subprocess.run([*REPLAY, "--to", address, *HOME, QUICKWIT], env={**os.environ, "PYTHONHASHSEED": seed})
+            subprocess.run(
+                [*REPLAY_COMMAND, "--to", address, *HOME, QUICKWIT], env={**os.environ, "PYTHONHASHSEED": seed}
+            )
         assert [data for data in taken if data not in (syn(0, "laptop"), syn(1, "laptop"))] == written
 
 
@@ -42,34 +44,34 @@ def test_a_file_for_a_node_lacks_what_the_node_would_not_get(tmp_path: Path) -> 
 
 def exchange(out: CaptureWriter, cluster: str, name: str, address: str, after: int = 0) -> None:
     delta = (NodeOp(name, 1, address, 0, after), KeyValueOp("k", "v", after + 1, "Set"))
-    ends = HERE._replace(source_port=7000 + out.packets)
+    ends = LOOPBACK_ENDPOINTS._replace(source_port=7000 + out.packets)
     out.datagram(ends, encode(Syn(cluster_id=cluster)), 10**18)
     answer = SynAck(digest=(NodeDigest(name, 1, address, 1, 0, after + 1),), delta=delta)
     out.datagram(Endpoints(*ends[2:], *ends[:2]), encode(answer), 10**18)
 
 
 @pytest.mark.parametrize("options", [[], ["--allow-remote"]])
-def test_ignored_deltas_are_reported_unless_the_node_has_the_versions(node: Node, options, tmp_path: Path) -> None:
+def test_ignored_deltas_are_reported_unless_the_node_has_the_versions(node: FreshNode, options, tmp_path: Path) -> None:
     with CaptureWriter(late := tmp_path / "late.pcapng") as out:
         exchange(out, "laptop", "old", node.address, after=5)
     done = run("replay", "--to", node.address, *options, late)
     assert "the node ignored key updates from 1 member (old)" in done.stderr
     assert "--fill-gaps" in done.stderr
-    assert node.held() == {("old", node.address): {}}
+    assert node.stored_keys() == {("old", node.address): {}}
     assert run("replay", "--to", node.address, *options, "--fill-gaps", late).stderr == ""
     assert run("replay", "--to", node.address, *options, late).stderr == ""
 
 
 def test_a_capture_from_the_start_has_no_gaps() -> None:
     with mock_node("laptop") as (address, _):
-        assert run("replay", "--to", address, "--cluster-id", "laptop", "--asap", THREE).stderr == ""
+        assert run("replay", "--to", address, "--cluster-id", "laptop", "--asap", THREE_NODES_PCAP).stderr == ""
 
 
 def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(cluster_guard, "TIMEOUT", 0.25)
     keys = {f"k{number}": random.Random(number).randbytes(12).hex() for number in range(6000)}
     config = {"version": "0.9", "node_id": "large", "cluster_id": "own", "interval": 600000, "keys": keys}
-    with running(config, stderr=subprocess.DEVNULL) as nodes, socket.socket(type=socket.SOCK_DGRAM) as members:
+    with running_nodes(config, stderr=subprocess.DEVNULL) as nodes, socket.socket(type=socket.SOCK_DGRAM) as members:
         members.bind(("127.0.0.1", 0))
         here, address = "{}:{}".format(*members.getsockname()), nodes.address["large"]
         digest = [NodeDigest(f"m{n}", 1, here, 1, 0, 0) for n in range(150)]
@@ -78,5 +80,5 @@ def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_pa
             exchange(out, "own", "friend", here)
             exchange(out, "foreign", "stranger", here)
         assert run("replay", "--to", address, "--asap", path).returncode == 1
-        assert eventually(lambda: "friend" in nodes.known("large"))
-        assert "stranger" not in nodes.known("large")
+        assert eventually(lambda: "friend" in nodes.members_known_to("large"))
+        assert "stranger" not in nodes.members_known_to("large")

@@ -26,8 +26,8 @@ from scapy_chitchat.records.sections import delta_of, digest_of, sections
 from scapy_chitchat.replay import Rewriting
 from scapy_chitchat.replay.channels import endpoints
 from tests.support import PCAPS
-from tests.support.peers import running
-from tests.support.trust.simulation import Simulation, write
+from tests.support.peers import running_nodes
+from tests.support.trust.simulation import Simulation, write_simulated_capture
 from tests.support.trust.stories import Story
 
 DAY = 86_400_000
@@ -41,7 +41,7 @@ def some_messages(chance, folder):
     """Return a description, and the messages of a random view of a random capture."""
     if chance.random() < 0.3:
         story = chance.randrange(10**6)
-        capture = write(folder / f"story-{story}.pcap", Simulation(Story(story)).captured())
+        capture = write_simulated_capture(folder / f"story-{story}.pcap", Simulation(Story(story)).captured())
     else:
         capture = chance.choice(sorted(PCAPS.glob("*.pcap*")))
     messages, view = list(read_messages(capture)), "all"
@@ -98,7 +98,10 @@ def piped(capture):
 
 def replayed(capture, release, rewriting, **options):
     """Return the result of a replay, and the node's keys by the captured node_id and generation_id."""
-    with running({"version": release, "node_id": "receiver", "interval": DAY}) as nodes, warnings.catch_warnings():
+    with (
+        running_nodes({"version": release, "node_id": "receiver", "interval": DAY}) as nodes,
+        warnings.catch_warnings(),
+    ):
         warnings.simplefilter("ignore")
         to = nodes.address["receiver"]
         result = replay_captures(

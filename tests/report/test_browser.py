@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Literal
 import pytest
 
 from scapy_chitchat.util.text import printable
-from tests.support.browser import chromium, opened, why_no_browser
+from tests.support.browser import browser_skip_reason, chromium, open_page
 from tests.support.commands import run
-from tests.support.hostile_strings import NAMES, write_hostile
+from tests.support.hostile_strings import HOSTILE_NAMES, write_hostile_capture
 from tools.report_pictures import story_page
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ DRAWN = "[...document.querySelectorAll('section:not([hidden]) .chart')].filter(e
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    if missing := why_no_browser():
+    if missing := browser_skip_reason():
         pytest.skip(missing)
     with chromium() as found:
         yield found
@@ -40,7 +40,7 @@ def story(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def hostile(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("hostile")
-    write_hostile(folder / "hostile.pcap")
+    write_hostile_capture(folder / "hostile.pcap")
     done = run("report", folder / "hostile.pcap", "-o", folder / "report.html")
     assert done.returncode == 0, done.stderr
     return folder / "report.html"
@@ -51,19 +51,19 @@ def hostile(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_every_section_is_drawn_and_nothing_is_fetched(
     browser: Browser, story: Path, width: int, scheme: Literal["light", "dark"]
 ) -> None:
-    with opened(browser, story, width, scheme) as shown:
+    with open_page(browser, story, width, scheme) as shown:
         assert set(shown.page.evaluate(f"{DRAWN}.map(e => e.dataset.chart)")) == PICTURES
         assert shown.page.evaluate("document.documentElement.scrollWidth") <= width
         assert shown.page.locator(".modebar-btn").count() == 0, "a toolbar would cover the legend"
         shown.page.click("button[data-cluster='1']")
         assert shown.page.is_visible("section[data-cluster='1'] [data-chart=types] .main-svg")
         assert not shown.page.is_visible("section[data-cluster='0']")
-        assert (shown.wrong, shown.requests) == ([], [])
+        assert (shown.errors, shown.requests) == ([], [])
 
 
 @pytest.mark.long
 def test_picking_a_node_and_hovering_work(browser: Browser, story: Path) -> None:
-    with opened(browser, story) as shown:
+    with open_page(browser, story) as shown:
         page = shown.page
         legend = "[data-chart=phi] .legendtext"
         assert page.text_content(legend) == "highest across all observers"
@@ -77,27 +77,27 @@ def test_picking_a_node_and_hovering_work(browser: Browser, story: Path) -> None
         page.locator("[data-chart=ladder]").first.scroll_into_view_if_needed()
         page.locator("[data-chart=ladder] .bars .point path").first.hover(force=True)
         page.wait_for_selector("[data-chart=ladder] .hoverlayer .hovertext")
-        assert (shown.wrong, shown.requests) == ([], [])
+        assert (shown.errors, shown.requests) == ([], [])
 
 
 @pytest.mark.long
 def test_hostile_strings_are_shown_as_text(browser: Browser, hostile: Path) -> None:
-    with opened(browser, hostile) as shown:
+    with open_page(browser, hostile) as shown:
         page = shown.page
         text = page.inner_text("body")
-        for name in NAMES:
+        for name in HOSTILE_NAMES:
             assert printable(name)[:47] in text
         drawn = page.evaluate("[...document.querySelectorAll('.chart svg text')].map(e => e.textContent).join('\\n')")
         assert "<script>alert(1)</script>" in drawn
         assert "<b>bold</b>" in drawn  # of this Plotly would make bold letters
         made = "main script:not(.figures), img[src=x], svg[onload], .chart b, [href^='javascript:'], .chart a[href]"
         assert page.locator(made).count() == 0
-        assert (shown.wrong, shown.requests) == ([], [])
+        assert (shown.errors, shown.requests) == ([], [])
 
 
 @pytest.mark.long
 def test_what_would_run_or_fetch_is_forbidden(browser: Browser, story: Path) -> None:
-    with opened(browser, story) as shown:
+    with open_page(browser, story) as shown:
         page = shown.page
         page.evaluate(
             "() => { const made = document.createElement('script'); made.textContent = 'window.ran = true';"
@@ -106,4 +106,4 @@ def test_what_would_run_or_fetch_is_forbidden(browser: Browser, story: Path) -> 
         assert page.evaluate("window.ran") is None
         assert page.evaluate("fetch('http://127.0.0.1:9/').then(() => 'sent', () => 'refused')") == "refused"
         assert shown.requests == []
-        assert any("Content Security Policy" in each for each in shown.wrong)
+        assert any("Content Security Policy" in each for each in shown.errors)

@@ -24,17 +24,17 @@ from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.liveness import Liveness
 from scapy_chitchat.report.texts import count_rows, finding_rows
 from scapy_chitchat.report.traffic import Traffic, figures_of
-from tests.support.scripted_gossip import A, B, Gossip
-from tests.support.scripted_messages import Telling, delta, kv
+from tests.support.scripted_gossip import A, B, ScriptedGossip
+from tests.support.scripted_messages import ScriptedEngine, delta_records, kv
 
 SECOND = 10**9
 CLOCK = Clock("start", 0)
 
 
 def test_traffic_is_counted_by_type_and_time() -> None:
-    gossip = Gossip()
+    gossip = ScriptedGossip()
     gossip.round(A, B)
-    gossip.refuse(B, A)
+    gossip.bad_cluster(B, A)
     traffic = Traffic(gossip.now)
     for later in (0, 0, 3):
         for message in gossip.sent:
@@ -102,9 +102,9 @@ def test_what_a_flood_of_names_leaves_is_bounded(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.parametrize(("key", "codes"), [("k", []), ("é", ["non-ascii-key"])])
 def test_what_a_section_shows_is_a_finding(key: str, codes: list[str]) -> None:
-    told = Telling()
-    ack = Ack(delta=delta([(A, 0, 0, [kv(key, 1)])]))
-    said = figures_of(told.captured(ack, A.address, B.address))
+    engine = ScriptedEngine()
+    ack = Ack(delta=delta_records([(A, 0, 0, [kv(key, 1)])]))
+    said = figures_of(engine.next_message(ack, A.address, B.address))
     assert [each.code for each in said.findings] == codes
     assert said.key_sizes == [(key, len(key.encode()) + 1)]
 
@@ -127,7 +127,7 @@ def test_a_run_has_a_stretch_for_each_verdict() -> None:
 
 
 def test_a_long_capture_has_wider_bins_with_the_same_sums() -> None:
-    gossip = Gossip()
+    gossip = ScriptedGossip()
     gossip.syn(A, B)
     traffic = Traffic(0)
     for place in (0, 1, MAX_BINS):

@@ -14,7 +14,7 @@ from scapy_chitchat.report.bins import FIRST_WIDTH, Bins
 from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.liveness import SubjectLiveness
 from scapy_chitchat.sightings import heartbeats, sent_messages
-from tests.support.scripted_gossip import Gossip
+from tests.support.scripted_gossip import ScriptedGossip
 
 
 def test_what_is_earlier_than_the_first_message_counts_with_it() -> None:
@@ -44,7 +44,7 @@ def test_each_message_is_outlined_once(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(module, "outline", counted)
     cluster = Cluster()
     collector = Collector(cluster)
-    messages = Gossip().rounds(3)
+    messages = ScriptedGossip().rounds(3)
     for message in sent_messages(messages):
         collector.message(message)
         cluster.feed(message)

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from scapy_chitchat import Cluster
 from tests.support.scripted_gossip import (
-    TROUBLES,
+    TROUBLE_EVENTS,
 )
 
 
@@ -13,4 +13,4 @@ def troubles(messages):
     """The troubles that the engine finds in messages."""
     cluster = Cluster()
     happened = [event for message in messages for event in cluster.feed(message)] + cluster.finish()
-    return [event.event for event in happened if event.event in TROUBLES]
+    return [event.event for event in happened if event.event in TROUBLE_EVENTS]

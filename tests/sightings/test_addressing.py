@@ -14,46 +14,52 @@ from tests.sightings.engine_events import troubles
 from tests.support.scripted_gossip import (
     A,
     B,
-    Gossip,
-    contents,
-    end,
-    in_time,
-    seen,
-    through,
+    ScriptedGossip,
+    correct_sightings,
+    endpoints_and_data,
+    sighting_of,
+    sorted_by_time,
+    split_address,
 )
-from tests.support.scripted_messages import Who, digest
+from tests.support.scripted_messages import ScriptedNode, digest_records
 
 
 def test_a_tag_that_only_one_direction_has_makes_no_other_nodes():
-    sent = Gossip().rounds(3)
-    tagged = [seen(each, network="vlan 7" if each.source == A.address else "") for each in sent]
-    found, _ = through(tagged)
+    sent = ScriptedGossip().rounds(3)
+    tagged = [sighting_of(each, network="vlan 7" if each.source == A.address else "") for each in sent]
+    found, _ = correct_sightings(tagged)
     assert {each.datagram.network for each in found} == {""}
 
 
 def test_a_routed_datagram_is_one_on_two_vlans():
-    sent = Gossip().rounds(3)
-    found, _ = through(
-        in_time(seen(each, later=at, network=vlan) for each in sent for at, vlan in ((0, "vlan 7"), (0.02, "vlan 8")))
+    sent = ScriptedGossip().rounds(3)
+    found, _ = correct_sightings(
+        sorted_by_time(
+            sighting_of(each, delay_ms=at, network=vlan)
+            for each in sent
+            for at, vlan in ((0, "vlan 7"), (0.02, "vlan 8"))
+        )
     )
-    assert contents(found) == contents(sent)
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
     assert {each.datagram.network for each in found} == {"vlan 7"}
 
 
 def test_equal_addresses_on_two_vlans_are_other_nodes():
-    ours = [seen(each, network="vlan 7") for each in Gossip().rounds(6)]
-    others = Gossip(tuple(Who(number, generation=2, name=f"other-{number}") for number in (1, 2, 3)), "d")
-    theirs = [seen(each, network="vlan 8", later=7) for each in others.rounds(6)]
-    found, _ = through(in_time([*ours, *theirs]))
+    ours = [sighting_of(each, network="vlan 7") for each in ScriptedGossip().rounds(6)]
+    others = ScriptedGossip(
+        tuple(ScriptedNode(number, generation=2, name=f"other-{number}") for number in (1, 2, 3)), "d"
+    )
+    theirs = [sighting_of(each, network="vlan 8", delay_ms=7) for each in others.rounds(6)]
+    found, _ = correct_sightings(sorted_by_time([*ours, *theirs]))
     assert {each.datagram.network for each in found} == {"vlan 7", "vlan 8"}
-    assert contents(found) == contents(in_time([*ours, *theirs]))
+    assert endpoints_and_data(found) == endpoints_and_data(sorted_by_time([*ours, *theirs]))
     assert not troubles(found)
 
 
 def test_a_file_whose_second_half_is_older_is_named():
-    sent = Gossip().rounds(12)
+    sent = ScriptedGossip().rounds(12)
     half = len(sent) // 2
-    _, corrections = through([*sent[half:], *sent[:half]])
+    _, corrections = correct_sightings([*sent[half:], *sent[:half]])
     (said,) = corrections
     assert said.startswith(f"a.pcap: frame {sent[0].frame} is ")
     assert said.endswith(" s older than the frames before it; sort the file with reordercap")
@@ -61,25 +67,25 @@ def test_a_file_whose_second_half_is_older_is_named():
 
 def through_a_service(sent):
     """The same, but in every other second A reaches B at the address of a service."""
-    service, port = end("10.96.0.10:7280")
+    service, port = split_address("10.96.0.10:7280")
     for each in sent:
         translated = each.datagram.time // 10**9 % 2
         if translated and (each.source, each.destination) == (A.address, B.address):
-            each = seen(each, destination=service, destination_port=port)
+            each = sighting_of(each, destination=service, destination_port=port)
         elif translated and (each.source, each.destination) == (B.address, A.address):
-            each = seen(each, source=service, source_port=port)
+            each = sighting_of(each, source=service, source_port=port)
         yield each
 
 
 @pytest.mark.parametrize("at_one_host", [False, True])
 def test_an_address_that_leads_to_a_node_is_that_node(at_one_host):
-    sent = Gossip(tuple(map(Who, range(1, 10)))).rounds(4)
+    sent = ScriptedGossip(tuple(map(ScriptedNode, range(1, 10)))).rounds(4)
     if at_one_host:
         sent = [each for each in sent if A.address in (each.source, each.destination)]
     translated = list(through_a_service(sent))
-    assert contents(translated) != contents(sent)
-    found, corrections = through(translated)
-    assert contents(found) == contents(sent)
+    assert endpoints_and_data(translated) != endpoints_and_data(sent)
+    found, corrections = correct_sightings(translated)
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
     assert corrections == [f"10.96.0.10:7280 is a translated address (NAT) for {B.address}"]
 
 
@@ -91,41 +97,41 @@ def test_a_translated_address_is_reported_once_however_many_clients_use_it():
 
 
 def test_one_answer_tells_who_answers_if_it_knows_more_of_one_node_than_it_was_told():
-    gossip = Gossip()
+    gossip = ScriptedGossip()
     gossip.round(A, B)
     gossip.now = gossip.now // 10**9 * 10**9 + 10**9
     gossip.round(A, B)
-    assert contents(through(through_a_service(gossip.sent))[0]) == contents(gossip.sent)
+    assert endpoints_and_data(correct_sightings(through_a_service(gossip.sent))[0]) == endpoints_and_data(gossip.sent)
 
 
 def test_a_message_before_and_after_its_address_is_translated_is_one():
-    sent = Gossip().rounds(3)
-    service, port = end("10.96.0.10:7280")
+    sent = ScriptedGossip().rounds(3)
+    service, port = split_address("10.96.0.10:7280")
     captured = []
     for each in sent:
         captured.append(each)
         if each.source == A.address and each.destination == B.address:
-            captured.append(seen(each, later=-0.01, destination=service, destination_port=port))
+            captured.append(sighting_of(each, delay_ms=-0.01, destination=service, destination_port=port))
         elif each.source == B.address and each.destination == A.address:
-            captured.append(seen(each, later=0.01, source=service, source_port=port))
-    found, _ = through(in_time(captured))
-    assert contents(found) == contents(sent)
+            captured.append(sighting_of(each, delay_ms=0.01, source=service, source_port=port))
+    found, _ = correct_sightings(sorted_by_time(captured))
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
 
 
 def test_who_is_spoken_to_is_not_the_one_who_speaks() -> None:
-    gossip = Gossip((A, B))
+    gossip = ScriptedGossip((A, B))
     gossip.round(A, B)
     gossip.syn(B, A)
-    service, port = end("10.96.0.10:7280")
-    captured = [*gossip.sent[:-1], seen(gossip.sent[-1], source=service, source_port=port)]
-    assert contents(through(captured)[0]) == contents(gossip.sent)
+    service, port = split_address("10.96.0.10:7280")
+    captured = [*gossip.sent[:-1], sighting_of(gossip.sent[-1], source=service, source_port=port)]
+    assert endpoints_and_data(correct_sightings(captured)[0]) == endpoints_and_data(gossip.sent)
 
 
 def test_of_two_runs_at_one_address_the_younger_speaks_until_the_other_one_rises() -> None:
-    endpoint, again = Endpoint(NetworkPlace("127.0.0.1", 7280, "")), Who(1, generation=2)
+    endpoint, again = Endpoint(NetworkPlace("127.0.0.1", 7280, "")), ScriptedNode(1, generation=2)
     peers = []
     for heartbeat in (7, 8):
-        said = digest({A: (heartbeat, 0, 0), again: (3, 0, 0)})
+        said = digest_records({A: (heartbeat, 0, 0), again: (3, 0, 0)})
         read = outline(encode(Syn(cluster_id="c", digest=said)), 1 << 20).digest
         assert read is not None
         peers.append(endpoint.entry_as_sender((0, 1), read))

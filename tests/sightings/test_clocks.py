@@ -12,22 +12,22 @@ from tests.sightings.engine_events import troubles
 from tests.support.scripted_gossip import (
     A,
     B,
-    Gossip,
-    at_hosts,
-    contents,
-    in_time,
-    seen,
-    through,
+    ScriptedGossip,
+    captures_at_two_hosts,
+    correct_sightings,
+    endpoints_and_data,
+    sighting_of,
+    sorted_by_time,
 )
 from tests.support.scripted_messages import MS
 
 
 @pytest.mark.parametrize("ahead", [2, 40, 1500, 8000, -700])
 def test_two_captures_are_put_on_one_clock(ahead):
-    sent = Gossip().rounds(20)
-    captures = at_hosts(sent, {A.address}, lambda _: ahead)
-    found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
-    assert contents(found) == contents(sent)
+    sent = ScriptedGossip().rounds(20)
+    captures = captures_at_two_hosts(sent, {A.address}, lambda _: ahead)
+    found, corrections = correct_sightings(sorted_by_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
     assert all(abs(one.datagram.time - other.datagram.time) < MS for one, other in zip(found, sent, strict=True))
     shown = {2: "2.0 ms ahead", 40: "40.0 ms ahead", 1500: "1.5 s ahead", 8000: "8.0 s ahead", -700: "700.0 ms behind"}[
         ahead
@@ -38,8 +38,8 @@ def test_two_captures_are_put_on_one_clock(ahead):
 
 @pytest.mark.parametrize("ahead", [30_000, -30_000, 3_600_000])
 def test_a_clock_that_is_far_off_accuses_nobody_and_is_named(ahead):
-    captures = at_hosts(Gossip().rounds(60), {A.address}, lambda _: ahead)
-    found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
+    captures = captures_at_two_hosts(ScriptedGossip().rounds(60), {A.address}, lambda _: ahead)
+    found, corrections = correct_sightings(sorted_by_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
     assert "restarted" not in troubles(found)
     assert troubles(found).count("unanswered") < 5
     assert f"clock is {abs(ahead) / 1000:,.1f} s ahead" in corrections[0]
@@ -47,11 +47,11 @@ def test_a_clock_that_is_far_off_accuses_nobody_and_is_named(ahead):
 
 
 def test_a_clock_that_runs_faster_is_followed():
-    sent = Gossip().rounds(60)
+    sent = ScriptedGossip().rounds(60)
     began = sent[0].datagram.time
-    captures = at_hosts(sent, {A.address}, lambda each: 10 + (each.datagram.time - began) / MS / 20_000)
-    found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
-    assert sorted(contents(found)) == sorted(contents(sent))
+    captures = captures_at_two_hosts(sent, {A.address}, lambda each: 10 + (each.datagram.time - began) / MS / 20_000)
+    found, corrections = correct_sightings(sorted_by_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
+    assert sorted(endpoints_and_data(found)) == sorted(endpoints_and_data(sent))
     assert not troubles(found)
     assert corrections[0].startswith(
         ("b.pcap: the clock is between 10.1 ms ahead and 12.9", "b.pcap: the clock is between 10.1 ms ahead and 13.0")
@@ -59,60 +59,65 @@ def test_a_clock_that_runs_faster_is_followed():
 
 
 def test_a_clock_that_is_set_while_two_captures_run_is_followed():
-    sent = Gossip().rounds(12)
+    sent = ScriptedGossip().rounds(12)
     turn = sent[0].datagram.time + 5_050 * MS  # in the middle of what is compared at a time
-    captures = at_hosts(sent, {A.address}, lambda each: 500 * (each.datagram.time > turn))
-    found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
-    assert contents(found) == contents(sent)
+    captures = captures_at_two_hosts(sent, {A.address}, lambda each: 500 * (each.datagram.time > turn))
+    found, corrections = correct_sightings(sorted_by_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
     assert corrections[0].startswith("b.pcap: the clock is 500.")
 
 
 def test_questions_and_answers_tell_where_no_datagram_is_in_both_captures():
-    sent = Gossip((A, B)).rounds(12)
+    sent = ScriptedGossip((A, B)).rounds(12)
     captures = [
-        seen(each, later=80 * (each.source == B.address), capture=int(each.source == B.address)) for each in sent
+        sighting_of(each, delay_ms=80 * (each.source == B.address), capture=int(each.source == B.address))
+        for each in sent
     ]
-    found, corrections = through(in_time(captures), ("a.pcap", "b.pcap"))
-    assert contents(found) == contents(sent)
+    found, corrections = correct_sightings(sorted_by_time(captures), ("a.pcap", "b.pcap"))
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
     assert corrections[0] == "b.pcap: the clock is 80.0 ms ahead (corrected)"
 
 
 def test_without_names_several_captures_are_found_out():
-    sent = Gossip().rounds(12)
-    captures = at_hosts(sent, {A.address}, lambda _: 1500)
-    found = list(sent_messages(in_time([*captures[0], *captures[1]])))
-    assert contents(found) == contents(sent)
+    sent = ScriptedGossip().rounds(12)
+    captures = captures_at_two_hosts(sent, {A.address}, lambda _: 1500)
+    found = list(sent_messages(sorted_by_time([*captures[0], *captures[1]])))
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
 
 
 @pytest.mark.parametrize(("by", "shown"), [(3600_000, "forward 3,600.0 s"), (-3600_000, "back 3,600.0 s")])
 def test_a_clock_that_is_set_during_the_capture_goes_on(by, shown):
-    sent = Gossip().rounds(12)
+    sent = ScriptedGossip().rounds(12)
     turn = len(sent) // 2
-    found, corrections = through([seen(each, later=by * (place >= turn)) for place, each in enumerate(sent)])
-    assert contents(found) == contents(sent)
+    found, corrections = correct_sightings(
+        [sighting_of(each, delay_ms=by * (place >= turn)) for place, each in enumerate(sent)]
+    )
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
     assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
     assert corrections == [f"a.pcap: the clock jumped {shown} at frame {turn + 1} (corrected)"]
 
 
 def test_a_capture_that_stood_still_keeps_its_times():
-    sent = Gossip().rounds(60)
+    sent = ScriptedGossip().rounds(60)
     gone = [each for place, each in enumerate(sent) if not 200 <= place < 900]
-    found, corrections = through(gone)
+    found, corrections = correct_sightings(gone)
     assert list(map(id, found)) == list(map(id, gone))
     assert not corrections
 
 
 def test_frames_without_times_keep_their_order():
-    sent = [seen(each, time=0) for each in Gossip().rounds(5)]
-    assert contents(through(sent)[0]) == contents(sent)
+    sent = [sighting_of(each, time=0) for each in ScriptedGossip().rounds(5)]
+    assert endpoints_and_data(correct_sightings(sent)[0]) == endpoints_and_data(sent)
 
 
 @pytest.mark.parametrize("by", [-3_600_000, 600_000])
 def test_a_clock_that_is_set_before_an_ack_is_noticed_with_the_next_heartbeat(by: int) -> None:
-    sent = Gossip().rounds(12)
+    sent = ScriptedGossip().rounds(12)
     turn = next(place for place, each in enumerate(sent) if place > len(sent) // 2 and each.data[3] == ACK)
-    found, corrections = through([seen(each, later=by * (place >= turn)) for place, each in enumerate(sent)])
-    assert contents(found) == contents(sent)
+    found, corrections = correct_sightings(
+        [sighting_of(each, delay_ms=by * (place >= turn)) for place, each in enumerate(sent)]
+    )
+    assert endpoints_and_data(found) == endpoints_and_data(sent)
     assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
     assert len(corrections) == 1
 

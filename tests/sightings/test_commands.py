@@ -10,11 +10,11 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from tests.support.commands import run
-from tests.support.distributed import Here, work_of
+from tests.support.distributed import InlineExecutor, export_work
 from tests.support.distributed import run_plan as run_in_parts
-from tests.support.exports import tables_in
-from tests.support.rotated import rotated
-from tests.support.scripted_gossip import TROUBLES, A, Gossip, at_hosts
+from tests.support.exports import read_tables
+from tests.support.rotated import split_capture
+from tests.support.scripted_gossip import TROUBLE_EVENTS, A, ScriptedGossip, captures_at_two_hosts
 
 AHEAD = {5: "5.0 ms", 40: "40.0 ms", 1500: "1.5 s"}
 
@@ -31,7 +31,7 @@ def write(messages, path):
 @pytest.fixture(params=AHEAD)
 def two_hosts(request, tmp_path):
     """The captures of two hosts, and what is said of their clocks."""
-    captures = at_hosts(Gossip().rounds(12), {A.address}, lambda _: request.param)
+    captures = captures_at_two_hosts(ScriptedGossip().rounds(12), {A.address}, lambda _: request.param)
     files = [write(each, tmp_path / f"{name}.pcapng") for name, each in zip("ab", captures, strict=True)]
     return files, f"scapy-chitchat: {files[1]}: the clock is {AHEAD[request.param]} ahead (corrected)"
 
@@ -41,7 +41,7 @@ def test_two_hosts_are_read_as_one_capture(two_hosts, options):
     files, clock = two_hosts
     done = run("timeline", "--json", *options, *files)
     kinds = [json.loads(line)["event"] for line in done.stdout.splitlines()]
-    assert not TROUBLES.intersection(kinds)
+    assert not TROUBLE_EVENTS.intersection(kinds)
     assert kinds.count("joined") == 3
     if not options:
         assert clock in done.stderr.splitlines()
@@ -60,13 +60,13 @@ def test_exports_by_one_and_by_several_are_equal(two_hosts, tmp_path):
     several = run("export", "--jobs", 3, *files, "-o", tmp_path / "several")
     assert clock in one.stderr.splitlines()
     assert several.stderr == one.stderr
-    assert tables_in(tmp_path / "several") == tables_in(tmp_path / "one")
+    assert read_tables(tmp_path / "several") == read_tables(tmp_path / "one")
 
 
 def test_an_export_in_parts_goes_on_with_what_was_found_out(two_hosts, tmp_path):
     files, _ = two_hosts
-    ring = [part for file in files for part in rotated(file, tmp_path / f"ring-{file.stem}", 3)]
+    ring = [part for file in files for part in split_capture(file, tmp_path / f"ring-{file.stem}", 3)]
     run("export", "--jobs", 1, *ring, "-o", tmp_path / "one")
-    outcome = run_in_parts(work_of(ring, tmp_path / "parts"), Here())
-    assert tables_in(tmp_path / "parts") == tables_in(tmp_path / "one")
+    outcome = run_in_parts(export_work(ring, tmp_path / "parts"), InlineExecutor())
+    assert read_tables(tmp_path / "parts") == read_tables(tmp_path / "one")
     assert any("ahead (corrected)" in line for line in outcome.corrections)

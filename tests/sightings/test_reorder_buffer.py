@@ -14,12 +14,12 @@ from tests.support import PCAPS
 from tests.support.scripted_gossip import (
     A,
     B,
-    Gossip,
-    at_hosts,
-    contents,
-    in_time,
-    seen,
-    through,
+    ScriptedGossip,
+    captures_at_two_hosts,
+    correct_sightings,
+    endpoints_and_data,
+    sighting_of,
+    sorted_by_time,
 )
 from tests.support.scripted_messages import MS
 
@@ -31,19 +31,19 @@ def test_a_whole_capture_in_order_stays_as_it_is(name):
 
 
 def test_live_nothing_waits_for_the_next_message():
-    gossip = Gossip()
+    gossip = ScriptedGossip()
     gossip.round(A, B)
     stage = Sightings(live=True)
     assert [message for each in gossip.sent for message in stage.take(each)] == []
     assert stage.release(gossip.now + 10 * MS) == []
-    assert contents(stage.release(gossip.now + 25 * MS)) == contents(gossip.sent)
+    assert endpoints_and_data(stage.release(gossip.now + 25 * MS)) == endpoints_and_data(gossip.sent)
 
 
 @pytest.mark.parametrize("after", [7, 40, 90])
 def test_it_goes_on_in_another_process(after):
-    sent = Gossip().rounds(12)
-    captures = at_hosts(sent, {A.address}, lambda _: 40)
-    sightings = in_time([*captures[0], *captures[1]])
+    sent = ScriptedGossip().rounds(12)
+    captures = captures_at_two_hosts(sent, {A.address}, lambda _: 40)
+    sightings = sorted_by_time([*captures[0], *captures[1]])
     stage = Sightings(("a.pcap", "b.pcap"))
     out = []
     for place, each in enumerate(sightings):
@@ -51,13 +51,13 @@ def test_it_goes_on_in_another_process(after):
         if place % after == 0:
             stage = pickle.loads(pickle.dumps(stage))
     out += stage.finish()
-    whole, corrections = through(sightings, ("a.pcap", "b.pcap"))
+    whole, corrections = correct_sightings(sightings, ("a.pcap", "b.pcap"))
     assert [each.datagram for each in out] == [each.datagram for each in whole]
     assert stage.corrections() == corrections
 
 
 def test_a_message_can_be_pickled():
-    (message,) = Gossip().sent[:1] or [next(read_messages(PCAPS / "v1-five-nodes.pcap"))]
+    (message,) = ScriptedGossip().sent[:1] or [next(read_messages(PCAPS / "v1-five-nodes.pcap"))]
     assert pickle.loads(pickle.dumps(message)).datagram == message.datagram
 
 
@@ -65,12 +65,12 @@ def test_a_message_can_be_pickled():
 def test_whatever_is_captured_each_sighting_is_released_or_a_copy(seed):
     choice = random.Random(seed)
     sightings = []
-    for each in Gossip().rounds(choice.randint(1, 12)):
+    for each in ScriptedGossip().rounds(choice.randint(1, 12)):
         data = each.data[: choice.choice([3, 30, 1000, 1000, 1000])]
-        changed = seen(
+        changed = sighting_of(
             each,
             data=data,
-            later=choice.choice([0, 0, 0, 0, 1, -40, 3_600_000, -3_600_000]),
+            delay_ms=choice.choice([0, 0, 0, 0, 1, -40, 3_600_000, -3_600_000]),
             capture=choice.choice([0, 0, 0, 1]),
             network=choice.choice(["", "", "", "vlan 7", "vlan 8"]),
             source=choice.choice([each.datagram.source] * 9 + ["10.96.0.10"]),
@@ -84,7 +84,7 @@ def test_whatever_is_captured_each_sighting_is_released_or_a_copy(seed):
 @pytest.mark.parametrize(("bound", "most"), [("MAX_BYTES", 2000), ("MAX_HELD", 20)])
 def test_no_more_is_held_than_may_be(monkeypatch: pytest.MonkeyPatch, bound: str, most: int) -> None:
     monkeypatch.setattr(reorder_buffer, bound, most)
-    sightings, sent = Sightings(["a.pcap", "b.pcap"]), Gossip().rounds(3)
+    sightings, sent = Sightings(["a.pcap", "b.pcap"]), ScriptedGossip().rounds(3)
     held, released = 0, 0
     for message in sent:
         released += len(out := sightings.take(message))
@@ -98,7 +98,7 @@ def test_no_more_is_held_than_may_be(monkeypatch: pytest.MonkeyPatch, bound: str
 
 @pytest.mark.parametrize("put_aside", [False, True])
 def test_what_went_before_its_turn_is_not_released_again_after_a_pause(put_aside: bool) -> None:
-    gossip = Gossip()
+    gossip = ScriptedGossip()
     gossip.round(A, B)
     gossip.now += 60 * MS
     gossip.round(A, B)
@@ -106,8 +106,10 @@ def test_what_went_before_its_turn_is_not_released_again_after_a_pause(put_aside
     gossip.round(A, B)
     late = {0: 15, 2: 25}
     sightings, out = Sightings(live=True), []
-    for message in in_time([seen(each, later=late.get(place, 0)) for place, each in enumerate(gossip.sent)]):
+    for message in sorted_by_time(
+        [sighting_of(each, delay_ms=late.get(place, 0)) for place, each in enumerate(gossip.sent)]
+    ):
         out += sightings.take(message)
         if put_aside:
             sightings = pickle.loads(pickle.dumps(sightings))
-    assert contents(out + sightings.finish()) == contents(gossip.sent)
+    assert endpoints_and_data(out + sightings.finish()) == endpoints_and_data(gossip.sent)

@@ -12,7 +12,7 @@ from scapy_chitchat.capture import CaptureFile, DatagramReader, Frame, expand
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.sightings.rotation import RotatedFiles
 from tests.support import PCAPS
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 
 MILLISECOND = 10**6
 
@@ -21,8 +21,8 @@ LONG_CAPTURES = [
     PCAPS / "v0-v1-mixed-fragmented.pcap.gz",
     PCAPS / "quickwit-metastore-killed.pcap.gz",
     PCAPS / "v0-ipv6.pcap",
-    KNOWN_FAULTS / "split-in-two.pcap.gz",
-    KNOWN_FAULTS / "stall-behind-nat.pcap.gz",
+    DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz",
+    DIAGNOSIS_CAPTURES / "stall-behind-nat.pcap.gz",
 ]
 
 NAMINGS = {

@@ -26,14 +26,14 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.sightings import Sightings
 from tests.support import ROOT
-from tests.support.tools import needs
+from tests.support.programs import needs_programs
 
-ALERTS = ROOT / "dashboards" / "alerts.yml"
+ALERTS_FILE = ROOT / "dashboards" / "alerts.yml"
 PROMTOOL = os.environ.get("PROMTOOL", "promtool")
-needs_promtool = needs(PROMTOOL)
+needs_promtool = needs_programs(PROMTOOL)
 
 SECOND = 10**9
-BETWEEN_SCRAPES = 30
+SCRAPE_INTERVAL = 30
 """Seconds of Prometheus for each second of a capture."""
 
 LAST_MESSAGE = "chitchat_last_message_timestamp_seconds"
@@ -43,12 +43,12 @@ Series = dict[str, list[float]]
 """The samples of each metric with its labels."""
 
 
-def rules() -> list[dict[str, Any]]:
+def alert_rules() -> list[dict[str, Any]]:
     """The alerts."""
-    return [rule for group in yaml.safe_load(ALERTS.read_text("utf-8"))["groups"] for rule in group["rules"]]
+    return [rule for group in yaml.safe_load(ALERTS_FILE.read_text("utf-8"))["groups"] for rule in group["rules"]]
 
 
-def scrapes(captured: Iterable[CapturedMessage], dropped: int = 0) -> Iterator[list[Family]]:
+def scrape_capture(captured: Iterable[CapturedMessage], dropped: int = 0) -> Iterator[list[Family]]:
     """The metrics at each second of a capture. ``dropped``: frames that the kernel drops in each second."""
     sightings, tally, due, lost = Sightings(live=True), Tally(), 0, 0
     for sighting in captured:
@@ -64,7 +64,7 @@ def scrapes(captured: Iterable[CapturedMessage], dropped: int = 0) -> Iterator[l
             tally.take(message)
 
 
-def series(scraped: Iterable[list[Family]], instance: str = "host-1", minutes: int = 0) -> Series:
+def to_time_series(scraped: Iterable[list[Family]], instance: str = "host-1", minutes: int = 0) -> Series:
     """What Prometheus stores of these scrapes; its clock begins at 0. ``minutes``: how long it goes on, at least."""
     found: defaultdict[str, list[float]] = defaultdict(list)
     first = 0.0
@@ -76,9 +76,9 @@ def series(scraped: Iterable[list[Family]], instance: str = "host-1", minutes: i
                 value = each.value
                 if each.name == LAST_MESSAGE and value:
                     first = first or value
-                    value = 1 + (value - first) * BETWEEN_SCRAPES
+                    value = 1 + (value - first) * SCRAPE_INTERVAL
                 elif family.type in ("counter", "histogram"):
-                    value *= BETWEEN_SCRAPES
+                    value *= SCRAPE_INTERVAL
                 samples = found[name]
                 samples += [MISSING] * (place - len(samples))
                 samples.append(value)
@@ -87,28 +87,28 @@ def series(scraped: Iterable[list[Family]], instance: str = "host-1", minutes: i
         rises = name.partition("{")[0].endswith(("_total", "_bucket", "_count", "_sum", LAST_MESSAGE))
         step = (samples[-1] - samples[-4]) / 3 if rises and length > 3 else 0
         if len(samples) == length:
-            samples += [samples[-1] + step * more for more in range(1, minutes * 60 // BETWEEN_SCRAPES - length + 1)]
+            samples += [samples[-1] + step * more for more in range(1, minutes * 60 // SCRAPE_INTERVAL - length + 1)]
     return found
 
 
-def firing(folder: Path, stored: Series) -> dict[str, list[str]]:
+def firing_alerts(folder: Path, stored: Series) -> dict[str, list[str]]:
     """The alerts that promtool finds firing, and the minutes in which each does."""
     length = max(map(len, stored.values()))
-    names = [rule["alert"] for rule in rules()]
+    names = [rule["alert"] for rule in alert_rules()]
     case = {
-        "interval": f"{BETWEEN_SCRAPES}s",
+        "interval": f"{SCRAPE_INTERVAL}s",
         "input_series": [
             {"series": name, "values": " ".join("_" if math.isnan(each) else f"{each:.6f}" for each in samples)}
             for name, samples in stored.items()
         ],
         "alert_rule_test": [
             {"eval_time": f"{minute}m", "alertname": name, "exp_alerts": []}
-            for minute in range(1, length * BETWEEN_SCRAPES // 60)
+            for minute in range(1, length * SCRAPE_INTERVAL // 60)
             for name in names
         ],
     }
     path = folder / "alerts_test.yml"
-    tests = {"rule_files": [str(ALERTS)], "evaluation_interval": f"{BETWEEN_SCRAPES}s", "tests": [case]}
+    tests = {"rule_files": [str(ALERTS_FILE)], "evaluation_interval": f"{SCRAPE_INTERVAL}s", "tests": [case]}
     path.write_text(json.dumps(tests))
     done = subprocess.run([PROMTOOL, "test", "rules", path], capture_output=True, text=True, check=False)
     found: defaultdict[str, list[str]] = defaultdict(list)

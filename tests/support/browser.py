@@ -10,7 +10,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from tests.support.tools import why_not
+from tests.support.programs import program_skip_reason
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, ConsoleMessage, Dialog, Page, Request, Route
@@ -24,11 +24,11 @@ def chromium_path() -> str | None:
     return shutil.which("chromium")
 
 
-def why_no_browser() -> str:
+def browser_skip_reason() -> str:
     """Why no page can be looked at here; nothing where one can."""
     if find_spec("playwright") is None:
         return "playwright, of the extra dev, is not installed"
-    return why_not("chromium")
+    return program_skip_reason("chromium")
 
 
 @contextmanager
@@ -44,27 +44,27 @@ def chromium() -> Iterator[Browser]:
             browser.close()
 
 
-class Opened:
+class OpenPage:
     """A page that is open and drawn."""
 
     def __init__(self, page: Page) -> None:
         self.page = page
-        self.wrong: list[str] = []
+        self.errors: list[str] = []
         """Console errors and warnings, errors of scripts, dialogs."""
         self.requests: list[str] = []
         """What it asked for beside its own file."""
         page.set_default_timeout(BOUND)
         page.on("console", self._console)
-        page.on("pageerror", lambda error: self.wrong.append(str(error)))
+        page.on("pageerror", lambda error: self.errors.append(str(error)))
         page.on("dialog", self._dialog)
         page.route("**/*", self._route)
 
     def _console(self, message: ConsoleMessage) -> None:
         if message.type in ("error", "warning"):
-            self.wrong.append(message.text)
+            self.errors.append(message.text)
 
     def _dialog(self, dialog: Dialog) -> None:
-        self.wrong.append(f"dialog: {dialog.message}")
+        self.errors.append(f"dialog: {dialog.message}")
         dialog.dismiss()
 
     def _route(self, route: Route, request: Request) -> None:
@@ -81,13 +81,13 @@ class Opened:
 
 
 @contextmanager
-def opened(
+def open_page(
     browser: Browser, path: Path, width: int = 1280, scheme: Literal["light", "dark"] = "light"
-) -> Iterator[Opened]:
+) -> Iterator[OpenPage]:
     """The page at this width, in these colours."""
     context = browser.new_context(viewport={"width": width, "height": 900}, color_scheme=scheme)
     try:
-        found = Opened(context.new_page())
+        found = OpenPage(context.new_page())
         found.go(path)
         yield found
     finally:

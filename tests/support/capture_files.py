@@ -8,28 +8,28 @@ from pathlib import Path
 
 from scapy_chitchat import Chitchat, ChitchatAck
 
-START = 1_700_000_000
+START_SECONDS = 1_700_000_000
 
 
-def capture(frames: list[tuple[float, bytes]], linktype: int = 101) -> bytes:
-    """A pcap file of frames with their seconds after START."""
+def timed_pcap_bytes(frames: list[tuple[float, bytes]], linktype: int = 101) -> bytes:
+    """A pcap file of frames with their seconds after START_SECONDS."""
     out = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, linktype)
     for seconds, frame in frames:
-        moment = round((START + seconds) * 10**6)
+        moment = round((START_SECONDS + seconds) * 10**6)
         out += struct.pack("<IIII", moment // 10**6, moment % 10**6, len(frame), len(frame)) + frame
     return out
 
 
-ACK = bytes(Chitchat() / ChitchatAck())
+EMPTY_ACK = bytes(Chitchat() / ChitchatAck())
 
 
-def block(order: str, kind: int, body: bytes) -> bytes:
+def pcapng_block(order: str, kind: int, body: bytes) -> bytes:
     body += bytes(-len(body) % 4)
     size = struct.pack(order + "I", 12 + len(body))
     return struct.pack(order + "I", kind) + size + body + size
 
 
-def pcap(path: Path, messages: list[tuple[bytes, str, str]]) -> Path:
+def write_payloads(path: Path, messages: list[tuple[bytes, str, str]]) -> Path:
     """A capture of raw IP with these datagrams, 50 ms apart: data, and the last numbers of source and destination."""
     with path.open("wb") as file:
         file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101))

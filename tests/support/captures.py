@@ -13,13 +13,13 @@ QUICK = {"v0-three-nodes", "v0-bad-cluster", "v0-v1-mixed-fragmented"}
 """Both versions, all types, fragments, in a second or two; what is looked for in the other captures takes long."""
 
 
-FEW = {"v0-bad-cluster", "v0-v1-mixed-fragmented", "v1-emptied-nodes"}
+REPRESENTATIVE_CAPTURES = {"v0-bad-cluster", "v0-v1-mixed-fragmented", "v1-emptied-nodes"}
 """Together they have all versions, types, operations, statuses and findings of the others, and fragments."""
 
 
-def frames_of(capture: Path) -> int:
+def frame_limit(capture: Path) -> int:
     """How many frames of it are worth a slow look: in those that are not among the few, more of the same follows."""
-    return 10_000 if capture.name.partition(".")[0] in FEW else 500
+    return 10_000 if capture.name.partition(".")[0] in REPRESENTATIVE_CAPTURES else 500
 
 
 def capture_paths() -> list[Path]:
@@ -29,22 +29,22 @@ def capture_paths() -> list[Path]:
     return own + [path for path in sorted((SHARED / "captures").glob("v*.pcap")) if path.stem not in names]
 
 
-def is_quick(capture: Path) -> bool:
+def is_quick_capture(capture: Path) -> bool:
     """Whether a test may go through all of it at any time."""
     return capture.name.partition(".")[0] in QUICK
 
 
-def name_of(capture: Path) -> str:
+def capture_id(capture: Path) -> str:
     """How tests call it."""
     return f"{capture.parent.name}/{capture.name}"
 
 
-FAULTS = ROOT / "tests" / "capture" / "faults"
-THREE = PCAPS / "v0-three-nodes.pcap"
+UNUSUAL_CAPTURES = ROOT / "tests" / "capture" / "faults"
+THREE_NODES_PCAP = PCAPS / "v0-three-nodes.pcap"
 
-KNOWN_FAULTS = ROOT / "tests" / "diagnosis" / "captures"
+DIAGNOSIS_CAPTURES = ROOT / "tests" / "diagnosis" / "captures"
 """Captures of real nodes with known faults."""
 
-FIVE = ROOT / "pcaps" / "v1-five-nodes.pcap"
+FIVE_NODES_PCAP = ROOT / "pcaps" / "v1-five-nodes.pcap"
 
-STORY = ROOT / "pcaps" / "story.pcap.gz"
+STORY_PCAP = ROOT / "pcaps" / "story.pcap.gz"

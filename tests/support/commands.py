@@ -33,7 +33,7 @@ COMMAND = [sys.executable, "-c", PROGRAM]
 ENDING = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)]
 
 
-class Done(NamedTuple):
+class CommandResult(NamedTuple):
     """What came of a command."""
 
     returncode: int
@@ -43,19 +43,19 @@ class Done(NamedTuple):
 
 def run(
     *arguments: object,
-    given: bytes = b"",
+    stdin: bytes = b"",
     env: Mapping[str, str] | None = None,
     read_from: Path | None = None,
     append_to: Path | None = None,
-) -> Done:
-    """Run ``scapy-chitchat`` with these arguments, and ``given`` as its standard input.
+) -> CommandResult:
+    """Run ``scapy-chitchat`` with these arguments, and ``stdin`` as its standard input.
 
     ``read_from`` and ``append_to`` do what ``<`` and ``>>`` do in a shell.
     """
     with ExitStack() as stack:
         # files, so that each stream has a number, as those of a process; a command may turn that number elsewhere
         files = [stack.enter_context(TemporaryFile()) for _ in range(3)]
-        files[0].write(given)
+        files[0].write(stdin)
         files[0].seek(0)
         streams = [
             stack.enter_context(read_from.open("rb")) if read_from else files[0],
@@ -77,7 +77,7 @@ def run(
             code = int(ended.code or 0)
         sys.stdout.flush()
         sys.stderr.flush()
-        return Done(code, *map(_written, files[1:]))
+        return CommandResult(code, *map(_written, files[1:]))
 
 
 def output_of(*arguments: object) -> str:
@@ -125,7 +125,7 @@ def _process_as_before() -> Iterator[None]:
         logging.getLogger("scapy").setLevel(level)
 
 
-def objects(*arguments: object) -> list[dict[str, Any]]:
+def json_output_of(*arguments: object) -> list[dict[str, Any]]:
     done = run(*arguments, "--json")
     assert (done.returncode, done.stderr) == (0, "")
     return [json.loads(line) for line in done.stdout.splitlines()]

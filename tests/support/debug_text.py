@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Reads the text that the crate's ``{:?}`` makes of a message, to compare what a real node read with what we read.
 
-A digest is a map to a node and a delta is grouped by node, so ``as_a_node_keeps_it`` brings a message of ours into the
+A digest is a map to a node and a delta is grouped by node, so ``to_debug_form`` brings a message of ours into the
 same form.
 """
 
@@ -125,7 +125,7 @@ def _delta_kept(delta: Iterable[Mapping[str, Any]]) -> dict[Identity, Any]:
     return {identity: tuple(section) for identity, section in sections.items()}
 
 
-def as_a_node_keeps_it(message: Mapping[str, Any]) -> dict[str, Any]:
+def to_debug_form(message: Mapping[str, Any]) -> dict[str, Any]:
     """A message as in JSON (interfaces: version, type, cluster_id, digest, delta) in the form that ``parse`` gives."""
     kept = {key: message[key] for key in ("version", "type", "cluster_id") if key in message}
     if "digest" in message:
@@ -135,7 +135,7 @@ def as_a_node_keeps_it(message: Mapping[str, Any]) -> dict[str, Any]:
     return kept
 
 
-REASONS = {
+CODES_BY_CRATE_ERROR = {
     r"buffer too small to store": {"too-short"},
     r"invalid chitchat magic number": {"bad-magic"},
     r"invalid protocol version": {"bad-version"},

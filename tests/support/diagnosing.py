@@ -13,11 +13,11 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
-from tests.support.scripted_messages import Telling, Who, kv
+from tests.support.scripted_messages import ScriptedEngine, ScriptedNode, kv
 
 
 @cache
-def diagnosed(path: Path) -> tuple[int, list[Problem]]:
+def diagnose_capture(path: Path) -> tuple[int, list[Problem]]:
     """When a capture begins, and its problems."""
     messages, cluster = list(read_messages(path)), Cluster()
     diagnosis = Diagnosis(cluster)
@@ -26,18 +26,18 @@ def diagnosed(path: Path) -> tuple[int, list[Problem]]:
     return messages[0].datagram.nanoseconds, diagnosis.problems()
 
 
-def facts(**reach):
+def cluster_facts(**reach):
     """The facts of a cluster with rounds of one second, 100 s after its first message."""
     return ClusterFacts(100 * SECOND, KeptEvents(), Reach("c", SECOND, 1.0, silence=10 * SECOND, **reach))
 
 
-METASTORE = Who(4, name="metastore-0")
+METASTORE = ScriptedNode(4, name="metastore-0")
 
 
-class Gossip(Telling):
+class GossipingCluster(ScriptedEngine):
     """Nodes that send each other a Syn and get a SynAck once a second."""
 
-    def __init__(self, *nodes: Who, others: dict[Who, int] | None = None) -> None:
+    def __init__(self, *nodes: ScriptedNode, others: dict[ScriptedNode, int] | None = None) -> None:
         super().__init__(Settings(interval=1.0))
         self.live = list(nodes)
         self.heartbeats = {**dict.fromkeys(nodes, 1), **(others or {})}
@@ -57,7 +57,7 @@ class Gossip(Telling):
                 self.ack(who, peer)
             each_round()
 
-    def set(self, who: Who, key: str, value: str) -> None:
+    def set(self, who: ScriptedNode, key: str, value: str) -> None:
         self.versions[who] += 1
         version = self.versions[who]
         peer = next(each for each in self.live if each != who)
@@ -69,5 +69,5 @@ class Gossip(Telling):
             diagnosis.see(event)
         return diagnosis.problems()
 
-    def found(self) -> list[tuple[str, str, Sequence[str]]]:
+    def problem_summaries(self) -> list[tuple[str, str, Sequence[str]]]:
         return [(each.severity, each.kind, each.nodes) for each in self.problems()]

@@ -16,22 +16,22 @@ from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest, encode
 from scapy_chitchat.records.classes import Ack, NodeDigestRecord, Syn, SynAck
 from tests.support.tsharks import Tshark
 
-SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[NodeDigest(node_id="a")]))
+PROD_SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[NodeDigest(node_id="a")]))
 
 
-def column(tshark: Tshark, capture: Path, *fields: str, options: tuple[str, ...] = ()) -> list[tuple[str, ...]]:
+def field_values(tshark: Tshark, capture: Path, *fields: str, options: tuple[str, ...] = ()) -> list[tuple[str, ...]]:
     """The values of some fields, a tuple a frame."""
     wanted = [word for field in fields for word in ("-e", field)]
     output = tshark.run(capture, "-T", "fields", "-E", "separator=\x1f", *wanted, *options)
     return [tuple(line.split("\x1f")) for line in output.split("\n")[:-1]]
 
 
-def info_of(tshark: Tshark) -> str:
+def info_column(tshark: Tshark) -> str:
     """The name of the Info column."""
     return "_ws.col.Info" if tshark.version() < (4, 4) else "_ws.col.info"
 
 
-def capture_of(path: Path, sent: Sequence[tuple[str, str, Chitchat]], at: Sequence[int] = ()) -> Path:
+def write_addressed_messages(path: Path, sent: Sequence[tuple[str, str, Chitchat]], at: Sequence[int] = ()) -> Path:
     """A capture of messages between IPv4 addresses, at these milliseconds, or a second apart."""
     with path.open("wb") as file:
         file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101))
@@ -46,7 +46,7 @@ def capture_of(path: Path, sent: Sequence[tuple[str, str, Chitchat]], at: Sequen
     return path
 
 
-def syn(**heartbeats: int) -> Chitchat:
+def syn_with_heartbeats(**heartbeats: int) -> Chitchat:
     """A Syn with an entry for each node, at 9.9.9.1, 9.9.9.2 and so on by the last letter of its name."""
     entries = [
         NodeDigest(node_id=name, ip=f"9.9.9.{ord(name[-1]) - 96}", heartbeat=heartbeat)
@@ -55,21 +55,23 @@ def syn(**heartbeats: int) -> Chitchat:
     return Chitchat() / ChitchatSyn(cluster_id="c", digest=entries)
 
 
-IPS = {"alice": "10.0.0.1", "bob": "10.0.0.2", "carol": "10.0.0.3"}
+NODE_IPS = {"alice": "10.0.0.1", "bob": "10.0.0.2", "carol": "10.0.0.3"}
 
 
-class Story:
+class ScriptedCapture:
     """The frames of three nodes."""
 
-    def __init__(self, known=IPS):
-        self.heartbeats, self.generations, self.frames = dict.fromkeys(known, 10), dict.fromkeys(IPS, 1), []
+    def __init__(self, known=NODE_IPS):
+        self.heartbeats, self.generations, self.frames = dict.fromkeys(known, 10), dict.fromkeys(NODE_IPS, 1), []
 
     def digest(self, **heartbeats):
         beats = sorted((self.heartbeats | heartbeats).items())
-        return [NodeDigestRecord(name, self.generations[name], f"{IPS[name]}:7280", beat, 0, 0) for name, beat in beats]
+        return [
+            NodeDigestRecord(name, self.generations[name], f"{NODE_IPS[name]}:7280", beat, 0, 0) for name, beat in beats
+        ]
 
     def send(self, time, source, target, message, source_port=7280, port=7280):
-        ip = IP(src=IPS.get(source, source), dst=IPS.get(target, target))
+        ip = IP(src=NODE_IPS.get(source, source), dst=NODE_IPS.get(target, target))
         self.frames.append(ip / UDP(sport=source_port, dport=port) / Raw(encode(message)))
         self.frames[-1].time = 1_700_000_000 + time
 
@@ -89,21 +91,21 @@ class Story:
         self.syn(time, source, target)
         self.answer(time + 0.001, target, source)
 
-    def written(self, folder: Path) -> Path:
+    def write(self, folder: Path) -> Path:
         wrpcap(str(path := folder / "story.pcap"), sorted(self.frames, key=lambda frame: frame.time))
         return path
 
 
-def flags(tshark, capture, *options):
+def info_tags(tshark, capture, *options):
     """The flags at the start of Info, by frame."""
-    infos = column(tshark, capture, info_of(tshark), options=options)
+    infos = field_values(tshark, capture, info_column(tshark), options=options)
     return {frame: found[0] for frame, (info,) in enumerate(infos, 1) if (found := re.match(r"\[.*\]", info))}
 
 
 Row = dict[str, str]
 
 
-def tables(text: str) -> list[list[Row]]:
+def parse_tables(text: str) -> list[list[Row]]:
     """Return the rows of each table in a text. A row has its numbers, and its label at each level of the tree."""
     found = []
     for table in text.strip().split("\n\n"):
@@ -122,6 +124,6 @@ def tables(text: str) -> list[list[Row]]:
     return found
 
 
-def statistic(tshark: Tshark, capture: Path, name: str, *options: str) -> list[Row]:
+def statistics_rows(tshark: Tshark, capture: Path, name: str, *options: str) -> list[Row]:
     """The rows of the last table that ``-z chitchat,NAME`` prints."""
-    return tables(tshark.run(capture, "-q", "-z", f"chitchat,{name}", *options))[-1]
+    return parse_tables(tshark.run(capture, "-q", "-z", f"chitchat,{name}", *options))[-1]

@@ -21,24 +21,24 @@ from scapy_chitchat.wire.protocol import STREAM_LIMIT
 from tests.support.commands import COMMAND
 
 
-class Here(Executor):
+class InlineExecutor(Executor):
     """Does each step at once; the last of so many ends in the middle."""
 
-    def __init__(self, most: int = 10**9) -> None:
-        self.done: list[str] = []
-        self._most = most
+    def __init__(self, interrupt_after: int = 10**9) -> None:
+        self.completed_steps: list[str] = []
+        self._most = interrupt_after
 
     def submit(self, task: Callable[..., Any], /, *given: Any, **named: Any) -> Future[Any]:
         _, number = given
-        if len(self.done) == self._most:
+        if len(self.completed_steps) == self._most:
             raise KeyboardInterrupt
-        self.done.append(f"{task.__name__} {number}")
+        self.completed_steps.append(f"{task.__name__} {number}")
         done: Future[Any] = Future()
         done.set_result(task(*given, **named))
         return done
 
 
-def work_of(files: list[Path], folder: Path | str, *tables: str) -> Work:
+def export_work(files: list[Path], folder: Path | str, *tables: str) -> Work:
     begins = tuple(map(first_time, files))
     captures = Captures(tuple(map(str, files)), begins, stream_limit=STREAM_LIMIT)
     return Work(captures, str(folder), "parquet", tables or tuple(TABLES), Settings())
@@ -48,11 +48,11 @@ def run_plan(work: Work, executor: Executor) -> ExportOutcome:
     return ExportPlan(work).run(executor, lambda: 2)
 
 
-DASK = [sys.executable, "-m", "dask"]
-EXPORT: list[str | Path] = [*COMMAND, "export"]
+DASK_COMMAND = [sys.executable, "-m", "dask"]
+EXPORT_COMMAND: list[str | Path] = [*COMMAND, "export"]
 
 
-class Dask(NamedTuple):
+class DaskCluster(NamedTuple):
     """A cluster as one would start it by hand, on this machine alone."""
 
     address: str

@@ -21,7 +21,7 @@ _MESSAGE = [each.name for each in TABLES["findings"][:6]]
 """What each table says of the message that a row is from."""
 
 
-def rows_of(folder: Path, table: str) -> list[Row]:
+def read_table(folder: Path, table: str) -> list[Row]:
     """The rows of a table without what is null; times are nanoseconds."""
     found: list[Row] = []
     for path in sorted(folder.glob(f"{table}/cluster=*/hour=*/*.parquet")):
@@ -33,7 +33,7 @@ def rows_of(folder: Path, table: str) -> list[Row]:
     return found
 
 
-def lists_of(rows: Iterable[Row]) -> dict[int, list[Row]]:
+def rows_by_message(rows: Iterable[Row]) -> dict[int, list[Row]]:
     """The rows of each message in their order, without what is said of the message."""
     found: defaultdict[int, list[Row]] = defaultdict(list)
     for row in sorted(rows, key=lambda row: (row["message"], row["position"])):
@@ -42,7 +42,7 @@ def lists_of(rows: Iterable[Row]) -> dict[int, list[Row]]:
     return found
 
 
-def parsed(line: str | bytes) -> Row:
+def parse_json_row(line: str | bytes) -> Row:
     """An object of JSON, its times in nanoseconds, without what is null."""
     values: Row = json.loads(line, parse_float=Decimal)
     for name in {"time", "since", "until"} & values.keys():
@@ -70,6 +70,6 @@ def operation_rows(delta: Iterable[Row]) -> list[Row]:
     return rows
 
 
-def tables_in(folder: Path) -> dict[str, list[Row]]:
+def read_tables(folder: Path) -> dict[str, list[Row]]:
     """All rows, in an order that does not hang on files."""
-    return {table: sorted(rows_of(folder, table), key=repr) for table in TABLES}
+    return {table: sorted(read_table(folder, table), key=repr) for table in TABLES}

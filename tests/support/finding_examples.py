@@ -11,46 +11,51 @@ from scapy_chitchat import *
 NODE = NodeOp(node_id="n")
 
 
-def raw(message: object, version: int = 0) -> bytes:
+def message_bytes(message: object, version: int = 0) -> bytes:
     return bytes(Chitchat(version=version) / message)
 
 
-EXAMPLES = {
+FINDING_EXAMPLES = {
     "too-short": (b"\x53\xb0", 0),
     "bad-magic": (b"\x53\xb1\0\0", 0),
     "bad-version": (b"\x53\xb0\xff\0", 2),
     "bad-type": (b"\x53\xb0\0\xff", 3),
-    "string-short": (raw(ChitchatSyn(cluster_id="prod"))[:-1], 8),
-    "bad-utf8": (raw(ChitchatSyn(cluster_id=b"pr\xffd")), 10),
-    "bad-ip-version": (raw(ChitchatSyn(digest=[NodeDigest(node_id="a", ip_version=5)])), 17),
-    "field-short": (raw(ChitchatSyn(digest_count=1, digest=[NodeDigest(port=ABSENT, heartbeat=ABSENT)]))[:30], 23),
-    "bad-block-type": (raw(ChitchatAck(delta_blocks=[Block(type=9)])), 4),
-    "block-short": (raw(ChitchatAck(delta_blocks=[Block(type=2, len=9, data=b"xy")])), 7),
-    "bad-zstd": (raw(ChitchatAck(delta_blocks=[Block(type=1, data=b"not zstd"), Block(type=0)])), 4),
-    "bad-tag": (raw(ChitchatAck(delta=[NODE, NodeOp(tag=255)])), len(bytes(NODE))),
-    "bad-status": (raw(ChitchatAck(delta=[NODE, KeyValueOp(key="k", status=255)])), len(bytes(NODE)) + 14),
-    "no-node": (raw(ChitchatAck(delta=[SetMaxVersionOp(max_version=1)])), 0),
-    "duplicate-node": (raw(ChitchatAck(delta=[NODE, NODE])), len(bytes(NODE))),
-    "version-order": (raw(ChitchatAck(delta=[NODE, KeyValueOp(key="k", version=0)])), len(bytes(NODE))),
-    "trailing-bytes": (raw(ChitchatBadCluster()) + b"x", 4),
+    "string-short": (message_bytes(ChitchatSyn(cluster_id="prod"))[:-1], 8),
+    "bad-utf8": (message_bytes(ChitchatSyn(cluster_id=b"pr\xffd")), 10),
+    "bad-ip-version": (message_bytes(ChitchatSyn(digest=[NodeDigest(node_id="a", ip_version=5)])), 17),
+    "field-short": (
+        message_bytes(ChitchatSyn(digest_count=1, digest=[NodeDigest(port=ABSENT, heartbeat=ABSENT)]))[:30],
+        23,
+    ),
+    "bad-block-type": (message_bytes(ChitchatAck(delta_blocks=[Block(type=9)])), 4),
+    "block-short": (message_bytes(ChitchatAck(delta_blocks=[Block(type=2, len=9, data=b"xy")])), 7),
+    "bad-zstd": (message_bytes(ChitchatAck(delta_blocks=[Block(type=1, data=b"not zstd"), Block(type=0)])), 4),
+    "bad-tag": (message_bytes(ChitchatAck(delta=[NODE, NodeOp(tag=255)])), len(bytes(NODE))),
+    "bad-status": (message_bytes(ChitchatAck(delta=[NODE, KeyValueOp(key="k", status=255)])), len(bytes(NODE)) + 14),
+    "no-node": (message_bytes(ChitchatAck(delta=[SetMaxVersionOp(max_version=1)])), 0),
+    "duplicate-node": (message_bytes(ChitchatAck(delta=[NODE, NODE])), len(bytes(NODE))),
+    "version-order": (message_bytes(ChitchatAck(delta=[NODE, KeyValueOp(key="k", version=0)])), len(bytes(NODE))),
+    "trailing-bytes": (message_bytes(ChitchatBadCluster()) + b"x", 4),
     "duplicate-digest": (
-        raw(ChitchatSyn(digest=[NodeDigest(node_id="a")] * 2)),
+        message_bytes(ChitchatSyn(digest=[NodeDigest(node_id="a")] * 2)),
         6 + len(bytes(NodeDigest(node_id="a"))),
     ),
-    "unsorted-digest": (raw(ChitchatSyn(digest=[NodeDigest(node_id="b"), NodeDigest(node_id="a")])), 48),
+    "unsorted-digest": (message_bytes(ChitchatSyn(digest=[NodeDigest(node_id="b"), NodeDigest(node_id="a")])), 48),
     "unusual-blocks": (
-        raw(ChitchatAck(delta_blocks=[Block(type=1, data=zstandard.compress(bytes(NODE))), Block(type=0)])),
+        message_bytes(ChitchatAck(delta_blocks=[Block(type=1, data=zstandard.compress(bytes(NODE))), Block(type=0)])),
         4,
     ),
-    "digest-near-limit": (raw(ChitchatSyn(digest=[NodeDigest(node_id="x" * 60000)])), 4),
-    "non-ascii-key": (raw(ChitchatAck(delta=[NODE, KeyValueOp(key="é")])), len(bytes(NODE))),
+    "digest-near-limit": (message_bytes(ChitchatSyn(digest=[NodeDigest(node_id="x" * 60000)])), 4),
+    "non-ascii-key": (message_bytes(ChitchatAck(delta=[NODE, KeyValueOp(key="é")])), len(bytes(NODE))),
     "lowered-max-version": (
-        raw(ChitchatAck(delta=[NODE, KeyValueOp(key="k", version=5), SetMaxVersionOp(max_version=3)])),
+        message_bytes(ChitchatAck(delta=[NODE, KeyValueOp(key="k", version=5), SetMaxVersionOp(max_version=3)])),
         len(bytes(NODE)) + len(bytes(KeyValueOp(key="k"))),
     ),
-    "reset": (raw(ChitchatAck(delta=[NodeOp(node_id="n", last_gc_version=4)])), 0),
+    "reset": (message_bytes(ChitchatAck(delta=[NodeOp(node_id="n", last_gc_version=4)])), 0),
     "stream-limit": (
-        raw(ChitchatAck(delta_blocks=[*[Block(type=1, data=zstandard.compress(b"\0" * 65535))] * 600, Block(type=0)])),
+        message_bytes(
+            ChitchatAck(delta_blocks=[*[Block(type=1, data=zstandard.compress(b"\0" * 65535))] * 600, Block(type=0)])
+        ),
         None,
     ),
 }

@@ -10,13 +10,13 @@ from pathlib import Path
 from tests.support.systems import unix_module
 
 
-def files() -> dict[Path, bytes]:
+def folder_contents() -> dict[Path, bytes]:
     """Return all files below the current folder, with their contents."""
     return {path: path.read_bytes() for path in Path().rglob("*") if path.is_file()}
 
 
 @contextmanager
-def small_files() -> Iterator[None]:
+def file_size_limit() -> Iterator[None]:
     """No file can be larger than 1,000 bytes: of what is written, the first part is taken."""
     resource = unix_module("resource")
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)

@@ -13,17 +13,17 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import COMMAND
 
-FUZZ = [*COMMAND, "fuzz"]
+FUZZ_COMMAND = [*COMMAND, "fuzz"]
 CONTEXT = Context("c", ChitchatId("own", 7, "127.0.0.1:7280"))
 
 
-class QuietTarget(Target):
-    """Accepts all messages and passes them to ``heard``, which returns a failure or None."""
+class StubTarget(Target):
+    """Accepts all messages and passes them to ``on_send``, which returns a failure or None."""
 
-    def __init__(self, heard: Callable[[tuple[bytes, ...]], Failure | None]) -> None:
+    def __init__(self, on_send: Callable[[tuple[bytes, ...]], Failure | None]) -> None:
         super().__init__(("127.0.0.1", 9), cluster_id="c")
         self.context = Context("c", ChitchatId("own", 7, "127.0.0.1:9"))
-        self._heard = heard
+        self._heard = on_send
         self._failure: Failure | None = None
 
     def start(self) -> None:
@@ -38,7 +38,7 @@ class QuietTarget(Target):
         return self._failure
 
 
-def some_finding(messages: tuple[bytes, ...]) -> CampaignFinding:
+def sample_finding(messages: tuple[bytes, ...]) -> CampaignFinding:
     return CampaignFinding(
         group="a-1.0/src/b.rs:3",
         symptom="panicked: \u202e\x1b[31m",
@@ -54,7 +54,7 @@ def some_finding(messages: tuple[bytes, ...]) -> CampaignFinding:
     )
 
 
-FAKE = """
+FAKE_NODE_SCRIPT = """
 import os, socket, sys, time
 opened = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 opened.bind(("127.0.0.1", int(sys.argv[1])))

@@ -15,7 +15,7 @@ END = 1000
 _GENERATIONS = count(1)
 
 
-def node(name, since=0, until=None, away=(), announced=0, **more):
+def lifetime(name, since=0, until=None, absences=(), announced=0, **more):
     """A generation that lived between these seconds; to the end without ``until``."""
     return Lifetime(
         name,
@@ -24,23 +24,23 @@ def node(name, since=0, until=None, away=(), announced=0, **more):
         first=since * SECOND,
         last=(until or END) * SECOND,
         is_gone=until is not None,
-        absences=[Absence(start * SECOND, end * SECOND, *rest) for start, end, *rest in away],
+        absences=[Absence(start * SECOND, end * SECOND, *rest) for start, end, *rest in absences],
         announced=announced * SECOND,
         **more,
     )
 
 
-def restarting(name, *outages, **more):
+def restarted_lifetimes(name, *outages, **more):
     """The generations of a node that was down at these times."""
     times = [0, *(time for outage in outages for time in outage), None]
-    return [node(name, since, until, **more) for since, until in zip(times[::2], times[1::2], strict=True)]
+    return [lifetime(name, since, until, **more) for since, until in zip(times[::2], times[1::2], strict=True)]
 
 
-class Engine:
+class StubEngine:
     """An engine that knows these members, beside three that are well."""
 
     def __init__(self, members, losses=(), interval=SECOND):
-        self.past = Past([*members, *(node(f"well-{number}") for number in range(3))], losses=losses)
+        self.past = Past([*members, *(lifetime(f"well-{number}") for number in range(3))], losses=losses)
         self.interval = interval
 
     def each_second(self, _):
@@ -50,10 +50,10 @@ class Engine:
         return {"c": Reach("c", self.interval, ended=END * SECOND, silence=10 * self.interval, past=self.past)}
 
 
-def problems(*members, **engine):
-    return Diagnosis(Engine(members, **engine)).problems()
+def diagnose_lifetimes(*members, **engine):
+    return Diagnosis(StubEngine(members, **engine)).problems()
 
 
-def found(*members, **engine):
+def problem_summaries(*members, **engine):
     """The severity, the kind and the nodes of each entry."""
-    return [f"{each.severity} {each.kind} {','.join(each.nodes)}" for each in problems(*members, **engine)]
+    return [f"{each.severity} {each.kind} {','.join(each.nodes)}" for each in diagnose_lifetimes(*members, **engine)]

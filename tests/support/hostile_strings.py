@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, NodeOp
-from tests.support.synthetic_cluster import Gossip, Node, write_capture
+from tests.support.synthetic_cluster import Node, SyntheticCluster, write_synthetic_capture
 
-NAMES = (
+HOSTILE_NAMES = (
     "<script>alert(1)</script>",
     "]]></script><!--<svg onload=alert(2)>",
     "\x1b[31mred\x1b[0m\u202egnirts",
@@ -23,13 +23,13 @@ SILENT_FROM = 12
 """The round from which on the last node says nothing and answers nobody."""
 
 
-class Hostile(Gossip):
+class Hostile(SyntheticCluster):
     """Gossip of such nodes."""
 
     def __init__(self) -> None:
-        super().__init__(len(NAMES))
+        super().__init__(len(HOSTILE_NAMES))
         self._cluster_id = "</title><script>alert(5)</script>\x1b]0;t\x07\u202e"
-        for node, name in zip(self.nodes, NAMES, strict=True):
+        for node, name in zip(self.nodes, HOSTILE_NAMES, strict=True):
             node.identity = node.identity._replace(node_id=name)
 
     def _sections(self, node: Node, known: list[int]) -> Iterator[DeltaItem]:
@@ -37,14 +37,14 @@ class Hostile(Gossip):
             if isinstance(each, NodeOp):
                 yield each
             elif isinstance(each, KeyValueOp):
-                name = NAMES[each.version % len(NAMES)]
+                name = HOSTILE_NAMES[each.version % len(HOSTILE_NAMES)]
                 yield KeyValueOp(f"{name}{each.version % 3}", f"{name}{each.version}", each.version, each.status)
 
 
-def write_hostile(path: Path) -> None:
+def write_hostile_capture(path: Path) -> None:
     """A capture of them: all well at first, then the last node falls silent."""
     cluster = Hostile()
     last = cluster.nodes[-1].identity.gossip_advertise_addr
     packets = [*cluster.rounds(SILENT_FROM)]
     packets += [each for each in cluster.rounds(15, SILENT_FROM) if last not in each[1:2]]
-    write_capture(path, packets)
+    write_synthetic_capture(path, packets)

@@ -18,15 +18,15 @@ from scapy_chitchat import encode, read_messages
 from scapy_chitchat.records.classes import Syn
 from tests.support.commands import COMMAND
 from tests.support.namespaces import namespace
-from tests.support.peers import PATIENCE, eventually
+from tests.support.peers import TIMEOUT, eventually
 from tests.support.systems import unix_module
 
 
-def socket_in(within: Sequence[str], *arguments: int) -> socket.socket:
+def socket_in_namespace(command_prefix: Sequence[str], *arguments: int) -> socket.socket:
     """A socket that belongs to a namespace."""
 
     def make() -> socket.socket:
-        with open(f"/run/netns/{within[-1]}") as place:
+        with open(f"/run/netns/{command_prefix[-1]}") as place:
             assert ctypes.CDLL(None).setns(place.fileno(), 0) == 0
         return socket.socket(*arguments)
 
@@ -34,28 +34,28 @@ def socket_in(within: Sequence[str], *arguments: int) -> socket.socket:
         return thread.submit(make).result()
 
 
-def syn(cluster_id: str) -> bytes:
+def syn_bytes(cluster_id: str) -> bytes:
     return encode(Syn(cluster_id=cluster_id))
 
 
-class Command:
+class RunningCommand:
     """A command that runs in the lab."""
 
     def __init__(self, process: subprocess.Popen[bytes], output) -> None:
         self.process, self._output = process, output
 
     @property
-    def said(self) -> str:
+    def output(self) -> str:
         """Standard output and standard error so far. For ``watch``, all that it has drawn."""
         return os.pread(self._output.fileno(), 1 << 26, 0).decode(errors="replace")
 
-    def says(self, text: str) -> bool:
-        return bool(eventually(lambda: text in self.said or self.process.poll() is not None)) and text in self.said
+    def wait_for_output(self, text: str) -> bool:
+        return bool(eventually(lambda: text in self.output or self.process.poll() is not None)) and text in self.output
 
-    def end(self, way: signal.Signals = signal.SIGTERM) -> int:
-        self.process.send_signal(way)
-        code = self.process.wait(PATIENCE)
-        assert "Traceback" not in self.said, self.said[-3000:]
+    def stop(self, signal_number: signal.Signals = signal.SIGTERM) -> int:
+        self.process.send_signal(signal_number)
+        code = self.process.wait(TIMEOUT)
+        assert "Traceback" not in self.output, self.output[-3000:]
         return code
 
     @contextmanager
@@ -78,35 +78,40 @@ class Lab:
         self._pairs: dict[tuple[int, int, int], tuple[socket.socket, socket.socket]] = {}
         for link in (1, 2):
             self.ip(f"link add e{link} type veth peer name e{link} netns {self.far[-1]}")
-            for within, end in ((self.host, 1), (self.far, 2)):
-                self.ip(f"addr add 10.9.{link}.{end}/24 dev e{link}", within)
-                self.ip(f"addr add fd09:{link}::{end}/64 dev e{link} nodad", within)
-                self.ip(f"link set e{link} up", within)
+            for command_prefix, end in ((self.host, 1), (self.far, 2)):
+                self.ip(f"addr add 10.9.{link}.{end}/24 dev e{link}", command_prefix)
+                self.ip(f"addr add fd09:{link}::{end}/64 dev e{link} nodad", command_prefix)
+                self.ip(f"link set e{link} up", command_prefix)
 
-    def ip(self, line: str, within: Sequence[str] = ()) -> None:
-        subprocess.run(["ip", "-n", (within or self.host)[-1], *line.split()], check=True)
+    def ip(self, line: str, command_prefix: Sequence[str] = ()) -> None:
+        subprocess.run(["ip", "-n", (command_prefix or self.host)[-1], *line.split()], check=True)
 
-    def send(self, *messages: bytes, link: int = 1, port: int = 7280, version: int = 4, out: bool = False) -> None:
+    def send(self, *messages: bytes, link: int = 1, port: int = 7280, version: int = 4, outgoing: bool = False) -> None:
         """Send datagrams over a link to the host, or ``out`` from it, and wait for each to arrive."""
         if (link, port, version) not in self._pairs:
             family = socket.AF_INET if version == 4 else socket.AF_INET6
-            pair = [socket_in(within, family, socket.SOCK_DGRAM) for within in (self.host, self.far)]
+            pair = [
+                socket_in_namespace(command_prefix, family, socket.SOCK_DGRAM)
+                for command_prefix in (self.host, self.far)
+            ]
             for end, made in enumerate(pair, 1):
-                self._stack.enter_context(made).settimeout(PATIENCE)
+                self._stack.enter_context(made).settimeout(TIMEOUT)
                 made.bind((f"10.9.{link}.{end}" if version == 4 else f"fd09:{link}::{end}", port))
             self._pairs[link, port, version] = pair[0], pair[1]
-        sender, receiver = self._pairs[link, port, version][:: 1 if out else -1]
+        sender, receiver = self._pairs[link, port, version][:: 1 if outgoing else -1]
         for message in messages:
             sender.sendto(message, receiver.getsockname())
             assert receiver.recv(65535) == message
 
-    def put_on_wire(self, *frames: object) -> None:
+    def send_frames(self, *frames: object) -> None:
         """Send whole frames to the host's e1."""
-        with socket_in(self.far, socket.AF_PACKET, socket.SOCK_RAW) as raw:
+        with socket_in_namespace(self.far, socket.AF_PACKET, socket.SOCK_RAW) as raw:
             for frame in frames:
                 raw.sendto(bytes(frame), ("e1", 0))
 
-    def start(self, command: str, options: str, *, before: Sequence[object] = (), wait: bool = True, **how) -> Command:
+    def start(
+        self, command: str, options: str, *, wrapper: Sequence[object] = (), wait: bool = True, **how
+    ) -> RunningCommand:
         """Start a command that saves to ``file``, and wait until it captures."""
         output = self._stack.enter_context(TemporaryFile("a+b"))  # noqa: SIM115
         streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
@@ -117,25 +122,25 @@ class Lab:
         words = [*command.split(), "-w", self.file, *options.split()]
         env = {**os.environ, "COLUMNS": "300", "LINES": "30", "SUDO_UID": "", **how.pop("env", {})}
         process = subprocess.Popen(
-            [*self.host, *before, *COMMAND, *words],
+            [*self.host, *wrapper, *COMMAND, *words],
             env=env,
             **{**streams, **how},
         )
         self._stack.callback(lambda: (process.kill(), process.wait()))
-        started = Command(process, output)
+        started = RunningCommand(process, output)
         if wait:
-            assert started.says("? for help" if command == "watch" else "listening on"), started.said
+            assert started.wait_for_output("? for help" if command == "watch" else "listening on"), started.output
         return started
 
     def processes(self) -> list[int]:
         """The processes that run on the host."""
         return [*map(int, subprocess.check_output(["ip", "netns", "pids", self.host[-1]]).split())]
 
-    def saved(self, *files: object) -> list[str]:
+    def saved_cluster_ids(self, *files: object) -> list[str]:
         """The cluster_ids of the messages in the saved files."""
         return [each.message.cluster_id for each in read_messages([*files] or [self.file])]
 
-    def fields(self, *names: str) -> list[list[str]]:
+    def saved_fields(self, *names: str) -> list[list[str]]:
         """Fields of the saved frames, as tshark reads them."""
         command = ["tshark", "-r", self.file, "-T", "fields", *(word for name in names for word in ("-e", name))]
         lines = subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()

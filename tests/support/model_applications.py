@@ -169,7 +169,7 @@ class Bug:
     def _fatal_value(self):
         return "0" if self.key == "slots" else ""
 
-    def is_true(self, cause):
+    def is_described_by(self, cause):
         """Return whether a cause names what the bug needs, and no key that it does not need."""
         cause = cause.replace('" to "', '" = "')
         field = ".cores is 0 instead of 2" if self.field == "cores" else '.tags is [""] instead of []'
@@ -232,7 +232,7 @@ class Application:
         return {**present, **worker, **lease}
 
     @classmethod
-    def of(cls, seed):
+    def with_one_bug(cls, seed):
         """An application with one bug, which may take 10 s to show."""
         pick = random.Random(seed)
         when, seconds = pick.choice(["at once", "delay", "timer"]), round(pick.uniform(0.2, 10), 1)
@@ -451,7 +451,7 @@ class ModelTarget(Target):
         return True
 
 
-def campaign_of(application, clock, seed, seconds, stop_on_first=False, captured=()):
+def run_campaign(application, clock, seed, seconds, stop_on_first=False, captured=()):
     """Run a campaign as far as its planned tests go, and return it. It writes no folders."""
     with (
         closing(ModelTarget(application, clock, seed)) as target,
@@ -465,15 +465,15 @@ def campaign_of(application, clock, seed, seconds, stop_on_first=False, captured
     return campaign
 
 
-def findings_of(application, clock, seed, seconds, stop_on_first=False):
+def campaign_findings(application, clock, seed, seconds, stop_on_first=False):
     """Yield the findings of such a campaign as they are read from their folders."""
     with TemporaryDirectory() as folder:
-        for finding in campaign_of(application, clock, seed, seconds, stop_on_first).progress.findings:
+        for finding in run_campaign(application, clock, seed, seconds, stop_on_first).progress.findings:
             write_finding(finding, Path(folder))
             yield read_finding(Path(folder))
 
 
-def outcome_of_reproduce(application, clock, seed, finding, has_bug=True):
+def reproduce_outcome(application, clock, seed, finding, has_bug=True):
     with (
         closing(ModelTarget(application, clock, -seed, has_bug)) as target,
         redirect_stdout(io.StringIO()),

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import cache
 
-from tests.support.tools import why_not
+from tests.support.programs import program_skip_reason
 
 MTU = 1500
 
@@ -30,7 +30,7 @@ def check_namespaces() -> None:
         raise NoNamespaces("only Linux has network namespaces")
     if os.geteuid() != 0:
         raise NoNamespaces("making network namespaces needs root")
-    if why := why_not("ip"):
+    if why := program_skip_reason("ip"):
         raise NoNamespaces(why)
     name = f"chitchat-{os.getpid()}-trial"
     done = subprocess.run(["ip", "netns", "add", name], capture_output=True, text=True, check=False)
@@ -72,8 +72,8 @@ def add_tunnel(ends: Sequence[list[str]], kind: str, outer: Sequence[str], inner
 
     Raises NoNamespaces where this machine's kernel has no such tunnels.
     """
-    for within, there, addresses in zip(ends, reversed(outer), inner, strict=True):
-        name = within[-1]
+    for command_prefix, there, addresses in zip(ends, reversed(outer), inner, strict=True):
+        name = command_prefix[-1]
         command = ["ip", "-n", name, "link", "add", TUNNEL, "type", *DEVICES[kind], "remote", there]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
@@ -88,11 +88,11 @@ VETH = "gossip"
 
 
 @contextmanager
-def linked(*ends: Sequence[str]) -> Iterator[list[list[str]]]:
+def linked_namespaces(*ends: Sequence[str]) -> Iterator[list[list[str]]]:
     """Two namespaces joined by a veth pair; each end has these addresses, as 10.77.0.1/24. Gives both as above."""
     with ExitStack() as made:
         inside = [made.enter_context(namespace(label)) for label in ("a", "b")]
-        names = [within[-1] for within in inside]
+        names = [command_prefix[-1] for command_prefix in inside]
         _ip("link", "add", VETH, "netns", names[0], "type", "veth", "peer", "name", VETH, "netns", names[1])
         for name, addresses in zip(names, ends, strict=True):
             for address in addresses:
@@ -101,12 +101,12 @@ def linked(*ends: Sequence[str]) -> Iterator[list[list[str]]]:
         yield inside
 
 
-def add_route(within: list[str], gateway: str) -> None:
+def add_route(command_prefix: list[str], gateway: str) -> None:
     """A default route: what is for nobody known goes there."""
-    _ip("-n", within[-1], "route", "add", "default", "via", gateway)
+    _ip("-n", command_prefix[-1], "route", "add", "default", "via", gateway)
 
 
-def put_on_wire(within: list[str], frames: list[bytes]) -> None:
+def send_frames(command_prefix: list[str], frames: list[bytes]) -> None:
     """Send frames as they are, from the interface of this end."""
     sending = """
 import socket, sys
@@ -116,4 +116,4 @@ with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as out:
         out.send(bytes.fromhex(line))
 """
     lines = "".join(f"{frame.hex()}\n" for frame in frames)
-    subprocess.run([*within, sys.executable, "-c", sending, VETH], input=lines, text=True, check=True)
+    subprocess.run([*command_prefix, sys.executable, "-c", sending, VETH], input=lines, text=True, check=True)

@@ -11,7 +11,7 @@ from scapy_chitchat import cli
 from scapy_chitchat.cli.declarations import Option, Parameter, parameters_of
 
 
-class Use(NamedTuple):
+class CommandOption(NamedTuple):
     """An option or argument of a command."""
 
     command: str
@@ -30,16 +30,16 @@ class Use(NamedTuple):
         return " ".join([self.command, *(self.option or [str(self.parameter.declared.metavar)])])
 
 
-def uses(
+def all_options(
     package: str = cli.COMMANDS_PACKAGE, commands: Collection[str] = cli.COMMANDS, before: str = ""
-) -> Iterator[Use]:
+) -> Iterator[CommandOption]:
     """Yield all options and arguments of all commands."""
     for name in commands:
         module = import_module(f"{package}.{name}")
         if hasattr(module, "GROUP"):
-            yield from uses(module.__name__, module.GROUP.commands, f"{name} ")
+            yield from all_options(module.__name__, module.GROUP.commands, f"{name} ")
         else:
-            yield from (Use(before + name, each) for each in parameters_of(module.COMMAND.run)[1])
+            yield from (CommandOption(before + name, each) for each in parameters_of(module.COMMAND.run)[1])
 
 
-USES = list(uses())
+ALL_OPTIONS = list(all_options())

@@ -11,11 +11,11 @@ from scapy.packet import Packet, Raw
 import scapy_chitchat
 from scapy_chitchat import Chitchat, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
 
-NAMES: dict[str, Any] = {name: getattr(scapy_chitchat, name) for name in scapy_chitchat.__all__} | {"Raw": Raw}
-VERSIONS = pytest.mark.parametrize("version", [0, 1])
+EVAL_NAMESPACE: dict[str, Any] = {name: getattr(scapy_chitchat, name) for name in scapy_chitchat.__all__} | {"Raw": Raw}
+both_versions = pytest.mark.parametrize("version", [0, 1])
 
 
-def built(version: int) -> Packet:
+def built_syn_ack(version: int) -> Packet:
     message: Packet = Chitchat(version=version) / ChitchatSynAck(
         digest=[NodeDigest(node_id="a", heartbeat=1), NodeDigest(node_id="b", ip="::2", max_version=9)],
         delta=[
@@ -29,11 +29,11 @@ def built(version: int) -> Packet:
     return message
 
 
-def dissected(version: int) -> Packet:
+def dissected_syn_ack(version: int) -> Packet:
     """The same off the wire."""
-    return Chitchat(bytes(built(version)))
+    return Chitchat(bytes(built_syn_ack(version)))
 
 
-def again(message: Packet) -> Packet:
+def redissect(message: Packet) -> Packet:
     """What another reader makes of it."""
     return Chitchat(bytes(message))

@@ -21,8 +21,8 @@ from typing import Any
 
 from tests.support import ROOT
 
-FOLDER = ROOT / "tests" / "peer"
-PATIENCE = 60
+PEER_FOLDER = ROOT / "tests" / "peer"
+TIMEOUT = 60
 """Seconds after which something that must happen is taken not to happen."""
 
 
@@ -33,14 +33,14 @@ class NoPeer(Exception):
 @cache
 def peer_program() -> Path:
     """The chitchat-peer program. Raises NoPeer where it is not built: that takes minutes, and nobody asked for it."""
-    program = Path(os.environ.get("CHITCHAT_PEER", FOLDER / "target" / "release" / "chitchat-peer"))
-    is_quick_build = program.resolve().parent == (FOLDER / "target" / "debug").resolve()  # of examples/cluster.sh
+    program = Path(os.environ.get("CHITCHAT_PEER", PEER_FOLDER / "target" / "release" / "chitchat-peer"))
+    is_quick_build = program.resolve().parent == (PEER_FOLDER / "target" / "debug").resolve()  # of examples/cluster.sh
     if not program.exists() or is_quick_build:
         raise NoPeer("tests/peer is not built in full: cargo build --release --manifest-path tests/peer/Cargo.toml")
     return program
 
 
-def why_no_peer() -> str:
+def peer_skip_reason() -> str:
     """Why there is no real node here; nothing where there is one. In continuous integration there must be one."""
     try:
         peer_program()
@@ -92,12 +92,14 @@ class Oracle:
 class RunningNodes:
     """Real nodes in one process, and what they know."""
 
-    def __init__(self, nodes: Sequence[dict[str, Any]], within: Sequence[str] = (), stderr: int | None = None) -> None:
+    def __init__(
+        self, nodes: Sequence[dict[str, Any]], command_prefix: Sequence[str] = (), stderr: int | None = None
+    ) -> None:
         config = json.dumps({"nodes": list(nodes)})
         with tempfile.TemporaryFile() as file:  # no pipe: that holds 64 KiB, and nobody reads it yet
             file.write(config.encode())
             file.flush()
-            command = [*within, str(peer_program()), "node", "--json-config", f"/dev/fd/{file.fileno()}"]
+            command = [*command_prefix, str(peer_program()), "node", "--json-config", f"/dev/fd/{file.fileno()}"]
             self.process = subprocess.Popen(
                 command,
                 stdin=subprocess.PIPE,
@@ -121,7 +123,7 @@ class RunningNodes:
         self.process.stdin.flush()
         return self._line()
 
-    def known(self, node: str) -> dict[str, dict[str, Any]]:
+    def members_known_to(self, node: str) -> dict[str, dict[str, Any]]:
         """What a node knows of each member, by node_id."""
         return {entry["node_id"]: entry for entry in self.ask(node, "state")["nodes"]}
 
@@ -130,18 +132,20 @@ class RunningNodes:
         assert self.process.stdin
         assert self.process.stdout
         self.process.stdin.close()
-        self.process.wait(PATIENCE)
+        self.process.wait(TIMEOUT)
         self.process.stdout.close()
 
 
 @contextmanager
-def running(*nodes: dict[str, Any], within: Sequence[str] = (), stderr: int | None = None) -> Iterator[RunningNodes]:
+def running_nodes(
+    *nodes: dict[str, Any], command_prefix: Sequence[str] = (), stderr: int | None = None
+) -> Iterator[RunningNodes]:
     """Real nodes that run for a while: ``version`` and ``node_id`` are required, the rest has defaults.
 
     Each panic of a node is reported on ``stderr``, as ``subprocess`` has it.
     """
     plain = {"cluster_id": "test", "listen": "127.0.0.1:0", "interval": 50}
-    started = RunningNodes([{**plain, **node} for node in nodes], within, stderr)
+    started = RunningNodes([{**plain, **node} for node in nodes], command_prefix, stderr)
     try:
         yield started
     finally:
@@ -168,7 +172,7 @@ def free_port(host: str = "127.0.0.1") -> int:
     raise AssertionError("all ports are in use")
 
 
-def eventually(check: Callable[[], Any], seconds: float = PATIENCE) -> Any:
+def eventually(check: Callable[[], Any], seconds: float = TIMEOUT) -> Any:
     """What ``check`` gives as soon as it is true; its last value when that takes too long."""
     deadline = time.monotonic() + seconds
     for pause in itertools.chain((0.01, 0.02, 0.05), itertools.repeat(0.1)):
@@ -179,7 +183,7 @@ def eventually(check: Callable[[], Any], seconds: float = PATIENCE) -> Any:
     return None
 
 
-def unread(address: str) -> int:
+def receive_queue_bytes(address: str) -> int:
     """The bytes that wait in the UDP socket at an IPv4 address with a port, as Linux counts them. On this machine."""
     host, _, port = address.rpartition(":")
     place = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{int(port):04X}"

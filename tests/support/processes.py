@@ -11,12 +11,12 @@ import sys
 import time
 from pathlib import Path
 
-from tests.support.captures import THREE
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND
 from tests.support.systems import unix_module
 
 
-def on_terminal(columns: int, *arguments: object, **environment: str) -> str:
+def run_on_terminal(columns: int, *arguments: object, **environment: str) -> str:
     """What a terminal of so many columns shows."""
     master, slave = unix_module("pty").openpty()
     command = [*COMMAND, *map(str, arguments)]
@@ -32,7 +32,7 @@ def on_terminal(columns: int, *arguments: object, **environment: str) -> str:
     return seen.decode()
 
 
-def interrupt(*arguments: object) -> tuple[int, str]:
+def run_and_interrupt(*arguments: object) -> tuple[int, str]:
     """Exit code and complaints of a command that gets a capture from standard input, and Ctrl-C when it wants more."""
     process = subprocess.Popen(
         [*COMMAND, *map(str, arguments)],
@@ -42,7 +42,7 @@ def interrupt(*arguments: object) -> tuple[int, str]:
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),
     )
     assert process.stdin is not None
-    process.stdin.write(THREE.read_bytes())
+    process.stdin.write(THREE_NODES_PCAP.read_bytes())
     process.stdin.flush()
     while "pipe_read" not in Path(f"/proc/{process.pid}/wchan").read_text("utf-8"):
         assert process.poll() is None

@@ -12,7 +12,7 @@ from pathlib import Path
 from tests.support import ROOT
 
 
-def python_in(folder: Path, *arguments: str, codes: tuple[int, ...] = (0,)) -> str:
+def run_python_in_copy(folder: Path, *arguments: str, exit_codes: tuple[int, ...] = (0,)) -> str:
     """Run Python in the copy, and return what it prints. It has to end with one of these exit codes."""
     # without a real node, which knows no changed format; with CI, a test that needs one would fail instead of skipping
     environment = {**os.environ, "PYTHONPATH": str(folder), "CHITCHAT_PEER": "/none"}
@@ -24,11 +24,11 @@ def python_in(folder: Path, *arguments: str, codes: tuple[int, ...] = (0,)) -> s
         capture_output=True,
         text=True,
     )
-    assert ran.returncode in codes, ran.stdout + ran.stderr
+    assert ran.returncode in exit_codes, ran.stdout + ran.stderr
     return ran.stdout
 
 
-def copy_of(folder: Path, *names: str) -> Path:
+def copy_project(folder: Path, *names: str) -> Path:
     """A copy of parts of the project."""
     for name in names:
         if (ROOT / name).is_dir():

@@ -5,5 +5,5 @@ from __future__ import annotations
 
 from tests.support import ROOT
 
-RELEASED = ROOT / "tests" / "released"
-NEWER = "is a newer format than this version of scapy-chitchat reads .*: update scapy-chitchat"
+RELEASED_FOLDER = ROOT / "tests" / "released"
+NEWER_FORMAT_ERROR = "is a newer format than this version of scapy-chitchat reads .*: update scapy-chitchat"

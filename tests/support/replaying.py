@@ -22,14 +22,14 @@ from scapy_chitchat.records.sections import delta_of, digest_of, sections
 from tests.support import PCAPS
 from tests.support.commands import COMMAND
 
-THREE = PCAPS / "v0-three-nodes.pcap"
-CLUSTER = next(read_messages(THREE)).message.cluster_id
-HERE = Endpoints("127.0.0.1", 7281, "127.0.0.1", 7280)
-MEMBER = "a", 1, "127.0.0.9:7280"
-REPLAY = [*COMMAND, "replay"]
+THREE_NODES_PCAP = PCAPS / "v0-three-nodes.pcap"
+THREE_NODES_CLUSTER_ID = next(read_messages(THREE_NODES_PCAP)).message.cluster_id
+LOOPBACK_ENDPOINTS = Endpoints("127.0.0.1", 7281, "127.0.0.1", 7280)
+MEMBER_ID = "a", 1, "127.0.0.9:7280"
+REPLAY_COMMAND = [*COMMAND, "replay"]
 
 
-class Sink:
+class UdpReceiver:
     """A socket that takes datagrams."""
 
     def __init__(self) -> None:
@@ -37,9 +37,9 @@ class Sink:
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4 * 1024 * 1024)
         self.socket.bind(("127.0.0.1", 0))
         self.address = self.socket.getsockname()
-        self.text = f"127.0.0.1:{self.address[1]}"
+        self.endpoint = f"127.0.0.1:{self.address[1]}"
 
-    def taken(self) -> list[bytes]:
+    def received(self) -> list[bytes]:
         found = []
         self.socket.settimeout(0.2)
         while True:
@@ -49,7 +49,7 @@ class Sink:
                 return found
 
 
-def store(members: list[Member], message: Message) -> None:
+def apply_message(members: list[Member], message: Message) -> None:
     """Change the members as a node would (docs/protocol.md, "Applying changes")."""
     known = {id_of(member): member for member in members}
     for entry in digest_of(message):
@@ -71,10 +71,12 @@ def store(members: list[Member], message: Message) -> None:
 
 
 @contextmanager
-def mock_node(cluster_id: str, answers: int = 10**9, *, stores: bool = False) -> Iterator[tuple[str, list[bytes]]]:
+def mock_node(
+    cluster_id: str, max_answers: int = 10**9, *, stores_state: bool = False
+) -> Iterator[tuple[str, list[bytes]]]:
     """The address of a node that falls silent after so many datagrams, and all that it has read.
 
-    ``stores``: whether it keeps the members and keys that it gets, and tells of them in its answers.
+    ``stores_state``: whether it keeps the members and keys that it gets, and tells of them in its answers.
     """
     cluster, taken = Membership(cluster_id, [Member("mock", "127.0.0.1:7280")]), []
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as node, socket.socket(type=socket.SOCK_DGRAM) as last:
@@ -86,9 +88,9 @@ def mock_node(cluster_id: str, answers: int = 10**9, *, stores: bool = False) ->
                 taken.append(received[0])
                 with suppress(DecodeError):
                     message = decode(received[0])
-                    if stores and getattr(message, "cluster_id", cluster_id) == cluster_id:
-                        store(cluster.members, message)
-                    if len(taken) <= answers and message.type in ("Syn", "SynAck"):
+                    if stores_state and getattr(message, "cluster_id", cluster_id) == cluster_id:
+                        apply_message(cluster.members, message)
+                    if len(taken) <= max_answers and message.type in ("Syn", "SynAck"):
                         answer = cluster.answer(message) if message.type == "Syn" else Ack()
                         node.sendto(encode(answer), received[1])
 
@@ -102,7 +104,7 @@ def mock_node(cluster_id: str, answers: int = 10**9, *, stores: bool = False) ->
                 thread.join(0.1)
 
 
-class Node:
+class FreshNode:
     """A fresh real node."""
 
     def __init__(self, peer: Path, version: str) -> None:
@@ -118,7 +120,7 @@ class Node:
         answer: dict[str, Any] = json.loads(self.process.stdout.readline())
         return answer
 
-    def held(self) -> dict[tuple[str, str], dict[str, Any]]:
+    def stored_keys(self) -> dict[tuple[str, str], dict[str, Any]]:
         """By node_id and address: what it holds of others."""
         assert self.process.stdin
         self.process.stdin.write('{"op":"state"}\n')
@@ -136,7 +138,7 @@ class Node:
         self.process.communicate()
 
 
-def carried(capture: Path) -> dict[tuple[str, str], dict[str, Any]]:
+def keys_in_capture(capture: Path) -> dict[tuple[str, str], dict[str, Any]]:
     """By node_id and address: the last value of each key that deltas carry; all members that digests name."""
     found: dict[tuple[str, str], dict[str, Any]] = {}
     for captured in read_messages(capture):
@@ -150,23 +152,27 @@ def carried(capture: Path) -> dict[tuple[str, str], dict[str, Any]]:
     return found
 
 
-def at_moments(path: Path, *seconds: float) -> Path:
+def write_syns_at(path: Path, *seconds: float) -> Path:
     """A capture of the same message at these moments."""
     with CaptureWriter(path) as out:
         for second in seconds:
-            out.datagram(HERE, bytes(Chitchat() / ChitchatSyn(cluster_id="c")), round((10**9 + second) * 10**9))
+            out.datagram(
+                LOOPBACK_ENDPOINTS, bytes(Chitchat() / ChitchatSyn(cluster_id="c")), round((10**9 + second) * 10**9)
+            )
     return path
 
 
-def ack(start: int, *versions: int, collected: int = 0, value: str = "v", name: str = "a") -> Ack:
+def ack_with_keys(
+    from_version: int, *versions: int, last_gc_version: int = 0, value: str = "v", name: str = "a"
+) -> Ack:
     """An Ack with one section, which has the key ``kN`` for each version N."""
-    node = NodeOp(name, *MEMBER[1:], collected, start)
+    node = NodeOp(name, *MEMBER_ID[1:], last_gc_version, from_version)
     return Ack(delta=(node, *(KeyValueOp(f"k{n}", value, n, "Set") for n in versions)))
 
 
-def saved(folder: Path, messages: Iterable[Message | bytes]) -> Path:
+def write_messages(folder: Path, messages: Iterable[Message | bytes]) -> Path:
     """A capture of these messages."""
     with CaptureWriter(folder / "saved.pcapng") as writer:
         for number, message in enumerate(messages):
-            writer.datagram(HERE, message if isinstance(message, bytes) else encode(message), number)
+            writer.datagram(LOOPBACK_ENDPOINTS, message if isinstance(message, bytes) else encode(message), number)
     return folder / "saved.pcapng"

@@ -9,7 +9,7 @@ from scapy_chitchat.capture import CaptureFile, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 
 
-def rotated(capture: Path, folder: Path, count: int = 3) -> list[Path]:
+def split_capture(capture: Path, folder: Path, count: int = 3) -> list[Path]:
     """The frames of a capture in so many files; each but the last ends within a datagram, if there are fragments."""
     with CaptureFile(capture) as opened:
         frames = list(opened)

@@ -8,13 +8,13 @@ from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.records.classes import Ack, BadCluster, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.sightings import Sightings
-from tests.support.scripted_messages import MS, START, Who, digest
+from tests.support.scripted_messages import MS, START, ScriptedNode, digest_records
 
-A, B, C = Who(1), Who(2), Who(3)
+A, B, C = ScriptedNode(1), ScriptedNode(2), ScriptedNode(3)
 
 
 @dataclass
-class Gossip:
+class ScriptedGossip:
     """Nodes that gossip. Each message is sent 0.1 ms after the one before."""
 
     nodes: tuple = (A, B, C)
@@ -28,12 +28,18 @@ class Gossip:
 
     def _says(self, who):
         self.known[who][who] = self.heartbeats[who]
-        return digest({each: (heartbeat, 0, 1) for each, heartbeat in self.known[who].items()})
+        return digest_records({each: (heartbeat, 0, 1) for each, heartbeat in self.known[who].items()})
 
     def _send(self, sender, receiver, record):
         self.now += MS // 10
         datagram = Datagram(
-            len(self.sent) + 1, self.now, 9, *end(sender.address), *end(receiver.address), encode(record), False
+            len(self.sent) + 1,
+            self.now,
+            9,
+            *split_address(sender.address),
+            *split_address(receiver.address),
+            encode(record),
+            False,
         )
         self.sent.append(CapturedMessage(datagram))
 
@@ -56,7 +62,7 @@ class Gossip:
         self.heartbeats[receiver] += 1
         self._send(sender, receiver, Ack(delta=()))
 
-    def refuse(self, sender, receiver):
+    def bad_cluster(self, sender, receiver):
         """A node reads a Syn of another cluster."""
         self.heartbeats[sender] += 1
         self._send(sender, receiver, BadCluster())
@@ -79,52 +85,61 @@ class Gossip:
         return self.sent
 
 
-def end(address):
+def split_address(address):
     """The IP address and the port of an endpoint."""
     ip, _, port = address.rpartition(":")
     return ip, int(port)
 
 
-def seen(message, **changes):
-    """A sighting of a message: ``later`` by so many milliseconds, and with other fields of its datagram."""
-    later = round(changes.pop("later", 0) * MS)
+def sighting_of(message, **changes):
+    """A sighting of a message: ``delay_ms`` by so many milliseconds, and with other fields of its datagram."""
+    later = round(changes.pop("delay_ms", 0) * MS)
     datagram = message.datagram
     return CapturedMessage(datagram._replace(**{"time": datagram.time + later, **changes}), message.limit)
 
 
-def in_time(sightings):
+def sorted_by_time(sightings):
     """Sightings as a capture has them."""
     return sorted(sightings, key=lambda each: each.datagram.time)
 
 
-def through(sightings, captures=("a.pcap",), **options):
+def correct_sightings(sightings, captures=("a.pcap",), **options):
     """What the stage makes of sightings, and what it has corrected."""
     stage = Sightings(captures, **options)
     out = [message for each in sightings for message in stage.take(each)]
     return out + stage.finish(), stage.corrections()
 
 
-def contents(messages):
+def endpoints_and_data(messages):
     """Who sent what to whom."""
     return [(each.source, each.destination, each.data) for each in messages]
 
 
-TROUBLES = {"unanswered", "not-read", "contradiction", "silent", "dead", "not-captured", "restarted", "odd-address"}
+TROUBLE_EVENTS = {
+    "unanswered",
+    "not-read",
+    "contradiction",
+    "silent",
+    "dead",
+    "not-captured",
+    "restarted",
+    "odd-address",
+}
 
 
-def swapped(messages, first):
+def swap_with_next(messages, first):
     """The message at this place has the time of the one behind it, and the other way round."""
     one, other = messages[first : first + 2]
     times = one.datagram.time, other.datagram.time
     messages = list(messages)
     messages[first : first + 2] = [
-        seen(other, time=times[0]),
-        seen(one, time=times[1]),
+        sighting_of(other, time=times[0]),
+        sighting_of(one, time=times[1]),
     ]
     return messages
 
 
-def at_hosts(sent, here, ahead):
+def captures_at_two_hosts(sent, here, ahead):
     """The captures of two hosts, one of which is ``here``. What arrives is seen 0.05 ms after it was sent."""
     one, other = [], []
     for each in sent:
@@ -132,5 +147,5 @@ def at_hosts(sent, here, ahead):
             sends, receives = ((end in here) == is_here for end in (each.source, each.destination))
             if sends or receives:
                 late = (0 if sends else 0.05) + (ahead(each) if capture else 0)
-                seen_there.append(seen(each, later=late, capture=capture))
+                seen_there.append(sighting_of(each, delay_ms=late, capture=capture))
     return one, other

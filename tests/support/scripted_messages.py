@@ -28,7 +28,7 @@ MS = 1_000_000
 
 
 @dataclass(frozen=True)
-class Who:
+class ScriptedNode:
     """A generation. Its number determines its address."""
 
     number: int
@@ -48,17 +48,17 @@ class Who:
         return self.node_id, self.generation, self.advertised or self.address
 
 
-A, B, C = Who(1), Who(2), Who(3)
+A, B, C = ScriptedNode(1), ScriptedNode(2), ScriptedNode(3)
 KeyValue = tuple[str, str, int, str]
 """Key, value, version, status."""
-Said = dict[Who, tuple[int, int, int]]
+Digest = dict[ScriptedNode, tuple[int, int, int]]
 """A digest: heartbeat, last_gc_version, max_version of each."""
-Section = tuple[Who, int, int, Sequence[KeyValue] | int]
+Section = tuple[ScriptedNode, int, int, Sequence[KeyValue] | int]
 """Subject, last_gc_version, from_version_excluded, and key-values, or the version of a SetMaxVersion."""
 
 
 @dataclass
-class Telling:
+class ScriptedEngine:
     """An engine that is told messages, a millisecond apart unless said otherwise."""
 
     settings: Settings | None = None
@@ -74,33 +74,43 @@ class Telling:
         self.now += milliseconds * MS
 
     def syn(
-        self, sender: Who, to: Who, said: Said, cluster_id: str = "c", source: str = "", destination: str = ""
+        self,
+        sender: ScriptedNode,
+        to: ScriptedNode,
+        digest: Digest,
+        cluster_id: str = "c",
+        source: str = "",
+        destination: str = "",
     ) -> None:
         """Feed a Syn, between other addresses than those of the nodes if any are given."""
-        syn = Syn(cluster_id=cluster_id, digest=digest(said))
+        syn = Syn(cluster_id=cluster_id, digest=digest_records(digest))
         self.feed(syn, source or sender.address, destination or to.address)
 
-    def syn_ack(self, sender: Who, to: Who, said: Said, *sections: Section, source: str = "") -> None:
+    def syn_ack(
+        self, sender: ScriptedNode, to: ScriptedNode, digest: Digest, *sections: Section, source: str = ""
+    ) -> None:
         """A SynAck."""
-        self.feed(SynAck(digest=digest(said), delta=delta(sections)), source or sender.address, to.address)
+        self.feed(
+            SynAck(digest=digest_records(digest), delta=delta_records(sections)), source or sender.address, to.address
+        )
 
-    def ack(self, sender: Who, to: Who, *sections: Section) -> None:
+    def ack(self, sender: ScriptedNode, to: ScriptedNode, *sections: Section) -> None:
         """An Ack."""
-        self.feed(Ack(delta=delta(sections)), sender.address, to.address)
+        self.feed(Ack(delta=delta_records(sections)), sender.address, to.address)
 
-    def bad_cluster(self, sender: Who, to: Who) -> None:
+    def bad_cluster(self, sender: ScriptedNode, to: ScriptedNode) -> None:
         """A BadCluster."""
         self.feed(BadCluster(), sender.address, to.address)
 
     def feed(self, record: Message, source: str, destination: str) -> None:
         """A message as it would be captured."""
-        self.take(self.captured(record, source, destination))
+        self.feed_captured(self.next_message(record, source, destination))
 
-    def take(self, message: CapturedMessage) -> None:
+    def feed_captured(self, message: CapturedMessage) -> None:
         """Feed it to the engine."""
         self.events += self.cluster.feed(message)
 
-    def captured(self, record: Message, source: str, destination: str) -> CapturedMessage:
+    def next_message(self, record: Message, source: str, destination: str) -> CapturedMessage:
         """The message that comes next."""
         self.now += MS
         self.frame += 1
@@ -109,15 +119,15 @@ class Telling:
         datagram = Datagram(self.frame, self.now, 9, ip, int(port), to_ip, int(to_port), encode(record), False)
         return CapturedMessage(datagram)
 
-    def kinds(self) -> list[str]:
+    def event_kinds(self) -> list[str]:
         """The kinds of all events, in order."""
         return [event.event for event in self.events]
 
-    def of(self, kind: str) -> list[Event]:
+    def events_of(self, kind: str) -> list[Event]:
         """The events of a kind."""
         return [event for event in self.events if event.event == kind]
 
-    def replica(self, observer: Who, subject: Who) -> ReplicaState:
+    def replica(self, observer: ScriptedNode, subject: ScriptedNode) -> ReplicaState:
         """What an observer holds of a subject now."""
         (found,) = (
             replica
@@ -129,18 +139,18 @@ class Telling:
         )
         return found
 
-    def keys(self, observer: Who, subject: Who) -> dict[str, tuple[str, int, bool]]:
+    def keys(self, observer: ScriptedNode, subject: ScriptedNode) -> dict[str, tuple[str, int, bool]]:
         """Value, version and whether it is certain, by key."""
         held = self.replica(observer, subject).key_values
         return {key: (each.value, each.version, each.certain) for key, each in held.items()}
 
 
-def digest(said: Said) -> tuple[NodeDigest, ...]:
+def digest_records(digest: Digest) -> tuple[NodeDigest, ...]:
     """The entries of a digest."""
-    return tuple(NodeDigest(*who.identity(), *numbers) for who, numbers in said.items())
+    return tuple(NodeDigest(*who.identity(), *numbers) for who, numbers in digest.items())
 
 
-def delta(sections: Sequence[Section]) -> tuple[DeltaItem, ...]:
+def delta_records(sections: Sequence[Section]) -> tuple[DeltaItem, ...]:
     """The operations of a delta."""
     ops: list[DeltaItem] = []
     for who, gc, start, contents in sections:
@@ -157,15 +167,15 @@ def kv(key: str, version: int, value: str = "v", status: str = "Set") -> KeyValu
     return key, value, version, status
 
 
-def introduced(settings: Settings | None = None) -> Telling:
+def engine_after_handshake(settings: Settings | None = None) -> ScriptedEngine:
     """Two nodes just started that know each other: A at heartbeat 4, with key k at version 1; B at 3 and empty."""
-    told = Telling(settings)
-    told.syn(A, B, {A: (2, 0, 1)})
-    told.syn_ack(B, A, {A: (2, 0, 0), B: (3, 0, 0)})
-    told.ack(A, B, (A, 0, 0, [kv("k", 1)]))
-    return told
+    engine = ScriptedEngine(settings)
+    engine.syn(A, B, {A: (2, 0, 1)})
+    engine.syn_ack(B, A, {A: (2, 0, 0), B: (3, 0, 0)})
+    engine.ack(A, B, (A, 0, 0, [kv("k", 1)]))
+    return engine
 
 
-def delivered(time: int, kind: str = "Ack", **more: Any) -> Delivered:
+def delivered_message(time: int, kind: str = "Ack", **more: Any) -> Delivered:
     """A message as it waits at its receiver."""
     return Delivered(time, time, kind, "127.0.0.1:7280", "127.0.0.2:7280", None, 10_000, arrives=time, **more)

@@ -11,15 +11,15 @@ from scapy.packet import Raw
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest, read_messages
 from scapy_chitchat.capture import Counters
 
-LARGE = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
+LARGE_SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
 
 
-def pieces(ident: int = 7, payload: bytes = LARGE) -> list[bytes]:
+def ip_fragments(ident: int = 7, payload: bytes = LARGE_SYN) -> list[bytes]:
     packet = IP(src="10.0.0.1", dst="10.0.0.2", id=ident) / UDP(sport=7280, dport=7281) / Raw(payload)
     return list(map(bytes, fragment(packet, 1400)))  # type: ignore[no-untyped-call]
 
 
-def read(data: bytes, **options: object) -> tuple[list[bytes], Counters]:
+def read_capture_bytes(data: bytes, **options: object) -> tuple[list[bytes], Counters]:
     counters = Counters()
     found = read_messages(io.BytesIO(data), counters=counters, **options)  # type: ignore[arg-type]
     return [each.data for each in found], counters

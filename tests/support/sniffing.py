@@ -24,24 +24,28 @@ from scapy_chitchat import (
     NodeOp,
 )
 from tests.support.commands import COMMAND, PROGRAM
-from tests.support.peers import PATIENCE, eventually
+from tests.support.peers import TIMEOUT, eventually
 from tests.support.systems import IS_ROOT
 
 SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")]))
-ACK = bytes(Chitchat(version=1) / ChitchatAck(delta=[NodeOp(node_id="b"), KeyValueOp(key="k", value="v" * 50_000)]))
-BEGINS = re.compile("scapy-chitchat: listening on .*, (?:all UDP ports|UDP ports? [0-9, ]+)(?:, metrics at .*)?\n")
+LARGE_ACK = bytes(
+    Chitchat(version=1) / ChitchatAck(delta=[NodeOp(node_id="b"), KeyValueOp(key="k", value="v" * 50_000)])
+)
+LISTENING_LINE = re.compile(
+    "scapy-chitchat: listening on .*, (?:all UDP ports|UDP ports? [0-9, ]+)(?:, metrics at .*)?\n"
+)
 """What ``sniff`` says on standard error when it begins."""
 needs_root = pytest.mark.skipif(not IS_ROOT, reason="capturing on an interface needs root")
 
 
-def send(port: int, *messages: bytes, host: str = "127.0.0.1") -> None:
+def send_udp(port: int, *messages: bytes, host: str = "127.0.0.1") -> None:
     """Send datagrams to a port of this machine."""
     with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as sender:
         for message in messages:
             sender.sendto(message, (host, port))
 
 
-def lines_of(process: subprocess.Popen[str], count: int) -> list[str]:
+def read_lines(process: subprocess.Popen[str], count: int) -> list[str]:
     """The next lines of output; waits for them."""
     assert process.stdout
     lines = [process.stdout.readline() for _ in range(count)]
@@ -49,7 +53,7 @@ def lines_of(process: subprocess.Popen[str], count: int) -> list[str]:
     return [line.rstrip("\n") for line in lines]
 
 
-SNIFF = [*COMMAND, "sniff"]
+SNIFF_COMMAND = [*COMMAND, "sniff"]
 
 
 def has_packet_socket(process: subprocess.Popen[Any]) -> bool:
@@ -73,15 +77,15 @@ def handles_signals(process: subprocess.Popen[Any]) -> bool:
 
 
 @contextmanager
-def sniffing(
+def running_sniff(
     *arguments: str,
-    within: Sequence[str] = (),
+    command_prefix: Sequence[str] = (),
     output: Any = subprocess.PIPE,
     program: str = PROGRAM,
     text: bool = True,
 ) -> Iterator[subprocess.Popen[Any]]:
     """``scapy-chitchat sniff`` at work; it ends by itself where a test waits for it in vain."""
-    command = [*within, sys.executable, "-c", program, "sniff", "--seconds", str(4 * PATIENCE), *arguments]
+    command = [*command_prefix, sys.executable, "-c", program, "sniff", "--seconds", str(4 * TIMEOUT), *arguments]
     process = subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE, text=text)
     try:
         assert eventually(lambda: has_packet_socket(process) or process.poll() is not None)
@@ -94,15 +98,15 @@ def sniffing(
 
 
 @contextmanager
-def tcpdump(
-    interface: str, path: Path, within: Sequence[str] = (), *, mebibytes: int = 64
+def running_tcpdump(
+    interface: str, path: Path, command_prefix: Sequence[str] = (), *, mebibytes: int = 64
 ) -> Iterator[subprocess.Popen[str]]:
     """tcpdump at work, writing to ``path``; the kernel buffers so much for it."""
     command = ["tcpdump", "-i", interface, "-n", "-U", "-B", str(mebibytes << 10), "-s", "0", "-w", str(path), "udp"]
-    process = subprocess.Popen([*within, *command], stderr=subprocess.PIPE, text=True)
+    process = subprocess.Popen([*command_prefix, *command], stderr=subprocess.PIPE, text=True)
     try:
         assert eventually(lambda: has_packet_socket(process) or process.poll() is not None)
         yield process
     finally:
         process.send_signal(signal.SIGINT)
-        process.communicate(timeout=PATIENCE)
+        process.communicate(timeout=TIMEOUT)

@@ -24,7 +24,7 @@ INTERVAL = 1_000_000
 """Microseconds between a node's rounds."""
 STEP = 200
 """Microseconds from a message to its answer."""
-START = 1_795_600_000_000_000
+START_MICROSECONDS = 1_795_600_000_000_000
 PORT = 7280
 
 Packet = tuple[int, str, str, bytes]
@@ -43,7 +43,7 @@ class Node:
     """The version of each of its own keys."""
 
 
-class Gossip:
+class SyntheticCluster:
     """``count`` nodes of one cluster, of addresses NETWORK.CLUSTER.x.y; network 127 is this machine."""
 
     def __init__(self, count: int, cluster: int = 0, version: int = 1, network: int = 10) -> None:
@@ -52,7 +52,7 @@ class Gossip:
         self._version = version
         self.nodes = [
             Node(
-                ChitchatId(name, START + n, f"{network}.{cluster}.{n >> 8}.{n & 255}:{PORT}"),
+                ChitchatId(name, START_MICROSECONDS + n, f"{network}.{cluster}.{n >> 8}.{n & 255}:{PORT}"),
                 [1] * count,
                 [0] * count,
             )
@@ -64,7 +64,7 @@ class Gossip:
         pause = INTERVAL // len(self.nodes)
         for turn in range(first, first + count):
             for place in range(len(self.nodes)):
-                yield from self._round(place, turn, START + turn * INTERVAL + place * pause)
+                yield from self._round(place, turn, START_MICROSECONDS + turn * INTERVAL + place * pause)
 
     def restart(self, place: int) -> None:
         """A node restarts without its keys, and all know it at once."""
@@ -132,13 +132,13 @@ class Gossip:
                         yield KeyValueOp(f"indexer.task:{key:026}", f"hdfs-logs:01HZ8Q2X4K:{at}", at, "Set")
 
 
-def merged(clusters: list[Gossip], rounds: int) -> Iterator[Packet]:
+def interleaved_rounds(clusters: list[SyntheticCluster], rounds: int) -> Iterator[Packet]:
     """What several clusters say, each round of all before the next."""
     for turn in range(rounds):
         yield from sorted(packet for cluster in clusters for packet in cluster.rounds(1, turn))
 
 
-def write_capture(path: Path, packets: Iterable[Packet]) -> int:
+def write_synthetic_capture(path: Path, packets: Iterable[Packet]) -> int:
     """A capture of these packets, as of a network of large frames; gives how many there are."""
     written = 0
     with path.open("wb") as file:

@@ -16,23 +16,23 @@ IS_WINDOWS = sys.platform == "win32"
 IS_WINE = IS_WINDOWS and hasattr(ctypes.CDLL("ntdll"), "wine_get_version")
 IS_ROOT = not IS_WINDOWS and os.geteuid() == 0
 
-ON_THIS_SYSTEM = "this system has no"
+NOT_ON_THIS_SYSTEM = "this system has no"
 """How the reason of a skip names the operating system as what is missing."""
 
 
 def needs_unix(what: str) -> pytest.MarkDecorator:
     """Return a mark for a test that needs something which Windows lacks, such as "FIFOs"."""
-    return pytest.mark.skipif(IS_WINDOWS, reason=f"{ON_THIS_SYSTEM} {what}")
+    return pytest.mark.skipif(IS_WINDOWS, reason=f"{NOT_ON_THIS_SYSTEM} {what}")
 
 
 def needs_linux(what: str) -> pytest.MarkDecorator:
     """Return a mark for a test that needs something which only Linux has, such as "/proc"."""
-    return pytest.mark.skipif(sys.platform != "linux", reason=f"{ON_THIS_SYSTEM} {what}")
+    return pytest.mark.skipif(sys.platform != "linux", reason=f"{NOT_ON_THIS_SYSTEM} {what}")
 
 
 def unix_module(name: str) -> ModuleType:
     """Return a module such as pty, or skip the test that runs."""
-    return pytest.importorskip(name, reason=f"{ON_THIS_SYSTEM} module {name}")
+    return pytest.importorskip(name, reason=f"{NOT_ON_THIS_SYSTEM} module {name}")
 
 
 needs_spawn = needs_unix("--spawn, which needs process groups")

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.debug_text import as_a_node_keeps_it, parse
+from tests.support.debug_text import parse, to_debug_form
 
 # written by chitchat 0.13.0
 SYN = (
@@ -70,9 +70,7 @@ def test_a_message_of_ours_is_grouped_as_a_node_groups_it() -> None:
         {"op": "KeyValue", "key": "k", "value": "v", "version": 6, "status": "Set"},
         {"op": "SetMaxVersion", "max_version": 9},
     ]
-    kept = as_a_node_keeps_it(
-        {"version": 1, "type": "SynAck", "digest": [{**entry, "heartbeat": 0}, entry], "delta": delta}
-    )
+    kept = to_debug_form({"version": 1, "type": "SynAck", "digest": [{**entry, "heartbeat": 0}, entry], "delta": delta})
     assert kept == {
         "version": 1,
         "type": "SynAck",

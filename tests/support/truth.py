@@ -22,7 +22,7 @@ _MILLISECONDS = {"interval", "initial_interval", "max_interval", "grace", "dead_
 _ID = re.compile(r"(?s)(.*):(\d+):(\[[^]]*\]:\d+|[^:]*:\d+)")
 
 
-Run: TypeAlias = ChitchatId
+NodeRun: TypeAlias = ChitchatId
 """A node from one start to its end."""
 
 
@@ -35,7 +35,7 @@ class Value(NamedTuple):
 
 
 @dataclass
-class Held:
+class NodeState:
     """What one node knows of another, or of itself."""
 
     heartbeat: int
@@ -51,10 +51,10 @@ class View:
     asked: float
     """Epoch seconds before it was asked, and when it had answered."""
     answered: float
-    observer: Run
-    live: frozenset[Run]
-    dead: frozenset[Run]
-    nodes: dict[Run, Held]
+    observer: NodeRun
+    live: frozenset[NodeRun]
+    dead: frozenset[NodeRun]
+    nodes: dict[NodeRun, NodeState]
     """Empty but at the end."""
 
 
@@ -62,7 +62,7 @@ class Change(NamedTuple):
     """A change that a node made to its own keys."""
 
     time: float
-    run: Run
+    run: NodeRun
     op: int
     key: str
     value: str
@@ -73,14 +73,14 @@ class Change(NamedTuple):
 class Truth:
     """All that is known of a recording beside its capture."""
 
-    runs: dict[Run, dict[str, Any]] = field(default_factory=dict)
+    runs: dict[NodeRun, dict[str, Any]] = field(default_factory=dict)
     """When each run started (``started``), and its settings; times in seconds."""
     samples: list[View] = field(default_factory=list)
     """Live and dead lists, in order of time."""
     states: list[View] = field(default_factory=list)
     """Whole states at the end."""
     changes: list[Change] = field(default_factory=list)
-    deeds: list[dict[str, Any]] = field(default_factory=list)
+    actions: list[dict[str, Any]] = field(default_factory=list)
     """Kills, pauses, cuts: the lines as they are, with the ``run`` that was at work."""
 
     @property
@@ -89,7 +89,7 @@ class Truth:
         return next((details["settings"] for details in self.runs.values()), {})
 
 
-def truth_of(capture: Path) -> Path | None:
+def truth_file_of(capture: Path) -> Path | None:
     """The file of the truth beside a capture, if there is one."""
     stem = capture.name.removesuffix(".gz").removesuffix(".pcap")
     beside = (capture.with_name(stem + ending) for ending in (".jsonl", ".jsonl.gz"))
@@ -99,19 +99,19 @@ def truth_of(capture: Path) -> Path | None:
 def read_truth(path: Path) -> Truth:
     """The truth in a file. Raises ValueError where a line is none."""
     truth = Truth()
-    current: dict[int | str, Run] = {}
+    current: dict[int | str, NodeRun] = {}
     with gzip.open(path, "rt") if path.suffix == ".gz" else path.open() as lines:
         for row in map(json.loads, lines):
             _read_row(row, truth, current)
     return truth
 
 
-def _read_row(row: dict[str, Any], truth: Truth, current: dict[int | str, Run]) -> None:
+def _read_row(row: dict[str, Any], truth: Truth, current: dict[int | str, NodeRun]) -> None:
     kind, time, place = row["ev"], row["t"], row.get("node", -1)
     if kind in ("start", "restart"):
         name = row.get("node_id", f"node-{place}")
         address = row.get("addr") or current[place].gossip_advertise_addr
-        current[place] = current[name] = run = Run(name, row["gen"], address)
+        current[place] = current[name] = run = NodeRun(name, row["gen"], address)
         truth.runs[run] = {"started": time, "settings": _settings(row)}
     elif kind == "op":
         change = Change(time, current[place], row["op"], row["key"], row.get("value", ""), row.get("version"))
@@ -120,7 +120,7 @@ def _read_row(row: dict[str, Any], truth: Truth, current: dict[int | str, Run]) 
         view = _view(row, current)
         (truth.samples if kind == "liveness" else truth.states).append(view)
     else:
-        truth.deeds.append({**row, "run": current.get(place)})
+        truth.actions.append({**row, "run": current.get(place)})
 
 
 def _settings(row: dict[str, Any]) -> dict[str, Any]:
@@ -128,22 +128,22 @@ def _settings(row: dict[str, Any]) -> dict[str, Any]:
     return {key: value / 1000 if key in _MILLISECONDS else value for key, value in told.items() if key != "keys"}
 
 
-def _view(row: dict[str, Any], current: dict[int | str, Run]) -> View:
+def _view(row: dict[str, Any], current: dict[int | str, NodeRun]) -> View:
     view = row["view"]
-    nodes = {Run(node["id"], node["gen"], node["addr"]): _held(node) for node in view.get("nodes", ())}
+    nodes = {NodeRun(node["id"], node["gen"], node["addr"]): _held(node) for node in view.get("nodes", ())}
     live, dead = (frozenset(map(_run, view[which])) for which in ("live", "dead"))
     observer = current.get(row.get("node", -1)) or current[view["observer"]]
     return View(row.get("asked", row["t"]), row["t"], observer, live, dead, nodes)
 
 
-def _held(node: dict[str, Any]) -> Held:
+def _held(node: dict[str, Any]) -> NodeState:
     heartbeat = int(str(node["heartbeat"]).removeprefix("Heartbeat(").removesuffix(")"))
     keys = {key: Value(*rest) for key, *rest in node["kv"]}
-    return Held(heartbeat, node["last_gc_version"], node["max_version"], keys)
+    return NodeState(heartbeat, node["last_gc_version"], node["max_version"], keys)
 
 
-def _run(text: str) -> Run:
+def _run(text: str) -> NodeRun:
     found = _ID.fullmatch(text)
     if not found:
         raise ValueError(f"{text!r} is no id")
-    return Run(found[1], int(found[2]), found[3])
+    return NodeRun(found[1], int(found[2]), found[3])

@@ -41,14 +41,14 @@ from scapy_chitchat.wireshark.c import plugin
 from scapy_chitchat.wireshark.install import PLUGIN_NAME
 from scapy_chitchat.wireshark.model.names import snake_case
 from tests.support import ROOT
-from tests.support.captures import FEW, capture_paths, is_quick, name_of
+from tests.support.captures import REPRESENTATIVE_CAPTURES, capture_id, capture_paths, is_quick_capture
+from tests.support.programs import program_skip_reason
 from tests.support.systems import IS_ROOT
-from tests.support.tools import why_not
 
-DISSECTOR = ROOT / "lua" / "chitchat.lua"
-NOBODY = 65534
-EVERY_DATAGRAM = ("-o", "chitchat.ports:7280")
-"""Options by which tshark takes for messages all datagrams that ``write_capture`` writes: whoever names a port means
+LUA_DISSECTOR = ROOT / "lua" / "chitchat.lua"
+NOBODY_UID = 65534
+DISSECT_ALL_DATAGRAMS = ("-o", "chitchat.ports:7280")
+"""Options by which tshark takes for messages all datagrams that ``write_datagrams`` writes: whoever names a port means
 whatever comes there, and on the usual ports the magic number decides."""
 
 GUARDS = ("-fsanitize=address,undefined", "-fno-sanitize-recover=undefined", "-g")
@@ -68,7 +68,7 @@ def temporary(root: Path) -> Path:
 
 
 @cache
-def open_folder(root: Path) -> Path:
+def world_readable_folder(root: Path) -> Path:
     """A folder below ``root`` that any user can read, for as long as this process lives."""
     folder = Path(tempfile.mkdtemp(prefix="chitchat-tests-", dir=temporary(root)))
     folder.chmod(0o755)
@@ -82,7 +82,7 @@ class Tshark:
 
     folder: Path | None = None
     in_c: bool = False
-    is_guarded: bool = False
+    has_sanitizers: bool = False
     """Whether the plugin is built with the compiler's checks of memory and of undefined behaviour."""
 
     def __str__(self) -> str:
@@ -101,10 +101,10 @@ class Tshark:
     def command(self) -> list[str]:
         """How to call it."""
         # a home without settings and plugins of whoever runs the tests
-        home = self.home() if self.in_c else open_folder(self.root)
+        home = self.home() if self.in_c else world_readable_folder(self.root)
         variables = ["-u", "XDG_CONFIG_HOME", f"HOME=/{home.relative_to(self.root)}"]
-        if self.is_guarded:
-            find = [*self.within(), "cc", "-print-file-name=libasan.so"]
+        if self.has_sanitizers:
+            find = [*self.command_prefix(), "cc", "-print-file-name=libasan.so"]
             library = subprocess.run(find, capture_output=True, text=True, check=True).stdout.strip()
             # each piece of memory by itself, or nobody would notice when one runs into the next
             variables += [
@@ -113,7 +113,7 @@ class Tshark:
                 "WIRESHARK_DEBUG_WMEM_OVERRIDE=simple",
             ]
         if self._is_apart():
-            return ["chroot", f"--userspec={NOBODY}:{NOBODY}", str(self.root), "env", *variables, "tshark"]
+            return ["chroot", f"--userspec={NOBODY_UID}:{NOBODY_UID}", str(self.root), "env", *variables, "tshark"]
         return ["env", *variables, "tshark"]
 
     @cache  # noqa: B019  (there is a handful of them)
@@ -125,30 +125,30 @@ class Tshark:
         assert found, said
         return tuple(map(int, found[0].split(".")))
 
-    def within(self) -> list[str]:
+    def command_prefix(self) -> list[str]:
         """What stands before a command of its system."""
         return [] if self.folder is None else ["chroot", str(self.folder)]
 
     def is_lenient(self) -> bool:
         """Whether it takes some broken blocks that a node refuses, as libzstd before 1.5.7 does."""
-        command = [*self.within(), "pkg-config", "--atleast-version=1.5.7", "libzstd"]
+        command = [*self.command_prefix(), "pkg-config", "--atleast-version=1.5.7", "libzstd"]
         return self.in_c and subprocess.run(command).returncode != 0
 
     @cache  # noqa: B019
     def home(self) -> Path:
         """The home of a user who has the plugin; it stays for the next run."""
         text = dissector.c()
-        flags = ["-Werror", *(GUARDS if self.is_guarded else ())]
+        flags = ["-Werror", *(GUARDS if self.has_sanitizers else ())]
         name = hashlib.sha256("".join([text, *plugin.FLAGS, *flags]).encode()).hexdigest()[:16]
         home = temporary(self.root) / f"chitchat-plugin-{name}"
-        plugins = home / ".local/lib/wireshark/plugins" / plugin.built_for(self.within()) / "epan"
+        plugins = home / ".local/lib/wireshark/plugins" / plugin.built_for(self.command_prefix()) / "epan"
         if not (plugins / PLUGIN_NAME).exists():
             plugins.mkdir(parents=True, exist_ok=True)
-            folder = open_folder(self.root)
+            folder = world_readable_folder(self.root)
             source, built = folder / "chitchat.c", folder / PLUGIN_NAME
             source.write_text(text)
             inside = [Path("/") / path.relative_to(self.root) for path in (source, built)]
-            plugin.build(inside[0], inside[1], flags=flags, command_prefix=self.within())
+            plugin.build(inside[0], inside[1], flags=flags, command_prefix=self.command_prefix())
             built.replace(plugins / PLUGIN_NAME)
         return home
 
@@ -156,21 +156,21 @@ class Tshark:
         """Where it sees a file; one that it could not read is copied to where it can."""
         if not self._is_apart():
             return str(file)
-        copy = open_folder(self.root) / f"{abs(hash(str(file.resolve())))}-{file.name}"
+        copy = world_readable_folder(self.root) / f"{abs(hash(str(file.resolve())))}-{file.name}"
         if not copy.exists() or copy.stat().st_mtime < file.stat().st_mtime:
             shutil.copy(file, copy)
             copy.chmod(0o644)
         return f"/{copy.relative_to(self.root)}"
 
-    def dissector(self, script: Path = DISSECTOR) -> list[str]:
+    def dissector(self, script: Path = LUA_DISSECTOR) -> list[str]:
         """The options that load a dissector in Lua; none for the one in C, which is in its place."""
         return [] if self.in_c else ["-X", f"lua_script:{self.path_of(script)}"]
 
-    def run(self, capture: Path, *options: str, script: Path = DISSECTOR) -> str:
+    def run(self, capture: Path, *options: str, script: Path = LUA_DISSECTOR) -> str:
         """What it prints of a capture. Fails on whatever a script got wrong: the exit status would not tell."""
         return self._call(*self.dissector(script), "-r", self.path_of(capture), *options)
 
-    def glossary(self, kind: str, script: Path = DISSECTOR) -> list[list[str]]:
+    def glossary(self, kind: str, script: Path = LUA_DISSECTOR) -> list[list[str]]:
         """What it says with ``-G kind`` about the protocol: the columns of each line."""
         lines = self._call("-G", kind, *self.dissector(script)).splitlines()
         return [line.split("\t") for line in lines if "\tchitchat." in line]
@@ -187,13 +187,13 @@ class Tshark:
 
 def all_tsharks() -> list[Any]:
     """Every tshark there is to test, as parameters of tests; a sentence where there is none."""
-    found = [] if why_not("tshark") else [Tshark()]
+    found = [] if program_skip_reason("tshark") else [Tshark()]
     for name in filter(None, os.environ.get("CHITCHAT_TSHARK_FOLDERS", "").split(":")):
         folder = Path(name)
         if IS_ROOT and (folder / "usr/bin/tshark").exists():
             found.append(Tshark(folder))
     if not found:
-        return [pytest.param(None, marks=pytest.mark.skip(reason=why_not("tshark")))]
+        return [pytest.param(None, marks=pytest.mark.skip(reason=program_skip_reason("tshark")))]
     return [pytest.param(each, id=str(each), marks=[pytest.mark.long] if each.folder else []) for each in found]
 
 
@@ -202,9 +202,9 @@ def all_compiled() -> list[Any]:
     found = []
     for each in all_tsharks():
         tshark = each.values[0] and Tshark(each.values[0].folder, in_c=True)
-        reason = "" if tshark else why_not("tshark")
+        reason = "" if tshark else program_skip_reason("tshark")
         try:
-            plugin.built_for(tshark.within() if tshark else ())
+            plugin.built_for(tshark.command_prefix() if tshark else ())
         except plugin.CannotBuildError as error:
             reason = str(error)
         marks = [pytest.mark.skip(reason=reason)] if reason else []
@@ -217,7 +217,7 @@ every_tshark = pytest.mark.parametrize("tshark", all_tsharks())
 last_tshark = pytest.mark.parametrize("tshark", all_tsharks()[-1:])
 """For what takes long: versions of Wireshark differ in little."""
 
-every_compiled = pytest.mark.parametrize("tshark", all_compiled())
+every_c_dissector = pytest.mark.parametrize("tshark", all_compiled())
 
 DISSECTORS = [*all_tsharks(), *all_compiled()]
 """That in Lua and that in C, in every tshark."""
@@ -234,15 +234,15 @@ def dissectors_with_captures() -> list[Any]:
     found = []
     for capture, each in itertools.product(capture_paths(), DISSECTORS):
         tshark = each.values[0]
-        if capture.name.partition(".")[0] in FEW or (tshark and tshark.folder == last.folder):
-            marks = [*each.marks, *([] if is_quick(capture) else [pytest.mark.long])]
-            found.append(pytest.param(tshark, capture, id=f"{name_of(capture)}-{each.id}", marks=marks))
+        if capture.name.partition(".")[0] in REPRESENTATIVE_CAPTURES or (tshark and tshark.folder == last.folder):
+            marks = [*each.marks, *([] if is_quick_capture(capture) else [pytest.mark.long])]
+            found.append(pytest.param(tshark, capture, id=f"{capture_id(capture)}-{each.id}", marks=marks))
     return found
 
 
 every_dissector_with_captures = pytest.mark.parametrize(("tshark", "capture"), dissectors_with_captures())
 
-every_tshark_in_a_folder = pytest.mark.parametrize(
+every_chroot_tshark = pytest.mark.parametrize(
     "tshark", [each for each in all_tsharks() if each.values[0] and each.values[0].folder]
 )
 """Those that have a system of their own, whose plugin folders the tests may touch."""
@@ -251,15 +251,15 @@ every_tshark_in_a_folder = pytest.mark.parametrize(
 # --- captures ---
 
 
-def write_capture(path: Path, datagrams: Iterable[bytes], *, port: int = 7280, cut: int = 0) -> Path:
-    """A capture of UDP datagrams in IPv4 (link type: raw IP), a millisecond apart. ``cut``: bytes left out of each."""
+def write_datagrams(path: Path, datagrams: Iterable[bytes], *, port: int = 7280, truncate_by: int = 0) -> Path:
+    """A capture of UDP datagrams in IPv4 (raw IP), a millisecond apart. ``truncate_by``: bytes left out of each."""
     with path.open("wb") as file:
         file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101))
         for index, data in enumerate(datagrams):
             size = 28 + len(data)
             ip = struct.pack(">BBHHHBBHII", 0x45, 0, size, index & 0xFFFF, 0, 64, 17, 0, 0x0A000001, 0x0A000002)
             frame = ip + struct.pack(">HHHH", port, port, 8 + len(data), 0) + data
-            kept = frame[: len(frame) - cut]
+            kept = frame[: len(frame) - truncate_by]
             file.write(
                 struct.pack("<IIII", 1800000000 + index // 1000, index % 1000 * 1000, len(kept), len(frame)) + kept
             )
@@ -269,7 +269,7 @@ def write_capture(path: Path, datagrams: Iterable[bytes], *, port: int = 7280, c
 # --- what tshark shows ---
 
 
-def dissected(output: str, protocol: str = "chitchat") -> Iterator[tuple[int, list[Any]]]:
+def protocol_trees(output: str, protocol: str = "chitchat") -> Iterator[tuple[int, list[Any]]]:
     """Of `-T json -x`: frame number and the protocol's tree, as pairs in order (names repeat, so no dict would do)."""
     for packet in json.loads(output, object_pairs_hook=list):
         layers = dict(dict(packet)["_source"])["layers"]

@@ -29,7 +29,7 @@ def watcher_of(path: Path, speed: float = 1.0) -> Watcher:
 
 
 @asynccontextmanager
-async def watching(path: Path, size: tuple[int, int]) -> AsyncIterator[Pilot[None]]:
+async def running_watch(path: Path, size: tuple[int, int]) -> AsyncIterator[Pilot[None]]:
     """The view of a file, without a terminal."""
     app = WatchApp(watcher_of(path), OPTIONS.zone, path.name, live=False)
     async with app.run_test(size=size) as pilot:
@@ -37,7 +37,7 @@ async def watching(path: Path, size: tuple[int, int]) -> AsyncIterator[Pilot[Non
     app.watcher.join()
 
 
-async def until(pilot: Pilot[None], holds: Callable[[], bool]) -> None:
+async def wait_in_app(pilot: Pilot[None], holds: Callable[[], bool]) -> None:
     """Wait for something, a while at the most."""
     for _ in range(1000):
         await pilot.pause(0.05)
@@ -46,15 +46,15 @@ async def until(pilot: Pilot[None], holds: Callable[[], bool]) -> None:
     raise AssertionError("it did not come about")
 
 
-async def stand_at(pilot: Pilot[None], seconds: float) -> None:
+async def pause_at(pilot: Pilot[None], seconds: float) -> None:
     """Hold the playing at this moment."""
     app = app_of(pilot)
-    await until(pilot, lambda: app.snapshot.first > 0)
+    await wait_in_app(pilot, lambda: app.snapshot.first > 0)
     if not app.paused:
         await pilot.press("space")
     moment = app.snapshot.first + int(seconds * SECOND)
     app.watcher.seek(moment)
-    await until(pilot, lambda: app.snapshot.now == moment and not app.snapshot.seeking)
+    await wait_in_app(pilot, lambda: app.snapshot.now == moment and not app.snapshot.seeking)
 
 
 def app_of(pilot: Pilot[None]) -> WatchApp:
@@ -63,13 +63,13 @@ def app_of(pilot: Pilot[None]) -> WatchApp:
     return pilot.app
 
 
-def table(pilot: Pilot[None], name: str) -> RowView:
+def table_widget(pilot: Pilot[None], name: str) -> RowView:
     """A table of the screen on top."""
     screen = pilot.app.screen
     assert isinstance(screen, TableScreen)
     return screen.tables[name]
 
 
-def text_in(svg: str) -> str:
+def screenshot_text(svg: str) -> str:
     """What stands on a screen of which this is the picture, without the spaces."""
     return "\n".join(html.unescape(text).replace("\xa0", "") for text in re.findall(r"<text[^>]*>([^<]*)</text>", svg))

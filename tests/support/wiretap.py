@@ -19,7 +19,7 @@ _PACKET = 0  # a record that is a packet; others count as frames, too
 _CRITICAL = 6  # what the library logs below that level is of no interest
 
 
-class Seen(NamedTuple):
+class LibraryFrame(NamedTuple):
     """A frame, as any reader sees it."""
 
     number: int
@@ -28,11 +28,11 @@ class Seen(NamedTuple):
     data: bytes
 
 
-class Reading(NamedTuple):
+class ReadResult(NamedTuple):
     """What a reader makes of a file."""
 
-    frames: list[Seen]
-    trouble: str
+    frames: list[LibraryFrame]
+    error: str
     """Why it did not come to the end; nothing where it did."""
     kind: str = ""
     """What the file was taken for."""
@@ -69,12 +69,12 @@ class Wiretap:
         lib.wtap_rec_init(self._record)
         util.ws_buffer_init(byref(self._buffer), 1 << 16)
 
-    def read(self, path: Path) -> Reading:
+    def read(self, path: Path) -> ReadResult:
         """The packets of a file, and what ended it early."""
         lib, error, info, place = self._lib, c_int(), c_char_p(), c_int64()
         file = lib.wtap_open_offline(bytes(path), 0, byref(error), byref(info), 0)
         if not file:
-            return Reading([], f"not opened: {self._said(error, info)}")
+            return ReadResult([], f"not opened: {self._said(error, info)}")
         kind = lib.wtap_file_type_subtype_name(lib.wtap_file_type_subtype(file)).decode()
         frames, number = [], 0
         while lib.wtap_read(file, self._record, byref(self._buffer), byref(error), byref(info), byref(place)):
@@ -82,13 +82,13 @@ class Wiretap:
             if struct.unpack_from("I", self._record)[0] == _PACKET:
                 frames.append(self._frame(number))
         lib.wtap_close(file)
-        return Reading(frames, self._said(error, info) if error.value else "", kind)
+        return ReadResult(frames, self._said(error, info) if error.value else "", kind)
 
-    def _frame(self, number: int) -> Seen:
+    def _frame(self, number: int) -> LibraryFrame:
         seconds, nanoseconds = struct.unpack_from("qi", self._record, 16)
         captured, length = struct.unpack_from("II", self._record, 40)
         data = ctypes.string_at(self._buffer.data + self._buffer.start, captured)
-        return Seen(number, seconds * 10**9 + nanoseconds, length, data)
+        return LibraryFrame(number, seconds * 10**9 + nanoseconds, length, data)
 
     def _said(self, error: c_int, info: c_char_p) -> str:
         text: bytes = self._lib.wtap_strerror(error.value)
@@ -106,17 +106,17 @@ class Libpcap:
         lib.pcap_close.argtypes = lib.pcap_geterr.argtypes = [c_void_p]
         lib.pcap_geterr.restype = c_char_p
 
-    def read(self, path: Path) -> Reading:
+    def read(self, path: Path) -> ReadResult:
         """The packets of a file, and what ended it early."""
         lib, said, header, data = self._lib, ctypes.create_string_buffer(256), c_void_p(), c_void_p()
         file = lib.pcap_open_offline_with_tstamp_precision(bytes(path), 1, said)
         if not file:
-            return Reading([], f"not opened: {said.value.decode()}")
-        frames: list[Seen] = []
+            return ReadResult([], f"not opened: {said.value.decode()}")
+        frames: list[LibraryFrame] = []
         while (found := lib.pcap_next_ex(file, byref(header), byref(data))) == 1:
             seconds, nanoseconds, captured, length = struct.unpack("qqII", ctypes.string_at(header.value or 0, 24))
             packet = ctypes.string_at(data.value or 0, captured)
-            frames.append(Seen(len(frames) + 1, seconds * 10**9 + nanoseconds, length, packet))
+            frames.append(LibraryFrame(len(frames) + 1, seconds * 10**9 + nanoseconds, length, packet))
         trouble = "" if found == -2 else lib.pcap_geterr(file).decode()
         lib.pcap_close(file)
-        return Reading(frames, trouble)
+        return ReadResult(frames, trouble)

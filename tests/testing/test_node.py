@@ -22,8 +22,8 @@ from scapy_chitchat.testing.given_cases import as_finding, read_cases
 from scapy_chitchat.testing.node import NodeUnderTest
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support import ROOT
-from tests.support.fuzzing import some_finding
-from tests.support.legacy import frame_of_version
+from tests.support.fuzzing import sample_finding
+from tests.support.legacy_zstd import frame_of_version
 from tests.support.processes import run_python
 from tests.support.systems import needs_linux, needs_spawn
 
@@ -56,7 +56,7 @@ def start(tmp_path, monkeypatch):
 @pytest.fixture
 def folder(tmp_path):
     """A finding whose member gets its third heartbeat in a pause."""
-    finding = some_finding((*JOIN, Pause(300), ACK))
+    finding = sample_finding((*JOIN, Pause(300), ACK))
     finding.group, finding.deviations = "ended with exit code 7", {FAKE_NODES[0].node_id: "a member joins"}
     write_finding(finding, tmp_path / "one")
     return tmp_path / "one"
@@ -116,7 +116,7 @@ def test_the_script_has_the_steps_of_its_finding(folder):
 
 def test_a_case_without_members_keeps_its_pauses(tmp_path):
     messages = (ACK, Pause(250), ACK)
-    write_finding(some_finding(messages), tmp_path)
+    write_finding(sample_finding(messages), tmp_path)
     for given in (script(tmp_path), script(tmp_path, "MESSAGES"), messages, [map(bytes, messages)]):
         (case,) = read_cases(given)
         assert list(steps_of(case.messages)) == [((ACK,), 0.25), ((ACK,), 0)]

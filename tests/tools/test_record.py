@@ -10,18 +10,18 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
 from tests.support.judging.traffic import time_of
-from tests.support.peers import why_no_peer
-from tests.support.tools import needs
+from tests.support.peers import peer_skip_reason
+from tests.support.programs import needs_programs
 from tests.support.truth import Truth, read_truth
 from tools.record import main, record
 from tools.recording.scenario import Scenario, Step
 from tools.recording.scenarios import SCENARIOS, again, asleep, cut_off, on_loopback
 
-NO_PEER = why_no_peer()
+NO_PEER = peer_skip_reason()
 recording = [
     pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER),
     pytest.mark.usefixtures("namespaces"),
-    needs("tcpdump"),
+    needs_programs("tcpdump"),
 ]
 
 
@@ -48,21 +48,21 @@ class TestRecording:
         nodes = on_loopback("0.13", "0.12/1", "0.9", interval=100)
         steps = [*again("node-2", 1, 1.5), *asleep("node-1", (2, 3)), Step(1, "set", "node-0", key="k", value="v")]
         truth = recorded(Scenario([nodes], steps=steps, changes=0), tmp_path / "deeds.pcap", 4)
-        assert [deed["ev"] for deed in truth.deeds] == ["kill", "pause", "wake"]
+        assert [deed["ev"] for deed in truth.actions] == ["kill", "pause", "wake"]
         assert sorted(run.node_id for run in truth.runs) == ["node-0", "node-1", "node-2", "node-2"]
         [change] = truth.changes
         assert change[1:] == (change.run, 0, "k", "v", 1)
-        pause, wake = (deed["t"] for deed in truth.deeds[1:])
+        pause, wake = (deed["t"] for deed in truth.actions[1:])
         spoken = [time_of(each) for each in read_messages(tmp_path / "deeds.pcap") if each.source == "127.0.0.2:7280"]
         assert min(spoken) < pause
         assert max(spoken) > wake
         assert not [time for time in spoken if pause + 0.01 < time < wake]
 
-    @needs("nft")
+    @needs_programs("nft")
     def test_a_node_that_is_not_heard(self, tmp_path: Path) -> None:
         nodes = on_loopback("0.13", "0.13", interval=100)
         truth = recorded(Scenario([nodes], steps=cut_off("node-1", 1, 2), changes=0), tmp_path / "cut.pcap", 3)
-        cut, mend = (deed["t"] for deed in truth.deeds)
+        cut, mend = (deed["t"] for deed in truth.actions)
         said = {"127.0.0.1:7280": 0, "127.0.0.2:7280": 0}
         for each in read_messages(tmp_path / "cut.pcap"):
             if cut + 0.05 < time_of(each) < mend and each.message and each.message.type != "Syn":

@@ -5,19 +5,19 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.trust.capture_methods import CAPTURE_METHODS
 from tests.support.trust.claims import claims_of_events, claims_of_problems
-from tests.support.trust.frames import datagram, destination, seconds, source
-from tests.support.trust.recorded import compare, kept
-from tests.support.trust.ways import WAYS
+from tests.support.trust.frames import datagram_key, destination, epoch_seconds, source
+from tests.support.trust.recorded import compare_claims, load_recording
 
 
 def verdict_of(cluster, after, event, node, **more):
     """The verdict on one event, so many seconds after the start of a cluster."""
-    truth = kept(cluster).truth
-    time = seconds(kept(cluster).frames[0]) + after
+    truth = load_recording(cluster).truth
+    time = epoch_seconds(load_recording(cluster).frames[0]) + after
     said = {"event": event, "time": time, "cluster_id": "search", "node_id": node, "observer": None, **more}
     claims = list(claims_of_events([said], truth))
-    return compare(claims, claims, truth, lambda shown: (shown,), 0.75)
+    return compare_claims(claims, claims, truth, lambda shown: (shown,), 0.75)
 
 
 @pytest.mark.parametrize(
@@ -53,12 +53,12 @@ def test_a_split_is_named_by_its_sides():
 
 
 def test_a_problem_must_not_name_a_node_that_is_well():
-    start = seconds(kept("killed").frames[0])
+    start = epoch_seconds(load_recording("killed").frames[0])
     problem = {"kind": "dead", "severity": "problem", "cluster_id": "search", "since": start + 8, "until": None}
-    truth = kept("killed").truth
+    truth = load_recording("killed").truth
     for nodes, false in ((["searcher-0"], 0), (["janitor-0", "searcher-0"], 1)):
         claims = list(claims_of_problems([{**problem, "nodes": nodes}]))
-        assert compare(claims, claims, truth, lambda shown: (shown,), 0.75).false.total() == false
+        assert compare_claims(claims, claims, truth, lambda shown: (shown,), 0.75).false.total() == false
 
 
 def test_notes_are_no_accusations():
@@ -68,17 +68,17 @@ def test_notes_are_no_accusations():
 
 
 def test_a_host_sees_what_arrives_there_when_it_arrives():
-    slow = kept("slow")
+    slow = load_recording("slow")
     host = slow.faulty
-    sent = {datagram(frame): seconds(frame) for frame in WAYS["whole"](slow).files[0]}
-    [frames] = WAYS["the faulty host"](slow).files
-    assert len({datagram(frame) for frame in frames}) == len(frames)
+    sent = {datagram_key(frame): epoch_seconds(frame) for frame in CAPTURE_METHODS["whole"](slow).files[0]}
+    [frames] = CAPTURE_METHODS["the faulty host"](slow).files
+    assert len({datagram_key(frame) for frame in frames}) == len(frames)
     assert all(host in (source(frame), destination(frame)) for frame in frames)
-    late = [seconds(frame) - sent[datagram(frame)] for frame in frames if destination(frame) == host]
+    late = [epoch_seconds(frame) - sent[datagram_key(frame)] for frame in frames if destination(frame) == host]
     assert sorted(late)[len(late) // 2] > 0.1
-    assert all(seconds(frame) == sent[datagram(frame)] for frame in frames if source(frame) == host)
+    assert all(epoch_seconds(frame) == sent[datagram_key(frame)] for frame in frames if source(frame) == host)
 
 
 def test_all_ways_give_the_same_frames_again():
-    healthy = kept("healthy")
-    assert all(way(healthy).files == way(healthy).files for way in WAYS.values())
+    healthy = load_recording("healthy")
+    assert all(way(healthy).files == way(healthy).files for way in CAPTURE_METHODS.values())

@@ -13,7 +13,7 @@ from tempfile import gettempdir
 import pytest
 
 from scapy_chitchat.diagnosis import incidents, links, outage_damage, repeated_exits, roles
-from tests.support.trust.stories import FAULTS, Blips, Story
+from tests.support.trust.stories import FAULTS, ShortFaultsStory, Story
 from tests.support.trust.trial import try_seed
 
 pytestmark = [
@@ -34,13 +34,13 @@ def test_the_seeds_have_all_kinds_of_faults_and_routine():
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_story_is_diagnosed_truly(seed):
-    wrong = [str(result) for result in try_seed(seed, KEPT) if result.wrongs]
+    wrong = [str(result) for result in try_seed(seed, KEPT) if result.mistakes]
     assert not wrong, "\n".join(wrong)
 
 
 @pytest.mark.parametrize("seed", [3, 7, 11])
 def test_short_faults_that_repeat_are_diagnosed_truly(seed):
-    wrong = [str(result) for result in try_seed(seed, KEPT, Blips) if result.wrongs]
+    wrong = [str(result) for result in try_seed(seed, KEPT, ShortFaultsStory) if result.mistakes]
     assert not wrong, "\n".join(wrong)
 
 
@@ -58,5 +58,5 @@ BROKEN = {
 def test_the_judge_notices_a_broken_rule(check, monkeypatch, tmp_path):
     seed, *change = BROKEN[check]
     monkeypatch.setattr(*change)
-    assert check in {name for result in try_seed(seed, tmp_path) for name, _ in result.wrongs}
+    assert check in {name for result in try_seed(seed, tmp_path) for name, _ in result.mistakes}
     assert (tmp_path / str(seed) / "network.pcap").exists()

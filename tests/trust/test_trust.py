@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.trust.recorded import judge, kept
-from tests.support.trust.ways import WAYS
+from tests.support.trust.capture_methods import CAPTURE_METHODS
+from tests.support.trust.recorded import judge_recording, load_recording
 
 pytestmark = pytest.mark.long
 
@@ -28,15 +28,17 @@ QUICK = {
 """The ways that differ most. The long tests try the others."""
 
 
-@pytest.mark.parametrize("way", [pytest.param(way, marks=[] if way in QUICK else [pytest.mark.long]) for way in WAYS])
+@pytest.mark.parametrize(
+    "way", [pytest.param(way, marks=[] if way in QUICK else [pytest.mark.long]) for way in CAPTURE_METHODS]
+)
 def test_no_healthy_node_is_accused(way):
-    verdict = judge(WAYS[way], kept("healthy"))
+    verdict = judge_recording(CAPTURE_METHODS[way], load_recording("healthy"))
     assert not verdict.false, verdict.examples
 
 
 @pytest.mark.parametrize("fault", ["split", "killed", "paused", "slow"])
 def test_a_fault_is_named_once_and_nobody_else_accused(fault):
-    verdict = judge(WAYS["whole"], kept(fault))
+    verdict = judge_recording(CAPTURE_METHODS["whole"], load_recording(fault))
     assert not verdict.false, verdict.examples
     assert not verdict.missed
     assert not verdict.repeated
@@ -45,5 +47,5 @@ def test_a_fault_is_named_once_and_nobody_else_accused(fault):
 @pytest.mark.parametrize("fault", ["split", "killed", "paused", "slow"])
 @pytest.mark.parametrize("way", ["the faulty host", "another host"])
 def test_nothing_false_is_said_of_what_one_host_shows(fault, way):
-    verdict = judge(WAYS[way], kept(fault))
+    verdict = judge_recording(CAPTURE_METHODS[way], load_recording(fault))
     assert not verdict.false, verdict.examples

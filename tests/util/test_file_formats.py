@@ -11,7 +11,7 @@ from scapy_chitchat.cli.commands.fuzz.run import ResultOptions
 from scapy_chitchat.fuzz.findings.finding import read_finding
 from scapy_chitchat.node.answering_machine import as_membership
 from scapy_chitchat.util.file_formats import Format, text_of
-from tests.support.released import RELEASED
+from tests.support.released import RELEASED_FOLDER
 
 TEXT = "a € Zürich\r\nb\n"
 
@@ -70,14 +70,14 @@ def test_files_of_users_are_read_as_windows_saves_them(tmp_path: Path, encoding:
     """Each is read by the command or the class that takes it."""
 
     def saved(name: str) -> Path:
-        text = (RELEASED / name).read_text(encoding="utf-8").replace("\n", "\r\n")
+        text = (RELEASED_FOLDER / name).read_text(encoding="utf-8").replace("\n", "\r\n")
         path = tmp_path / Path(name).name
         path.write_bytes(text.encode(encoding))
         return path
 
-    assert as_membership(saved("cluster.json")) == as_membership(RELEASED / "cluster.json")
+    assert as_membership(saved("cluster.json")) == as_membership(RELEASED_FOLDER / "cluster.json")
     known = ResultOptions(known=str(saved("known.txt"))).known_findings()
-    assert known.patterns == ResultOptions(known=str(RELEASED / "known.txt")).known_findings().patterns
-    (tmp_path / "case.pcapng").write_bytes((RELEASED / "finding" / "case.pcapng").read_bytes())
+    assert known.patterns == ResultOptions(known=str(RELEASED_FOLDER / "known.txt")).known_findings().patterns
+    (tmp_path / "case.pcapng").write_bytes((RELEASED_FOLDER / "finding" / "case.pcapng").read_bytes())
     saved("finding/finding.json")
-    assert read_finding(tmp_path).group == read_finding(RELEASED / "finding").group
+    assert read_finding(tmp_path).group == read_finding(RELEASED_FOLDER / "finding").group

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support import PCAPS
 from tests.support.commands import COMMAND
-from tests.support.peers import PATIENCE, eventually
+from tests.support.peers import TIMEOUT, eventually
 from tests.support.systems import unix_module
 
 SETS = (b"\x1b[?1049", b"\x1b[?1000", b"\x1b[?1003")
@@ -39,7 +39,7 @@ def test_watch_leaves_the_terminal_as_it_was(way: str) -> None:
         os.kill(process, signal.Signals[way])
         while chunk := _read(terminal):
             shown += chunk
-        assert eventually(ended, PATIENCE)
+        assert eventually(ended, TIMEOUT)
     except BaseException:
         os.kill(process, signal.SIGKILL)
         raise

@@ -35,14 +35,23 @@ from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerMessages, 
 from scapy_chitchat.watch.sources import WatchedSource
 from scapy_chitchat.watch.watcher import Watcher
 from tests.support import PCAPS
-from tests.support.captures import STORY
-from tests.support.trust.frames import later
-from tests.support.watching import OPTIONS, app_of, stand_at, table, text_in, until, watcher_of, watching
+from tests.support.captures import STORY_PCAP
+from tests.support.trust.frames import delayed
+from tests.support.watching import (
+    OPTIONS,
+    app_of,
+    pause_at,
+    running_watch,
+    screenshot_text,
+    table_widget,
+    wait_in_app,
+    watcher_of,
+)
 from tools.watch_pictures import PICTURES, screens
 
 
 def column(pilot: Pilot[None], name: str, place: int) -> list[str]:
-    rows = table(pilot, name)
+    rows = table_widget(pilot, name)
     return [row.plain[place] for row in rows.shown]
 
 
@@ -53,12 +62,12 @@ def screen_text(pilot: Pilot[None]) -> str:
 
 
 def driven(
-    script: Callable[[Pilot[None]], Awaitable[None]], path: Path = STORY, size: tuple[int, int] = (110, 36)
+    script: Callable[[Pilot[None]], Awaitable[None]], path: Path = STORY_PCAP, size: tuple[int, int] = (110, 36)
 ) -> None:
     """Run a script of keys against the view."""
 
     async def run() -> None:
-        async with watching(path, size) as pilot:
+        async with running_watch(path, size) as pilot:
             await script(pilot)
 
     asyncio.run(run())
@@ -67,10 +76,10 @@ def driven(
 @pytest.mark.long
 def test_members_and_events_are_those_of_the_engine() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 50)
+        await pause_at(pilot, 50)
         app = app_of(pilot)
         cluster = Cluster()
-        for message in read_messages(STORY):
+        for message in read_messages(STORY_PCAP):
             if message.datagram.nanoseconds > app.snapshot.now:
                 break
             cluster.feed(message)
@@ -89,7 +98,7 @@ def test_members_and_events_are_those_of_the_engine() -> None:
 @pytest.mark.long
 def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 50)
+        await pause_at(pilot, 50)
         lines = screen_text(pilot).split("\n")
         beginnings = ["The cluster is partitioned: ", "searcher-0 (", "janitor-0 has a value "]
         shown = [any(f"problem  {beginning}" in line for line in lines) for beginning in beginnings]
@@ -98,16 +107,16 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
         assert any("more: press p to see all problems" in line for line in lines)
         assert column(pilot, "members", 0)[:4] == ["indexer-0", "searcher-0", "janitor-0", "control-plane-0"]
         assert column(pilot, "members", COLUMNS["members"].index("state"))[:4] == ["split", "dead", "stuck", ""]
-        members = table(pilot, "members")
+        members = table_widget(pilot, "members")
         assert len(members.shown) == 12
         assert members.size.height - members.header_height >= 10, "the problems leave room for most nodes"
-        changes = [row.plain[2] for row in table(pilot, "events").shown if row.plain[3] == "changed"]
+        changes = [row.plain[2] for row in table_widget(pilot, "events").shown if row.plain[3] == "changed"]
         assert len(changes) > 10
         assert all(' = "' in text[:60] for text in changes), "node, key and value are on the screen"
         await pilot.press("p")
         assert set(column(pilot, "all-problems", 2)) > {"split", "dead", "stuck"}
         await pilot.press("q")
-        await stand_at(pilot, 60)
+        await pause_at(pilot, 60)
         assert column(pilot, "members", COLUMNS["members"].index("state")).count("split") == 0, "it is over"
         assert "The cluster" not in screen_text(pilot)
 
@@ -132,7 +141,7 @@ def test_problems_that_are_older_than_the_capture_have_no_other_beginning() -> N
 def story_problems() -> list[Problem]:
     cluster = Cluster()
     diagnosis = Diagnosis(cluster)
-    for event in cluster.events(read_messages(STORY)):
+    for event in cluster.events(read_messages(STORY_PCAP)):
         diagnosis.see(event)
     return diagnosis.problems()
 
@@ -140,7 +149,7 @@ def story_problems() -> list[Problem]:
 @pytest.mark.long
 def test_sorting_filtering_and_searching() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 50)
+        await pause_at(pilot, 50)
         as_they_come = column(pilot, "members", 0)
         await pilot.press("s", "S")
         assert column(pilot, "members", 0) == sorted(as_they_come, reverse=True) != as_they_come
@@ -151,11 +160,11 @@ def test_sorting_filtering_and_searching() -> None:
         await pilot.press("S", "g", "slash", *"indexer", "enter")
         found = []
         for _ in range(3):
-            found.append(table(pilot, "members").current)
+            found.append(table_widget(pilot, "members").current)
             await pilot.press("n")
         assert [row.key[0] for row in found if row] == ["indexer-0", "indexer-1", "indexer-2"]
         await pilot.press("N", "N")
-        now = table(pilot, "members").current
+        now = table_widget(pilot, "members").current
         assert now is not None
         assert now.key[0] == "indexer-1"
         await pilot.press("slash", *"nowhere", "enter")
@@ -167,13 +176,13 @@ def test_sorting_filtering_and_searching() -> None:
 @pytest.mark.long
 def test_a_nodes_keys_and_the_way_of_one() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 50)
+        await pause_at(pilot, 50)
         await pilot.press("enter")
         assert isinstance(pilot.app.screen, OneNode)
-        await until(pilot, lambda: len(table(pilot, "keys").shown) > 0)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "keys").shown) > 0)
         assert "readiness" in column(pilot, "keys", 3)
         await pilot.press("G")
-        await until(pilot, lambda: "READY" in column(pilot, "propagation", 1))
+        await wait_in_app(pilot, lambda: "READY" in column(pilot, "propagation", 1))
         assert len(set(column(pilot, "propagation", 2))) > 8, "its owner, and the others"
         await pilot.press("escape")
         assert isinstance(pilot.app.screen, Overview)
@@ -184,19 +193,19 @@ def test_a_nodes_keys_and_the_way_of_one() -> None:
 @pytest.mark.long
 def test_the_ladder_of_two_nodes() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 10)
+        await pause_at(pilot, 10)
         await pilot.press("l")
         assert isinstance(pilot.app.screen, PeerScreen)
-        await until(pilot, lambda: len(table(pilot, "peers").shown) > 8)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "peers").shown) > 8)
         await pilot.press("G", "enter")
         assert isinstance(pilot.app.screen, PeerMessages)
-        await until(pilot, lambda: len(table(pilot, "messages").shown) > 2)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "messages").shown) > 2)
         arrows = column(pilot, "messages", 2)
         left, right = pilot.app.screen.left, pilot.app.screen.right
         ends = {left, right}
         told = [
             message
-            for message in read_messages(STORY)
+            for message in read_messages(STORY_PCAP)
             if {message.source, message.destination} == ends
             and message.datagram.nanoseconds <= app_of(pilot).snapshot.now
         ]
@@ -221,11 +230,11 @@ def about(event: Event) -> tuple[object, ...]:
 @pytest.mark.long
 def test_going_back_gives_the_same_as_going_there_first() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 16)
+        await pause_at(pilot, 16)
         before, before_that = app_of(pilot).snapshot, happened(app_of(pilot))
-        await stand_at(pilot, 40)
+        await pause_at(pilot, 40)
         assert app_of(pilot).snapshot.messages > before.messages
-        await stand_at(pilot, 16)
+        await pause_at(pilot, 16)
         after, after_that = app_of(pilot).snapshot, happened(app_of(pilot))
         assert (after.states, after.messages) == (before.states, before.messages)
         assert Counter(map(about, after_that)) == Counter(map(about, before_that))
@@ -236,15 +245,15 @@ def test_going_back_gives_the_same_as_going_there_first() -> None:
 @pytest.mark.long
 def test_keys_go_back_forth_and_to_the_end() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 6)
+        await pause_at(pilot, 6)
         app = app_of(pilot)
         for key, seconds in (("left", 1), ("right", 6), ("shift+right", 36)):
             await pilot.press(key)
-            await until(pilot, lambda at=seconds: app.snapshot.now == app.snapshot.first + at * SECOND)  # type: ignore[misc]
+            await wait_in_app(pilot, lambda at=seconds: app.snapshot.now == app.snapshot.first + at * SECOND)  # type: ignore[misc]
         await pilot.press("t", *"12.5", "enter")
-        await until(pilot, lambda: app.snapshot.now == app.snapshot.first + 12_500_000_000)
+        await wait_in_app(pilot, lambda: app.snapshot.now == app.snapshot.first + 12_500_000_000)
         await pilot.press("e")
-        await until(pilot, lambda: app.snapshot.ended)
+        await wait_in_app(pilot, lambda: app.snapshot.ended)
         assert app.snapshot.messages == 6471
 
     driven(script)
@@ -254,14 +263,14 @@ def test_keys_go_back_forth_and_to_the_end() -> None:
 def test_space_holds_the_playing() -> None:
     async def script(pilot: Pilot[None]) -> None:
         app = app_of(pilot)
-        await until(pilot, lambda: app.snapshot.messages > 0)
+        await wait_in_app(pilot, lambda: app.snapshot.messages > 0)
         await pilot.press("space")
-        await until(pilot, lambda: not app.snapshot.playing)
+        await wait_in_app(pilot, lambda: not app.snapshot.playing)
         held = app.snapshot.now
         await pilot.pause(0.6)
         assert app.snapshot.now == held
         await pilot.press("space")
-        await until(pilot, lambda: app.snapshot.now > held)
+        await wait_in_app(pilot, lambda: app.snapshot.now > held)
 
     driven(script)
 
@@ -269,18 +278,18 @@ def test_space_holds_the_playing() -> None:
 @pytest.mark.long
 def test_what_is_saved_is_what_was_seen(tmp_path: Path) -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 5)
+        await pause_at(pilot, 5)
         path = tmp_path / "s"
         await pilot.press("w", *str(path), "enter")
-        await until(pilot, lambda: "frames written" in screen_text(pilot))
+        await wait_in_app(pilot, lambda: "frames written" in screen_text(pilot))
         seen = [
             message.data
-            for message in read_messages(STORY)
+            for message in read_messages(STORY_PCAP)
             if message.datagram.nanoseconds <= app_of(pilot).snapshot.now
         ]
         assert [message.data for message in read_messages(path)] == seen
         await pilot.press("w", *str(path), "enter")
-        await until(pilot, lambda: "the file already exists" in screen_text(pilot))
+        await wait_in_app(pilot, lambda: "the file already exists" in screen_text(pilot))
 
     driven(script, size=(200, 36))
 
@@ -289,7 +298,7 @@ def test_what_is_saved_is_what_was_seen(tmp_path: Path) -> None:
 @pytest.mark.parametrize("size", [(80, 24), (200, 60)])
 def test_fits_small_and_wide_terminals(size: tuple[int, int]) -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 50)
+        await pause_at(pilot, 50)
         text = screen_text(pilot)
         for said in (
             "considered",
@@ -315,7 +324,7 @@ def test_fits_small_and_wide_terminals(size: tuple[int, int]) -> None:
 @pytest.mark.long
 def test_the_other_cluster_of_a_capture() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 30)
+        await pause_at(pilot, 30)
         await pilot.press("c")
         assert column(pilot, "members", 0) == ["staging-searcher-0"]
         await pilot.press("c")
@@ -358,16 +367,19 @@ def test_markup_escapes_and_bidi_marks_are_text(tmp_path: Path) -> None:
     hostile_capture(tmp_path / "hostile.pcapng")
 
     async def script(pilot: Pilot[None]) -> None:
-        await until(pilot, lambda: app_of(pilot).snapshot.ended)
-        await until(pilot, lambda: len(table(pilot, "members").shown) == 2)
-        shown = [*(row.text for row in table(pilot, "members").shown), *column(pilot, "events", 2)]
+        await wait_in_app(pilot, lambda: app_of(pilot).snapshot.ended)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "members").shown) == 2)
+        shown = [*(row.text for row in table_widget(pilot, "members").shown), *column(pilot, "events", 2)]
         await pilot.press("enter")
-        await until(pilot, lambda: len(table(pilot, "keys").shown) == 1 and len(table(pilot, "propagation").shown) > 0)
+        await wait_in_app(
+            pilot,
+            lambda: len(table_widget(pilot, "keys").shown) == 1 and len(table_widget(pilot, "propagation").shown) > 0,
+        )
         shown += [*column(pilot, "keys", 3), *column(pilot, "keys", 4), *column(pilot, "propagation", 1)]
         await pilot.press("l")
-        await until(pilot, lambda: len(table(pilot, "peers").shown) == 1)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "peers").shown) == 1)
         await pilot.press("enter")
-        await until(pilot, lambda: len(table(pilot, "messages").shown) == 3)
+        await wait_in_app(pilot, lambda: len(table_widget(pilot, "messages").shown) == 3)
         svg = screen_text(pilot)
         for text in (*shown, svg):
             assert all(char.isprintable() or char == "\n" for char in text)
@@ -381,7 +393,7 @@ def test_markup_escapes_and_bidi_marks_are_text(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_the_engine_never_waits_for_the_view() -> None:
     """The view hangs, and the engine comes to the end of the capture all the same."""
-    watcher = watcher_of(STORY, speed=1e9)
+    watcher = watcher_of(STORY_PCAP, speed=1e9)
     done = threading.Event()
     read = watcher._source.messages
 
@@ -416,7 +428,7 @@ class Interface(WatchedSource):
 @pytest.mark.long
 def test_live_space_holds_the_screen_and_not_the_engine() -> None:
     """An interface as live.py gives it: frames, and None in quiet moments."""
-    with CaptureFile(STORY) as opened:
+    with CaptureFile(STORY_PCAP) as opened:
         frames = list(itertools.islice(opened, 400))
     released = threading.Event()
 
@@ -434,16 +446,16 @@ def test_live_space_holds_the_screen_and_not_the_engine() -> None:
         watcher = Watcher(Interface(interface(), dropped=17), settings_of(OPTIONS))
         app = WatchApp(watcher, OPTIONS.zone, "eth0", live=True)
         async with app.run_test(size=(200, 40)) as pilot:
-            await until(pilot, lambda: app.snapshot.messages == 200)
+            await wait_in_app(pilot, lambda: app.snapshot.messages == 200)
             assert "the kernel dropped 17 frames" in screen_text(pilot)
             await pilot.press("left")
             assert "cannot be rewound" in screen_text(pilot)
             await pilot.press("space")
             released.set()
-            await until(pilot, lambda: watcher.ask().messages == 400)
+            await wait_in_app(pilot, lambda: watcher.ask().messages == 400)
             assert app.snapshot.messages == 200
             await pilot.press("space")
-            await until(pilot, lambda: app.snapshot.messages == 400)
+            await wait_in_app(pilot, lambda: app.snapshot.messages == 400)
         watcher.join()
 
     asyncio.run(run())
@@ -455,7 +467,7 @@ def test_a_live_view_forgets_runs_that_are_long_gone() -> None:
     gap = (first[-1].time - second[0].time) // 10 ** second[0].decimals
 
     def names(hours: float) -> set[tuple[str | None, str]]:
-        frames = [*first, *(later(frame, gap + hours * 3600) for frame in second)]
+        frames = [*first, *(delayed(frame, gap + hours * 3600) for frame in second)]
         watcher = Watcher(Interface(frames), settings_of(OPTIONS))
         watcher.start()
         while not (watcher.at_end and watcher.ask().ended):
@@ -470,8 +482,8 @@ def test_a_live_view_forgets_runs_that_are_long_gone() -> None:
 @pytest.mark.long
 def test_only_lines_that_changed_are_drawn() -> None:
     async def script(pilot: Pilot[None]) -> None:
-        await stand_at(pilot, 50)
-        members = table(pilot, "members")
+        await pause_at(pilot, 50)
+        members = table_widget(pilot, "members")
         before = members.drawn
         for _ in range(3):
             app_of(pilot).show()
@@ -502,4 +514,4 @@ def test_the_pictures_in_the_documentation_are_current() -> None:
     assert {path.stem for path in PICTURES.glob("watch-*.svg")} == set(made)
     for name, svg in made.items():
         there = (PICTURES / f"{name}.svg").read_text("utf-8")
-        assert text_in(there) == text_in(svg), f"{name}: python -m tools.watch_pictures"
+        assert screenshot_text(there) == screenshot_text(svg), f"{name}: python -m tools.watch_pictures"

@@ -24,8 +24,8 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import NodeDigest, Syn
 from tests.support import PCAPS
-from tests.support.peers import PATIENCE, eventually
-from tests.support.watching import stand_at, table, watching
+from tests.support.peers import TIMEOUT, eventually
+from tests.support.watching import pause_at, running_watch, table_widget
 
 NODE = "127.0.0.1:17280"
 
@@ -55,7 +55,7 @@ def press_ctrl_c(process: subprocess.Popen[bytes]) -> str:
     before = signal.signal(signal.SIGINT, lambda *_: None)
     try:
         os.kill(0, signal.CTRL_C_EVENT)
-        said = b"".join(filter(None, process.communicate(timeout=PATIENCE))).decode()
+        said = b"".join(filter(None, process.communicate(timeout=TIMEOUT))).decode()
     finally:
         process.kill()
         signal.signal(signal.SIGINT, before)
@@ -208,16 +208,16 @@ def test_watch_draws_in_the_console_and_ends_on_a_key() -> None:
             kernel.WriteConsoleInputW(
                 msvcrt.get_osfhandle(keyboard.fileno()), key_down, 1, ctypes.byref(ctypes.c_ulong())
             )
-            assert process.wait(PATIENCE) == 0
+            assert process.wait(TIMEOUT) == 0
         finally:
             process.kill()
 
 
 def test_watch_shows_the_members() -> None:
     async def members() -> list[str]:
-        async with watching(Path("three.pcap"), (110, 36)) as pilot:
-            await stand_at(pilot, 5)
-            return [row.plain[0] for row in table(pilot, "members").shown]
+        async with running_watch(Path("three.pcap"), (110, 36)) as pilot:
+            await pause_at(pilot, 5)
+            return [row.plain[0] for row in table_widget(pilot, "members").shown]
 
     assert asyncio.run(members()) == ["node-0", "node-1", "node-2"]
 

@@ -60,10 +60,10 @@ def codes(packet):
 @pytest.mark.long
 @pytest.mark.parametrize("version", [0, 1])
 @pytest.mark.parametrize("body", [ChitchatSyn, ChitchatSynAck, ChitchatAck])
-def test_a_real_node_accepts_many_fuzzed_messages_and_refuses_some(ask_node, body, version):
+def test_a_real_node_accepts_many_fuzzed_messages_and_refuses_some(ask_oracle, body, version):
     messages = drawn(Chitchat(version=version) / fuzz(body()))
     assert len(set(messages)) > 400
-    accepted = [decode(data) for data, verdict in zip(messages, ask_node(messages), strict=True) if verdict["ok"]]
+    accepted = [decode(data) for data, verdict in zip(messages, ask_oracle(messages), strict=True) if verdict["ok"]]
     assert 250 < len(accepted) < 480
     assert sum(all(getattr(each, name, True) for name in ("digest", "delta")) for each in accepted) > 150
 

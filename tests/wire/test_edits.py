@@ -25,15 +25,15 @@ from scapy_chitchat import (
     findings,
 )
 from scapy_chitchat.records import classes
-from tests.support.packets import built, dissected
+from tests.support.packets import built_syn_ack, dissected_syn_ack
 
 STARTS = {
-    "new": built,
+    "new": built_syn_ack,
     "empty": lambda version: Chitchat(version=version) / ChitchatSynAck(),
-    "dissected": dissected,
-    "cut": lambda version: Chitchat(bytes(built(version))[:30]),
+    "dissected": dissected_syn_ack,
+    "cut": lambda version: Chitchat(bytes(built_syn_ack(version))[:30]),
     "fuzzed": lambda version: Chitchat(version=version) / fuzz(ChitchatSynAck()),
-    "fuzzed with items": lambda version: Chitchat(version=version) / fuzz(built(version).payload.copy()),
+    "fuzzed with items": lambda version: Chitchat(version=version) / fuzz(built_syn_ack(version).payload.copy()),
     "one fuzzed": lambda version: next(iter(Chitchat(version=version) / fuzz(ChitchatSynAck()))),
 }
 REFUSALS = (UnbuildableError, AttributeError, TypeError, IndexError)
@@ -122,7 +122,7 @@ def test_every_edit_is_sent_or_raises(start: str) -> None:
 
 
 def test_a_block_that_is_edited_after_an_item_is_sent_with_both_edits() -> None:
-    message = dissected(0)
+    message = dissected_syn_ack(0)
     message[KeyValueOp].value = "new"
     message[Block].data += b"end"
     assert b"new" in plain(bytes(message))
@@ -130,7 +130,7 @@ def test_a_block_that_is_edited_after_an_item_is_sent_with_both_edits() -> None:
 
 
 def test_an_item_that_is_edited_after_a_block_raises_until_the_blocks_are_deleted() -> None:
-    message = dissected(0)
+    message = dissected_syn_ack(0)
     message[Block].type = 7
     message[KeyValueOp].value = "new"
     with pytest.raises(UnbuildableError, match="del delta_blocks"):
@@ -144,7 +144,7 @@ def test_items_and_blocks_that_are_given_together_send_the_blocks() -> None:
 
 
 def test_a_field_of_the_other_version_may_be_set_before_the_version() -> None:
-    message = built(0)
+    message = built_syn_ack(0)
     message.digest_blocks = [Block(type=0)]
     with pytest.raises(UnbuildableError, match="change the version"):
         bytes(message)
@@ -160,7 +160,7 @@ def test_a_deleted_list_is_not_shared_with_other_packets() -> None:
 
 
 def test_blocks_from_before_an_edit_refuse_edits_and_keep_their_class() -> None:
-    message = dissected(0)
+    message = dissected_syn_ack(0)
     blocks = message.delta_blocks
     kind = type(blocks)
     message[KeyValueOp].value = "new"
@@ -171,6 +171,6 @@ def test_blocks_from_before_an_edit_refuse_edits_and_keep_their_class() -> None:
 
 
 def test_findings_takes_records() -> None:
-    assert findings(decode(bytes(built(1)))) == findings(built(1))
+    assert findings(decode(bytes(built_syn_ack(1)))) == findings(built_syn_ack(1))
     orphan = classes.Ack(delta=(classes.KeyValueOp("k", "v", 1, "Set"),))
     assert [each.code for each in findings(orphan)] == ["no-node"]

@@ -28,18 +28,18 @@ from scapy_chitchat import (
     read_messages,
 )
 from tests.support import ROOT
-from tests.support.packets import NAMES, VERSIONS, again, built, dissected
+from tests.support.packets import EVAL_NAMESPACE, both_versions, built_syn_ack, dissected_syn_ack, redissect
 
 
-@VERSIONS
+@both_versions
 def test_the_type_stays_if_the_body_is_exchanged_for_bytes(version: int) -> None:
-    message = dissected(version)
+    message = dissected_syn_ack(version)
     body = bytes(message.payload)
     for same in (message, message.copy(), pickle.loads(pickle.dumps(message))):
         same.payload = Raw(body)
         assert same.type == 1
-        assert bytes(same) == bytes(built(version))
-        assert bytes(eval(same.command(), NAMES)) == bytes(pickle.loads(pickle.dumps(same))) == bytes(same)
+        assert bytes(same) == bytes(built_syn_ack(version))
+        assert bytes(eval(same.command(), EVAL_NAMESPACE)) == bytes(pickle.loads(pickle.dumps(same))) == bytes(same)
         same.payload = ChitchatBadCluster()
         assert same.type == 3
 
@@ -70,13 +70,13 @@ def bound(request: pytest.FixtureRequest) -> Iterator[dict[str, int]]:
 
 
 def test_a_layer_can_be_bound_to_a_type_and_a_version_that_no_node_knows(bound: dict[str, int]) -> None:
-    message = again(Chitchat() / Ping(number=5))
+    message = redissect(Chitchat() / Ping(number=5))
     assert (message[Ping].number, message.type) == (5, bound["type"])
     assert message.version == bound.get("version", 0)
     assert Malformed not in message
-    assert again(Chitchat(type=5) / Raw(b"12345")).type == 5
-    assert type(again(Chitchat(type=5) / Raw(b"12345")).payload) is Malformed
-    assert type(dissected(0).payload) is scapy_chitchat.ChitchatSynAck
+    assert redissect(Chitchat(type=5) / Raw(b"12345")).type == 5
+    assert type(redissect(Chitchat(type=5) / Raw(b"12345")).payload) is Malformed
+    assert type(dissected_syn_ack(0).payload) is scapy_chitchat.ChitchatSynAck
 
 
 @pytest.mark.parametrize("port", [7280, 7282, 10000])
@@ -90,9 +90,9 @@ def test_a_message_is_equal_to_what_its_command_makes(captures: list[Path]) -> N
     for capture in captures:
         for captured in list(read_messages(capture))[:30]:
             message = Chitchat(captured.data)
-            assert eval(message.command(), NAMES) == message
+            assert eval(message.command(), EVAL_NAMESPACE) == message
             message.payload.add_payload(Raw(b"more"))
-            assert eval(message.command(), NAMES) == message
+            assert eval(message.command(), EVAL_NAMESPACE) == message
     assert Chitchat(bytes(Chitchat() / ChitchatSyn(cluster_id_len=9))) != Chitchat(bytes(Chitchat() / ChitchatSyn()))
 
 
@@ -111,7 +111,7 @@ def _entries(released: Any) -> Iterator[tuple[str, str]]:
 
 
 def test_an_entry_without_an_address_has_the_default_of_scapys_own_field() -> None:
-    assert again(Chitchat() / ChitchatSyn(digest=[NodeDigest(ip=None)])).digest[0].ip == "0.0.0.0"
+    assert redissect(Chitchat() / ChitchatSyn(digest=[NodeDigest(ip=None)])).digest[0].ip == "0.0.0.0"
 
 
 def test_the_magic_number_is_shown_as_on_the_wire() -> None:
@@ -132,5 +132,5 @@ def test_the_limit_of_items_holds_for_a_digest_in_the_open(monkeypatch: pytest.M
     assert (len(entries), rest.code) == (4, "stream-limit")
     assert bytes(message) == data
     full = ChitchatAck(delta=[NodeOp()] * 2)  # with two blocks
-    assert again(Chitchat() / full)[ChitchatAck] == full
-    assert NotDissected in again(Chitchat() / ChitchatAck(delta=[NodeOp()] * 3))
+    assert redissect(Chitchat() / full)[ChitchatAck] == full
+    assert NotDissected in redissect(Chitchat() / ChitchatAck(delta=[NodeOp()] * 3))

@@ -12,8 +12,8 @@ from scapy.layers.inet import IP, UDP
 from scapy.packet import Packet, Raw
 
 from scapy_chitchat import *
-from tests.support.debug_text import as_a_node_keeps_it, parse
-from tests.support.plain import plain
+from tests.support.debug_text import parse, to_debug_form
+from tests.support.layer_values import layer_values
 
 
 def wire(text: str) -> bytes:
@@ -180,19 +180,19 @@ def test_each_message_is_built_as_written_by_hand(name: str) -> None:
 def test_each_message_written_by_hand_is_read_with_its_values(name: str) -> None:
     message, text = BY_HAND[name]
     read = Chitchat(wire(text))
-    assert plain(read) == plain(message)
+    assert layer_values(read) == layer_values(message)
     assert type(read.payload) is type(message.payload)
     assert not read.payload.payload
 
 
 def test_the_node_takes_what_is_written_by_hand_and_writes_the_same(
-    ask_node: Callable[[list[bytes]], list[dict[str, Any]]],
+    ask_oracle: Callable[[list[bytes]], list[dict[str, Any]]],
 ) -> None:
     # SetMaxVersion behind a higher key-value version is not what a node writes, but all of this it reads
-    answers = ask_node([wire(text) for _, text in BY_HAND.values()])
+    answers = ask_oracle([wire(text) for _, text in BY_HAND.values()])
     for (message, _), answer in zip(BY_HAND.values(), answers, strict=True):
         assert answer["ok"]
-        assert parse(answer["debug"]) == as_a_node_keeps_it(plain(message))
+        assert parse(answer["debug"]) == to_debug_form(layer_values(message))
         if not has_set_max_version(message):
             assert answer["hex"] == bytes(message).hex()
 

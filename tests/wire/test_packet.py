@@ -14,14 +14,14 @@ from scapy.layers.inet import IP, UDP
 from scapy.packet import Packet
 
 from scapy_chitchat import *
-from tests.support.packets import NAMES, VERSIONS, again, built, dissected
+from tests.support.packets import EVAL_NAMESPACE, both_versions, built_syn_ack, dissected_syn_ack, redissect
 
 # --- editing ---
 
 
-@VERSIONS
+@both_versions
 def test_an_edit_at_any_depth_goes_out_with_lengths_counts_and_blocks(version: int) -> None:
-    message: Any = IP(bytes(IP() / UDP(sport=7280, dport=7280) / built(version)))
+    message: Any = IP(bytes(IP() / UDP(sport=7280, dport=7280) / built_syn_ack(version)))
     message[ChitchatSynAck].delta[1].value = "longer" * 1000
     message[NodeDigest:2].node_id = "another"
     message[ChitchatSynAck].digest[0].heartbeat += 1
@@ -36,25 +36,25 @@ def test_an_edit_at_any_depth_goes_out_with_lengths_counts_and_blocks(version: i
     assert Malformed not in read
 
 
-@VERSIONS
+@both_versions
 def test_items_can_be_added_and_taken_away_in_place(version: int) -> None:
-    message = dissected(version)
+    message = dissected_syn_ack(version)
     body = message.payload
     body.digest.append(NodeDigest(node_id="c"))
     body.digest.insert(0, body.digest.pop(1))
     body.delta += [NodeOp(node_id="d"), SetMaxVersionOp(max_version=3)]
     del body.delta[1:3]
-    read = again(message).payload
+    read = redissect(message).payload
     assert [entry.node_id for entry in read.digest] == ["b", "a", "c"]
     assert [type(op) for op in read.delta] == [NodeOp, NodeOp, SetMaxVersionOp, NodeOp, SetMaxVersionOp]
     assert read.digest_count == (3 if version == 0 else None)
     body.delta.clear()
     body.digest = []
-    assert (again(message).payload.digest, again(message).payload.delta) == ([], [])
+    assert (redissect(message).payload.digest, redissect(message).payload.delta) == ([], [])
     assert len(message) == (7 if version == 0 else 6)
 
 
-@VERSIONS
+@both_versions
 def test_a_list_can_be_one_item_a_tuple_or_none(version: int) -> None:
     header = Chitchat(version=version)
     one = bytes(header / ChitchatAck(delta=[NodeOp()]))
@@ -69,27 +69,27 @@ def test_a_list_can_be_one_item_a_tuple_or_none(version: int) -> None:
 
 def test_the_version_of_a_dissected_message_can_be_changed() -> None:
     for version in (0, 1):
-        message = dissected(version)
+        message = dissected_syn_ack(version)
         message.version = 1 - version
-        assert bytes(message) == bytes(built(1 - version))
+        assert bytes(message) == bytes(built_syn_ack(1 - version))
         message.version = version
-        assert bytes(message) == bytes(built(version))
+        assert bytes(message) == bytes(built_syn_ack(version))
 
 
 def test_a_body_is_written_for_the_header_that_it_gets() -> None:
     for version in (0, 1):
-        body = dissected(version).payload
-        assert bytes(Chitchat(version=1 - version) / body) == bytes(built(1 - version))
-        header = again(Chitchat(version=1 - version) / ChitchatBadCluster())
+        body = dissected_syn_ack(version).payload
+        assert bytes(Chitchat(version=1 - version) / body) == bytes(built_syn_ack(1 - version))
+        header = redissect(Chitchat(version=1 - version) / ChitchatBadCluster())
         header.payload = body.copy()
-        assert bytes(header) == bytes(built(1 - version))
-        header = again(Chitchat(version=1 - version) / ChitchatBadCluster())
+        assert bytes(header) == bytes(built_syn_ack(1 - version))
+        header = redissect(Chitchat(version=1 - version) / ChitchatBadCluster())
         header[ChitchatBadCluster] = body.copy()
-        assert bytes(header) == bytes(built(1 - version))
+        assert bytes(header) == bytes(built_syn_ack(1 - version))
 
 
 def test_the_type_follows_when_the_body_is_exchanged_unless_it_was_set() -> None:
-    message = dissected(1)
+    message = dissected_syn_ack(1)
     message.payload = ChitchatBadCluster()
     assert (message.type, bytes(message).hex()) == (3, "53b00103")
     message.type = "Ack"
@@ -113,12 +113,12 @@ def test_blocks_set_by_hand_win_over_the_list() -> None:
     with pytest.raises(UnbuildableError, match="delta has changed"):
         bytes(message)
     message.payload.delta_blocks = None
-    assert again(message).payload.delta[0].node_id == "changed"
+    assert redissect(message).payload.delta[0].node_id == "changed"
 
 
-@VERSIONS
+@both_versions
 def test_blocks_of_a_dissected_message_edited_in_place_go_out_as_edited(version: int) -> None:
-    message = dissected(version)
+    message = dissected_syn_ack(version)
     blocks = message.payload.delta_blocks
     blocks[0].data = b"\x01\x02"
     blocks.insert(0, Block(data=b""))
@@ -127,13 +127,13 @@ def test_blocks_of_a_dissected_message_edited_in_place_go_out_as_edited(version:
 
 
 def test_lengths_and_counts_set_by_hand_stay_whatever_they_measure() -> None:
-    message = dissected(0)
+    message = dissected_syn_ack(0)
     message.payload.digest_count = 9
     message.payload.digest[0].node_id_len = 5
     message.payload.digest[0].node_id = "much longer"
     message.payload.digest.pop()
     start = bytes.fromhex("53b00001 0900 0500") + b"much longer"
-    for same in (message, message.copy(), pickle.loads(pickle.dumps(message)), eval(message.command(), NAMES)):
+    for same in (message, message.copy(), pickle.loads(pickle.dumps(message)), eval(message.command(), EVAL_NAMESPACE)):
         assert bytes(same).startswith(start)
 
 
@@ -163,7 +163,7 @@ def test_blocks_that_another_writer_cut_otherwise_stay_until_the_list_changes() 
     data = bytes(Chitchat() / ChitchatAck(delta_blocks=blocks))
     message = Chitchat(data)
     assert message.payload.delta == [Chitchat(data).payload.delta[0]]
-    assert bytes(message) == bytes(message.copy()) == bytes(eval(message.command(), NAMES)) == data
+    assert bytes(message) == bytes(message.copy()) == bytes(eval(message.command(), EVAL_NAMESPACE)) == data
     message.payload.delta[0].max_version = 6
     assert bytes(message) == bytes(Chitchat() / ChitchatAck(delta=[SetMaxVersionOp(max_version=6)]))
 
@@ -225,7 +225,7 @@ def test_what_is_set_goes_out_however_wrong(packet: Packet, data: str) -> None:
         (ChitchatAck(delta_blocks=[Block(data=7)]), "Block.data: 7 is not a bytes object"),
     ],
 )
-@VERSIONS
+@both_versions
 def test_what_no_wire_can_hold_is_refused_with_layer_and_field(packet: Packet, why: str, version: int) -> None:
     if version == 1 and "entries" in why:  # a stream has no count
         assert Chitchat(bytes(Chitchat(version=1) / packet)).payload.trouble.code == "stream-limit"
@@ -247,7 +247,7 @@ def test_a_name_that_an_enum_does_not_have_is_refused_at_once() -> None:
 
 
 def test_a_refused_value_can_be_put_right() -> None:
-    message = dissected(1)
+    message = dissected_syn_ack(1)
     before = bytes(message)
     entry = message.payload.digest[0]
     for name, value in {"heartbeat": -1, "node_id": 5, "ip": "no address"}.items():

@@ -20,7 +20,7 @@ from scapy_chitchat.net.addresses import address_bytes
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import measured_by
 from scapy_chitchat.wire.lists import READERS, BlocksField, ItemsField
-from tests.support.packets import NAMES
+from tests.support.packets import EVAL_NAMESPACE
 
 settings.register_profile(  # the same examples in every run: none fails by chance
     "ours", deadline=None, max_examples=150, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
@@ -119,7 +119,7 @@ def test_what_is_read_is_built_from_its_values_alone(message: Packet) -> None:
         if name in read.payload.fieldtype:
             delattr(read.payload, name)
     assert bytes(read) == data
-    assert bytes(eval(Chitchat(data).command(), NAMES)) == data
+    assert bytes(eval(Chitchat(data).command(), EVAL_NAMESPACE)) == data
 
 
 @pytest.mark.long
@@ -129,7 +129,7 @@ def test_nothing_is_raised_and_nothing_lost_whatever_the_bytes(data: bytes) -> N
     assert bytes(message) == data
     assert bytes(message.copy()) == data
     assert bytes(pickle.loads(pickle.dumps(message))) == data
-    assert bytes(eval(message.command(), NAMES)) == data
+    assert bytes(eval(message.command(), EVAL_NAMESPACE)) == data
     assert message.summary()
     assert message.show(dump=True)
     assert message.json()

@@ -21,10 +21,10 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.lists import ItemsField
-from tests.support.captures import frames_of
-from tests.support.debug_text import as_a_node_keeps_it, parse
-from tests.support.packets import NAMES
-from tests.support.plain import plain
+from tests.support.captures import frame_limit
+from tests.support.debug_text import parse, to_debug_form
+from tests.support.layer_values import layer_values
+from tests.support.packets import EVAL_NAMESPACE
 
 
 def from_values_alone(message: Packet) -> Packet:
@@ -42,7 +42,7 @@ def anew(packet: Packet) -> Packet:
 
 
 def test_every_captured_message_is_read_whole_and_built_again_from_its_values_and_command(capture: Path) -> None:
-    for captured in islice(read_messages(capture), frames_of(capture)):
+    for captured in islice(read_messages(capture), frame_limit(capture)):
         message = Chitchat(captured.data)
         strays = [stray for stray in (Raw, Padding, Malformed) if message.haslayer(stray)]
         assert strays == [], captured.frame
@@ -50,7 +50,7 @@ def test_every_captured_message_is_read_whole_and_built_again_from_its_values_an
         assert bytes(from_values_alone(message)) == captured.data, captured.frame
         command = message.command()
         assert "blocks" not in command, captured.frame
-        assert bytes(eval(command, NAMES)) == captured.data, captured.frame
+        assert bytes(eval(command, EVAL_NAMESPACE)) == captured.data, captured.frame
 
 
 def test_every_message_that_the_node_took_shows_the_nodes_values(verdicts: list[dict[str, Any]]) -> None:
@@ -58,7 +58,7 @@ def test_every_message_that_the_node_took_shows_the_nodes_values(verdicts: list[
     assert len(taken) > 1000
     for row in taken:
         message = Chitchat(bytes.fromhex(row["hex"]))
-        assert as_a_node_keeps_it(plain(message)) == parse(row["0.13"])
+        assert to_debug_form(layer_values(message)) == parse(row["0.13"])
         assert message.trouble is None
         assert message.payload.trouble is None
 
@@ -88,11 +88,11 @@ def test_every_message_of_the_verdicts_comes_out_as_it_went_in(verdicts: list[di
         message = Chitchat(data)
         assert bytes(message) == data
         assert bytes(message.copy()) == data
-        assert bytes(eval(message.command(), NAMES)) == data
+        assert bytes(eval(message.command(), EVAL_NAMESPACE)) == data
 
 
 def test_what_we_build_of_edited_messages_means_the_same_to_a_node(
-    ask_node: Callable[[list[bytes]], list[dict[str, Any]]], captures: list[Path]
+    ask_oracle: Callable[[list[bytes]], list[dict[str, Any]]], captures: list[Path]
 ) -> None:
     edited = []
     for captured in list(read_messages(captures[0]))[:200]:
@@ -103,6 +103,6 @@ def test_what_we_build_of_edited_messages_means_the_same_to_a_node(
         if "delta" in message.payload.fieldtype:
             message.payload.delta += [NodeOp(node_id="new"), KeyValueOp(key="k", value="é" * 9000, version=2**64 - 1)]
         edited.append(message)
-    for message, answer in zip(edited, ask_node(list(map(bytes, edited))), strict=True):
-        assert parse(answer["debug"]) == as_a_node_keeps_it(plain(message))
+    for message, answer in zip(edited, ask_oracle(list(map(bytes, edited))), strict=True):
+        assert parse(answer["debug"]) == to_debug_form(layer_values(message))
         assert bytes(Chitchat(bytes(message))) == bytes(message)

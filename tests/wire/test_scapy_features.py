@@ -34,7 +34,7 @@ from scapy_chitchat import (
     SetMaxVersionOp,
 )
 from scapy_chitchat.wire.errors import BreakOff
-from tests.support.packets import VERSIONS, again, built, dissected
+from tests.support.packets import both_versions, built_syn_ack, dissected_syn_ack, redissect
 
 # --- Scapy's habits ---
 
@@ -53,9 +53,9 @@ EACH_PART = pytest.mark.parametrize("part", PARTS)
 
 
 @EACH_PART
-@VERSIONS
+@both_versions
 def test_each_part_survives_copying_and_pickling(part: str, version: int) -> None:
-    packet = PARTS[part](dissected(version))
+    packet = PARTS[part](dissected_syn_ack(version))
     for same in (packet.copy(), copy.deepcopy(packet), copy.copy(packet), pickle.loads(pickle.dumps(packet))):
         assert same == packet
         assert bytes(same) == bytes(packet)
@@ -64,9 +64,9 @@ def test_each_part_survives_copying_and_pickling(part: str, version: int) -> Non
 
 
 @EACH_PART
-@VERSIONS
+@both_versions
 def test_each_part_can_be_looked_at(part: str, version: int, capsys: pytest.CaptureFixture[str]) -> None:
-    packet = PARTS[part](dissected(version))
+    packet = PARTS[part](dissected_syn_ack(version))
     assert packet.show2(dump=True)
     if part != "header":  # of which show does not say what is computed
         assert packet.show(dump=True) == packet.show2(dump=True)
@@ -82,7 +82,7 @@ def test_each_part_can_be_looked_at(part: str, version: int, capsys: pytest.Capt
 
 @EACH_PART
 def test_each_part_has_all_that_a_packet_has(part: str) -> None:
-    packet: Any = PARTS[part](dissected(1))
+    packet: Any = PARTS[part](dissected_syn_ack(1))
     packet.time = 5.0
     packet.comment = b"seen"
     assert (packet.copy().time, packet.copy().comment) == (5.0, b"seen")
@@ -106,9 +106,9 @@ def test_each_part_has_all_that_a_packet_has(part: str) -> None:
     assert bytes(packet) == before
 
 
-@VERSIONS
+@both_versions
 def test_a_copy_shares_nothing(version: int) -> None:
-    message = dissected(version)
+    message = dissected_syn_ack(version)
     before = bytes(message)
     copied: Any = message.copy()
     copied.payload.digest[0].node_id = "changed"
@@ -124,7 +124,7 @@ def test_what_is_absent_is_null_in_json() -> None:
 
 
 def test_parts_are_found_by_layer_name_and_value() -> None:
-    message: Any = dissected(1)
+    message: Any = dissected_syn_ack(1)
     assert NodeDigest in message
     assert "SetMaxVersionOp" in message
     assert Block in message
@@ -137,11 +137,11 @@ def test_parts_are_found_by_layer_name_and_value() -> None:
 
 
 def test_messages_with_the_same_values_are_equal() -> None:
-    assert dissected(1) == dissected(1)
-    assert dissected(1) != dissected(0)
-    other = dissected(1)
+    assert dissected_syn_ack(1) == dissected_syn_ack(1)
+    assert dissected_syn_ack(1) != dissected_syn_ack(0)
+    other = dissected_syn_ack(1)
     other.payload.delta[0].node_id = "x"
-    assert other != dissected(1)
+    assert other != dissected_syn_ack(1)
 
 
 def test_enum_values_can_be_names_numbers_and_members() -> None:
@@ -162,22 +162,22 @@ def test_a_set_of_values_gives_a_packet_each() -> None:
     assert len({bytes(entry) for entry in NodeDigest(heartbeat=[1, 2, 3])}) == 3
 
 
-@VERSIONS
+@both_versions
 def test_random_values_in_items_are_new_in_each_packet_and_consistent_in_one(version: int) -> None:
     entry = NodeDigest(node_id=RandString(12), heartbeat=RandLong(), ip=RandIP())
     message = Chitchat(version=version) / ChitchatSyn(digest=[entry, entry])
-    first, second = again(message), again(message)
+    first, second = redissect(message), redissect(message)
     assert bytes(first) != bytes(second)
     assert first.payload.trouble is None
     assert [each.node_id_len for each in first.payload.digest] == [12, 12]
 
 
 def test_random_values_in_a_dissected_item_are_new_in_each_packet() -> None:
-    message = dissected(1)
+    message = dissected_syn_ack(1)
     message.payload.digest[0].node_id = RandString(9)
     message.payload.digest[0].ip = RandIP()
     assert bytes(message) != bytes(message)
-    assert again(message).payload.digest[0].node_id_len == 9
+    assert redissect(message).payload.digest[0].node_id_len == 9
 
 
 def fuzzed_messages(body: Packet) -> list[bytes]:
@@ -205,17 +205,19 @@ def test_a_pickled_fuzzed_packet_goes_on_to_vary() -> None:
 
 def test_messages_come_back_from_capture_files(tmp_path: Path) -> None:
     path = str(tmp_path / "messages.pcap")
-    datagrams = [IP(src="1.1.1.1", dst="2.2.2.2") / UDP(sport=7280, dport=7280) / built(version) for version in (0, 1)]
+    datagrams = [
+        IP(src="1.1.1.1", dst="2.2.2.2") / UDP(sport=7280, dport=7280) / built_syn_ack(version) for version in (0, 1)
+    ]
     wrpcap(path, datagrams)
     for read in (rdpcap(path), sniff(offline=path, quiet=True)):
-        assert [bytes(datagram[Chitchat]) for datagram in read] == [bytes(built(0)), bytes(built(1))]
+        assert [bytes(datagram[Chitchat]) for datagram in read] == [bytes(built_syn_ack(0)), bytes(built_syn_ack(1))]
         assert len(read.filter(lambda datagram: ChitchatSynAck in datagram)) == 2
     again = pickle.loads(pickle.dumps(PacketList(list(rdpcap(path)))))
     assert [bytes(datagram) for datagram in again] == [bytes(datagram) for datagram in rdpcap(path)]
 
 
 def test_bytes_of_any_kind_are_read() -> None:
-    data = bytes(built(1))
+    data = bytes(built_syn_ack(1))
     kinds: tuple[Callable[[bytes], Any], ...] = (bytes, bytearray, memoryview)
     for kind in kinds:
         assert bytes(Chitchat(kind(data))) == data
@@ -225,4 +227,4 @@ def test_bytes_of_any_kind_are_read() -> None:
 def test_long_lists_are_read_whatever_scapys_limit_of_lists(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(conf, "max_list_count", 3)
     message = Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id="")] * 1500)
-    assert len(again(message).payload.digest) == 1500
+    assert len(redissect(message).payload.digest) == 1500

@@ -12,7 +12,7 @@ import zstandard
 
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_BLOCK_OUTPUT, BlockType
 from scapy_chitchat.wire.stream import UnpackError, compress_block, decompress_block, split_stream
-from tests.support.legacy import legacy_frame
+from tests.support.legacy_zstd import legacy_frame
 
 RANDOM = random.Random(1)
 NOISE = RANDOM.randbytes(MAX_BLOCK_OUTPUT)

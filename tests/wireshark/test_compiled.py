@@ -16,11 +16,11 @@ from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark import install as setup
 from scapy_chitchat.wireshark.c import plugin as compiled
 from scapy_chitchat.wireshark.install import FILE_NAME, PLUGIN_NAME
-from tests.support.captures import FIVE
+from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.commands import error_of, output_of
+from tests.support.programs import skip_unless_installed
 from tests.support.systems import IS_ROOT
-from tests.support.tools import want
-from tests.support.tsharks import Tshark, every_compiled
+from tests.support.tsharks import Tshark, every_c_dissector
 
 pytestmark = pytest.mark.long  # each test builds the plugin
 
@@ -122,15 +122,15 @@ def test_what_is_missing_is_one_line(tmp_path: Path, monkeypatch: pytest.MonkeyP
 def test_root_is_told_why_it_is_not_loaded(tmp_path: Path, version: str, monkeypatch: pytest.MonkeyPatch) -> None:
     if not IS_ROOT:
         pytest.skip("needs root")
-    want("tshark")
+    skip_unless_installed("tshark")
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("XDG_CONFIG_HOME", raising=False)
     output_of("wireshark", "install")
     assert "it only reads the global plugin folder when run as root" in output_of("wireshark", "install", "--compiled")
-    shown = subprocess.run(["tshark", "-r", str(FIVE), "-c", "1"], capture_output=True, text=True).stdout
+    shown = subprocess.run(["tshark", "-r", str(FIVE_NODES_PCAP), "-c", "1"], capture_output=True, text=True).stdout
     assert ("CHITCHAT" in shown) == bool(setup.is_loaded())
 
 
-@every_compiled
+@every_c_dissector
 def test_an_ordinary_user_has_it(tshark: Tshark) -> None:
-    assert "Syn V1, cluster prod, 1 node" in tshark.run(FIVE, "-c", "1")
+    assert "Syn V1, cluster prod, 1 node" in tshark.run(FIVE_NODES_PCAP, "-c", "1")

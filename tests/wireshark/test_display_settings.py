@@ -12,9 +12,9 @@ from scapy.layers.dns import DNS
 from scapy.layers.inet import ICMP, IP, TCP, UDP, fragment
 from scapy.utils import wrpcap
 
-from tests.support.captures import THREE
-from tests.support.dissecting import Story, column, flags, info_of
-from tests.support.tsharks import DISSECTOR, Tshark, both_dissectors, every_dissector, every_dissector_with_captures
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.dissecting import ScriptedCapture, field_values, info_column, info_tags
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, both_dissectors, every_dissector, every_dissector_with_captures
 
 CONCLUDED = [
     f"chitchat.{name}"
@@ -25,11 +25,11 @@ CONCLUDED = [
 @every_dissector_with_captures
 def test_name_resolution_changes_nothing(tshark: Tshark, capture: Path, tmp_path: Path) -> None:
     """All addresses get one name, as the pods behind a headless service do."""
-    fields, options = ("ip.src_host", "ipv6.src_host", info_of(tshark), *CONCLUDED), ("-2", "-c", "2000")
-    plain = column(tshark, capture, *fields, options=("-n", *options))
+    fields, options = ("ip.src_host", "ipv6.src_host", info_column(tshark), *CONCLUDED), ("-2", "-c", "2000")
+    plain = field_values(tshark, capture, *fields, options=("-n", *options))
     addresses = {address for row in plain for address in ",".join(row[:2]).split(",") if address}
     (hosts := tmp_path / "hosts").write_text("".join(f"{address} service\n" for address in addresses))
-    resolved = column(tshark, capture, *fields, options=("-N", "n", "-H", tshark.path_of(hosts), *options))
+    resolved = field_values(tshark, capture, *fields, options=("-N", "n", "-H", tshark.path_of(hosts), *options))
     assert any("service" in row[0] + row[1] for row in resolved)
     assert [row[2:] for row in resolved] == [row[2:] for row in plain]
 
@@ -37,25 +37,25 @@ def test_name_resolution_changes_nothing(tshark: Tshark, capture: Path, tmp_path
 @both_dissectors
 @pytest.mark.parametrize(("milliseconds", "mark"), [(200, "[Late response: bob, 300 ms]"), (400, None)])
 def test_the_time_after_which_an_answer_is_late_is_a_preference(tshark, tmp_path, milliseconds, mark):
-    story = Story()
+    story = ScriptedCapture()
     story.syn(0, "alice", "bob")
     story.answer(0.3, "bob", "alice")
-    capture, option = story.written(tmp_path), f"-ochitchat.late_after:{milliseconds}"
-    assert flags(tshark, capture, option).get(2) == mark
+    capture, option = story.write(tmp_path), f"-ochitchat.late_after:{milliseconds}"
+    assert info_tags(tshark, capture, option).get(2) == mark
     assert ("and the limit is 200 ms" in tshark.run(capture, option, "-V")) == bool(mark)
 
 
 def test_the_dissector_leaves_alone_what_all_plugins_share() -> None:
-    assert not re.findall(r"collectgarbage|os\.exit|Field\.new\(", DISSECTOR.read_text("utf-8"))
+    assert not re.findall(r"collectgarbage|os\.exit|Field\.new\(", LUA_DISSECTOR.read_text("utf-8"))
 
 
 @pytest.mark.long
 @every_dissector
 def test_a_filter_does_not_change_info(tshark):
-    plain = tshark.run(THREE)
+    plain = tshark.run(THREE_NODES_PCAP)
     every_field = " || ".join(row[2] for row in tshark.glossary("fields"))
     for condition in ("chitchat.src && chitchat.dst", every_field):
-        assert tshark.run(THREE, "-Y", condition) == plain
+        assert tshark.run(THREE_NODES_PCAP, "-Y", condition) == plain
 
 
 @pytest.mark.long

@@ -10,7 +10,7 @@ from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
 from scapy_chitchat.wire.layers import KeyValueOp
 from scapy_chitchat.wire.protocol import BlockType, DeletionStatus, DeltaOpTag, MessageType, ProtocolVersion
 from scapy_chitchat.wireshark.experts import EXPERTS
-from tests.support.tsharks import Tshark, every_dissector, write_capture
+from tests.support.tsharks import Tshark, every_dissector, write_datagrams
 
 VALUES = {
     "version": ProtocolVersion, "type": MessageType, "block.type": BlockType, "key_value_op.status": DeletionStatus,
@@ -41,7 +41,7 @@ def test_numbers_are_shown_as_decimals_and_the_magic_number_is_not(tshark: Tshar
 def test_a_generation_id_is_a_date_where_it_counts_seconds_or_nanoseconds(tshark: Tshark, tmp_path: Path) -> None:
     born = [0, 5, 1700000000, 1700000000554549624, 17000000005, 1700000000554, 2**64 - 1]
     entries = [NodeDigest(generation_id=each) for each in born]
-    capture = write_capture(tmp_path / "born.pcap", [bytes(Chitchat() / ChitchatSyn(digest=entries))])
+    capture = write_datagrams(tmp_path / "born.pcap", [bytes(Chitchat() / ChitchatSyn(digest=entries))])
     said = tshark.run(capture, "-T", "fields", "-E", "aggregator=|", "-e", "chitchat.node_digest.generation_time")
     dates = said.strip().split("|")
     assert len(dates) == 2

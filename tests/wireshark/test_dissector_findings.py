@@ -26,9 +26,9 @@ from scapy_chitchat import (
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
 from scapy_chitchat.wireshark.shared_constants import LIMITS
-from tests.support.legacy import LEGACY_HEADERS, frame_of_version, legacy_frame
+from tests.support.legacy_zstd import LEGACY_HEADERS, frame_of_version, legacy_frame
 from tests.support.mutator import Mutator
-from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture
+from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, both_dissectors, every_dissector, write_datagrams
 
 pytestmark = pytest.mark.long
 
@@ -50,7 +50,7 @@ def experts(tshark: Tshark, capture: Path, *options: str) -> dict[int, list[str]
     names = ["frame.number", "_ws.lua.error", *map(expert_name, SEEN)]
     wanted = [word for name in names for word in ("-e", name)]
     found = {}
-    for line in tshark.run(capture, "-T", "fields", *wanted, *EVERY_DATAGRAM, *options).splitlines():
+    for line in tshark.run(capture, "-T", "fields", *wanted, *DISSECT_ALL_DATAGRAMS, *options).splitlines():
         number, error, *present = line.split("\t")
         assert not error, f"frame {number}: {error}"
         found[int(number)] = [code for code, there in zip(SEEN, present, strict=True) if there]
@@ -64,7 +64,7 @@ def expected(data: bytes) -> list[str]:
 
 
 def check(tshark: Tshark, capture: Path, messages: Sequence[bytes]) -> None:
-    found = experts(tshark, write_capture(capture, messages))
+    found = experts(tshark, write_datagrams(capture, messages))
     is_lenient = tshark.is_lenient()
     for number, data in enumerate(messages, 1):
         codes = expected(data) if data else []  # of an empty datagram UDP tells nobody
@@ -174,7 +174,7 @@ def test_findings_that_few_messages_have(tshark: Tshark, tmp_path: Path) -> None
 
 @every_dissector
 def test_the_earlier_name_of_a_filter_picks_the_same_messages(tshark: Tshark, tmp_path: Path) -> None:
-    capture = write_capture(tmp_path / "digests.pcap", digests_around_the_limit().values())
+    capture = write_datagrams(tmp_path / "digests.pcap", digests_around_the_limit().values())
     near = tshark.run(capture, "-Y", "chitchat.digest_near_limit")
     assert len(near.splitlines()) == 2
     assert tshark.run(capture, "-Y", "chitchat.near_datagram_limit") == near
@@ -200,9 +200,9 @@ def test_texts_and_severities_are_those_of_the_table_and_details_stand_in_a_fiel
     assert len(errors) > 12
     errors["bad-zstd"] = BAD_ZSTD  # every libzstd refuses this one
     messages = [*special_messages().values(), *errors.values()]
-    capture = write_capture(tmp_path / "special.pcap", messages)
+    capture = write_datagrams(tmp_path / "special.pcap", messages)
     fields = ("-e", "_ws.expert.message", "-e", "_ws.expert.severity", "-e", "chitchat.finding.detail")
-    lines = tshark.run(capture, "-T", "fields", "-E", "aggregator=|", *fields, *EVERY_DATAGRAM).split("\n")
+    lines = tshark.run(capture, "-T", "fields", "-E", "aggregator=|", *fields, *DISSECT_ALL_DATAGRAMS).split("\n")
     details = 0
     for data, line in zip(messages, lines, strict=False):
         seen = [each for each in findings(data, limit=LIMIT) if each.code not in UNSEEN]
@@ -220,7 +220,7 @@ def test_a_capture_that_cuts_messages_gives_no_verdict_about_the_rest(tshark: Ts
     entries = [NodeDigest(node_id=f"n{index}") for index in range(9)]
     data = [bytes(Chitchat() / ChitchatSyn(digest=entries, cluster_id="prod")), bytes(Chitchat() / ChitchatAck())]
     for cut in range(1, len(data[1]) + 1):
-        found = experts(tshark, write_capture(tmp_path / f"{cut}.pcap", data, cut=cut))
+        found = experts(tshark, write_datagrams(tmp_path / f"{cut}.pcap", data, truncate_by=cut))
         assert found[1] == ["cut"]
         assert found[2] == ["cut"] if cut < len(data[1]) else found[2] in ([], ["cut"])
 
@@ -229,7 +229,7 @@ def test_a_capture_that_cuts_messages_gives_no_verdict_about_the_rest(tshark: Ts
 def test_a_stream_is_not_read_beyond_the_limit(tshark: Tshark, tmp_path: Path) -> None:
     operations = bytes(NodeOp()) + bytes(SetMaxVersionOp(max_version=1)) * 10_000
     message = Chitchat() / ChitchatAck(delta_blocks=[Block(type=2, data=operations[:60000]), Block(type=0)])
-    capture = write_capture(tmp_path / "limit.pcap", [bytes(message)])
+    capture = write_datagrams(tmp_path / "limit.pcap", [bytes(message)])
     assert experts(tshark, capture, "-o", "chitchat.stream_limit:10")[1] == ["stream-limit"]
     assert experts(tshark, capture)[1] == ["field-short"] if len(operations[:60000]) % 9 else []
 
@@ -237,7 +237,7 @@ def test_a_stream_is_not_read_beyond_the_limit(tshark: Tshark, tmp_path: Path) -
 @every_dissector
 def test_a_block_that_only_a_node_can_read_is_not_called_wrong(tshark: Tshark, tmp_path: Path) -> None:
     old = Chitchat() / ChitchatAck(delta_blocks=[Block(type=1, data=legacy_frame(bytes(NodeOp()))), Block(type=0)])
-    capture = write_capture(tmp_path / "old.pcap", [bytes(old), BAD_ZSTD])
+    capture = write_datagrams(tmp_path / "old.pcap", [bytes(old), BAD_ZSTD])
     shown = tshark.run(capture, "-T", "fields", "-e", "chitchat.legacy_zstd", "-e", "chitchat.bad_zstd").splitlines()
     (is_named, is_called_wrong), of_broken = [[bool(cell) for cell in line.split("\t")] for line in shown]
     assert of_broken == [False, True]
@@ -250,5 +250,5 @@ def test_only_the_seven_legacy_magic_numbers_avoid_bad_zstd(tshark: Tshark, tmp_
     frames = [frame_of_version(version, bytes(NodeOp())) for version in LEGACY_HEADERS]
     frames.append(frames[0][3::-1] + frames[0][4:])  # frame 8 has the magic number of zstd 0.1 in reverse
     acks = [Chitchat() / ChitchatAck(delta_blocks=[Block(type=1, data=frame), Block(type=0)]) for frame in frames]
-    capture = write_capture(tmp_path / "old.pcap", [bytes(ack) for ack in acks])
+    capture = write_datagrams(tmp_path / "old.pcap", [bytes(ack) for ack in acks])
     assert tshark.run(capture, "-Y", "chitchat.bad_zstd", "-T", "fields", "-e", "frame.number").split() == ["8"]

@@ -17,8 +17,8 @@ from scapy_chitchat import SetMaxVersionOp as MaxVersion
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
-from tests.support.dissecting import capture_of
-from tests.support.tsharks import Tshark, every_compiled, every_dissector, write_capture
+from tests.support.dissecting import write_addressed_messages
+from tests.support.tsharks import Tshark, every_c_dissector, every_dissector, write_datagrams
 
 pytestmark = pytest.mark.long
 
@@ -39,7 +39,7 @@ STORY = PCAPS / "story.pcap.gz"
 
 @every_dissector
 def test_the_tree_and_the_info_column_summarise(tshark: Tshark, tmp_path: Path) -> None:
-    capture = write_capture(tmp_path / "a.pcap", [bytes(SYN_ACK)])
+    capture = write_datagrams(tmp_path / "a.pcap", [bytes(SYN_ACK)])
     shown = tshark.run(capture, "-P", "-O", "chitchat")
     assert " [Reset: n0] [Deleted: n0, old] SynAck V1, 6 nodes, leader=n1, lease=x of n0, 1 more key, n0 → ?\n" in shown
     lines = [line.strip() for line in shown.splitlines()]
@@ -72,7 +72,7 @@ def test_only_decompressed_streams_get_a_tab(tshark: Tshark, tmp_path: Path) -> 
     large = [Section(), *(Key(key=f"k{n}", value="v" * 100, version=n + 1) for n in range(500))]
     tabs = []
     for delta in ([Section(node_id="n", generation_id=0x1122334455667788)], large):
-        capture = write_capture(tmp_path / f"{len(delta)}.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
+        capture = write_datagrams(tmp_path / f"{len(delta)}.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
         tabs.append(re.findall(r"^(Decompressed.*) \(\d+ bytes\):$", tshark.run(capture, "-V", "-x"), re.M))
     assert tabs == [[], ["Decompressed delta"]]
 
@@ -80,7 +80,9 @@ def test_only_decompressed_streams_get_a_tab(tshark: Tshark, tmp_path: Path) -> 
 @every_dissector
 def test_every_expert_item_is_a_finding(tshark: Tshark, tmp_path: Path) -> None:
     messages = [ChitchatSyn(), ChitchatBadCluster(), ChitchatSyn(cluster_id=b"\xff")]
-    capture = capture_of(tmp_path / "a.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / body) for body in messages])
+    capture = write_addressed_messages(
+        tmp_path / "a.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / body) for body in messages]
+    )
     fields = ["_ws.expert.message", "chitchat.finding", "chitchat.finding.severity", "chitchat.malformed"]
     assert tshark.run(capture, "-2", "-Tfields", *(f"-e{name}" for name in fields)).splitlines() == [
         "No response\tno-response\tWarning\t",
@@ -94,7 +96,7 @@ def test_every_expert_item_is_a_finding(tshark: Tshark, tmp_path: Path) -> None:
 def test_a_repeated_header_is_a_hint_of_coalesced_datagrams(tshark: Tshark, tmp_path: Path) -> None:
     syn = bytes(Chitchat() / ChitchatSyn())
     shown = tshark.run(
-        write_capture(tmp_path / "a.pcap", [syn * 2, syn + b"xy"]), "-Tfields", "-echitchat.finding.detail"
+        write_datagrams(tmp_path / "a.pcap", [syn * 2, syn + b"xy"]), "-Tfields", "-echitchat.finding.detail"
     )
     assert ["GRO" in line for line in shown.splitlines()] == [True, False]
 
@@ -132,7 +134,7 @@ def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_pat
     assert tshark.run(cut, "-2", "-Y", "chitchat.cut && chitchat.src_node && chitchat.response_to").count("\n") > 1000
 
 
-@every_compiled
+@every_c_dissector
 def test_the_dissector_in_c_shows_the_same_text(tshark: Tshark, tmp_path: Path) -> None:
     subprocess.run(["editcap", "-s", "200", "-r", STORY, cut := tmp_path / "cut.pcapng", "1-3200"], check=True)
     subprocess.run(["editcap", "-r", STORY, whole := tmp_path / "whole.pcapng", "1-300", "2900-3100"], check=True)

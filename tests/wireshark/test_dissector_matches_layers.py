@@ -17,19 +17,19 @@ from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.layers import ITEMS, Chitchat
 from scapy_chitchat.wire.lists import BlocksField, items_bytes
 from scapy_chitchat.wireshark.model.names import snake_case
-from tests.support.captures import frames_of
+from tests.support.captures import frame_limit
 from tests.support.tsharks import (
-    EVERY_DATAGRAM,
+    DISSECT_ALL_DATAGRAMS,
     Leaf,
     Tshark,
     both_dissectors,
-    dissected,
     every_dissector,
     every_dissector_with_captures,
     first_difference,
+    protocol_trees,
     scapy_leaves,
     tshark_leaves,
-    write_capture,
+    write_datagrams,
 )
 
 JSON = ("-T", "json", "-x", "-J", "frame chitchat")
@@ -37,8 +37,8 @@ JSON = ("-T", "json", "-x", "-J", "frame chitchat")
 
 def shown_by(tshark: Tshark, capture: Path, *options: str) -> dict[int, list[Leaf]]:
     """The leaves of every message, by frame."""
-    output = tshark.run(capture, *JSON, *EVERY_DATAGRAM, *options)
-    return {frame: list(tshark_leaves(tree)) for frame, tree in dissected(output)}
+    output = tshark.run(capture, *JSON, *DISSECT_ALL_DATAGRAMS, *options)
+    return {frame: list(tshark_leaves(tree)) for frame, tree in protocol_trees(output)}
 
 
 @lru_cache(maxsize=1)
@@ -46,7 +46,7 @@ def expected_of(capture: Path) -> dict[int, list[Leaf]]:
     """What Scapy shows of every message, by frame: leaves that tile the message and its streams."""
     expected = {}
     for message in read_messages(capture):
-        if message.frame > frames_of(capture):
+        if message.frame > frame_limit(capture):
             break
         packet = Chitchat(message.data)
         leaves = expected[message.frame] = list(scapy_leaves(packet))
@@ -60,7 +60,7 @@ def expected_of(capture: Path) -> dict[int, list[Leaf]]:
 
 @every_dissector_with_captures
 def test_every_message_has_the_leaves_that_scapy_shows(tshark: Tshark, capture: Path) -> None:
-    expected, shown = expected_of(capture), shown_by(tshark, capture, "-c", str(frames_of(capture)))
+    expected, shown = expected_of(capture), shown_by(tshark, capture, "-c", str(frame_limit(capture)))
     assert sorted(shown) == sorted(expected)
     for frame, leaves in expected.items():
         assert not first_difference(shown[frame], leaves), f"frame {frame}"
@@ -92,7 +92,7 @@ def test_broken_messages_are_shown_as_far_as_scapy_shows_them(
     tshark: Tshark, verdicts: list[dict[str, Any]], tmp_path: Path
 ) -> None:
     messages = [bytes.fromhex(row["hex"]) for row in verdicts]
-    shown = shown_by(tshark, write_capture(tmp_path / "verdicts.pcap", messages))
+    shown = shown_by(tshark, write_datagrams(tmp_path / "verdicts.pcap", messages))
     is_lenient = tshark.is_lenient()
     for number, data in enumerate(messages, 1):
         is_read_on = is_lenient and "bad-zstd" in {each.code for each in findings(data)}
@@ -106,9 +106,9 @@ def test_broken_messages_are_shown_as_far_as_scapy_shows_them(
 def test_what_a_stream_holds_can_be_left_packed(tshark: Tshark, port: int, tmp_path: Path) -> None:
     message = Path(__file__).parents[2] / "pcaps" / "v1-five-nodes.pcap"
     data = [each.data for each in read_messages(message)][4]
-    capture = write_capture(tmp_path / "one.pcap", [data], port=port)
+    capture = write_datagrams(tmp_path / "one.pcap", [data], port=port)
     output = tshark.run(capture, *JSON, "-o", "chitchat.decompress:FALSE")
-    ((_, tree),) = dissected(output)
+    ((_, tree),) = protocol_trees(output)
     names = {name for name, _ in tshark_leaves(tree)}
     assert "chitchat.block.data" in names
     assert not any(name.startswith(("chitchat.node", "chitchat.key")) for name in names)

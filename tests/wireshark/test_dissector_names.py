@@ -15,8 +15,8 @@ from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck, N
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.cluster import Cluster
 from tests.support import PCAPS
-from tests.support.dissecting import capture_of, syn
-from tests.support.tsharks import DISSECTOR, Tshark, every_dissector, open_folder
+from tests.support.dissecting import syn_with_heartbeats, write_addressed_messages
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_dissector, world_readable_folder
 
 pytestmark = pytest.mark.long
 
@@ -57,21 +57,26 @@ def test_names_are_those_of_the_cluster_engine(tshark: Tshark, name: str) -> Non
 @every_dissector
 def test_behind_address_translation_the_heartbeat_tells(tshark: Tshark, tmp_path: Path) -> None:
     sent = [
-        ("9.9.9.2", "9.9.9.3", syn(a=5, b=5, c=5)),  # b, from its own address
-        ("10.0.0.1", "9.9.9.2", syn(a=6, b=5, c=5)),  # any of the others
-        ("10.0.0.1", "9.9.9.2", syn(a=7, b=6, c=5)),  # b rises as well, and may have a second address
-        ("10.0.0.1", "9.9.9.2", syn(a=8, b=6, c=6)),
+        ("9.9.9.2", "9.9.9.3", syn_with_heartbeats(a=5, b=5, c=5)),  # b, from its own address
+        ("10.0.0.1", "9.9.9.2", syn_with_heartbeats(a=6, b=5, c=5)),  # any of the others
+        ("10.0.0.1", "9.9.9.2", syn_with_heartbeats(a=7, b=6, c=5)),  # b rises as well, and may have a second address
+        ("10.0.0.1", "9.9.9.2", syn_with_heartbeats(a=8, b=6, c=6)),
         ("9.9.9.2", "10.0.0.1", Chitchat() / ChitchatAck()),
     ]
-    capture = capture_of(tmp_path / "nat.pcap", sent)
+    capture = write_addressed_messages(tmp_path / "nat.pcap", sent)
     assert list(names(tshark, capture).values()) == [("b", "c"), ("", "b"), ("", "b"), ("a", "b"), ("b", "a")]
     assert list(names(tshark, capture, "-2").values())[1] == ("a", "b")  # it is known by then
 
 
 @every_dissector
 def test_an_address_that_several_nodes_share_has_no_name(tshark: Tshark, tmp_path: Path) -> None:
-    sent = [("10.0.0.1", "9.9.9.3", message) for message in (syn(a=1), syn(b=1), syn(a=2))]
-    assert {source for source, _ in names(tshark, capture_of(tmp_path / "shared.pcap", sent), "-2").values()} == {""}
+    sent = [
+        ("10.0.0.1", "9.9.9.3", message)
+        for message in (syn_with_heartbeats(a=1), syn_with_heartbeats(b=1), syn_with_heartbeats(a=2))
+    ]
+    assert {
+        source for source, _ in names(tshark, write_addressed_messages(tmp_path / "shared.pcap", sent), "-2").values()
+    } == {""}
 
 
 @every_dissector
@@ -83,7 +88,7 @@ def test_two_nodes_that_advertise_one_address_give_it_no_name(tshark: Tshark, tm
         ]
         return "9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest)
 
-    capture = capture_of(tmp_path / "twice.pcap", [sent(5, 1), sent(6, 1), sent(6, 2)])
+    capture = write_addressed_messages(tmp_path / "twice.pcap", [sent(5, 1), sent(6, 1), sent(6, 2)])
     assert [source for source, _ in names(tshark, capture).values()] == ["new", "old", ""]
     assert [source for source, _ in names(tshark, capture, "-2").values()] == [""] * 3
 
@@ -99,7 +104,7 @@ def test_an_address_has_the_name_that_it_had_at_the_time(tshark: Tshark, tmp_pat
         ("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest(("new", 2), ("old", 1)))),
         ("9.9.9.2", "9.9.9.1", Chitchat() / ChitchatSynAck()),
     ]
-    capture = capture_of(tmp_path / "renamed.pcap", sent)
+    capture = write_addressed_messages(tmp_path / "renamed.pcap", sent)
     for options in ((), ("-2",)):
         assert list(names(tshark, capture, *options).values()) == [("old", ""), ("", "old"), ("new", ""), ("", "new")]
 
@@ -110,10 +115,10 @@ def names_in_one_process(tshark: Tshark, captures: Sequence[Path]) -> list[list[
         pytest.skip("there is no sharkd, which comes with Wireshark")
     command = [*tshark.command()[:-1], "sharkd", "-"]
     if not tshark.in_c:
-        home = open_folder(tshark.root) / "home-in-lua"
+        home = world_readable_folder(tshark.root) / "home-in-lua"
         plugins = home / ".local/lib/wireshark/plugins"
         plugins.mkdir(parents=True, exist_ok=True)
-        shutil.copy(DISSECTOR, plugins)
+        shutil.copy(LUA_DISSECTOR, plugins)
         command = [f"HOME=/{home.relative_to(tshark.root)}" if part[:5] == "HOME=" else part for part in command]
     columns = {"column0": "chitchat.src_node:0", "column1": "chitchat.dst_node:0"}
     calls = [call for each in captures for call in (("load", {"file": tshark.path_of(each)}), ("frames", columns))]
@@ -129,6 +134,8 @@ def names_in_one_process(tshark: Tshark, captures: Sequence[Path]) -> list[list[
 @every_dissector
 def test_names_are_forgotten_with_their_capture(tshark: Tshark, tmp_path: Path) -> None:
     digest = [NodeDigest(node_id="old", ip="9.9.9.1")]
-    first = capture_of(tmp_path / "first.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest))])
-    second = capture_of(tmp_path / "second.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSynAck())])
+    first = write_addressed_messages(
+        tmp_path / "first.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest))]
+    )
+    second = write_addressed_messages(tmp_path / "second.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSynAck())])
     assert names_in_one_process(tshark, [first, second, first]) == [[["old", ""]], [["", ""]], [["old", ""]]]

@@ -20,8 +20,8 @@ from scapy_chitchat import (
     NodeOp,
 )
 from tests.support import PCAPS
-from tests.support.dissecting import SYN, column, info_of
-from tests.support.tsharks import Tshark, every_dissector, write_capture
+from tests.support.dissecting import PROD_SYN, field_values, info_column
+from tests.support.tsharks import Tshark, every_dissector, write_datagrams
 
 pytestmark = pytest.mark.long
 
@@ -35,23 +35,27 @@ pytestmark = pytest.mark.long
     [
         (
             "",
-            [(7280, SYN), (10000, SYN), (4444, SYN), (7280, b"\x53\xb0\x09")],
+            [(7280, PROD_SYN), (10000, PROD_SYN), (4444, PROD_SYN), (7280, b"\x53\xb0\x09")],
             [
                 (7280, b"something else"),
                 (10000, b"something else"),
-                (7280, b"signed: " + SYN),
+                (7280, b"signed: " + PROD_SYN),
                 (4444, b"\x53\xb0\xff\x00" + bytes(20)),
                 (4444, b"\x53\xb0\x00\xff" + bytes(20)),
                 (4444, b"\x53\xb0\x00"),
-                (5353, SYN),
+                (5353, PROD_SYN),
             ],
         ),
-        ("-o chitchat.skip_bytes:8", [(7280, b"signed: " + SYN), (4444, b"signed: " + SYN)], [(7280, b"signed: ")]),
-        ("--disable-heuristic chitchat_udp", [], [(4444, SYN)]),
+        (
+            "-o chitchat.skip_bytes:8",
+            [(7280, b"signed: " + PROD_SYN), (4444, b"signed: " + PROD_SYN)],
+            [(7280, b"signed: ")],
+        ),
+        ("--disable-heuristic chitchat_udp", [], [(4444, PROD_SYN)]),
         ("-o chitchat.ports:7280", [(7280, b"something else")], []),
         ("-o chitchat.ports:4444", [(4444, b"something else")], [(7280, b"something else")]),
         ("-o chitchat.ports:", [], [(7280, b"something else")]),
-        ("-d udp.port==4444,chitchat -d udp.port==5353,chitchat", [(4444, b"something else"), (5353, SYN)], []),
+        ("-d udp.port==4444,chitchat -d udp.port==5353,chitchat", [(4444, b"something else"), (5353, PROD_SYN)], []),
     ],
 )
 def test_which_datagrams_are_taken(
@@ -62,15 +66,15 @@ def test_which_datagrams_are_taken(
         for number, (port, data) in enumerate(taken + others, 1)
     ]
     wrpcap(str(tmp_path / "all.pcap"), packets, linktype=101)
-    rows = column(tshark, tmp_path / "all.pcap", "frame.protocols", options=tuple(options.split()))
+    rows = field_values(tshark, tmp_path / "all.pcap", "frame.protocols", options=tuple(options.split()))
     are_taken = ["chitchat" in protocols.split(":") for (protocols,) in rows]
     assert are_taken == [True] * len(taken) + [False] * len(others)
 
 
 @every_dissector
 def test_behind_a_message_the_conversation_is_known(tshark: Tshark, tmp_path: Path) -> None:
-    capture = write_capture(tmp_path / "two.pcap", [SYN, b"\x53\xb0\xff\x00"], port=4444)
-    assert column(tshark, capture, "chitchat.bad_version")[1] != ("",)
+    capture = write_datagrams(tmp_path / "two.pcap", [PROD_SYN, b"\x53\xb0\xff\x00"], port=4444)
+    assert field_values(tshark, capture, "chitchat.bad_version")[1] != ("",)
 
 
 @every_dissector
@@ -82,8 +86,8 @@ def test_a_message_quoted_by_an_icmp_error_is_not_called_malformed(tshark: Tshar
     capture = tmp_path / "icmp.pcap"
     wrpcap(str(capture), [sent, error], linktype=101)
     fields = ("chitchat.type", "chitchat.string_short", "chitchat.field_short", "chitchat.cut", "_ws.lua.error")
-    assert [row[1:3] for row in column(tshark, capture, *fields)] == [("", ""), ("", "")]
-    assert column(tshark, capture, *fields)[1][0] == "0"
+    assert [row[1:3] for row in field_values(tshark, capture, *fields)] == [("", ""), ("", "")]
+    assert field_values(tshark, capture, *fields)[1][0] == "0"
 
 
 NODE = b"\x06\x00node-2"
@@ -95,8 +99,8 @@ STUN = b"\x00\x01\x00\x08\x21\x12\xa4\x42" + bytes(20)
 def test_gossip_without_a_magic_number_is_named_and_not_called_malformed(tshark: Tshark, tmp_path: Path) -> None:
     old = [b"\x00\x01\x00" + NODE + ADDRESS + bytes(14), b"\x02\x01\x00" + NODE + b"\x40" * 8 + ADDRESS + bytes(20)]
     others = [STUN, b"\x00\x01\x00\x04\x00\x01\x02\x03\x04" + ADDRESS, b"\x00\x01\x00" + NODE + bytes(20)]
-    capture = write_capture(tmp_path / "old.pcap", [*old, *others], port=10000)
-    rows = column(tshark, capture, "frame.protocols", "_ws.expert.message", info_of(tshark))
+    capture = write_datagrams(tmp_path / "old.pcap", [*old, *others], port=10000)
+    rows = field_values(tshark, capture, "frame.protocols", "_ws.expert.message", info_column(tshark))
     named = "CHITCHAT before 0.8, without a magic number: not read"
     assert rows[:2] == [("raw:ip:udp:chitchat", "", named)] * 2
     assert all("chitchat" not in protocols for protocols, *_ in rows[2:])
@@ -108,13 +112,13 @@ def test_a_first_fragment_alone_is_cut_and_not_malformed(tshark: Tshark, tmp_pat
     whole = IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(digest=entries)
     capture = tmp_path / "fragments.pcap"
     wrpcap(str(capture), fragment(IP(bytes(whole)), 1400), linktype=101)  # type: ignore[no-untyped-call]
-    fields = ("chitchat.cut", "_ws.expert.severity", info_of(tshark))
-    first, _, last = column(tshark, capture, *fields, options=("-o", "ip.defragment:FALSE"))
+    fields = ("chitchat.cut", "_ws.expert.severity", info_column(tshark))
+    first, _, last = field_values(tshark, capture, *fields, options=("-o", "ip.defragment:FALSE"))
     assert first[0]
     assert first[1] == "6291456"  # a warning
     assert first[2].startswith("[cut] Syn V0, at least ")
     assert last[0] == ""
-    assert column(tshark, capture, *fields)[-1][:2] == ("", "")
+    assert field_values(tshark, capture, *fields)[-1][:2] == ("", "")
 
 
 # --- the packet list ---
@@ -132,7 +136,7 @@ def test_a_filter_sees_what_only_a_compressed_block_holds(tshark: Tshark, tmp_pa
     delta = [NodeOp(node_id="a"), *(KeyValueOp(key=f"key-{index:04d}", version=index + 1) for index in range(2000))]
     message = bytes(Chitchat() / ChitchatAck(delta=delta))
     assert b"key-1999" not in message
-    capture = write_capture(tmp_path / "packed.pcap", [message, SYN])
+    capture = write_datagrams(tmp_path / "packed.pcap", [message, PROD_SYN])
     for condition in (
         'chitchat.key_value_op.key == "key-1999"',
         "chitchat.key_value_op",
@@ -144,9 +148,9 @@ def test_a_filter_sees_what_only_a_compressed_block_holds(tshark: Tshark, tmp_pa
 @every_dissector
 def test_what_a_stream_holds_is_a_data_source_of_its_own(tshark: Tshark, tmp_path: Path) -> None:
     delta = [NodeOp(node_id="a"), KeyValueOp(key="straddling", value="v" * 20000), KeyValueOp(key="end", version=2)]
-    capture = write_capture(tmp_path / "packed.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
+    capture = write_datagrams(tmp_path / "packed.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
     assert "\nDecompressed delta (" in tshark.run(capture, "-V", "-x")
-    assert column(tshark, capture, "chitchat.key_value_op.value_len") == [("20000,0",)]
+    assert field_values(tshark, capture, "chitchat.key_value_op.value_len") == [("20000,0",)]
 
 
 # --- broken and expensive input ---
@@ -159,7 +163,7 @@ def test_a_stream_that_grows_without_end_is_read_to_the_limit(tshark: Tshark, tm
     bomb = Block(type=1, data=zstandard.ZstdCompressor(level=19).compress(bytes(65535)))
     message = Chitchat() / ChitchatAck(delta_blocks=[*[bomb] * 2800, Block(type=0)])
     assert len(bytes(message)) < 65507
-    capture = write_capture(tmp_path / "bomb.pcap", [bytes(message)])
-    assert column(tshark, capture, "chitchat.stream_limit", "_ws.lua.error") != [("", "")]
+    capture = write_datagrams(tmp_path / "bomb.pcap", [bytes(message)])
+    assert field_values(tshark, capture, "chitchat.stream_limit", "_ws.lua.error") != [("", "")]
     held = tshark.run(capture, "-x").count("\n")
     assert held < 2 * 1024 * 1024 / 16

@@ -12,7 +12,7 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeOp, SetMaxVersionOp, decode
 from scapy_chitchat.capture import read_messages
 from tests.support import PCAPS
-from tests.support.tsharks import Tshark, dissected, every_dissector, write_capture
+from tests.support.tsharks import Tshark, every_dissector, protocol_trees, write_datagrams
 
 pytestmark = pytest.mark.long
 
@@ -39,7 +39,7 @@ def operations(tree: list[Any], above: tuple[str | None, str | None] = NOBODY) -
 
 def shown(tshark: Tshark, capture: Path) -> dict[int, list[Owned]]:
     """That of each frame."""
-    return {frame: list(operations(tree)) for frame, tree in dissected(tshark.run(capture, *JSON))}
+    return {frame: list(operations(tree)) for frame, tree in protocol_trees(tshark.run(capture, *JSON))}
 
 
 @every_dissector
@@ -67,7 +67,7 @@ def test_of_a_broken_delta_what_can_be_said_is_right(tshark: Tshark, tmp_path: P
     bad_name = NodeOp(node_id=b"\xff", generation_id=1)
     refused = bytes(Chitchat() / ChitchatAck(delta=[b, KeyValueOp(key="x"), bad_name, KeyValueOp(key="y", version=2)]))
     short = bytes(Chitchat() / ChitchatAck(delta=[b, KeyValueOp(key="first"), KeyValueOp(key="second", value_len=99)]))
-    found = shown(tshark, write_capture(tmp_path / "odd.pcap", [whole, orphan, refused, short]))
+    found = shown(tshark, write_datagrams(tmp_path / "odd.pcap", [whole, orphan, refused, short]))
     of_a, of_b, of_bad = ("日本", str(2**64 - 1)), ("b", "5"), ("\ufffd", "1")
     assert found == {
         1: [*((of_a, of_a, f"k{index}") for index in (1, 2, 3)), (of_b, of_b, "7")],
@@ -83,7 +83,7 @@ def test_a_filter_can_mean_the_key_of_one_node(tshark: Tshark, tmp_path: Path) -
         return [each for name in names for each in (NodeOp(node_id=name), KeyValueOp(key=key))]
 
     deltas = [of("a", key="k"), of("b", key="k"), of("a", key="other"), [*of("a", key="other"), *of("b", key="k")]]
-    capture = write_capture(tmp_path / "keys.pcap", [bytes(Chitchat() / ChitchatAck(delta=each)) for each in deltas])
+    capture = write_datagrams(tmp_path / "keys.pcap", [bytes(Chitchat() / ChitchatAck(delta=each)) for each in deltas])
 
     def frames(condition: str) -> list[int]:
         return [

@@ -22,11 +22,11 @@ from scapy_chitchat import (
     SetMaxVersionOp,
 )
 from tests.support.mutator import Mutator
-from tests.support.tsharks import DISSECTOR, Tshark, every_tshark, last_tshark, write_capture
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_tshark, last_tshark, write_datagrams
 
 pytestmark = pytest.mark.long
 
-FIELDS = re.findall(r'ProtoField\.\w+\("(chitchat\.[\w.]+)"', DISSECTOR.read_text(encoding="utf-8"))
+FIELDS = re.findall(r'ProtoField\.\w+\("(chitchat\.[\w.]+)"', LUA_DISSECTOR.read_text(encoding="utf-8"))
 LEARNT = tuple(f"chitchat.{name}" for name in ("src", "dst", "node_id", "finding", "exchange_id", "copy_of"))
 """How the fields begin of which a second look may know more than the first."""
 ASKED = [
@@ -92,11 +92,11 @@ def check(tshark: Tshark, capture: Path, fields: Sequence[str]) -> dict[str, lis
 
 @every_tshark
 def test_what_is_asked_for_is_what_a_visible_tree_has(tshark: Tshark, tmp_path: Path) -> None:
-    shown = check(tshark, write_capture(tmp_path / "all.pcap", messages(20)), ASKED)
+    shown = check(tshark, write_datagrams(tmp_path / "all.pcap", messages(20)), ASKED)
     assert all(any(column) for column in shown.values())
 
 
 @last_tshark
 def test_every_field_is_there_when_asked_for(tshark: Tshark, tmp_path: Path) -> None:
     assert len(FIELDS) > 50
-    check(tshark, write_capture(tmp_path / "all.pcap", messages(300)), FIELDS)
+    check(tshark, write_datagrams(tmp_path / "all.pcap", messages(300)), FIELDS)

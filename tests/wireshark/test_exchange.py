@@ -11,8 +11,8 @@ import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, NodeDigest
 from tests.support import PCAPS
-from tests.support.dissecting import capture_of, column, info_of, syn
-from tests.support.links import first_alike, judge, links, without_a_tenth
+from tests.support.dissecting import field_values, info_column, syn_with_heartbeats, write_addressed_messages
+from tests.support.response_links import drop_tenth_of_frames, first_duplicates, response_links, score_links
 from tests.support.tsharks import Tshark, every_dissector
 
 KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
@@ -25,10 +25,10 @@ def frames(tshark: Tshark, capture: Path, condition: str, *options: str) -> list
 
 @every_dissector
 def test_a_slow_answer_has_its_exact_time(tshark: Tshark, tmp_path: Path) -> None:
-    first, second = syn(a=1, b=1), syn(a=2, b=1)
+    first, second = syn_with_heartbeats(a=1, b=1), syn_with_heartbeats(a=2, b=1)
     sent = [(A, B, first), (A, B, second), (B, A, Chitchat() / ChitchatSynAck(digest=first.digest))]
-    capture = capture_of(tmp_path / "slow.pcap", sent, (0, 1000, 2345))
-    assert column(tshark, capture, "chitchat.response_to", "chitchat.response_time")[2] == ("1", "2.345000000")
+    capture = write_addressed_messages(tmp_path / "slow.pcap", sent, (0, 1000, 2345))
+    assert field_values(tshark, capture, "chitchat.response_to", "chitchat.response_time")[2] == ("1", "2.345000000")
 
 
 @pytest.mark.long
@@ -36,11 +36,11 @@ def test_a_slow_answer_has_its_exact_time(tshark: Tshark, tmp_path: Path) -> Non
 def test_links_with_a_tenth_of_the_frames_missing(tshark: Tshark, tmp_path: Path) -> None:
     counts = Counter[str]()
     for capture in (KILLED, PCAPS / "v1-five-nodes.pcap"):
-        whole = links(tshark, capture)
+        whole = response_links(tshark, capture)
         assert sorted(whole) == frames(tshark, capture, 'chitchat.type != "Syn" && !icmp')
         for seed in range(3):
-            kept = without_a_tenth(capture, lossy := tmp_path / f"{seed}-{capture.stem}.pcap", seed)
-            counts += judge(whole, links(tshark, lossy), kept, first_alike(capture))
+            kept = drop_tenth_of_frames(capture, lossy := tmp_path / f"{seed}-{capture.stem}.pcap", seed)
+            counts += score_links(whole, response_links(tshark, lossy), kept, first_duplicates(capture))
     assert counts["wrong"] <= counts["links"] / 500
     assert counts["right"] >= 0.9 * counts["possible"] > 3000
 
@@ -80,9 +80,9 @@ def test_a_new_generation_of_a_known_node_is_a_restart(tshark: Tshark, tmp_path:
         (source, "9.9.9.9", Chitchat() / ChitchatSyn(cluster_id=cluster, digest=entries(*digest.split())))
         for source, cluster, digest, _ in sent
     ]
-    capture = capture_of(tmp_path / "restarts.pcap", messages, range(len(sent)))
+    capture = write_addressed_messages(tmp_path / "restarts.pcap", messages, range(len(sent)))
     for options in ((), ("-2",)):
-        rows = column(tshark, capture, info_of(tshark), "chitchat.restart", options=options)
+        rows = field_values(tshark, capture, info_column(tshark), "chitchat.restart", options=options)
         assert [(info.partition("Syn")[0], bool(restart)) for info, restart in rows] == [
             (name and f"[Restart: {name}] ", bool(name)) for *_, name in sent
         ]

@@ -15,8 +15,8 @@ from scapy_chitchat import (
     NodeDigest,
     NodeOp,
 )
-from tests.support.dissecting import SYN, column, info_of
-from tests.support.tsharks import EVERY_DATAGRAM, Tshark, every_dissector, write_capture
+from tests.support.dissecting import PROD_SYN, field_values, info_column
+from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, every_dissector, write_datagrams
 
 
 @every_dissector
@@ -46,23 +46,23 @@ def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
             "[Deleted: d, role] [Deleted: e, role] Ack V0, 2 keys of 2 nodes, a → ?",
         bytes(Chitchat() / ChitchatSyn(digest=[own, *(NodeDigest(node_id="b", generation_id=n) for n in (1, 2))])):
             "Syn V0, cluster , 2 nodes in 3 generations, a → ?",
-        SYN[:-1]: "[Malformed: string-short] Syn V0, 1 node, a → ?",
+        PROD_SYN[:-1]: "[Malformed: string-short] Syn V0, 1 node, a → ?",
         b"nonsense": "[Malformed: bad-magic]",
         b"\x53": "[Malformed: too-short]",
         bytes(Chitchat() / ChitchatSyn(cluster_id="a\x1b[2J\n\u202eb\\")):
             r"Syn V0, cluster a\x1b[2J\x0a\xe2\x80\xaeb\, 0 nodes, a → ?",
         bytes(Chitchat() / ChitchatSyn(cluster_id="x" * 79 + "日本")): f"Syn V0, cluster {'x' * 79}..., 0 nodes, a → ?",
     }  # fmt: skip
-    capture = write_capture(tmp_path / "info.pcap", messages)
-    infos = [info for (info,) in column(tshark, capture, info_of(tshark), options=EVERY_DATAGRAM)]
+    capture = write_datagrams(tmp_path / "info.pcap", messages)
+    infos = [info for (info,) in field_values(tshark, capture, info_column(tshark), options=DISSECT_ALL_DATAGRAMS)]
     assert [info.replace("\\\\", "\\") for info in infos] == list(messages.values())
 
 
 @every_dissector
 def test_of_a_list_that_the_capture_cut_no_number_is_said(tshark: Tshark, tmp_path: Path) -> None:
-    messages = [bytes(Chitchat(version=1) / ChitchatSynAck(digest=[NodeDigest()])), SYN]
-    capture = write_capture(tmp_path / "cut.pcap", messages, cut=12)
-    infos = [info for (info,) in column(tshark, capture, info_of(tshark))]
+    messages = [bytes(Chitchat(version=1) / ChitchatSynAck(digest=[NodeDigest()])), PROD_SYN]
+    capture = write_datagrams(tmp_path / "cut.pcap", messages, truncate_by=12)
+    infos = [info for (info,) in field_values(tshark, capture, info_column(tshark))]
     assert infos == ["[cut] SynAck V1", "[cut] Syn V0"]
 
 
@@ -72,8 +72,8 @@ def test_a_heartbeat_that_falls_from_the_highest_numbers_does_not_name_the_sende
         digest = [NodeDigest(node_id=name, port=9, heartbeat=each) for name, each in zip("ab", heartbeats, strict=True)]
         return bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=digest))
 
-    capture = write_capture(tmp_path / "high.pcap", [syn(5, 2**63), syn(6, 7)])
-    assert column(tshark, capture, "chitchat.src_node")[1] == ("a",)
+    capture = write_datagrams(tmp_path / "high.pcap", [syn(5, 2**63), syn(6, 7)])
+    assert field_values(tshark, capture, "chitchat.src_node")[1] == ("a",)
 
 
 @every_dissector
@@ -84,7 +84,7 @@ def test_shortened_keys_differ_or_are_counted(tshark, tmp_path):
 
     prefix, same = "indexer.shard_positions:", "é" * 40
     messages = [ack(same + "1", same + "2"), ack("1" + same, "2" + same), ack(same + "1", status="Delete")]
-    assert column(tshark, write_capture(tmp_path / "keys.pcap", messages), info_of(tshark)) == [
+    assert field_values(tshark, write_datagrams(tmp_path / "keys.pcap", messages), info_column(tshark)) == [
         (f"Ack V0, {prefix}...ééééé1=, {prefix}...ééééé2= of a",),
         (f"Ack V0, 2 keys of a ({prefix}...éééééé, ...)",),
         (f"[Deleted: a, {prefix}...ééééé1] Ack V0, 1 key of a",),

@@ -16,17 +16,17 @@ import pytest
 
 from scapy_chitchat.util import programs
 from scapy_chitchat.wireshark import install as setup
-from tests.support.captures import FIVE
+from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.commands import error_of, output_of
 from tests.support.systems import IS_ROOT
 from tests.support.tsharks import (
-    DISSECTOR,
-    NOBODY,
+    LUA_DISSECTOR,
+    NOBODY_UID,
     Tshark,
+    every_chroot_tshark,
     every_dissector,
     every_tshark,
-    every_tshark_in_a_folder,
-    open_folder,
+    world_readable_folder,
 )
 
 pytestmark = pytest.mark.long
@@ -41,11 +41,11 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_generate_writes_the_file_of_the_repository(tmp_path: Path) -> None:
-    assert output_of("wireshark", "generate") == DISSECTOR.read_text("utf-8")
+    assert output_of("wireshark", "generate") == LUA_DISSECTOR.read_text("utf-8")
     target = tmp_path / "chitchat.lua"
     assert "written" in output_of("wireshark", "generate", "-o", str(target))
     assert "up to date" in output_of("wireshark", "generate", "-o", str(target))
-    assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
+    assert target.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
 
 
 def test_the_last_line_names_the_faster_dissector(home: Path) -> None:
@@ -55,8 +55,8 @@ def test_the_last_line_names_the_faster_dissector(home: Path) -> None:
 @every_dissector
 def test_a_second_copy_is_silent(tshark: Tshark, tmp_path: Path) -> None:
     copy = tmp_path / "copy.lua"
-    copy.write_text(DISSECTOR.read_text("utf-8"))
-    shown = tshark.run(FIVE, "-X", f"lua_script:{tshark.path_of(copy)}", "-c", "1")  # fails on any complaint
+    copy.write_text(LUA_DISSECTOR.read_text("utf-8"))
+    shown = tshark.run(FIVE_NODES_PCAP, "-X", f"lua_script:{tshark.path_of(copy)}", "-c", "1")  # fails on any complaint
     assert "Syn V1, cluster prod, 1 node" in shown
 
 
@@ -64,7 +64,7 @@ def test_install_and_uninstall(home: Path) -> None:
     said = output_of("wireshark", "install", "--colors", "--filters")
     installed = next(home.rglob("chitchat.lua"))
     assert str(installed) in said
-    assert installed.read_text("utf-8") == DISSECTOR.read_text("utf-8")
+    assert installed.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
     assert "chitchat.reset" in said
     assert "(installed)" in output_of("wireshark", "where")
     said = output_of("wireshark", "uninstall")
@@ -80,14 +80,14 @@ def test_a_file_of_somebody_else_stays(tmp_path: Path) -> None:
         assert "--force" in error_of("wireshark", command, "--folder", str(tmp_path))
         assert target.read_text("utf-8") == "-- mine"
     output_of("wireshark", "install", "--folder", str(tmp_path), "--force")
-    assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
+    assert target.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
 
 
 def test_an_older_version_of_ours_is_replaced(tmp_path: Path) -> None:
     target = tmp_path / "chitchat.lua"
-    target.write_text(DISSECTOR.read_text("utf-8") + "-- an old line\n")
+    target.write_text(LUA_DISSECTOR.read_text("utf-8") + "-- an old line\n")
     assert "replaced" in output_of("wireshark", "install", "--folder", str(tmp_path))
-    assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
+    assert target.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
 
 
 def test_of_several_copies_one_is_left(tmp_path: Path) -> None:
@@ -95,7 +95,7 @@ def test_of_several_copies_one_is_left(tmp_path: Path) -> None:
     others = tmp_path / "mine" / "other.lua"
     for path in (*copies, others):
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(DISSECTOR.read_text("utf-8") if path in copies else "-- another protocol")
+        path.write_text(LUA_DISSECTOR.read_text("utf-8") if path in copies else "-- another protocol")
     said = output_of("wireshark", "install", "--folder", str(tmp_path))
     assert all(f"{path} removed" in said for path in copies)
     assert sorted(tmp_path.rglob("*.lua")) == sorted([tmp_path / setup.FILE_NAME, others])
@@ -136,7 +136,7 @@ def platform(request: pytest.FixtureRequest, home: Path, monkeypatch: pytest.Mon
 
 def test_without_tshark_each_platform_has_its_folders(home: Path, platform: str) -> None:
     assert str(home / PERSONAL[platform] / setup.FILE_NAME) in output_of("wireshark", "install", "--profile")
-    assert (home / PERSONAL[platform] / setup.FILE_NAME).read_text("utf-8") == DISSECTOR.read_text("utf-8")
+    assert (home / PERSONAL[platform] / setup.FILE_NAME).read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
     assert (home / SETTINGS[platform] / "profiles" / "chitchat" / "colorfilters").exists()
 
 
@@ -166,7 +166,7 @@ def test_without_tshark_older_settings_are_not_hidden(home: Path, monkeypatch: p
 @pytest.mark.parametrize("command", ["install", "uninstall"])
 def test_a_copy_in_the_settings_is_found(command: str, home: Path, platform: str) -> None:
     copy = home / SETTINGS[platform] / "plugins" / "gossip.lua"
-    setup.write(copy, DISSECTOR.read_text("utf-8"))
+    setup.write(copy, LUA_DISSECTOR.read_text("utf-8"))
     assert output_of("wireshark", "where").count(f"{copy} (installed)") == 1
     assert f"{copy} removed" in output_of("wireshark", command)
     assert not copy.exists()
@@ -184,18 +184,18 @@ def plugin_folders(tshark: Tshark, home: str) -> dict[str, Path]:
     return {name: tshark.folder / names[f"{name} Lua Plugins"].strip()[1:] for name in ("Personal", "Global")}
 
 
-@every_tshark_in_a_folder
+@every_chroot_tshark
 @pytest.mark.parametrize("user", ["root", "ordinary"])
 @pytest.mark.parametrize("where", ["Personal", "Global"])
 def test_it_works_for_everybody_from_every_plugin_folder(tshark: Tshark, user: str, where: str, tmp_path: Path) -> None:
     assert tshark.folder
-    home = open_folder(tshark.folder) / f"{user}-{where}"
+    home = world_readable_folder(tshark.folder) / f"{user}-{where}"
     home.mkdir()
-    shutil.chown(home, NOBODY if user == "ordinary" else 0)
+    shutil.chown(home, NOBODY_UID if user == "ordinary" else 0)
     inside = f"/{home.relative_to(tshark.folder)}"
     target = plugin_folders(tshark, inside)[where]
     target.mkdir(parents=True, exist_ok=True)
-    shutil.copy(DISSECTOR, tmp_path / "chitchat.lua")
+    shutil.copy(LUA_DISSECTOR, tmp_path / "chitchat.lua")
     (tmp_path / "chitchat.lua").chmod(0o644)
     tmp_path.chmod(0o755)
     # mounted for this one process: other tests run the same tshark meanwhile, with dissectors of their own
@@ -208,10 +208,13 @@ def test_it_works_for_everybody_from_every_plugin_folder(tshark: Tshark, user: s
         str(tmp_path),
         str(target),
     ]
-    identity = [f"--userspec={NOBODY}:{NOBODY}"] if user == "ordinary" else []
+    identity = [f"--userspec={NOBODY_UID}:{NOBODY_UID}"] if user == "ordinary" else []
     command = ["chroot", *identity, str(tshark.folder), "env", f"HOME={inside}", "tshark"]
     ran = subprocess.run(
-        [*mounted, *command, "-r", tshark.path_of(FIVE), "-c", "1"], capture_output=True, text=True, check=True
+        [*mounted, *command, "-r", tshark.path_of(FIVE_NODES_PCAP), "-c", "1"],
+        capture_output=True,
+        text=True,
+        check=True,
     )
     loaded = "Syn V1, cluster prod, 1 node" in ran.stdout
     # from 4.4 on Wireshark loads no personal plugins for root; install says so and names --global
@@ -223,14 +226,14 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
     """Make this process an ordinary user, who has ``tshark`` on PATH. Return that user's home."""
     if not IS_ROOT:
         pytest.skip("needs root")
-    home = Path(tempfile.mkdtemp(dir=open_folder(tshark.root)))
-    shutil.chown(home, NOBODY)
+    home = Path(tempfile.mkdtemp(dir=world_readable_folder(tshark.root)))
+    shutil.chown(home, NOBODY_UID)
     inside = Path("/") / home.relative_to(tshark.root)
     if not inside.parent.exists():  # so that the paths which tshark names are right outside its system too
         inside.parent.symlink_to(home.parent)
         atexit.register(inside.parent.unlink)
     # sh returns to the real user, root, which chroot needs
-    chroot = f"{shutil.which('chroot')} --userspec={NOBODY}:{NOBODY} {tshark.root}"
+    chroot = f"{shutil.which('chroot')} --userspec={NOBODY_UID}:{NOBODY_UID} {tshark.root}"
     (home / "tshark").write_text(f'#!/bin/sh\nexec {chroot} /usr/bin/tshark "$@"\n')
     (home / "tshark").chmod(0o755)
     monkeypatch.setenv("PATH", f"{home}:{os.environ['PATH']}")
@@ -240,9 +243,9 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
     # that user may be unable to read the repository: import and read everything now
     for command in ("install", "uninstall"):
         output_of("wireshark", command, "--help")
-    text = DISSECTOR.read_text("utf-8")
+    text = LUA_DISSECTOR.read_text("utf-8")
     monkeypatch.setattr("scapy_chitchat.cli.commands.wireshark.install.lua", lambda: text)
-    os.seteuid(NOBODY)
+    os.seteuid(NOBODY_UID)
     try:
         yield inside
     finally:
@@ -253,7 +256,7 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
 def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
     assert "tshark loaded the dissector" in output_of("wireshark", "install", "--profile")
     installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
-    assert installed.stat().st_uid == NOBODY
+    assert installed.stat().st_uid == NOBODY_UID
     assert "@ICMP errors@" in (ordinary_home / SETTINGS["linux"] / "profiles/chitchat/colorfilters").read_text("utf-8")
     assert f"{installed} removed" in output_of("wireshark", "uninstall")
     assert not list(ordinary_home.rglob("chitchat*"))

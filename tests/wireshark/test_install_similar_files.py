@@ -9,8 +9,8 @@ import pytest
 
 from scapy_chitchat.wireshark import install as setup
 from tests.support.commands import run
-from tests.support.folders import files
-from tests.support.tsharks import DISSECTOR
+from tests.support.folders import folder_contents
+from tests.support.tsharks import LUA_DISSECTOR
 
 
 @pytest.fixture(autouse=True)
@@ -22,7 +22,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_only_copies_of_the_dissector_are_removed() -> None:
-    ours = DISSECTOR.read_text("utf-8")
+    ours = LUA_DISSECTOR.read_text("utf-8")
     for layer, name in (("scapy.layers.vxlan:VXLAN", "tunnel"), ("scapy_chitchat:Chitchat", "second")):
         assert not run("wireshark", "generate", "--layer", layer, "--name", name, "-o", f"plugins/{name}.lua")[0]
     Path("plugins/notes.lua").write_text("-- see `scapy-chitchat wireshark generate`\n")
@@ -32,24 +32,24 @@ def test_only_copies_of_the_dissector_are_removed() -> None:
     Path("own/profiles/chitchat").mkdir(parents=True)
     Path("own/profiles/chitchat/recent").write_text("a profile of the user's\n")
     Path("own/chitchat.colorfilters").write_text("@mine@udp@[0,0,0][0,0,0]\n")
-    before = files()
+    before = folder_contents()
     for command in ("install", "uninstall"):
         Path("plugins/early.lua").write_bytes(ours.replace("Proto(PROTOCOL_NAME,", 'Proto("Chitchat",').encode())
         done = run("wireshark", command)
         assert (done.returncode, "early.lua removed" in done.stdout) == (0, True), done
-    assert files() == before
+    assert folder_contents() == before
 
 
 @pytest.mark.parametrize("command", ["install", "uninstall"])
 def test_another_dissector_with_our_name_stays(command: str) -> None:
     run("wireshark", "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "plugins/chitchat.lua")
-    before = files()
+    before = folder_contents()
     assert "--force" in run("wireshark", command).stderr
-    assert files() == before
+    assert folder_contents() == before
 
 
 def test_a_plugin_that_is_set_aside_replaces_no_file() -> None:
     Path("chitchat.so").touch()
     Path("chitchat.aside").write_text("mine")
     assert setup.retire(Path("chitchat.so"))
-    assert files() == {Path("chitchat.aside"): b"mine"}
+    assert folder_contents() == {Path("chitchat.aside"): b"mine"}

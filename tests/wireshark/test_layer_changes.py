@@ -21,9 +21,9 @@ from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.generic import dissector_of
 from scapy_chitchat.wireshark.model.layers import CannotDescribeError, Tables
 from scapy_chitchat.wireshark.translator.dissector import Ports
-from tests.support.tools import want
-from tests.support.toys import PORT, toy
-from tests.support.tsharks import DISSECTOR, Tshark, both_dissectors, every_tshark, write_capture
+from tests.support.programs import skip_unless_installed
+from tests.support.toy_protocol import PORT, toy_protocol
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, both_dissectors, every_tshark, write_datagrams
 
 NEXT = max(ProtocolVersion) + 1
 """A protocol version that does not exist."""
@@ -80,7 +80,7 @@ def test_what_is_added_to_the_layers_is_in_wireshark(tshark: Tshark, tmp_path: P
     script.write_text(dissector.lua())
     names = ["node_digest.rack", "term", "node_id_len", "forget_op.key", "forget_op.node_id", "type"]
     columns = [word for name in names for word in ("-e", f"chitchat.{name}")]
-    capture = write_capture(tmp_path / "changed.pcap", sent)
+    capture = write_datagrams(tmp_path / "changed.pcap", sent)
     shown = tshark.run(capture, "-T", "fields", *columns, "-e", "_ws.expert.message", script=script)
     assert [line.split("\t") for line in shown.splitlines()] == [
         ["", "", "", "", "", "0", ""],
@@ -99,11 +99,11 @@ def test_what_is_added_to_the_layers_is_in_wireshark(tshark: Tshark, tmp_path: P
 
 @every_tshark
 def test_another_protocol_cut_short_anywhere(tshark: Tshark, tmp_path: Path) -> None:
-    of = toy()
+    of = toy_protocol()
     script = tmp_path / "toy.lua"
     script.write_text(dissector_of(of.root, "toy", Ports([PORT])).text)
     whole = bytes(of.message(words=[of.word(text="hPa", count=2**60), of.word()], who="me"))
-    capture = write_capture(tmp_path / "short.pcap", [whole[:size] for size in range(4, len(whole))], port=PORT)
+    capture = write_datagrams(tmp_path / "short.pcap", [whole[:size] for size in range(4, len(whole))], port=PORT)
     fields = ["frame.number", "toy.field_short", "toy.string_short", "_ws.lua.error"]
     lines = tshark.run(capture, "-T", "fields", *(word for name in fields for word in ("-e", name)), script=script)
     rows = [line.split("\t") for line in lines.splitlines()]
@@ -112,7 +112,7 @@ def test_another_protocol_cut_short_anywhere(tshark: Tshark, tmp_path: Path) -> 
 
 
 def test_a_layer_can_set_the_label_of_a_field() -> None:
-    of = toy()
+    of = toy_protocol()
     of.greeting.field_labels = {"who": "Greeted by", "words": "Spoken"}
     of.word.field_labels = {"count": "Times"}
     labels = {key: each.label for key, each in Tables(of.root, "toy").shown.items()}
@@ -128,13 +128,13 @@ def test_what_no_dissector_can_read_is_refused_by_name() -> None:
     class Plain(Packet):
         fields_desc = [ByteField("flag", 0)]
 
-    of = toy()
+    of = toy_protocol()
     bind_layers(of.root, Plain, type=6)
     with pytest.raises(CannotDescribeError, match="Plain"):
         Tables(of.root, "toy")
     with pytest.raises(CannotDescribeError, match="big_endian"):
-        Tables(toy(ShortField("big_endian", 0)).root, "toy")
-    with_function = toy(ConditionalField(ByteField("hidden", 0), lambda pkt: True))
+        Tables(toy_protocol(ShortField("big_endian", 0)).root, "toy")
+    with_function = toy_protocol(ConditionalField(ByteField("hidden", 0), lambda pkt: True))
     with pytest.raises(CannotDescribeError, match=r"Greeting\.hidden"):
         Tables(with_function.root, "toy").codes()
 
@@ -143,18 +143,18 @@ def test_what_no_dissector_can_read_is_refused_by_name() -> None:
 
 
 def test_the_file_in_the_repository_is_what_the_layers_say() -> None:
-    assert DISSECTOR.read_text(encoding="utf-8") == dissector.lua(), "run: python -m tools.regenerate"
+    assert LUA_DISSECTOR.read_text(encoding="utf-8") == dissector.lua(), "run: python -m tools.regenerate"
 
 
 @pytest.mark.parametrize("compiler", ["luac5.1", "luac5.2", "luac5.3", "luac5.4"])
 def test_every_lua_can_read_it(compiler: str) -> None:
-    want(compiler)
-    subprocess.run([compiler, "-p", str(DISSECTOR)], check=True)
+    skip_unless_installed(compiler)
+    subprocess.run([compiler, "-p", str(LUA_DISSECTOR)], check=True)
 
 
 def test_it_sets_no_global_variable() -> None:
-    want("luac5.4")
+    skip_unless_installed("luac5.4")
     listing = subprocess.run(
-        ["luac5.4", "-l", "-l", "-p", str(DISSECTOR)], check=True, capture_output=True, text=True
+        ["luac5.4", "-l", "-l", "-p", str(LUA_DISSECTOR)], check=True, capture_output=True, text=True
     ).stdout
     assert not [line for line in listing.splitlines() if "SETTABUP" in line and "_ENV" in line]

@@ -12,14 +12,14 @@ from scapy.packet import Raw
 
 from scapy_chitchat import encode
 from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
-from tests.support.dissecting import IPS, Story, column, flags, statistic, tables
-from tests.support.tsharks import both_dissectors, every_tshark, write_capture
+from tests.support.dissecting import NODE_IPS, ScriptedCapture, field_values, info_tags, parse_tables, statistics_rows
+from tests.support.tsharks import both_dissectors, every_tshark, write_datagrams
 
 PASSES = ((), ("-2",))
 
 
 def frozen(folder: Path) -> Path:
-    story, waiting = Story(), []
+    story, waiting = ScriptedCapture(), []
     story.exchange(0, "alice", "carol")
     for second in range(1, 6):
         story.syn(second, "alice", "carol")
@@ -27,12 +27,12 @@ def frozen(folder: Path) -> Path:
     for place, heartbeat in enumerate(waiting):
         story.answer(5.5 + place / 100, "carol", "alice", alice=heartbeat)
     story.exchange(6, "alice", "carol")
-    return story.written(folder)
+    return story.write(folder)
 
 
 @both_dissectors
 def test_a_frozen_node_is_marked_in_each_pass(tshark, tmp_path):
-    one, two = (flags(tshark, frozen(tmp_path), *passes) for passes in PASSES)
+    one, two = (info_tags(tshark, frozen(tmp_path), *passes) for passes in PASSES)
     late = [f"[Late response: carol, {seconds} s]" for seconds in (4.5, 3.5, 2.5, 1.5)]
     assert [*one.values()] == ["[Destination silent: carol]"] * 3 + late
     assert [*two.values()] == [*late, *late]
@@ -40,84 +40,84 @@ def test_a_frozen_node_is_marked_in_each_pass(tshark, tmp_path):
 
 @every_tshark
 def test_tables_count_late_answers_under_the_slow_node(tshark, tmp_path):
-    rows = statistic(tshark, frozen(tmp_path), "findings")
+    rows = statistics_rows(tshark, frozen(tmp_path), "findings")
     assert [(row["Node"], row["Count"]) for row in rows] == [("carol", "8")]
-    requests, _ = tables(tshark.run(frozen(tmp_path), "-q", "-z", "chitchat,answers"))
+    requests, _ = parse_tables(tshark.run(frozen(tmp_path), "-q", "-z", "chitchat,answers"))
     assert [requests[0][name] for name in ("Request", "Answered", "Late")] == ["Syn to carol", "3", "4"]
 
 
 @both_dissectors
 def test_a_broken_link_is_marked_in_the_first_pass_and_has_one_finding_later(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     for second in range(5):
         story.exchange(second, "alice", "carol")
         story.syn(second + 0.5, "bob", "carol")
-    one, two = (flags(tshark, story.written(tmp_path), *passes) for passes in PASSES)
+    one, two = (info_tags(tshark, story.write(tmp_path), *passes) for passes in PASSES)
     assert one == dict.fromkeys((12, 16, 20), "[Destination silent: carol]")
     assert two == dict.fromkeys((4, 8, 12, 16, 20), "[No response: carol]")
 
 
 @both_dissectors
 def test_lost_syn_acks_are_marked_in_the_first_pass_although_syns_are_answered(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     for second in range(3):
         story.exchange(second, "alice", "carol")
         story.exchange(second + 0.5, "carol", "alice")
         story.frames.pop()  # the Ack
-    assert flags(tshark, story.written(tmp_path)) == {15: "[Destination silent: carol]"}
+    assert info_tags(tshark, story.write(tmp_path)) == {15: "[Destination silent: carol]"}
 
 
 @both_dissectors
 def test_a_message_with_a_bad_header_has_the_names_of_its_ends(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     story.exchange(0, "alice", "carol")
     story.frames[-1].load = bytes.fromhex("53b00900")
-    ends = column(tshark, story.written(tmp_path), "chitchat.malformed", "chitchat.src", "chitchat.dst")
+    ends = field_values(tshark, story.write(tmp_path), "chitchat.malformed", "chitchat.src", "chitchat.dst")
     assert ends[-1] == ("bad-version", "alice", "carol")
 
 
 @both_dissectors
 def test_a_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     for second in range(3):
         story.syn(second, "bob", "carol")
     story.generations["carol"] = 2
     story.exchange(4, "carol", "alice")
     story.exchange(5, "bob", "carol")
-    marks = flags(tshark, story.written(tmp_path), "-2")
+    marks = info_tags(tshark, story.write(tmp_path), "-2")
     assert [*marks.values()] == ["[No response: carol]"] * 3 + ["[Restart: carol]"]
-    assert flags(tshark, story.written(tmp_path)) == {3: "[Destination silent: carol]", 4: "[Restart: carol]"}
+    assert info_tags(tshark, story.write(tmp_path)) == {3: "[Destination silent: carol]", 4: "[Restart: carol]"}
 
 
 @both_dissectors
 def test_the_low_heartbeat_of_a_new_generation_is_not_taken_for_a_repeated_syn(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     story.exchange(0, "alice", "bob")
     story.generations["alice"], story.heartbeats["alice"] = 2, 0
     story.syn(0.5, "alice", "bob")
     story.exchange(2, "alice", "carol")
-    assert flags(tshark, story.written(tmp_path), "-2") == {4: "[Restart: alice] [No response: bob]"}
+    assert info_tags(tshark, story.write(tmp_path), "-2") == {4: "[Restart: alice] [No response: bob]"}
 
 
 @both_dissectors
 def test_requests_to_the_address_that_a_node_has_left_say_so(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     syn = story.syn(0, "alice", "carol")
     moved = NodeDigest("carol", 2, "10.0.0.9:7280", 1, 0, 0)
     story.send(2, "alice", "carol", Syn(cluster_id="c", digest=[*syn.digest, moved]))
     story.exchange(4, "alice", "bob")
-    marks = flags(tshark, story.written(tmp_path), "-2")
+    marks = info_tags(tshark, story.write(tmp_path), "-2")
     assert marks == {1: "[No response: carol]", 2: "[Restart: carol] [No response: carol, old generation]"}
 
 
 @both_dissectors
 def test_two_generations_that_send_in_turn_are_both_running_and_none_is_old(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     digest = [*story.digest(), NodeDigest("carol", 2, "10.0.0.9:7280", 1, 0, 0)]
     senders = ("carol", "10.0.0.9", "alice", "carol")
     for second, (source, target) in enumerate(zip(senders, ("alice", "alice", "carol", "alice"), strict=True)):
         story.send(2 * second, source, target, Syn(cluster_id="c", digest=digest))
-    marks = flags(tshark, story.written(tmp_path), "-2")
+    marks = info_tags(tshark, story.write(tmp_path), "-2")
     assert (marks[3], marks[4]) == (
         "[No response: carol]",
         "[Shared node ID: carol, also at 10.0.0.9:7280] [No response: alice]",
@@ -126,41 +126,41 @@ def test_two_generations_that_send_in_turn_are_both_running_and_none_is_old(tsha
 
 @both_dissectors
 def test_a_refusal_names_both_clusters(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     story.send(0, "bob", "carol", Syn(cluster_id="other", digest=story.digest()))
     story.syn(0.1, "alice", "bob")
     story.send(0.1, "bob", "alice", BadCluster())
-    assert flags(tshark, story.written(tmp_path)) == {3: "[Refused: alice, cluster c, by bob of cluster other]"}
+    assert info_tags(tshark, story.write(tmp_path)) == {3: "[Refused: alice, cluster c, by bob of cluster other]"}
 
 
 @both_dissectors
 def test_a_text_says_that_it_goes_on_after_a_nul_byte(tshark, tmp_path):
     delta = (NodeOp("a", 1, "10.0.0.1:7280", 0, 0), KeyValueOp("k", "v\0w", 1, "Set"))
-    shown = tshark.run(write_capture(tmp_path / "nul.pcap", [encode(Ack(delta=delta))]), "-V")
+    shown = tshark.run(write_datagrams(tmp_path / "nul.pcap", [encode(Ack(delta=delta))]), "-V")
     assert re.findall(r"(\w+): \w \[continues after a NUL byte\]", shown) == ["Value"]
 
 
 @both_dissectors
 def test_a_seed_that_starts_later_gets_a_note_and_one_that_never_does_a_warning(tshark, tmp_path):
-    story = Story(known=["alice"])
+    story = ScriptedCapture(known=["alice"])
     story.syn(0, "alice", "bob", "carol")
     story.exchange(2, "alice", "bob")
-    capture = story.written(tmp_path)
-    assert flags(tshark, capture, "-2") == {1: "[Not yet seen: bob]", 2: "[No response: 10.0.0.3:7280]"}
-    assert column(tshark, capture, "chitchat.finding.severity", options=["-2"])[:2] == [("Note",), ("Warning",)]
+    capture = story.write(tmp_path)
+    assert info_tags(tshark, capture, "-2") == {1: "[Not yet seen: bob]", 2: "[No response: 10.0.0.3:7280]"}
+    assert field_values(tshark, capture, "chitchat.finding.severity", options=["-2"])[:2] == [("Note",), ("Warning",)]
 
 
 @both_dissectors
 @pytest.mark.parametrize("ends", [("alice", "bob"), ("bob", "alice"), ("carol", "alice")])
 @pytest.mark.parametrize(("seconds", "flag"), [(29, "[Not yet seen: bob]"), (31, "[No response: bob]")])
 def test_a_seed_is_excused_only_for_as_long_as_a_start_takes(tshark, tmp_path, ends, seconds, flag):
-    story = Story(known=["alice"])
+    story = ScriptedCapture(known=["alice"])
     story.syn(0, "alice", "bob")
     story.syn(seconds - 2, "alice", "bob")
     story.heartbeats["bob"] = 1
     story.exchange(seconds, *ends)
     story.exchange(100, "alice", "bob")
-    assert flags(tshark, story.written(tmp_path), "-2") == {1: flag, 2: flag}
+    assert info_tags(tshark, story.write(tmp_path), "-2") == {1: flag, 2: flag}
 
 
 @both_dissectors
@@ -173,43 +173,43 @@ def test_the_protocol_hierarchy_has_chitchat_and_no_findings(tshark, tmp_path):
 @both_dissectors
 @pytest.mark.parametrize("answered_port", [7280, 40000])
 def test_of_a_request_and_its_translated_copy_only_an_unanswered_original_is_marked(tshark, tmp_path, answered_port):
-    story = Story()
+    story = ScriptedCapture()
     for second in range(4):
         syn = story.syn(second, "alice", "bob", "carol")
         for target in ("bob", "carol"):
             story.send(second + 0.0001, "alice", target, syn, source_port=40000)
         story.answer(second + 0.001, "bob", "alice", port=answered_port)
-    capture = story.written(tmp_path)
-    one, two = (flags(tshark, capture, *passes) for passes in PASSES)
+    capture = story.write(tmp_path)
+    one, two = (info_tags(tshark, capture, *passes) for passes in PASSES)
     copies = {first + place + 2: f"[Copy of {first + place}]" for first in (1, 7, 13, 19) for place in (0, 1)}
     assert one == copies | dict.fromkeys((14, 20), "[Destination silent: carol]")
     assert two == copies | dict.fromkeys((2, 8, 14, 20), "[No response: carol]")
-    assert column(tshark, capture, "chitchat.copy_of")[:4] == [("",), ("",), ("1",), ("2",)]
+    assert field_values(tshark, capture, "chitchat.copy_of")[:4] == [("",), ("",), ("1",), ("2",)]
 
 
 @both_dissectors
 def test_an_icmp_error_has_no_finding_about_what_it_quotes(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     story.syn(0, "alice", "carol")
-    error = IP(src=IPS["carol"], dst=IPS["alice"]) / ICMP(type=3, code=3) / Raw(bytes(story.frames[0])[:90])
+    error = IP(src=NODE_IPS["carol"], dst=NODE_IPS["alice"]) / ICMP(type=3, code=3) / Raw(bytes(story.frames[0])[:90])
     error.time = story.frames[0].time + 0.001
     story.frames.append(error)
-    assert column(tshark, story.written(tmp_path), "chitchat.type", "chitchat.finding") == [("0", "")] * 2
+    assert field_values(tshark, story.write(tmp_path), "chitchat.type", "chitchat.finding") == [("0", "")] * 2
 
 
 @every_tshark
 def test_a_restart_is_listed_under_the_node_that_restarted(tshark, tmp_path):
-    story = Story()
+    story = ScriptedCapture()
     story.exchange(0, "alice", "bob")
     story.generations["carol"] = 2
     story.exchange(1, "alice", "bob")
-    assert [row["Node"] for row in statistic(tshark, story.written(tmp_path), "findings")] == ["carol"]
+    assert [row["Node"] for row in statistics_rows(tshark, story.write(tmp_path), "findings")] == ["carol"]
 
 
 @both_dissectors
 def test_the_digest_says_which_generation_is_not_the_highest(tshark, tmp_path):
     digest = [NodeDigest("a", generation, "10.0.0.1:7280", generation, 0, 0) for generation in (1, 2)]
-    shown = tshark.run(write_capture(tmp_path / "old.pcap", [encode(Syn(digest=digest))]), "-V")
+    shown = tshark.run(write_datagrams(tmp_path / "old.pcap", [encode(Syn(digest=digest))]), "-V")
     assert "Digest (1 node in 2 generations)" in shown
     assert re.findall(r"heartbeat (\d), max version 0(.*)", shown) == [
         ("1", " [not its highest generation]"),
@@ -225,52 +225,55 @@ def keys(count: int) -> bytes:
 @both_dissectors
 @pytest.mark.long
 def test_a_limit_of_the_tree_is_reported_in_each_pass_and_filters_go_further(tshark, tmp_path):
-    capture = write_capture(tmp_path / "keys.pcap", [keys(50), keys(200), keys(400)])
+    capture = write_datagrams(tmp_path / "keys.pcap", [keys(50), keys(200), keys(400)])
     low = ("-o", "chitchat.tree_items:1000")
     for passes in PASSES:
-        assert flags(tshark, capture, *low, *passes) == {2: "[Not all shown]", 3: "[Not all shown]"}
+        assert info_tags(tshark, capture, *low, *passes) == {2: "[Not all shown]", 3: "[Not all shown]"}
         assert tshark.run(capture, *low, *passes, "-Y", "chitchat.tree_limit").count("[Not all shown]") == 2
     assert tshark.run(capture, *low, "-Y", 'chitchat.key_value_op.key == "k200"').count("\n") == 2
     assert "Key: k200" not in tshark.run(capture, *low, "-V")
-    assert not flags(tshark, capture)
+    assert not info_tags(tshark, capture)
 
 
 @pytest.mark.long
 @both_dissectors
 def test_as_many_keys_as_a_real_node_sends_are_all_shown(tshark, tmp_path):
-    capture = write_capture(tmp_path / "keys.pcap", [keys(21_831)])
-    assert column(tshark, capture, "chitchat.key_value_op.key")[0][0].endswith(",k21831")
+    capture = write_datagrams(tmp_path / "keys.pcap", [keys(21_831)])
+    assert field_values(tshark, capture, "chitchat.key_value_op.key")[0][0].endswith(",k21831")
 
 
 def taken_over(folder):
     """Bob leaves three Syns unanswered, a stranger at his address refuses one, and then dave answers there."""
-    story = Story(known=["alice", "bob"])
+    story = ScriptedCapture(known=["alice", "bob"])
     story.exchange(0, "alice", "bob")
     for second in range(1, 6):
         syn = story.syn(second, "alice", "bob")
     story.send(4.001, "bob", "alice", BadCluster())
     story.send(5.001, "bob", "alice", SynAck(digest=[*syn.digest, NodeDigest("dave", 1, "10.0.0.2:7280", 1, 0, 0)]))
-    return story.written(folder)
+    return story.write(folder)
 
 
 @pytest.mark.long
 @both_dissectors
 def test_each_frame_names_the_owner_of_its_time_or_nobody(tshark, tmp_path):
     capture = taken_over(tmp_path)
-    asked = column(tshark, capture, "chitchat.dst_node", options=("-2", "-Y", "chitchat.type == 0"))
+    asked = field_values(tshark, capture, "chitchat.dst_node", options=("-2", "-Y", "chitchat.type == 0"))
     assert [name for (name,) in asked] == ["bob"] * 4 + ["", "dave"]
-    assert flags(tshark, capture, "-2")[8] == "[Refused: alice, cluster c, by 10.0.0.2:7280]"
+    assert info_tags(tshark, capture, "-2")[8] == "[Refused: alice, cluster c, by 10.0.0.2:7280]"
 
 
 @pytest.mark.long
 @every_tshark
 def test_tables_name_the_owner_of_each_frames_time(tshark, tmp_path):
     capture = taken_over(tmp_path)
-    requests, _ = tables(tshark.run(capture, "-q", "-z", "chitchat,answers"))
+    requests, _ = parse_tables(tshark.run(capture, "-q", "-z", "chitchat,answers"))
     counts = {row["Request"]: (row["Sent"], row["Unanswered"]) for row in requests if row["Source"] == "alice"}
     assert counts == {"Syn to bob": ("4", "3"), "Syn to 10.0.0.2:7280": ("1", "0"), "Syn to dave": ("1", "0")}
-    assert {row["Node"]: row["Count"] for row in statistic(tshark, capture, "findings")} == {"alice": "1", "bob": "3"}
-    assert {row["Source"] for row in statistic(tshark, capture, "messages")} == {
+    assert {row["Node"]: row["Count"] for row in statistics_rows(tshark, capture, "findings")} == {
+        "alice": "1",
+        "bob": "3",
+    }
+    assert {row["Source"] for row in statistics_rows(tshark, capture, "messages")} == {
         "alice",
         "bob",
         "10.0.0.2:7280",

@@ -15,7 +15,7 @@ from scapy.utils import rdpcap, wrpcap
 
 from scapy_chitchat.records.checks import CODES
 from tests.support import PCAPS, commands
-from tests.support.tsharks import DISSECTOR, Tshark, all_tsharks
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, all_tsharks
 
 STAND_IN = Path(__file__).with_name("stand_in.lua")
 SYSTEMS = [each for each in all_tsharks() if each.values[0] and (each.values[0].root / "usr/bin/lua5.5").exists()]
@@ -55,7 +55,7 @@ def test_values_are_those_of_read(system: Tshark, name: str, tmp_path: Path) -> 
         udp = packet[UDP]
         ends = f"{udp.underlayer.src} {udp.sport} {udp.underlayer.dst} {udp.dport}"
         datagrams += f"{frame} {float(packet.time - packets[0].time):f} {ends} {udp.original[8:].hex()}\n"
-    command = [*system.within(), "lua5.5", system.path_of(STAND_IN), system.path_of(DISSECTOR)]
+    command = [*system.command_prefix(), "lua5.5", system.path_of(STAND_IN), system.path_of(LUA_DISSECTOR)]
     ran = subprocess.run(command, input=datagrams, capture_output=True, text=True, timeout=300)
     assert ran.returncode == 0, ran.stderr
     shown: dict[int, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))

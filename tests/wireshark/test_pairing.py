@@ -19,7 +19,7 @@ from scapy.utils import wrpcap
 from scapy_chitchat import encode
 from scapy_chitchat.records.classes import Ack, BadCluster, NodeDigest, Syn, SynAck
 from scapy_chitchat.wireshark.shared_constants import LIMITS
-from tests.support.dissecting import column
+from tests.support.dissecting import field_values
 from tests.support.tsharks import Tshark, every_dissector
 
 UNITS = {"T": LIMITS["BURST_WINDOW"], "C": LIMITS["COPIED_WITHIN"], "L": LIMITS["LATE_AFTER"] / 1000}
@@ -255,6 +255,6 @@ def frames_of(story: str, number: int) -> list[IP]:
 def test_story(tshark: Tshark, name: str, tmp_path: Path) -> None:
     """The capture goes on after the story, in another network."""
     wrpcap(str(capture := tmp_path / "story.pcap"), [*frames_of(STORIES[name], 0), *frames_of("0 a b Syn 1", 1)])
-    rows = column(tshark, capture, "chitchat.response_to", "chitchat.copy_of", "chitchat.finding", options=["-2"])
+    rows = field_values(tshark, capture, "chitchat.response_to", "chitchat.copy_of", "chitchat.finding", options=["-2"])
     said = [", ".join(filter(None, (to and f"to {to}", copy and f"copy of {copy}", found))) for to, copy, found in rows]
     assert said[:-1] == [line.partition("| ")[2] for line in STORIES[name].strip().splitlines()]

@@ -20,10 +20,10 @@ from scapy.utils import RawPcapReader, RawPcapWriter
 
 from scapy_chitchat.wireshark.filters import FILTERS
 from tests.support import PCAPS
-from tests.support.dissecting import column, info_of
-from tests.support.trust.simulation import Simulation, write
-from tests.support.trust.stories import EPOCH, WARM_UP, Story, Takeover
-from tests.support.tsharks import Tshark, both_dissectors, every_compiled
+from tests.support.dissecting import field_values, info_column
+from tests.support.trust.simulation import Simulation, write_simulated_capture
+from tests.support.trust.stories import EPOCH, WARM_UP, AddressTakeoverStory, Story
+from tests.support.tsharks import Tshark, both_dissectors, every_c_dissector
 
 SECONDS = 50
 """How much of a story is captured."""
@@ -138,7 +138,7 @@ class Truth:
 
     def is_healthy(self, frame, time):
         """Whether nothing disturbs the network, and both ends of the frame run until after its answer."""
-        is_disturbed = any(fault.ways or fault.kind == "pause" for fault in self._story.faults)
+        is_disturbed = any(fault.directions or fault.kind == "pause" for fault in self._story.faults)
         return not is_disturbed and all(self._running(host, time, time + 1) for host in frame.hosts)
 
     def deaths(self):
@@ -170,7 +170,7 @@ DEATH_MARKED = "dead node with a warning"
 
 def story_of(seed):
     """In every fourth story, an address is reused."""
-    return Story(seed) if seed % 4 else Takeover(seed)
+    return Story(seed) if seed % 4 else AddressTakeoverStory(seed)
 
 
 def results_of(tshark, seed, folder):
@@ -181,7 +181,7 @@ def results_of(tshark, seed, folder):
     story.end = min(story.end, int(since) + SECONDS)
     truth = Truth(story, since)
     for view, captured, snap_length in variants_of(Simulation(story), since, pick):
-        frames = dissected(tshark, write(folder / f"{view}.pcap", captured, snap_length=snap_length))
+        frames = dissected(tshark, write_simulated_capture(folder / f"{view}.pcap", captured, snap_length=snap_length))
         datagrams = {frame.number: datagram for frame, (_, datagram) in zip(frames, captured, strict=True)}
         sent = [(frame, datagrams[frame.number].sent) for frame in frames]
         yield from ((view, kind) for kind in (*truth.false_statements(sent), *truth.omissions(sent)))
@@ -209,17 +209,17 @@ def test_parts_of_a_simulated_story(tshark, seed, tmp_path):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("peer")
-@every_compiled
+@every_c_dissector
 @pytest.mark.parametrize("seed", [7, 12])
 def test_c_prints_the_same_as_lua(tshark, seed, tmp_path):
     story = story_of(seed)
     story.end = WARM_UP + SECONDS
-    fields = (info_of(tshark), "chitchat.response_in", "chitchat.exchange_id", "chitchat.finding.detail")
+    fields = (info_column(tshark), "chitchat.response_in", "chitchat.exchange_id", "chitchat.finding.detail")
     for view, captured, snap_length in variants_of(Simulation(story), WARM_UP, random.Random(seed)):
-        capture = write(tmp_path / f"{view}.pcap", captured, snap_length=snap_length)
+        capture = write_simulated_capture(tmp_path / f"{view}.pcap", captured, snap_length=snap_length)
         for passes in ((), ("-2",)):
-            in_lua = column(replace(tshark, in_c=False), capture, *fields, options=passes)
-            assert column(tshark, capture, *fields, options=passes) == in_lua, view
+            in_lua = field_values(replace(tshark, in_c=False), capture, *fields, options=passes)
+            assert field_values(tshark, capture, *fields, options=passes) == in_lua, view
 
 
 @pytest.mark.long

@@ -20,7 +20,7 @@ from scapy_chitchat.wireshark.c import plugin
 from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from tests.support import PCAPS
 from tests.support.commands import error_of, output_of
-from tests.support.tsharks import DISSECTOR, Tshark, every_compiled, every_tshark, open_folder
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_c_dissector, every_tshark, world_readable_folder
 
 pytestmark = pytest.mark.long
 
@@ -96,7 +96,7 @@ def test_force_leaves_nothing_that_needs_it_again(settings: Path, monkeypatch: p
 
 def shown_with_profile(tshark: Tshark, capture: Path, *options: str) -> list[str]:
     """Return the lines that tshark prints with the profile. Fails on any complaint."""
-    settings = open_folder(tshark.root) / "settings"
+    settings = world_readable_folder(tshark.root) / "settings"
     profile.install(settings, tshark.root / "usr/share/wireshark")
     variable = f"WIRESHARK_CONFIG_DIR=/{settings.relative_to(tshark.root)}"
     command = [*tshark.command()[:-1], "env", variable, "tshark", "-C", "chitchat", *tshark.dissector(), *options]
@@ -175,17 +175,17 @@ def test_a_button_for_the_selected_message_works_on_each_type(tshark: Tshark, tm
         assert kinds.index("3") in shown(label, kinds.index("3")), label
 
 
-@every_compiled
+@every_c_dissector
 def test_every_filter_turns_the_filter_bar_green(tshark: Tshark) -> None:
-    home = open_folder(tshark.root) / "filter-bar"
+    home = world_readable_folder(tshark.root) / "filter-bar"
     plugins = home / ".local/lib/wireshark/plugins"
     plugins.mkdir(parents=True, exist_ok=True)
-    (plugins / DISSECTOR.name).write_text(DISSECTOR.read_text("utf-8"))
+    (plugins / LUA_DISSECTOR.name).write_text(LUA_DISSECTOR.read_text("utf-8"))
     inside = Path("/") / home.relative_to(tshark.root)
     source = tshark.path_of(Path(__file__).with_name("filter_bar.c"))
-    flags = plugin._run([*tshark.within(), "pkg-config", "--cflags", "--libs", "wireshark", "glib-2.0"]).split()
+    flags = plugin._run([*tshark.command_prefix(), "pkg-config", "--cflags", "--libs", "wireshark", "glib-2.0"]).split()
     subprocess.run(
-        [*tshark.within(), "cc", "-o", inside / "check", source, *flags, "-lwiretap", "-lwsutil"], check=True
+        [*tshark.command_prefix(), "cc", "-o", inside / "check", source, *flags, "-lwiretap", "-lwsutil"], check=True
     )
     filters = [text for each in FILTERS for text in (each.condition, each.button)] + [each[1] for each in COLOURS]
     wrong = ["chitchat.no_such_field", *(["_ws.expert.severity == error"] if tshark.version() >= (4, 6) else [])]

@@ -16,8 +16,8 @@ from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
-from tests.support.dissecting import capture_of, statistic, syn, tables
-from tests.support.tsharks import DISSECTOR, Tshark, every_tshark
+from tests.support.dissecting import parse_tables, statistics_rows, syn_with_heartbeats, write_addressed_messages
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_tshark
 
 pytestmark = pytest.mark.long
 
@@ -45,7 +45,7 @@ def key_values(capture: Path) -> Iterator[KeyValueOp]:
 @every_tshark
 def test_messages_and_bytes_by_type_and_pair(tshark: Tshark) -> None:
     capture = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
-    by_type, by_pair = tables(tshark.run(capture, "-q", "-z", "chitchat,messages"))
+    by_type, by_pair = parse_tables(tshark.run(capture, "-q", "-z", "chitchat,messages"))
     node_at, sizes = names(capture), defaultdict[object, list[int]](list)
     for each in read_messages(capture):
         assert each.message
@@ -66,7 +66,7 @@ def test_messages_and_bytes_by_type_and_pair(tshark: Tshark) -> None:
 def test_answers(tshark: Tshark) -> None:
     capture = PCAPS / "v0-bad-cluster.pcap"
     # the first Syn is refused before anything names its destination
-    rows, times = tables(tshark.run(capture, "-q", "-z", "chitchat,answers,frame.number > 1"))
+    rows, times = parse_tables(tshark.run(capture, "-q", "-z", "chitchat,answers,frame.number > 1"))
     node_at = names(capture)
     sent = Counter[tuple[str, str]](
         (f"{each.message.type} to {node_at[each.destination]}", node_at[each.source])
@@ -78,7 +78,7 @@ def test_answers(tshark: Tshark) -> None:
         assert int(row["Sent"]) == sent[key]
         assert sum(int(row[name]) for name in ("Answered", "Refused", "Unanswered", "Unknown")) == sent[key]
     assert all(float(row["Median"]) <= float(row["90%"]) <= float(row["Max"]) for row in times)
-    of_one = statistic(tshark, capture, "answers=node-2,frame.number > 1")
+    of_one = statistics_rows(tshark, capture, "answers=node-2,frame.number > 1")
     assert of_one == [row for row in times if "node-2" in (row["Source"], row["Request"].split()[-1])] != []
     refused = sum(count for (name, _), count in sent.items() if name.startswith("BadCluster")) - 1
     assert sum(int(row["Refused"]) for row in rows) == refused > 0
@@ -89,11 +89,15 @@ def test_percentiles_are_response_times_of_the_capture(tshark: Tshark, tmp_path:
     sent, at = [], []
     for index, delay in enumerate([7, 3, 11, 1, 9, 5, 2, 10, 4, 8, 6]):
         sent += [
-            ("9.9.9.1", "9.9.9.2", syn(a=index)),
-            ("9.9.9.2", "9.9.9.1", Chitchat() / ChitchatSynAck(digest=syn(a=index, b=1).payload.digest)),
+            ("9.9.9.1", "9.9.9.2", syn_with_heartbeats(a=index)),
+            (
+                "9.9.9.2",
+                "9.9.9.1",
+                Chitchat() / ChitchatSynAck(digest=syn_with_heartbeats(a=index, b=1).payload.digest),
+            ),
         ]
         at += [1000 * index, 1000 * index + delay]
-    row = statistic(tshark, capture_of(tmp_path / "delays.pcap", sent, at), "answers=a")[0]
+    row = statistics_rows(tshark, write_addressed_messages(tmp_path / "delays.pcap", sent, at), "answers=a")[0]
     # of 11 sorted times the 6th, the 10th and the last: half, 90 % and 99 % are at most that
     assert row == {"Request": "Syn to b", "Source": "a", "Median": "6", "90%": "10", "99%": "11", "Max": "11"}
 
@@ -117,7 +121,7 @@ def test_members_are_those_of_the_cluster_engine(tshark: Tshark) -> None:
         for node in state.nodes
     }
     columns = ("Cluster", "Node", "Generation", "Heartbeat", "Max Version", "GC Version")
-    rows = statistic(tshark, capture, "members")
+    rows = statistics_rows(tshark, capture, "members")
     assert {tuple(row[name] for name in columns) for row in rows} == expected
     assert len(expected) > len({row["Node"].split()[0] for row in rows}), "no node has a second generation"
 
@@ -131,14 +135,14 @@ def test_keys_of_a_node(tshark: Tshark) -> None:
         if each.node_id == "node-1":
             sent[each.key] += 1
             last[each.key] = max(each, last.get(each.key, each), key=lambda one: one.version)
-    rows = statistic(tshark, capture, "keys=node-1")
+    rows = statistics_rows(tshark, capture, "keys=node-1")
     forms = {"Set": "{}={}", "Delete": "{}[deleted]", "DeleteAfterTtl": "{}={}[TTL]"}
     assert {(row["Key"].replace(" ", ""), row["Version"], row["Sent"]) for row in rows} == {
         (as_shown(forms[each.status].format(key, each.value)), str(each.version), str(sent[key]))
         for key, each in last.items()
     }
     assert {row["Node (Generation)"].split()[0] for row in rows} == {"node-1"}
-    assert {row["Node (Generation)"].split()[0] for row in statistic(tshark, capture, "keys")} > {"node-1"}
+    assert {row["Node (Generation)"].split()[0] for row in statistics_rows(tshark, capture, "keys")} > {"node-1"}
 
 
 @every_tshark
@@ -151,23 +155,25 @@ def test_long_names_and_keys_fit_a_terminal(tshark: Tshark, tmp_path: Path) -> N
         layers.KeyValueOp(key=keys[1], value="", version=3, status=1),
     ]
     sent = [
-        ("9.9.9.1", "9.9.9.2", syn(**{one: 1})),
+        ("9.9.9.1", "9.9.9.2", syn_with_heartbeats(**{one: 1})),
         (
             "9.9.9.2",
             "9.9.9.1",
-            Chitchat() / ChitchatSynAck(digest=syn(**{one: 1, other: 1}).payload.digest, delta=delta),
+            Chitchat() / ChitchatSynAck(digest=syn_with_heartbeats(**{one: 1, other: 1}).payload.digest, delta=delta),
         ),
-        ("9.9.9.1", "9.9.9.2", syn(**{one: 2}) / b"trailing"),
+        ("9.9.9.1", "9.9.9.2", syn_with_heartbeats(**{one: 2}) / b"trailing"),
         ("9.9.9.2", "9.9.9.3", Chitchat() / layers.ChitchatAck(delta=delta[:1])),
     ]
     every = ("messages", "answers", "members", "keys", "prefixes", "resets", "findings")
-    text = tshark.run(capture_of(tmp_path / "long.pcap", sent), "-q", *(f"-zchitchat,{name}" for name in every))
+    text = tshark.run(
+        write_addressed_messages(tmp_path / "long.pcap", sent), "-q", *(f"-zchitchat,{name}" for name in every)
+    )
     assert max(map(len, text.splitlines())) < 80
     assert text.isascii()
-    assert all(tables(text))
+    assert all(parse_tables(text))
     assert one in text
     assert other in text
-    shown = [row["Key"].replace(" ", "") for rows in tables(text) for row in rows if "Key" in row]
+    shown = [row["Key"].replace(" ", "") for rows in parse_tables(text) for row in rows if "Key" in row]
     assert shown == [keys[0] + r"=\u{e9}\u{65e5}\u{1f600}" + "v" * 71 + "...", f"{keys[1]}[deleted]"]
 
 
@@ -179,7 +185,7 @@ def test_bytes_by_prefix(tshark: Tshark) -> None:
         prefix = re.match("[^:/]*[:/]?", each.key)
         assert prefix
         sizes[prefix[0]].append(14 + len(each.key.encode()) + len(each.value.encode()))
-    rows = statistic(tshark, capture, "prefixes")
+    rows = statistics_rows(tshark, capture, "prefixes")
     assert {row["Prefix"]: (int(row["Sent"]), int(row["Bytes"])) for row in rows} == {
         as_shown(prefix): (len(each), sum(each)) for prefix, each in sizes.items()
     }
@@ -189,14 +195,14 @@ def test_bytes_by_prefix(tshark: Tshark) -> None:
 def test_resets_and_findings(tshark: Tshark) -> None:
     """A node that was paused gets hundreds of resets for at most three copies, and a new one has none to discard."""
     capture = PCAPS / "story.pcap.gz"
-    rows = statistic(tshark, capture, "resets")
+    rows = statistics_rows(tshark, capture, "resets")
     counted = Counter[tuple[str, str]]()
     for row in rows:
         counted[row["Node"], row["Destination"].removeprefix("to ")] += int(row["Count"])
     assert counted["control-plane-0", "searcher-0"] in (1, 2, 3)
-    findings = statistic(tshark, capture, "findings")
+    findings = statistics_rows(tshark, capture, "findings")
     assert {row["Node"] for row in findings if "(reset)" in row["Finding"]} == {node for node, _ in counted}
-    assert statistic(tshark, PCAPS / "v1-emptied-nodes.pcap.gz", "resets") == []
+    assert statistics_rows(tshark, PCAPS / "v1-emptied-nodes.pcap.gz", "resets") == []
 
 
 @every_tshark
@@ -206,10 +212,10 @@ def test_findings_and_unanswered_requests_agree_with_expert_information(tshark: 
     for line in tshark.run(PCAPS / name, "-2", "-Tfields", "-e_ws.expert.message").splitlines():
         expected.update({codes[summary] for summary in line.split(",") if summary in codes})
     counted = Counter[str]()
-    for row in statistic(tshark, PCAPS / name, "findings"):
+    for row in statistics_rows(tshark, PCAPS / name, "findings"):
         counted[re.split("[()]", row["Finding"])[1]] += int(row["Count"])
     assert counted == expected != {}
-    requests, _ = tables(tshark.run(PCAPS / name, "-q", "-z", "chitchat,answers"))
+    requests, _ = parse_tables(tshark.run(PCAPS / name, "-q", "-z", "chitchat,answers"))
     assert sum(int(row["Unanswered"]) for row in requests) == expected["no-response"] + expected["not-yet-seen"]
 
 
@@ -224,14 +230,14 @@ def test_members_and_keys_have_their_first_frames(tshark: Tshark) -> None:
             keys.setdefault((change.node_id, change.generation_id, change.key), {}).setdefault(
                 change.version, each.frame
             )
-    assert sorted(int(row["Frame"]) for row in statistic(tshark, capture, "members")) == sorted(members.values())
+    assert sorted(int(row["Frame"]) for row in statistics_rows(tshark, capture, "members")) == sorted(members.values())
     last = sorted(frames[max(frames)] for frames in keys.values())
-    assert sorted(int(row["Frame"]) for row in statistic(tshark, capture, "keys")) == last
+    assert sorted(int(row["Frame"]) for row in statistics_rows(tshark, capture, "keys")) == last
 
 
 @every_tshark
 def test_a_filter_chooses_the_messages(tshark: Tshark) -> None:
-    rows = statistic(tshark, PCAPS / "v1-five-nodes.pcap", "messages,frame.number < 4 && udp")
+    rows = statistics_rows(tshark, PCAPS / "v1-five-nodes.pcap", "messages,frame.number < 4 && udp")
     assert sum(int(row["Count"]) for row in rows) == 3
 
 
@@ -241,7 +247,7 @@ def test_a_filter_chooses_the_messages(tshark: Tshark) -> None:
     [("keys,no ==", 'Filter "no ==" is invalid'), ("messages=node-0", "this table cannot be filtered by node")],
 )
 def test_what_cannot_be_had_is_one_line(tshark: Tshark, wish: str, trouble: str) -> None:
-    command = [*tshark.command(), "-X", f"lua_script:{tshark.path_of(DISSECTOR)}", "-q", "-z", f"chitchat,{wish}"]
+    command = [*tshark.command(), "-X", f"lua_script:{tshark.path_of(LUA_DISSECTOR)}", "-q", "-z", f"chitchat,{wish}"]
     ran = subprocess.run([*command, "-r", tshark.path_of(PCAPS / "v0-ipv6.pcap")], capture_output=True, text=True)
     said = [line for line in ran.stderr.splitlines() if line.startswith("tshark: ")]
     assert len(said) == 1
@@ -288,7 +294,7 @@ def words_of(text):
 @every_tshark
 def test_a_window_shows_what_is_printed(tshark: Tshark, tmp_path: Path) -> None:
     capture, script = PCAPS / "v1-emptied-nodes.pcap.gz", tmp_path / "chitchat.lua"
-    script.write_text(WINDOW + DISSECTOR.read_text("utf-8"))
+    script.write_text(WINDOW + LUA_DISSECTOR.read_text("utf-8"))
     printed = tshark.run(capture, "-q", "-z", "chitchat,resets")
     shown = tshark.run(capture, "-q", "-z", "menu,Chitchat/Resets", script=script)
     assert words_of(shown) == words_of(f"chitchat.reset\nChitchat: Resets\n{printed}")
@@ -298,7 +304,7 @@ def test_a_window_shows_what_is_printed(tshark: Tshark, tmp_path: Path) -> None:
 def test_a_window_follows_the_display_filter(tshark, tmp_path):
     def window(display_filter):
         script = tmp_path / f"{len(display_filter)}.lua"
-        script.write_text(f'display_filter = "{display_filter}"\n{WINDOW}{DISSECTOR.read_text("utf-8")}')
+        script.write_text(f'display_filter = "{display_filter}"\n{WINDOW}{LUA_DISSECTOR.read_text("utf-8")}')
         return tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "menu,Chitchat/Messages and bytes", script=script)
 
     printed = tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "chitchat,messages,frame.number < 5")
@@ -309,7 +315,7 @@ def test_a_window_follows_the_display_filter(tshark, tmp_path):
 @every_tshark
 def test_no_tap_comes_while_a_capture_is_read(tshark: Tshark, tmp_path: Path) -> None:
     script = tmp_path / "chitchat.lua"
-    script.write_text(BUSY + WINDOW + DISSECTOR.read_text("utf-8"))
+    script.write_text(BUSY + WINDOW + LUA_DISSECTOR.read_text("utf-8"))
     shown = tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "menu,Chitchat/Resets", script=script)
     assert "Chitchat: Resets\nNo capture is open, or Wireshark is still reading it" in shown
     assert "node" not in shown

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.wireshark import dissector
-from tests.support.tsharks import DISSECTOR
+from tests.support.tsharks import LUA_DISSECTOR
 from tests.support.wheels import install_wheel
 
 SOURCE_IN_C = """
@@ -39,11 +39,11 @@ def test_an_installed_wheel_writes_and_installs_the_dissectors(tmp_path: Path) -
     assert (tmp_path / "chitchat.c").read_text("utf-8") == dissector.c()
     wireshark = ("-m", "scapy_chitchat", "wireshark")
     run(*wireshark, "generate", "-o", "chitchat.lua")
-    assert (tmp_path / "chitchat.lua").read_text("utf-8") == DISSECTOR.read_text("utf-8")
+    assert (tmp_path / "chitchat.lua").read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
     assert "registered on UDP 4789" in run(
         *wireshark, "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "vxlan.lua"
     )
     said = run(*wireshark, "install")
     (installed,) = home.rglob("chitchat.lua")
     assert str(installed) in said
-    assert installed.read_text("utf-8") == DISSECTOR.read_text("utf-8")
+    assert installed.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")

@@ -19,14 +19,14 @@ from scapy_chitchat.capture import read_messages
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import MAGIC
 from tests.support import PCAPS
-from tests.support.tools import needs
-from tests.support.tsharks import DISSECTOR, Leaf, first_difference, scapy_leaves, write_capture
+from tests.support.programs import needs_programs
+from tests.support.tsharks import LUA_DISSECTOR, Leaf, first_difference, scapy_leaves, write_datagrams
 
 PACKAGE = os.environ.get("CHITCHAT_WIREGASM", "")
 
 pytestmark = [
     pytest.mark.long,
-    needs("node"),
+    needs_programs("node"),
     pytest.mark.skipif(not Path(PACKAGE, "dist/wiregasm.wasm").exists(), reason="CHITCHAT_WIREGASM names no wiregasm"),
 ]
 
@@ -34,7 +34,7 @@ pytestmark = [
 def shown_by_wiregasm(capture: Path) -> dict[int, list[Leaf]]:
     """The leaves of every message, by frame."""
     script = Path(__file__).with_name("wiregasm.mjs")
-    ran = subprocess.run(["node", script, PACKAGE, DISSECTOR, capture], capture_output=True, text=True)
+    ran = subprocess.run(["node", script, PACKAGE, LUA_DISSECTOR, capture], capture_output=True, text=True)
     assert ran.returncode == 0, ran.stderr[-2000:]
     lines = map(json.loads, ran.stdout.splitlines())
     return {frame: [(name, bytes.fromhex(data)) for name, data in leaves] for frame, leaves in lines}
@@ -52,7 +52,7 @@ def test_every_message_has_the_leaves_that_scapy_shows(tmp_path: Path) -> None:
 
 def test_broken_messages_are_shown_as_far_as_scapy_shows_them(verdicts: list[dict[str, Any]], tmp_path: Path) -> None:
     messages = [bytes.fromhex(row["hex"]) for row in verdicts]
-    shown = shown_by_wiregasm(write_capture(tmp_path / "verdicts.pcap", messages))
+    shown = shown_by_wiregasm(write_datagrams(tmp_path / "verdicts.pcap", messages))
     for number, data in enumerate(messages, 1):
         if data[:2] == MAGIC.to_bytes(2, "little"):
             assert not first_difference(shown[number], list(scapy_leaves(Chitchat(data)))), data.hex()

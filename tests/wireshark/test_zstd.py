@@ -20,13 +20,13 @@ import pytest
 pytest.importorskip("cffi", reason="libzstd is called through python-zstandard's cffi backend")
 zstandard = pytest.importorskip("zstandard", reason="libzstd is called through python-zstandard")
 from scapy_chitchat.wire.stream import ffi, lib  # noqa: E402
-from tests.support.tools import why_not  # noqa: E402
+from tests.support.programs import program_skip_reason  # noqa: E402
 
 ZSTD_LUA = Path(__file__).parents[2] / "scapy_chitchat" / "wireshark" / "lua" / "zstd.lua"
 DRIVER = Path(__file__).with_name("zstd_driver.lua")
 LIMIT = 65_535
 MAGIC = bytes.fromhex("28b52ffd")
-INTERPRETERS = [name for name in ("lua5.1", "luajit", "lua5.2", "lua5.3", "lua5.4") if not why_not(name)]
+INTERPRETERS = [name for name in ("lua5.1", "luajit", "lua5.2", "lua5.3", "lua5.4") if not program_skip_reason(name)]
 
 Outcome = tuple[bool, bytes]
 

@@ -42,8 +42,8 @@ class Recorder:
         self._scenario = scenario
         self._nodes: dict[str, Node] = {name_of(node): node for nodes in scenario.ends for node in nodes}
         self._inside: dict[str, list[str]] = {}
-        for nodes, within in zip(scenario.ends, inside, strict=True):
-            self._inside.update((name_of(node), within) for node in nodes)
+        for nodes, command_prefix in zip(scenario.ends, inside, strict=True):
+            self._inside.update((name_of(node), command_prefix) for node in nodes)
         self._place = {name: place for place, name in enumerate(self._nodes)}
         self._at_work: dict[str, RunningNodes] = {}
         self._paused: set[str] = set()

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from scapy_chitchat.capture.headers.link_types import LINKS
-from tests.support.wrapped import links, tunnels
+from tests.support.encapsulations import link_type_frames, tunnel_frames
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 LINK_FAMILIES = {
@@ -42,12 +42,12 @@ TUNNEL_FAMILIES = {
 
 def page() -> Iterator[str]:
     listed = {number for numbers in LINK_FAMILIES.values() for number in numbers}
-    others = {row.linktype: row.name for row in links() if row.linktype not in listed}
+    others = {row.linktype: row.name for row in link_type_frames() if row.linktype not in listed}
     check_keys("link_types.py, LINK_FAMILIES", map(str, listed | others.keys()), map(str, LINKS))
     check_keys(
         "link_types.py, TUNNEL_FAMILIES",
         (name for names in TUNNEL_FAMILIES.values() for name in names),
-        (shown.split()[0] for row in tunnels() for shown in row.tunnel),
+        (shown.split()[0] for row in tunnel_frames() for shown in row.tunnel),
     )
     yield "# Link types and tunnels"
     yield paragraph(

@@ -17,7 +17,7 @@ from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.systems import ON_THIS_SYSTEM
+from tests.support.systems import NOT_ON_THIS_SYSTEM
 
 THREE = PCAPS / "v0-three-nodes.pcap"
 """564 messages from 2026-11-24 06:24:56.38 UTC on."""
@@ -38,7 +38,7 @@ def hourly(folder: Path, hours: int) -> tuple[Path, list[int]]:
 @pytest.fixture
 def tokyo() -> Iterator[None]:
     if not hasattr(time, "tzset"):
-        pytest.skip(f"{ON_THIS_SYSTEM} tzset, with which a test could choose its time zone")
+        pytest.skip(f"{NOT_ON_THIS_SYSTEM} tzset, with which a test could choose its time zone")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TZ", "JST-9")
         time.tzset()

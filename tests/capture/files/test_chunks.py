@@ -12,7 +12,7 @@ import pytest
 
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.files import pcap, pcapng
-from tests.support.capture_files import block
+from tests.support.capture_files import pcapng_block
 
 
 class Pipe:
@@ -38,12 +38,12 @@ def pcap_capture() -> bytes:
 
 
 def pcapng_capture() -> bytes:
-    out = block("<", 0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)) + block(
+    out = pcapng_block("<", 0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)) + pcapng_block(
         "<", 1, struct.pack("<HHI", 1, 0, 0)
     )
     for size in LENGTHS:
-        out += block("<", 6, struct.pack("<IIIII", 0, 0, size, size, size) + bytes([size & 255]) * size)
-        out += block("<", 0x7777, bytes(size))
+        out += pcapng_block("<", 6, struct.pack("<IIIII", 0, 0, size, size, size) + bytes([size & 255]) * size)
+        out += pcapng_block("<", 0x7777, bytes(size))
     return out
 
 

@@ -15,9 +15,9 @@ import pytest
 import zstandard
 
 from scapy_chitchat.capture import CaptureError
-from tests.support.capture_files import capture
-from tests.support.small_captures import read
-from tests.support.wrapped import FRAME4, IP4
+from tests.support.capture_files import timed_pcap_bytes
+from tests.support.encapsulations import IPV4_FRAME, IPV4_PACKET
+from tests.support.small_captures import read_capture_bytes
 
 PACKINGS: list[Callable[[bytes], bytes]] = [
     gzip.compress,
@@ -30,21 +30,23 @@ PACKINGS: list[Callable[[bytes], bytes]] = [
 
 @pytest.mark.parametrize("pack", PACKINGS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
 def test_packed_captures_are_known_by_their_content(pack: Callable[[bytes], bytes]) -> None:
-    data = capture([(0, bytes(FRAME4))] * 5000, linktype=1)
-    assert len(read(pack(data))[0]) == 5000
-    assert len(read(pack(data[:1000]) + pack(data[1000:]))[0]) == 5000, "several streams are one"
+    data = timed_pcap_bytes([(0, bytes(IPV4_FRAME))] * 5000, linktype=1)
+    assert len(read_capture_bytes(pack(data))[0]) == 5000
+    assert len(read_capture_bytes(pack(data[:1000]) + pack(data[1000:]))[0]) == 5000, "several streams are one"
     with pytest.raises(CaptureError, match="is cut off"):
-        read(pack(data)[:-20])
+        read_capture_bytes(pack(data)[:-20])
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("pack", PACKINGS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
 def test_what_is_unpacked_is_bounded_by_what_is_asked_for(pack: Callable[[bytes], bytes]) -> None:
-    bomb = pack(capture([(0, IP4)]) + struct.pack("<IIII", 0, 0, 120 << 20, 120 << 20) + bytes(100 << 20))
+    bomb = pack(
+        timed_pcap_bytes([(0, IPV4_PACKET)]) + struct.pack("<IIII", 0, 0, 120 << 20, 120 << 20) + bytes(100 << 20)
+    )
     tracemalloc.start()
     try:
         with pytest.raises(CaptureError, match="after frame 1"):
-            read(bomb)
+            read_capture_bytes(bomb)
         _, most = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()

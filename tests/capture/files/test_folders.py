@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat import analyze_captures
 from scapy_chitchat.capture import CaptureError, expand
 from scapy_chitchat.capture.files.sources import list_captures
-from tests.support.captures import THREE
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 
 
@@ -19,7 +19,7 @@ def folder(tmp_path):
     """A folder with one healthy capture."""
     path = tmp_path / "captures"
     path.mkdir()
-    shutil.copy(THREE, path / "a.pcap")
+    shutil.copy(THREE_NODES_PCAP, path / "a.pcap")
     return path
 
 
@@ -33,7 +33,7 @@ def skipped_names(*arguments):
 
 @pytest.mark.parametrize("form", ["{}", "{}/*.*", "file://{}/"], ids=["folder", "pattern", "URL"])
 def test_capture_behind_a_banner_is_found_however_it_is_named(folder, form):
-    (folder / "b.out").write_bytes(b"Welcome\n\n" + THREE.read_bytes())
+    (folder / "b.out").write_bytes(b"Welcome\n\n" + THREE_NODES_PCAP.read_bytes())
     assert names(expand([form.format(folder.as_posix())])) == ["a.pcap", "b.out"]
 
 
@@ -44,7 +44,7 @@ def test_everything_that_is_not_read_is_listed_except_hidden_clutter(folder, for
     (folder / "older").mkdir()
     (folder / ".git").mkdir()
     (folder / ".DS_Store").write_bytes(b"\0\0\0\1Bud1")
-    shutil.copy(THREE, folder / ".b.pcap")
+    shutil.copy(THREE_NODES_PCAP, folder / ".b.pcap")
     argument = form.format(folder.as_posix())
     assert names(expand([argument])) == ["a.pcap"]
     assert skipped_names(argument) == [".b.pcap", "empty", "notes.txt", "older"]
@@ -59,7 +59,7 @@ def test_named_pipe_and_broken_link_are_listed_without_blocking(folder):
 
 def test_subfolder_that_another_argument_includes_is_not_listed(folder):
     (folder / "older").mkdir()
-    shutil.copy(THREE, folder / "older")
+    shutil.copy(THREE_NODES_PCAP, folder / "older")
     assert skipped_names(folder, folder / "older") == []
     assert skipped_names(folder / "**") == []
 

@@ -14,8 +14,8 @@ import pytest
 from scapy_chitchat.capture import CaptureFile, in_time
 from scapy_chitchat.capture.files.frame import RemarkedFrame
 from scapy_chitchat.capture.writing import CaptureWriter
-from tests.support.capture_files import block
-from tests.support.wrapped import FRAME4
+from tests.support.capture_files import pcapng_block
+from tests.support.encapsulations import IPV4_FRAME
 
 MOMENT = 1_700_000_000 * 10**9
 TEXT = ("frame.comment", "frame.interface_name", "frame.interface_description", "frame.packet_flags")
@@ -31,19 +31,19 @@ def remarked(order: str) -> bytes:
     """Three messages on two interfaces: one with nanoseconds and an offset of an hour, one with microseconds."""
     number = struct.Struct(order + "Q").pack
     about = options(order, (1, b"whole capture"), (1, b"and more"), (4, b"a program"))
-    out = block(order, 0x0A0D0D0A, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1) + about)
+    out = pcapng_block(order, 0x0A0D0D0A, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1) + about)
     first = options(order, (2, b"eth7"), (9, b"\x09"), (8, number(10**9)), (14, number(3600)), (3, "Büro".encode()))
-    out += block(order, 1, struct.pack(order + "HHI", 1, 0, 0) + first)
-    out += block(order, 1, struct.pack(order + "HHI", 1, 0, 0) + options(order, (2, b"eth8")))
+    out += pcapng_block(order, 1, struct.pack(order + "HHI", 1, 0, 0) + first)
+    out += pcapng_block(order, 1, struct.pack(order + "HHI", 1, 0, 0) + options(order, (2, b"eth8")))
     flags = struct.pack(order + "I", 1)
     for interface, ticks, remarks in (
         (0, MOMENT, options(order, (1, b"see ticket 12"), (1, b"and 13"), (2, flags))),
         (1, MOMENT // 1000, b""),
         (0, MOMENT + 1, options(order, (4, number(7)), (1, b"last"))),
     ):
-        data = bytes(FRAME4)
+        data = bytes(IPV4_FRAME)
         head = struct.pack(order + "IIIII", interface, ticks >> 32, ticks & 0xFFFFFFFF, len(data), len(data))
-        out += block(order, 6, head + data + bytes(-len(data) % 4) + remarks)
+        out += pcapng_block(order, 6, head + data + bytes(-len(data) % 4) + remarks)
     return out
 
 
@@ -89,8 +89,8 @@ def test_tshark_sees_what_it_would_have_written_itself(tmp_path: Path) -> None:
 def test_the_processes_that_wireshark_describes_take_no_frame_numbers(order: str) -> None:
     rest = remarked(order)
     size = struct.unpack_from(order + "I", rest, 4)[0]
-    described = block(order, 0xBAD, struct.pack(order + "IIII", 32622, 3, 20, 1234))
-    other = block(order, 0xBAD, struct.pack(order + "IIII", 32622, 4, 20, 1234))
+    described = pcapng_block(order, 0xBAD, struct.pack(order + "IIII", 32622, 3, 20, 1234))
+    other = pcapng_block(order, 0xBAD, struct.pack(order + "IIII", 32622, 4, 20, 1234))
     for custom, first in ((described, 1), (other, 2)):
         frames = CaptureFile(io.BytesIO(rest[:size] + custom + rest[size:]))
         assert next(iter(frames)).number == first
@@ -98,11 +98,11 @@ def test_the_processes_that_wireshark_describes_take_no_frame_numbers(order: str
 
 def test_the_process_of_a_packet_is_the_same_in_both_byte_orders() -> None:
     def first(order: str) -> object:
-        data = bytes(FRAME4)
-        out = block(order, 0x0A0D0D0A, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1))
-        out += block(order, 1, struct.pack(order + "HHI", 1, 0, 0))
+        data = bytes(IPV4_FRAME)
+        out = pcapng_block(order, 0x0A0D0D0A, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1))
+        out += pcapng_block(order, 1, struct.pack(order + "HHI", 1, 0, 0))
         head = struct.pack(order + "IIIII", 0, 0, 1, len(data), len(data)) + data + bytes(-len(data) % 4)
-        out += block(order, 6, head + options(order, (8, struct.pack(order + "II", 1234, 0))))
+        out += pcapng_block(order, 6, head + options(order, (8, struct.pack(order + "II", 1234, 0))))
         (frame,) = CaptureFile(io.BytesIO(out))
         return frame.remarks
 
@@ -121,13 +121,13 @@ def test_processes_that_wireshark_describes_are_written_again(order: str, tmp_pa
         ]
         for way in {order, "<"}
     }
-    described = b"".join(block(order, 0xBAD, body) for body in bodies[order])
-    private = block(order, 0x40000BAD, bodies[order][0])
+    described = b"".join(pcapng_block(order, 0xBAD, body) for body in bodies[order])
+    private = pcapng_block(order, 0x40000BAD, bodies[order][0])
     path = tmp_path / "kept.pcapng"
     with CaptureWriter(path) as writer:
         for frame in list(CaptureFile(io.BytesIO(rest[:size] + described + private + rest[size:])))[1:]:
             writer.frame(frame)
     kept = path.read_bytes()
-    assert [kept.count(block("<", 0xBAD, body)) for body in bodies["<"]] == [1, 1]
+    assert [kept.count(pcapng_block("<", 0xBAD, body)) for body in bodies["<"]] == [1, 1]
     assert kept.count(struct.pack("<II", 32622, 3)) == 2
     assert [each.number for each in CaptureFile(path)] == [1, 2]

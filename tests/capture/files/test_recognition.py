@@ -14,10 +14,10 @@ import zstandard
 
 from scapy_chitchat.capture import CaptureError, CaptureFile
 from scapy_chitchat.capture.files import sources
-from tests.support.captures import FAULTS
+from tests.support.captures import UNUSUAL_CAPTURES
 
-PCAP = (FAULTS / "vlan.pcap").read_bytes()
-PCAPNG = (FAULTS / "ng-2sect-le-be.pcapng").read_bytes()
+PCAP = (UNUSUAL_CAPTURES / "vlan.pcap").read_bytes()
+PCAPNG = (UNUSUAL_CAPTURES / "ng-2sect-le-be.pcapng").read_bytes()
 
 BANNERS = {
     "blank line": b"Welcome to build-7\n\nAuthorized use only.\n",
@@ -127,7 +127,7 @@ def test_editcap_is_not_recommended_for_a_file_that_it_cannot_read(data):
 @pytest.mark.parametrize("file_format", ["snoop", "netmon1", "netmon2", "ngwsniffer_2_0", "ngsniffer", "visual"])
 def test_editcap_converts_the_files_that_it_is_recommended_for(file_format, tmp_path):
     foreign, converted = tmp_path / "foreign", tmp_path / "converted"
-    subprocess.run(["editcap", "-F", file_format, FAULTS / "vlan.pcap", foreign], check=True)
+    subprocess.run(["editcap", "-F", file_format, UNUSUAL_CAPTURES / "vlan.pcap", foreign], check=True)
     with pytest.raises(CaptureError, match="editcap"):
         CaptureFile(foreign)
     subprocess.run(["editcap", foreign, converted], check=True)

@@ -10,7 +10,7 @@ from scapy_chitchat.capture.files.reader import first_time
 from scapy_chitchat.capture.files.rotated import within
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.rotated import rotated
+from tests.support.rotated import split_capture
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ from tests.support.rotated import rotated
     ],
 )
 def test_only_the_newest_may_be_cut_off(tmp_path, names):
-    parts = rotated(PCAPS / "guide.pcapng.gz", tmp_path, 2)
+    parts = split_capture(PCAPS / "guide.pcapng.gz", tmp_path, 2)
     older, newer = (part.rename(tmp_path / name) for part, name in zip(parts, names.split(), strict=True))
     assert within([str(older), str(newer)], first_time(newer) + 1, 2**40) == [str(newer)]
     os.truncate(newer, newer.stat().st_size - 10)

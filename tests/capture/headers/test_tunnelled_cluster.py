@@ -14,15 +14,15 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage, Counters
 from tests.support.namespaces import TUNNEL, NoNamespaces
-from tests.support.peers import PATIENCE, why_no_peer
-from tests.support.sniffing import sniffing, tcpdump
+from tests.support.peers import TIMEOUT, peer_skip_reason
+from tests.support.sniffing import running_sniff, running_tcpdump
 from tools.record import OUTER, beside, network, record, settled
 from tools.recording.recorder import Recorder
 from tools.recording.scenarios import TUNNELLED
 
 pytestmark = pytest.mark.long  # real nodes in a tunnel for seconds
 
-NO_PEER = why_no_peer()
+NO_PEER = peer_skip_reason()
 
 
 @pytest.mark.usefixtures("namespaces")
@@ -69,8 +69,8 @@ def _watch_both_sides(kind: str, ours: Path, inside: Path) -> None:
     with network(scenario) as made, ours.open("wb") as output:
         ends, (interface, _) = made.inside, made.captures[""]
         arguments = ("-i", interface, "--tunnels", "--json")
-        with sniffing(*arguments, within=ends[0], output=output) as sniffer:
-            with tcpdump(TUNNEL, inside, ends[0]):
+        with running_sniff(*arguments, command_prefix=ends[0], output=output) as sniffer:
+            with running_tcpdump(TUNNEL, inside, ends[0]):
                 recorder = Recorder(scenario, ends)
                 try:
                     recorder.run(6)
@@ -78,7 +78,7 @@ def _watch_both_sides(kind: str, ours: Path, inside: Path) -> None:
                     recorder.stop()
                 settled([inside])
             sniffer.send_signal(signal.SIGTERM)
-            _, said = sniffer.communicate(timeout=PATIENCE)
+            _, said = sniffer.communicate(timeout=TIMEOUT)
         assert sniffer.returncode == 0, said
         assert said == "scapy-chitchat: listening on gossip, UDP ports 7280, 7282, 10000\n"
 

@@ -19,9 +19,17 @@ from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, PORTS
 from scapy_chitchat.capture.udp_finder import MAX_TUNNELS
 from scapy_chitchat.integration.captures import CaptureSocket
 from tests.support.commands import output_of
-from tests.support.wrapped import SYN, Wrapped, inner4, links, outer, over_ip, tunnels
+from tests.support.encapsulations import (
+    SYN,
+    Encapsulation,
+    inner_ipv4,
+    link_type_frames,
+    outer_ipv4,
+    over_ip,
+    tunnel_frames,
+)
 
-ALL = tunnels() + links()
+ALL = tunnel_frames() + link_type_frames()
 
 
 def capture(linktype: int, *frames: bytes) -> bytes:
@@ -30,13 +38,13 @@ def capture(linktype: int, *frames: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
-def test_the_message_is_found_with_the_inner_addresses(wrapped: Wrapped) -> None:
+def test_the_message_is_found_with_the_inner_addresses(wrapped: Encapsulation) -> None:
     found = list(read_messages(io.BytesIO(capture(wrapped.linktype, wrapped.frame))))
     assert [(each.data, each.source, each.tunnel) for each in found] == [(SYN, wrapped.source, wrapped.tunnel)]
 
 
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
-def test_the_session_finds_it_too(wrapped: Wrapped) -> None:
+def test_the_session_finds_it_too(wrapped: Encapsulation) -> None:
     data = io.BytesIO(capture(wrapped.linktype, wrapped.frame))
     (found,) = sniff(opened_socket=CaptureSocket(data), session=ChitchatSession, quiet=True)
     assert bytes(found["Chitchat"]).startswith(SYN)
@@ -44,7 +52,7 @@ def test_the_session_finds_it_too(wrapped: Wrapped) -> None:
 
 
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
-def test_every_shorter_frame_is_passed_over_without_an_exception(wrapped: Wrapped) -> None:
+def test_every_shorter_frame_is_passed_over_without_an_exception(wrapped: Encapsulation) -> None:
     frames = [wrapped.frame[:size] for size in range(len(wrapped.frame))]
     for each in read_messages(io.BytesIO(capture(wrapped.linktype, *frames))):
         assert each.datagram.cut or each.data == SYN
@@ -53,7 +61,7 @@ def test_every_shorter_frame_is_passed_over_without_an_exception(wrapped: Wrappe
 def test_every_row_of_the_tables_is_tried() -> None:
     assert {each.linktype for each in ALL} >= set(LINKS) - {12, 14, 100, 119, 122, 166, 206, 229, 241}
     assert not set(LINKS) & set(UNREAD)
-    assert len(tunnels()) >= len(PORTS) + len(OVER_IPV4)
+    assert len(tunnel_frames()) >= len(PORTS) + len(OVER_IPV4)
 
 
 @pytest.mark.parametrize(
@@ -84,14 +92,14 @@ def test_tunnels_are_followed_to_a_bounded_depth() -> None:
 
 
 def _nested(depth: int) -> bytes:
-    packet = inner4()
+    packet = inner_ipv4()
     for _ in range(depth):
-        packet = outer()[IP].copy() / packet
-    return bytes(outer().copy())[:14] + bytes(packet)
+        packet = outer_ipv4()[IP].copy() / packet
+    return bytes(outer_ipv4().copy())[:14] + bytes(packet)
 
 
 def test_an_unknown_inside_is_named() -> None:
-    strange: Packet = outer() / Raw(bytes.fromhex("0000ffaa") + b"x" * 20)
+    strange: Packet = outer_ipv4() / Raw(bytes.fromhex("0000ffaa") + b"x" * 20)
     strange[IP].proto = 47
     counters = Counters()
     assert list(read_messages(io.BytesIO(capture(1, bytes(strange))), counters=counters)) == []
@@ -147,11 +155,11 @@ def test_a_message_to_a_tunnels_port_is_a_message() -> None:
 
 def wireless(control: int, flags: int) -> bytes:
     """An 802.11 frame with SNAP and IP behind 24 bytes of header, whatever the header says."""
-    return bytes([control, flags, 0, 0]) + bytes(20) + bytes.fromhex("aaaa03000000 0800") + bytes(inner4())
+    return bytes([control, flags, 0, 0]) + bytes(20) + bytes.fromhex("aaaa03000000 0800") + bytes(inner_ipv4())
 
 
 def gre(flags: int, kind: int = 0x0800) -> bytes:
-    return bytes(over_ip(47, struct.pack(">HH", flags, kind), inner4()))
+    return bytes(over_ip(47, struct.pack(">HH", flags, kind), inner_ipv4()))
 
 
 NOT_OPENED = {

@@ -12,14 +12,14 @@ from scapy_chitchat.capture import Counters, Datagram, notes
 from scapy_chitchat.capture.sniffing.decompression_budget import BURST_SECONDS, RATES, without_oversized
 from scapy_chitchat.wire.stream import block_bytes, stream_bytes, unpacked_size
 from tests.support import PCAPS
-from tests.support.hostile import HEADER, dense_ack
-from tests.support.legacy import legacy_frame
+from tests.support.decompression_bombs import ACK_HEADER, dense_ack
+from tests.support.legacy_zstd import legacy_frame
 
 NODE = bytes(NodeOp(node_id="n"))
 
 
 def ack(*operations: bytes) -> bytes:
-    return HEADER + stream_bytes(NODE + b"".join(operations))
+    return ACK_HEADER + stream_bytes(NODE + b"".join(operations))
 
 
 def remaining(*messages: bytes) -> tuple[list[bytes], Counters]:
@@ -87,7 +87,7 @@ def test_no_captured_message_is_too_large() -> None:
 @pytest.mark.parametrize("size", [1, 255, 256, 16384, 40000])
 def test_the_size_after_decompression_is_read_from_the_headers(size: int) -> None:
     assert unpacked_size(stream_bytes(bytes(SetMaxVersionOp()) * 5000)[:300]) == 45000
-    assert unpacked_size(HEADER + stream_bytes(bytes(size))) == (size if size > 16 else 0)
+    assert unpacked_size(ACK_HEADER + stream_bytes(bytes(size))) == (size if size > 16 else 0)
 
 
 def test_a_frame_that_does_not_state_its_size_may_be_as_large_as_any() -> None:

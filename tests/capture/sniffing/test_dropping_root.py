@@ -18,17 +18,17 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeOp
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support.commands import PROGRAM
-from tests.support.legacy import legacy_frame
-from tests.support.peers import PATIENCE, eventually, running, why_no_peer
-from tests.support.sniffing import ACK, SYN, needs_root
+from tests.support.legacy_zstd import legacy_frame
+from tests.support.peers import TIMEOUT, eventually, peer_skip_reason, running_nodes
+from tests.support.sniffing import LARGE_ACK, SYN, needs_root
 from tests.support.systems import needs_linux, unix_module
 
 pytestmark = [needs_root, needs_linux("packet sockets")]
 
 MESSAGES = [
     SYN,
-    ACK,
-    ACK[:-5],
+    LARGE_ACK,
+    LARGE_ACK[:-5],
     b"not gossip",
     b"\x53\xb0\7\0",  # an unknown protocol version
     b"\x53\xb0\0\2" + block_bytes(1, legacy_frame(bytes(NodeOp(node_id="a")))) + b"\0",
@@ -97,7 +97,7 @@ class LiveRun:
     def finish(self):
         """Wait for the command to exit. Return its exit code, and the modules that it imported after dropping root."""
         eventually(lambda: self.output and self._process.poll() is not None)
-        return self._process.wait(PATIENCE), self._late_imports.read_text().split()
+        return self._process.wait(TIMEOUT), self._late_imports.read_text().split()
 
 
 @pytest.fixture
@@ -124,15 +124,15 @@ def test_sniff_imports_nothing_after_dropping_root(start, options, expected):
     assert run.finish() == (0, []), run.output
 
 
-@pytest.mark.skipif(bool(why_no_peer()), reason=why_no_peer())
+@pytest.mark.skipif(bool(peer_skip_reason()), reason=peer_skip_reason())
 def test_metrics_with_a_probe_import_nothing_after_dropping_root(start):
-    with running({"version": "0.13", "node_id": "real", "cluster_id": "c"}) as nodes:
+    with running_nodes({"version": "0.13", "node_id": "real", "cluster_id": "c"}) as nodes:
         run = start(f"sniff --metrics 127.0.0.1:0 --per-node --probe {nodes.address['real']}")
         run.wait_for("/metrics")
         # The probe only makes progress when a message arrives.
         assert eventually(lambda: run.send_messages() or "sent the keys" in run.output), run.output
     url = run.output.partition("metrics at ")[2].split()[0]
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=PATIENCE) as response:
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=TIMEOUT) as response:
         assert b"chitchat_messages_total" in response.read()
     run.interrupt()
     assert run.finish() == (0, []), run.output

@@ -15,14 +15,16 @@ import pytest
 from scapy_chitchat.util.programs import find_program
 from tests.support import PCAPS
 from tests.support.commands import COMMAND
-from tests.support.lab import Lab, syn
-from tests.support.peers import PATIENCE, eventually
-from tests.support.tools import needs
-from tests.support.wrapped import FRAMED
+from tests.support.encapsulations import ETHERNET_TUNNELS
+from tests.support.lab import Lab, syn_bytes
+from tests.support.peers import TIMEOUT, eventually
+from tests.support.programs import needs_programs
 
 
 def with_each_program(test):
-    return pytest.mark.long(needs("dumpcap", "tcpdump")(pytest.mark.parametrize("way", ["dumpcap", "tcpdump"])(test)))
+    return pytest.mark.long(
+        needs_programs("dumpcap", "tcpdump")(pytest.mark.parametrize("way", ["dumpcap", "tcpdump"])(test))
+    )
 
 
 def pid_of(lab: Lab, program: str) -> int:
@@ -35,9 +37,9 @@ def test_the_program_is_never_left_running(lab: Lab, way: str, end: str) -> None
     running = lab.start("sniff", f"-i any --capture-with {way}")
     assert pid_of(lab, way)
     subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
-    lab.send(syn("live"))
-    assert running.says("cluster=live")
-    running.end(signal.Signals[end])
+    lab.send(syn_bytes("live"))
+    assert running.wait_for_output("cluster=live")
+    running.stop(signal.Signals[end])
     assert eventually(lambda: not lab.processes())
     subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
 
@@ -45,32 +47,34 @@ def test_the_program_is_never_left_running(lab: Lab, way: str, end: str) -> None
 @with_each_program
 def test_its_errors_are_passed_on(lab: Lab, way: str) -> None:
     refused = lab.start("sniff", f"-i nothing0 --capture-with {way}", wait=False)
-    assert refused.process.wait(PATIENCE) == 1
-    assert re.fullmatch(rf"scapy-chitchat: {way}: .*nothing0.*\n", refused.said)
+    assert refused.process.wait(TIMEOUT) == 1
+    assert re.fullmatch(rf"scapy-chitchat: {way}: .*nothing0.*\n", refused.output)
     running = lab.start("sniff", f"-i e1 --capture-with {way}")
     os.kill(pid_of(lab, way), signal.SIGKILL)
-    assert running.process.wait(PATIENCE) == 1
-    assert way in running.said.splitlines()[-1]
+    assert running.process.wait(TIMEOUT) == 1
+    assert way in running.output.splitlines()[-1]
 
 
 @with_each_program
 def test_its_count_of_drops_is_passed_on(lab: Lab, way: str) -> None:
     running = lab.start("sniff", f"-i e1 --capture-with {way} --stats")
     os.kill(program := pid_of(lab, way), signal.SIGSTOP)
-    lab.send(*[syn("c" * 1400)] * 50_000)
+    lab.send(*[syn_bytes("c" * 1400)] * 50_000)
     os.kill(program, signal.SIGCONT)
-    assert way == "dumpcap" or running.says("so far, the kernel")
-    running.end(signal.SIGINT)
-    dropped = int(re.findall(r"dropped ([\d,]+) frames", running.said)[-1].replace(",", ""))
-    assert 0 <= len(lab.saved()) + dropped - 50_000 < 20  # the kernel's own multicast reports pass the filter, too
+    assert way == "dumpcap" or running.wait_for_output("so far, the kernel")
+    running.stop(signal.SIGINT)
+    dropped = int(re.findall(r"dropped ([\d,]+) frames", running.output)[-1].replace(",", ""))
+    assert (
+        0 <= len(lab.saved_cluster_ids()) + dropped - 50_000 < 20
+    )  # the kernel's own multicast reports pass the filter, too
 
 
 @with_each_program
 def test_every_tunnel_passes_its_filter(lab: Lab, way: str) -> None:
     running = lab.start("sniff", f"-i e1 --tunnels --fields type --capture-with {way}")
-    lab.put_on_wire(*(tunnel.frame for tunnel in FRAMED))
-    running.end()
-    assert running.said.count("Syn\n") == len(FRAMED)
+    lab.send_frames(*(tunnel.frame for tunnel in ETHERNET_TUNNELS))
+    running.stop()
+    assert running.output.count("Syn\n") == len(ETHERNET_TUNNELS)
 
 
 @pytest.mark.parametrize(
@@ -96,18 +100,18 @@ def test_read_prints_when_its_input_pauses() -> None:
 
 
 @pytest.mark.long
-@needs("dumpcap")
+@needs_programs("dumpcap")
 def test_the_interface_that_dumpcap_has_taken_is_named(lab: Lab) -> None:
     running = lab.start("sniff", "-i loo --capture-with dumpcap")
-    running.end()
-    assert "listening on Loopback: lo through dumpcap" in running.said
+    running.stop()
+    assert "listening on Loopback: lo through dumpcap" in running.output
 
 
 @pytest.mark.long
-@needs("dumpcap")
+@needs_programs("dumpcap")
 def test_dumpcap_keeps_the_frames_of_several_interfaces_during_a_suspension(lab: Lab) -> None:
     running = lab.start("sniff", "-i e1 -i e2 --capture-with dumpcap --stats")
     with running.suspended():
-        lab.send(*[syn("c")] * 5000)
-    running.end()
-    assert len(lab.saved()) == 5000
+        lab.send(*[syn_bytes("c")] * 5000)
+    running.stop()
+    assert len(lab.saved_cluster_ids()) == 5000

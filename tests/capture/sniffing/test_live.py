@@ -21,47 +21,49 @@ from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.cli.declarations import options_of
 from scapy_chitchat.cli.options.live import LiveOptions
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeOp
-from tests.support.hostile import dense_ack
-from tests.support.lab import Lab, syn
-from tests.support.options import USES
-from tests.support.peers import PATIENCE, eventually
-from tests.support.sniffing import SNIFF
-from tests.support.tools import needs
+from tests.support.decompression_bombs import dense_ack
+from tests.support.lab import Lab, syn_bytes
+from tests.support.options import ALL_OPTIONS
+from tests.support.peers import TIMEOUT, eventually
+from tests.support.programs import needs_programs
+from tests.support.sniffing import SNIFF_COMMAND
 
-CAPTURING = [use.command for use in USES if use.option == ["-i"] and use.command != "replay"]  # which sends there
+CAPTURING = [
+    use.command for use in ALL_OPTIONS if use.option == ["-i"] and use.command != "replay"
+]  # which sends there
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("command", [*CAPTURING, "sniff --metrics 9117"])]
 WITHOUT_NET_ADMIN = ["setpriv", "--bounding-set=-net_admin", "--inh-caps=-all"]
 """As in a container: the socket gets only a small buffer."""
 
 
 def test_it_has_all_options_of_a_live_capture(command: str) -> None:
-    own = {use.parameter.name for use in USES if use.command == command.split()[0]}
+    own = {use.parameter.name for use in ALL_OPTIONS if use.command == command.split()[0]}
     assert own >= {option.name for option in options_of(LiveOptions)}
 
 
-@needs("tshark")
+@needs_programs("tshark")
 @pytest.mark.parametrize("interfaces", ["-i e1 -i e2", "-i any"])
 def test_the_file_has_each_frames_interface_and_direction(lab: Lab, command: str, interfaces: str) -> None:
     running = lab.start(command, f"{interfaces} -nn -l -U -s0")
-    lab.send(syn("first"))
-    lab.send(syn("second"), link=2, out=True)
-    running.end()
-    shown = lab.fields("frame.interface_name", "frame.packet_flags_direction")
+    lab.send(syn_bytes("first"))
+    lab.send(syn_bytes("second"), link=2, outgoing=True)
+    running.stop()
+    shown = lab.saved_fields("frame.interface_name", "frame.packet_flags_direction")
     assert [(name, int(direction, 0)) for name, direction in shown] == [("e1", 1), ("e2", 2)]
 
 
 def test_a_link_that_comes_back_is_captured_again_and_one_that_is_removed_ends_it(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1")
-    lab.send(syn("before"))
+    lab.send(syn_bytes("before"))
     lab.ip("link set e1 down")
-    assert running.says("e1 is down")
+    assert running.wait_for_output("e1 is down")
     lab.ip("link set e1 up")
-    assert running.says("e1 is up again")
-    lab.send(syn("after"))
+    assert running.wait_for_output("e1 is up again")
+    lab.send(syn_bytes("after"))
     lab.ip("link del e1")
-    assert running.says("e1: the interface was removed")
-    assert (running.end() if command == "watch" else running.process.wait(PATIENCE)) == 1
-    assert lab.saved() == ["before", "after"]
+    assert running.wait_for_output("e1: the interface was removed")
+    assert (running.stop() if command == "watch" else running.process.wait(TIMEOUT)) == 1
+    assert lab.saved_cluster_ids() == ["before", "after"]
 
 
 @pytest.mark.parametrize("interface", ["e1", "any"])
@@ -70,42 +72,44 @@ def test_only_gossip_is_saved_also_of_fragments_and_vlans(lab: Lab, command: str
     large, ether, ip = "large" * 1000, Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02"), IP(dst="10.9.1.1")
     for version in (4, 6):
         lab.send(b"secret " * 1000, port=5353, version=version)
-        lab.send(syn(large), version=version)
+        lab.send(syn_bytes(large), version=version)
     gossip, foreign = (
         ip / UDP(sport=7280, dport=7280),
         IP(dst="10.9.1.1", id=9) / UDP(sport=5353, dport=5353) / (b"secret " * 500),
     )
-    backwards = [*fragment(foreign), *fragment(gossip / syn("reversed" * 400))][::-1]
-    lab.put_on_wire(*(ether / each for each in backwards))
+    backwards = [*fragment(foreign), *fragment(gossip / syn_bytes("reversed" * 400))][::-1]
+    lab.send_frames(*(ether / each for each in backwards))
     for name, tags in (("one", Dot1Q(vlan=5)), ("two", Dot1AD(vlan=6) / Dot1Q(vlan=7))):
-        lab.put_on_wire(ether / tags / gossip / syn(name), ether / tags / ip / TCP() / b"secret")
-    running.end()
-    assert lab.saved() == [large, large, "reversed" * 400, "one", "two"]
+        lab.send_frames(ether / tags / gossip / syn_bytes(name), ether / tags / ip / TCP() / b"secret")
+    running.stop()
+    assert lab.saved_cluster_ids() == [large, large, "reversed" * 400, "one", "two"]
     assert b"secret" not in lab.file.read_bytes()
-    assert "missing" not in running.said
+    assert "missing" not in running.output
 
 
 def test_a_lost_fragment_of_gossip_is_told_while_it_runs(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1")
-    pieces = [fragment(IP(dst="10.9.1.1", id=id) / UDP(dport=7280) / syn("c" * 4000)) for id in (1, 2)]
-    lab.put_on_wire(
+    pieces = [fragment(IP(dst="10.9.1.1", id=id) / UDP(dport=7280) / syn_bytes("c" * 4000)) for id in (1, 2)]
+    lab.send_frames(
         *(Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / each for each in pieces[0] + pieces[1][1:])
     )
-    assert running.says("1 datagram skipped: fragments are missing")
+    assert running.wait_for_output("1 datagram skipped: fragments are missing")
     assert running.process.poll() is None
 
 
-@needs("tshark")
+@needs_programs("tshark")
 def test_drops_are_told_while_it_runs_and_recorded_in_the_file(lab: Lab, command: str) -> None:
-    running = lab.start(command, "-i e1", before=WITHOUT_NET_ADMIN)
+    running = lab.start(command, "-i e1", wrapper=WITHOUT_NET_ADMIN)
     sent = 2 * int(Path("/proc/sys/net/core/rmem_max").read_text("utf-8")) // 1000 + 100
     with running.suspended():
-        lab.send(*[syn("c" * 1000)] * sent)
-    assert running.says("the kernel dropped")
+        lab.send(*[syn_bytes("c" * 1000)] * sent)
+    assert running.wait_for_output("the kernel dropped")
     assert running.process.poll() is None
-    running.end()
-    dropped = int(re.findall(r"the kernel dropped ([\d,]+)", running.said)[-1].replace(",", ""))
-    assert 0 <= len(lab.saved()) + dropped - sent < 20  # the kernel's own multicast reports pass the filter, too
+    running.stop()
+    dropped = int(re.findall(r"the kernel dropped ([\d,]+)", running.output)[-1].replace(",", ""))
+    assert (
+        0 <= len(lab.saved_cluster_ids()) + dropped - sent < 20
+    )  # the kernel's own multicast reports pass the filter, too
     blocks = ["tshark", "-X", "read_format:MIME Files Format", "-r", lab.file, "-V"]
     assert f"Number of Dropped Packets: {dropped}\n" in subprocess.run(blocks, capture_output=True, text=True).stdout
 
@@ -113,20 +117,20 @@ def test_drops_are_told_while_it_runs_and_recorded_in_the_file(lab: Lab, command
 def test_what_came_in_time_is_saved_after_a_suspension(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1 --seconds 5")
     with running.suspended():
-        lab.send(*[syn("in time")] * 30)
+        lab.send(*[syn_bytes("in time")] * 30)
         time.sleep(5)
-        lab.send(syn("late"))
-    running.end()
-    assert lab.saved() == ["in time"] * 30
+        lab.send(syn_bytes("late"))
+    running.stop()
+    assert lab.saved_cluster_ids() == ["in time"] * 30
 
 
-@needs("tcpdump", "mergecap")
+@needs_programs("tcpdump", "mergecap")
 def test_the_file_is_a_new_valid_capture_from_the_start(lab: Lab, command: str) -> None:
     earlier = lab.start(command, "-i e1")
-    lab.send(syn("earlier"))
-    earlier.end()
+    lab.send(syn_bytes("earlier"))
+    earlier.stop()
     lab.start(command, "-i e1 -i lo")
-    assert lab.saved() == []
+    assert lab.saved_cluster_ids() == []
     for judge in (["tcpdump", "-r", lab.file], ["mergecap", "-w", lab.folder / "merged", lab.file, lab.file]):
         subprocess.run(judge, check=True, capture_output=True)
 
@@ -136,21 +140,21 @@ def test_files_rotate_after_privileges_are_dropped(lab: Lab, command: str, mode:
     lab.folder.chmod(mode)
     running = lab.start(command, "-i e1 -C 0.01 -W 3")
     sent = [f"{number:01000}" for number in range(95)]
-    lab.send(*map(syn, sent))
-    running.end()
+    lab.send(*map(syn_bytes, sent))
+    running.stop()
     files = sorted(lab.folder.iterdir())
     assert [file.name for file in files] == ["saved.pcapng0", "saved.pcapng1", "saved.pcapng2"]
     assert max(file.stat().st_size for file in files) < 11_500
-    assert lab.saved(*files) == sent[70:]
+    assert lab.saved_cluster_ids(*files) == sent[70:]
 
 
 def test_signals_print_the_counts_and_flush(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1")
-    lab.send(syn("one"), syn("two"))
+    lab.send(syn_bytes("one"), syn_bytes("two"))
     running.process.send_signal(signal.SIGUSR2)
-    assert eventually(lambda: lab.saved() == ["one", "two"])
+    assert eventually(lambda: lab.saved_cluster_ids() == ["one", "two"])
     running.process.send_signal(signal.SIGUSR1)
-    assert running.says("2 frames captured, 2 messages, 0 frames dropped")
+    assert running.wait_for_output("2 frames captured, 2 messages, 0 frames dropped")
     assert running.process.poll() is None
 
 
@@ -159,8 +163,8 @@ def test_sigterm_ends_it_while_nobody_reads_the_capture(lab: Lab, command: str) 
     lab.file.chmod(0o666)
     with open(os.open(lab.file, os.O_RDONLY | os.O_NONBLOCK), "rb"):
         running = lab.start(command, "-i e1")
-        lab.send(*[syn("c" * 1000)] * 300)
-        assert running.end() >= 0
+        lab.send(*[syn_bytes("c" * 1000)] * 300)
+        assert running.stop() >= 0
 
 
 def test_sigterm_ends_it_while_nobody_reads_its_text_and_all_is_saved(lab: Lab, command: str) -> None:
@@ -171,10 +175,10 @@ def test_sigterm_ends_it_while_nobody_reads_its_text_and_all_is_saved(lab: Lab, 
         assert eventually(lambda: lab.file.exists() and lab.file.stat().st_size)
         time.sleep(1)
         with subprocess.Popen(["head", "-c", "1000000", "/dev/zero"], stdout=pipe) as filling:
-            lab.send(*[syn("c")] * 300)
-            running.end()
+            lab.send(*[syn_bytes("c")] * 300)
+            running.stop()
             filling.kill()
-    assert len(lab.saved()) == 300
+    assert len(lab.saved_cluster_ids()) == 300
 
 
 @pytest.mark.parametrize("files", [0o644, 0o600], ids=["in a private folder", "private itself"])
@@ -186,38 +190,38 @@ def test_nothing_fails_for_an_import_after_the_drop(lab: Lab, command: str, file
     options = "--cluster c -v --summary" if command.startswith("sniff") else ""
     running = lab.start(command, f"-i e1 {options}", env={"PYTHONPATH": str(tmp_path)}, cwd=tmp_path)
     status = Path(f"/proc/{running.process.pid}/status").read_text("utf-8")
-    lab.send(syn("c"), syn("日本"), syn("c")[:-1])
-    running.end()
+    lab.send(syn_bytes("c"), syn_bytes("日本"), syn_bytes("c")[:-1])
+    running.stop()
     assert re.search(r"Uid:\t65534\t65534\t65534", status)
     assert int(re.findall(r"CapPrm:\t(\w+)", status)[0], 16) == (0 if files == 0o644 else 4)
-    assert ("keeps permission to read" in running.said) == (files == 0o600)
+    assert ("keeps permission to read" in running.output) == (files == 0o600)
 
 
 def test_a_user_may_be_a_number(lab: Lab, command: str) -> None:
-    lab.start(command, "-i e1 --user 12345:54321").end()
+    lab.start(command, "-i e1 --user 12345:54321").stop()
     assert (lab.file.stat().st_uid, lab.file.stat().st_gid) == (12345, 54321)
 
 
 def test_root_of_a_user_namespace_captures_in_its_own_network(lab: Lab, command: str) -> None:
-    lab.start(command, "-i any", before=["unshare", "-rn"]).end()
+    lab.start(command, "-i any", wrapper=["unshare", "-rn"]).stop()
     with CaptureFile(lab.file) as frames:
         assert list(frames) == []
-    refused = lab.start(command, "-i e1", before=["unshare", "-r"], wait=False)
-    assert refused.says("user namespace")
+    refused = lab.start(command, "-i e1", wrapper=["unshare", "-r"], wait=False)
+    assert refused.wait_for_output("user namespace")
 
 
 def test_root_without_the_capability_is_told_so(lab: Lab, command: str) -> None:
-    refused = lab.start(command, "-i e1", before=["setpriv", "--bounding-set=-net_raw"], wait=False)
-    assert refused.process.wait(PATIENCE) == 1
-    assert (refused.said.count("\n"), "--cap-add NET_RAW" in refused.said) == (1, True), refused.said
+    refused = lab.start(command, "-i e1", wrapper=["setpriv", "--bounding-set=-net_raw"], wait=False)
+    assert refused.process.wait(TIMEOUT) == 1
+    assert (refused.output.count("\n"), "--cap-add NET_RAW" in refused.output) == (1, True), refused.output
     assert not lab.file.exists()
 
 
 def test_a_filter_expression_is_answered_with_the_option(lab: Lab, command: str) -> None:
     refused = lab.start(command, "-i e1 udp port 7281", wait=False)
-    assert refused.process.wait(PATIENCE) == 2
-    assert "use --port 7281 instead" in refused.said
-    listing = subprocess.run([*lab.host, *SNIFF[:-1], *command.split(), "-D"], capture_output=True, text=True)
+    assert refused.process.wait(TIMEOUT) == 2
+    assert "use --port 7281 instead" in refused.output
+    listing = subprocess.run([*lab.host, *SNIFF_COMMAND[:-1], *command.split(), "-D"], capture_output=True, text=True)
     assert re.search(r"(?m)^\d+\. e2$", listing.stdout)
 
 
@@ -226,12 +230,12 @@ def test_a_message_that_grows_a_lot_is_read_beside_bombs(lab: Lab, command: str)
     keys = [KeyValueOp(f"task:{number}", '{"a": 1}' * 220, number, "Set") for number in range(1, 300)]
     lab.send(*map(dense_ack, range(20)), link=2)
     lab.send(encode(Ack(delta=(NodeOp("n", 1, "10.9.1.2:7280", 0, 0), *keys))))
-    assert running.says("20 messages not read")
-    running.end()
-    assert "21 messages not read" not in running.said
+    assert running.wait_for_output("20 messages not read")
+    running.stop()
+    assert "21 messages not read" not in running.output
 
 
-@needs("dumpcap", "tcpdump", "setcap")
+@needs_programs("dumpcap", "tcpdump", "setcap")
 @pytest.mark.parametrize("program", ["dumpcap", "tcpdump"])
 def test_an_ordinary_user_captures_through_a_program_that_may(lab: Lab, command: str, program: str) -> None:
     subprocess.run(
@@ -239,11 +243,11 @@ def test_an_ordinary_user_captures_through_a_program_that_may(lab: Lab, command:
     )
     # it may read all files, because Python may be in root's home
     user = "--reuid=65534 --regid=65534 --clear-groups --inh-caps=+dac_read_search --ambient-caps=+dac_read_search"
-    running = lab.start(command, "-i e1", before=["setpriv", *user.split(), "env", f"PATH={lab.folder}"])
+    running = lab.start(command, "-i e1", wrapper=["setpriv", *user.split(), "env", f"PATH={lab.folder}"])
     lab.send(b"secret " * 1000, port=5353)
-    lab.send(syn("small"), syn("large" * 1000))
-    running.end()
-    assert f"listening on e1 through {program}" in running.said
-    assert lab.saved() == ["small", "large" * 1000]
+    lab.send(syn_bytes("small"), syn_bytes("large" * 1000))
+    running.stop()
+    assert f"listening on e1 through {program}" in running.output
+    assert lab.saved_cluster_ids() == ["small", "large" * 1000]
     assert b"secret" not in lab.file.read_bytes()
     assert lab.processes() == []

@@ -23,11 +23,11 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.capture.sniffing import privileges
 from scapy_chitchat.wire.protocol import BlockType
-from tests.support.legacy import legacy_frame
-from tests.support.peers import PATIENCE, free_port
-from tests.support.sniffing import ACK, SNIFF, SYN, lines_of, needs_root, send, sniffing
+from tests.support.legacy_zstd import legacy_frame
+from tests.support.peers import TIMEOUT, free_port
+from tests.support.programs import needs_programs
+from tests.support.sniffing import LARGE_ACK, SNIFF_COMMAND, SYN, needs_root, read_lines, running_sniff, send_udp
 from tests.support.systems import IS_ROOT, unix_module
-from tests.support.tools import needs
 
 pytestmark = pytest.mark.long
 
@@ -44,12 +44,12 @@ def test_once_it_captures_it_has_no_rights_left(
         Path(folder).chmod(0o777)
         kept = Path(folder) / "kept.pcapng"
         arguments = ["-i", "lo", "--port", str(port), "--summary", "-v", "-w", str(kept), *option]
-        with sniffing(*arguments) as process:
-            send(port, SYN)
-            lines_of(process, 1)
+        with running_sniff(*arguments) as process:
+            send_udp(port, SYN)
+            read_lines(process, 1)
             status = Path(f"/proc/{process.pid}/status").read_text("utf-8")
             process.send_signal(signal.SIGINT)
-            said = process.communicate(timeout=PATIENCE)[1]
+            said = process.communicate(timeout=TIMEOUT)[1]
         assert process.returncode == 0, said
         assert re.findall(r"Uid:\t(\d+)\t(\d+)\t(\d+)", status) == [(str(wanted),) * 3]
         assert set(re.findall(r"Cap(?:Prm|Eff|Inh):\t(\w+)", status)) == {"0" * 16}
@@ -70,9 +70,9 @@ def test_modules_are_imported_without_the_rights_of_root(options: str) -> None:
     """Where Python lies in a home of root's, nobody else can read it."""
     odd = bytes(Chitchat() / ChitchatSyn(cluster_id="\x1b[2J\u202e\x85 日本 \U0001f525 [red]"))
     port = free_port()
-    with sniffing("-i", "lo", "--port", str(port), "-c", "6", *options.split()) as process:
-        send(port, SYN, odd, ACK, ACK[:-5], b"no gossip", legacy_ack())
-        shown, said = process.communicate(timeout=PATIENCE)
+    with running_sniff("-i", "lo", "--port", str(port), "-c", "6", *options.split()) as process:
+        send_udp(port, SYN, odd, LARGE_ACK, LARGE_ACK[:-5], b"no gossip", legacy_ack())
+        shown, said = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0, said
     assert shown
     assert "Error" not in said
@@ -84,7 +84,7 @@ def test_root_keeps_a_capture_in_its_own_folder(command: str, tmp_path: Path) ->
     tmp_path.chmod(0o700)
     kept = tmp_path / "kept.pcapng"
     done = subprocess.run(
-        [*SNIFF[:-1], command, "-i", "lo", "--port", str(free_port()), "--seconds", "0.1", "-w", str(kept)],
+        [*SNIFF_COMMAND[:-1], command, "-i", "lo", "--port", str(free_port()), "--seconds", "0.1", "-w", str(kept)],
         capture_output=True,
         text=True,
         check=False,
@@ -103,18 +103,18 @@ def test_root_keeps_a_capture_in_its_own_folder(command: str, tmp_path: Path) ->
     ],
 )
 def test_what_cannot_be_is_one_line(arguments: list[str], says: str) -> None:
-    done = subprocess.run([*SNIFF, "-i", "lo", *arguments], capture_output=True, text=True, check=False)
+    done = subprocess.run([*SNIFF_COMMAND, "-i", "lo", *arguments], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (1, "", f"scapy-chitchat: {says}\n")
 
 
 # --- without the right to capture ---
 
 
-@needs("setpriv")
+@needs_programs("setpriv")
 @pytest.mark.skipif(not IS_ROOT, reason="setpriv takes the right from root only")
 def test_without_privileges_there_is_one_line() -> None:
     taken = ["setpriv", "--bounding-set", "-net_raw", "--inh-caps", "-net_raw"]
-    done = subprocess.run([*taken, *SNIFF, "-i", "lo"], capture_output=True, text=True, check=False)
+    done = subprocess.run([*taken, *SNIFF_COMMAND, "-i", "lo"], capture_output=True, text=True, check=False)
     assert done.returncode == 1
     assert done.stderr.startswith("scapy-chitchat: capturing needs root or CAP_NET_RAW: ")
     assert done.stderr.count("\n") == 1

@@ -14,10 +14,10 @@ from shutil import which
 import pytest
 
 from tests.support import PCAPS
-from tests.support.alerts import ALERTS, PROMTOOL, needs_promtool
+from tests.support.alerts import ALERTS_FILE, PROMTOOL, needs_promtool
 from tests.support.commands import run
 from tests.support.lab import Lab
-from tests.support.peers import eventually, running
+from tests.support.peers import eventually, running_nodes
 
 pytestmark = pytest.mark.long
 PROBE = "--probe 127.0.0.1:7280"
@@ -32,28 +32,28 @@ def nodes(lab: Lab, peer):
         {**common, "node_id": name, "listen": f"127.0.0.{number}:7280", "keys": {"readiness": state}}
         for number, (name, state) in enumerate(states.items(), 1)
     ]
-    with running(*configs, within=lab.host) as started:
+    with running_nodes(*configs, command_prefix=lab.host) as started:
         for name in states:
-            assert eventually(lambda: sum(each["max_version"] for each in started.known(name).values()) == 3)  # noqa: B023
+            assert eventually(lambda: sum(each["max_version"] for each in started.members_known_to(name).values()) == 3)  # noqa: B023
         yield started
 
 
 def test_only_a_probe_tells_what_was_set_before(lab: Lab, nodes) -> None:
     silent = lab.start("diagnose", "-i lo --seconds 8")
     assert silent.process.wait(60) == 0
-    assert re.search(r"No problem found.*\n.*3 nodes.*readiness is unknown(.|\n)*--probe", silent.said)
-    assert set(map(tuple, lab.fields("udp.srcport"))) == {("7280",)}, "it has sent something"
+    assert re.search(r"No problem found.*\n.*3 nodes.*readiness is unknown(.|\n)*--probe", silent.output)
+    assert set(map(tuple, lab.saved_fields("udp.srcport"))) == {("7280",)}, "it has sent something"
     asking = lab.start("diagnose", f"-i lo --seconds 15 {PROBE}")
     assert asking.process.wait(60) == 3
-    assert "sent the keys of 3 nodes" in asking.said
-    assert "indexer-0 and searcher-0 are gossiping but have been NOT_READY" in asking.said
-    assert "since before the capture" in " ".join(asking.said.split())
+    assert "sent the keys of 3 nodes" in asking.output
+    assert "indexer-0 and searcher-0 are gossiping but have been NOT_READY" in asking.output
+    assert "since before the capture" in " ".join(asking.output.split())
 
 
 def test_watch_shows_it(lab: Lab, nodes) -> None:
     view = lab.start("watch", f"-i lo {PROBE}")
-    assert eventually(lambda: "have been NOT_READY" in view.said, 60)
-    view.end()
+    assert eventually(lambda: "have been NOT_READY" in view.output, 60)
+    view.stop()
 
 
 @pytest.mark.parametrize(
@@ -75,13 +75,13 @@ def test_wrong_usage(words: str, said: str, tmp_path: Path, monkeypatch) -> None
 def test_another_machine_needs_allow_remote(lab: Lab, command: str) -> None:
     refused = lab.start(command, "-i e1 --probe 10.9.1.2:7280", wait=False)
     assert refused.process.wait(60) == 2
-    assert "--allow-remote" in refused.said
+    assert "--allow-remote" in refused.output
 
 
 @needs_promtool
 def test_prometheus_notices_that_the_exporter_is_gone_and_keeps_the_page(lab: Lab, nodes, tmp_path: Path) -> None:
     # the alerts as they are, with a second for each minute that they wait
-    (tmp_path / "alerts.yml").write_text(re.sub(r"( for: \d+)m", r"\1s", ALERTS.read_text("utf-8")))
+    (tmp_path / "alerts.yml").write_text(re.sub(r"( for: \d+)m", r"\1s", ALERTS_FILE.read_text("utf-8")))
     target = {"targets": ["127.0.0.1:9117"], "labels": {"cluster": "eu-west"}}
     config = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
@@ -105,7 +105,7 @@ def test_prometheus_notices_that_the_exporter_is_gone_and_keeps_the_page(lab: La
         assert firing({"ChitchatNotReady"})
         (alert,) = query("ALERTS")
         assert (alert["cluster"], alert["exported_cluster"]) == ("eu-west", "prod")
-        exporter.end(signal.SIGKILL)
+        exporter.stop(signal.SIGKILL)
         assert firing({"ChitchatNotReady", "ChitchatExporterGone"})
         lab.start("sniff", f"-i lo --metrics 9117 {PROBE}")
         assert eventually(lambda: query('chitchat_problems{kind="not-ready"} > 0'), 90)

@@ -29,29 +29,39 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.capture import CaptureFile
 from tests.support.commands import PROGRAM
-from tests.support.hostile import dense_ack
-from tests.support.namespaces import linked, put_on_wire
-from tests.support.peers import PATIENCE, eventually, free_port, why_no_peer
-from tests.support.sniffing import ACK, BEGINS, SNIFF, SYN, lines_of, needs_root, send, sniffing, tcpdump
-from tests.support.tools import needs
+from tests.support.decompression_bombs import dense_ack
+from tests.support.namespaces import linked_namespaces, send_frames
+from tests.support.peers import TIMEOUT, eventually, free_port, peer_skip_reason
+from tests.support.programs import needs_programs
+from tests.support.sniffing import (
+    LARGE_ACK,
+    LISTENING_LINE,
+    SNIFF_COMMAND,
+    SYN,
+    needs_root,
+    read_lines,
+    running_sniff,
+    running_tcpdump,
+    send_udp,
+)
 from tools import live
 
 pytestmark = pytest.mark.long
 
-NO_PEER = why_no_peer()
+NO_PEER = peer_skip_reason()
 
 
 @needs_root
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_messages_are_shown_as_they_come(host: str) -> None:
     port = free_port(host)
-    with sniffing("-i", "lo", "--port", str(port)) as process:
-        send(port, SYN, host=host)
-        (line,) = lines_of(process, 1)
+    with running_sniff("-i", "lo", "--port", str(port)) as process:
+        send_udp(port, SYN, host=host)
+        (line,) = read_lines(process, 1)
         assert f":{port}  Syn         V0" in line
         assert line.endswith("cluster=c  digest=1")
-        send(port, ACK, host=host)
-        (line,) = lines_of(process, 1)
+        send_udp(port, LARGE_ACK, host=host)
+        (line,) = read_lines(process, 1)
         assert "Ack         V1" in line
         assert line.endswith("delta=1 node/1 key")
 
@@ -59,10 +69,10 @@ def test_messages_are_shown_as_they_come(host: str) -> None:
 @needs_root
 def test_a_message_on_loopback_is_seen_once_and_others_not_at_all() -> None:
     port = free_port()
-    with sniffing("-i", "lo", "--port", str(port), "--json") as process:
-        send(free_port(), SYN)
-        send(port, SYN, b"not gossip", ACK)
-        first, second, third = map(json.loads, lines_of(process, 3))
+    with running_sniff("-i", "lo", "--port", str(port), "--json") as process:
+        send_udp(free_port(), SYN)
+        send_udp(port, SYN, b"not gossip", LARGE_ACK)
+        first, second, third = map(json.loads, read_lines(process, 3))
     assert [message["frame"] for message in (first, second, third)] == [1, 2, 3]
     assert (first["type"], second["error"]["code"], third["type"]) == ("Syn", "bad-magic", "Ack")
     assert abs(first["time"] - time.time()) < 60
@@ -77,13 +87,13 @@ def test_any_port_knows_messages_by_their_header(interface: str) -> None:
 
     def send_until_seen() -> None:
         while not seen.wait(0.1):
-            send(port, b"something else", message)
+            send_udp(port, b"something else", message)
 
-    with sniffing("-i", interface, "--any-port", "--fields", "destination,cluster_id") as process:
+    with running_sniff("-i", interface, "--any-port", "--fields", "destination,cluster_id") as process:
         sender = threading.Thread(target=send_until_seen)
         sender.start()
         try:
-            lines = iter(lambda: lines_of(process, 1)[0], "")  # of others too: whatever passes
+            lines = iter(lambda: read_lines(process, 1)[0], "")  # of others too: whatever passes
             assert f"127.0.0.1:{port}\tat {port}" in lines, process.stderr and process.stderr.read()
         finally:
             seen.set()
@@ -95,28 +105,28 @@ def test_any_port_knows_messages_by_their_header(interface: str) -> None:
 def test_a_signal_stops_it_cleanly_with_all_that_came_before(way: signal.Signals, tmp_path: Path) -> None:
     port, kept = free_port(), tmp_path / "kept.pcapng"
     arguments = ["-i", "lo", "--port", str(port), "--json", "--summary", "--stats", "--user", "root", "-w", str(kept)]
-    with sniffing(*arguments, output=(tmp_path / "out").open("w")) as process:
-        send(port, *[SYN, ACK] * 100)
+    with running_sniff(*arguments, output=(tmp_path / "out").open("w")) as process:
+        send_udp(port, *[SYN, LARGE_ACK] * 100)
         process.send_signal(way)
         time.sleep(0.002)
         process.send_signal(way)  # as timeout does
-        _, said = process.communicate(timeout=PATIENCE)
+        _, said = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0
     shown = (tmp_path / "out").read_text("utf-8").splitlines()
     assert len(shown) == 200
     assert all(json.loads(line) for line in shown)
     assert "Node pairs" in said
     assert re.search(r"lost: frames dropped by the kernel +0 ", said)
-    assert [message.data for message in read_messages(kept)] == [SYN, ACK] * 100
+    assert [message.data for message in read_messages(kept)] == [SYN, LARGE_ACK] * 100
     assert [message.as_json().decode() for message in read_messages(kept)] == shown
 
 
 @needs_root
 def test_it_stops_after_so_many_messages() -> None:
     port = free_port()
-    with sniffing("-i", "lo", "--port", str(port), "-c", "2", "--type", "Syn") as process:
-        send(port, SYN, ACK, SYN, SYN)
-        out, said = process.communicate(timeout=PATIENCE)
+    with running_sniff("-i", "lo", "--port", str(port), "-c", "2", "--type", "Syn") as process:
+        send_udp(port, SYN, LARGE_ACK, SYN, SYN)
+        out, said = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, said) == (0, f"scapy-chitchat: listening on lo, UDP port {port}\n")
     assert len(out.splitlines()) == 2
 
@@ -131,22 +141,24 @@ def test_it_says_at_the_start_that_filters_do_not_apply_to_the_file(filters: str
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as receiver:
         receiver.bind(("127.0.0.1", 0))
         port = receiver.getsockname()[1]
-        with sniffing("-i", "lo", "--port", str(port), "--user", "root", "-w", str(saved), *filters.split()) as process:
-            send(port, SYN, ACK)
+        with running_sniff(
+            "-i", "lo", "--port", str(port), "--user", "root", "-w", str(saved), *filters.split()
+        ) as process:
+            send_udp(port, SYN, LARGE_ACK)
             process.send_signal(signal.SIGINT)
-            _, said = process.communicate(timeout=PATIENCE)
+            _, said = process.communicate(timeout=TIMEOUT)
     note = f"scapy-chitchat: -w saves every message, not just the ones that match {filters}"
     assert said.splitlines()[1:2] == ([note] if filters else [])
-    assert [message.data for message in read_messages(saved)] == [SYN, ACK]
+    assert [message.data for message in read_messages(saved)] == [SYN, LARGE_ACK]
 
 
 @needs_root
 def test_it_stops_in_time_and_says_what_to_try_when_there_was_nothing() -> None:
     done = subprocess.run(
-        [*SNIFF, "-i", "lo", "--port", str(free_port()), "--seconds", "0.2"],
+        [*SNIFF_COMMAND, "-i", "lo", "--port", str(free_port()), "--seconds", "0.2"],
         capture_output=True,
         text=True,
-        timeout=PATIENCE,
+        timeout=TIMEOUT,
         check=False,
     )
     assert (done.returncode, done.stdout) == (0, "")
@@ -158,20 +170,20 @@ def test_it_stops_in_time_and_says_what_to_try_when_there_was_nothing() -> None:
 @needs_root
 def test_a_reader_that_has_seen_enough_is_no_error() -> None:
     port = free_port()
-    with sniffing("-i", "lo", "--port", str(port)) as process:
+    with running_sniff("-i", "lo", "--port", str(port)) as process:
         assert process.stdout
-        send(port, SYN)
-        lines_of(process, 1)
+        send_udp(port, SYN)
+        read_lines(process, 1)
         process.stdout.close()
 
         def ended() -> bool:
-            send(port, SYN)
+            send_udp(port, SYN)
             return process.poll() is not None
 
         assert eventually(ended)
         assert process.returncode == 0
         assert process.stderr
-        assert BEGINS.fullmatch(process.stderr.read())
+        assert LISTENING_LINE.fullmatch(process.stderr.read())
         process.stdout = None
 
 
@@ -185,7 +197,7 @@ def test_a_reader_that_has_seen_enough_is_no_error() -> None:
     ],
 )
 def test_bad_usage_is_one_line(arguments: list[str], code: int, says: str) -> None:
-    done = subprocess.run([*SNIFF, *arguments], capture_output=True, text=True, check=False)
+    done = subprocess.run([*SNIFF_COMMAND, *arguments], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (code, "")
     assert says in done.stderr
     assert done.stderr.count("\n") == 1
@@ -199,12 +211,12 @@ def test_bad_usage_is_one_line(arguments: list[str], code: int, says: str) -> No
 def test_hostile_messages_do_not_keep_others_from_being_read(with_metrics: bool) -> None:
     port = free_port()
     options = ["--metrics", str(free_port()), "--fields", "type"] if with_metrics else []
-    with sniffing("-i", "lo", "--port", str(port), *options) as process:
+    with running_sniff("-i", "lo", "--port", str(port), *options) as process:
         for number in range(50):
-            send(port, dense_ack(number), *[SYN] * 10)
-        assert len(lines_of(process, 500)) == 500
+            send_udp(port, dense_ack(number), *[SYN] * 10)
+        assert len(read_lines(process, 500)) == 500
         process.send_signal(signal.SIGINT)
-        rest, said = process.communicate(timeout=PATIENCE)
+        rest, said = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, rest) == (0, "")
     assert "scapy-chitchat: 50 messages not read: too much decompressed data" in said
 
@@ -213,13 +225,13 @@ def test_hostile_messages_do_not_keep_others_from_being_read(with_metrics: bool)
 def test_it_does_not_read_on_for_long_after_ctrl_c() -> None:
     port = free_port()
     program = f"from scapy_chitchat.capture.sniffing import live; live.SHOW_AFTER_END = 0; {PROGRAM}"
-    with sniffing("-i", "lo", "--port", str(port), program=program) as process:
+    with running_sniff("-i", "lo", "--port", str(port), program=program) as process:
         process.send_signal(signal.SIGSTOP)
-        send(port, *[SYN] * 1000)
+        send_udp(port, *[SYN] * 1000)
         process.send_signal(signal.SIGINT)
         time.sleep(0.3)
         process.send_signal(signal.SIGCONT)
-        out, said = process.communicate(timeout=PATIENCE)
+        out, said = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0
     unread = 1000 - len(out.splitlines())
     assert unread > 900
@@ -229,9 +241,9 @@ def test_it_does_not_read_on_for_long_after_ctrl_c() -> None:
 # --- in namespaces ---
 
 
-def in_namespace(within: list[str], text: str) -> None:
+def in_namespace(command_prefix: list[str], text: str) -> None:
     """Run a few lines of Python in a namespace."""
-    subprocess.run([*within, sys.executable, "-c", text], check=True)
+    subprocess.run([*command_prefix, sys.executable, "-c", text], check=True)
 
 
 @pytest.mark.usefixtures("namespaces")
@@ -241,7 +253,10 @@ def in_namespace(within: list[str], text: str) -> None:
 ])  # fmt: skip
 def test_fragments_on_a_wire_are_put_together(addresses: tuple[list[str], list[str]], target: str) -> None:
     data = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(1000)]))
-    with linked(*addresses) as (here, there), sniffing("-i", "gossip", "--json", within=there) as process:
+    with (
+        linked_namespaces(*addresses) as (here, there),
+        running_sniff("-i", "gossip", "--json", command_prefix=there) as process,
+    ):
         text = f"""
 import socket, time
 family = socket.AF_INET6 if ":" in {target!r} else socket.AF_INET
@@ -257,7 +272,7 @@ with socket.socket(family, socket.SOCK_DGRAM) as sender:
         time.sleep(0.05)
 """
         in_namespace(here, text)
-        message = json.loads(lines_of(process, 1)[0])
+        message = json.loads(read_lines(process, 1)[0])
     assert message["length"] == len(data)
     assert len(message["digest"]) == 1000
     assert message["frame"] > 30
@@ -278,31 +293,31 @@ def packet(number: int) -> Packet:
 @pytest.mark.parametrize(("option", "seen"), [([], ["1", "2"]), (["-p"], ["2"])])
 def test_frames_for_other_addresses_are_seen_as_at_a_mirror_port(option: list[str], seen: list[str]) -> None:
     """A bridge leaves out frames for others as a network card does; a veth device does not."""
-    with linked(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there):
+    with linked_namespaces(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there):
         for command in ("add mirror type bridge", "set gossip master mirror", "set mirror up"):
             subprocess.run([*there, "ip", "link", *command.split()], check=True)
-        with sniffing("-i", "mirror", "--fields", "cluster_id", *option, within=there) as process:
+        with running_sniff("-i", "mirror", "--fields", "cluster_id", *option, command_prefix=there) as process:
             frames = [ether(dst=FOR_ANOTHER) / packet(1), ether() / packet(2)]
-            put_on_wire(here, [bytes(frame) for frame in frames])
-            found = lines_of(process, 1)
+            send_frames(here, [bytes(frame) for frame in frames])
+            found = read_lines(process, 1)
             while found[-1] != "2":
-                found += lines_of(process, 1)
+                found += read_lines(process, 1)
     assert found == seen
 
 
 @pytest.mark.usefixtures("namespaces")
-@needs("tcpdump")
+@needs_programs("tcpdump")
 def test_vlan_tags_are_kept_as_tcpdump_keeps_them(tmp_path: Path) -> None:
     ours, theirs = tmp_path / "ours.pcapng", tmp_path / "theirs.pcap"
     tags = [ether(), ether() / Dot1Q(vlan=5, prio=3), ether(type=0x88A8) / Dot1Q(vlan=6), ether()]
     sent = [bytes(tag / packet(number)) for number, tag in enumerate(tags)]
     with (
-        linked(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),
-        tcpdump("gossip", theirs, there),
-        sniffing("-i", "gossip", "-c", str(len(sent)), "-w", str(ours), within=there) as process,
+        linked_namespaces(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),
+        running_tcpdump("gossip", theirs, there),
+        running_sniff("-i", "gossip", "-c", str(len(sent)), "-w", str(ours), command_prefix=there) as process,
     ):
-        put_on_wire(here, sent)
-        process.communicate(timeout=PATIENCE)
+        send_frames(here, sent)
+        process.communicate(timeout=TIMEOUT)
         assert eventually(lambda: theirs.stat().st_size >= sum(map(len, sent)))
     with CaptureFile(ours) as read, CaptureFile(theirs) as expected:
         frames = [frame.data for frame in read if frame.data[12:14] != b"\x86\xdd"]  # not the kernel's own, by IPv6
@@ -312,10 +327,12 @@ def test_vlan_tags_are_kept_as_tcpdump_keeps_them(tmp_path: Path) -> None:
 @needs_root
 def test_a_capture_goes_to_standard_output_and_messages_to_standard_error() -> None:
     port = free_port()
-    with sniffing("-i", "lo", "--port", str(port), "-c", "2", "--fields", "type", "-w", "-", text=False) as process:
-        send(port, SYN, ACK)
-        capture, said = process.communicate(timeout=PATIENCE)
-    assert [message.data for message in read_messages(io.BytesIO(capture))] == [SYN, ACK]
+    with running_sniff(
+        "-i", "lo", "--port", str(port), "-c", "2", "--fields", "type", "-w", "-", text=False
+    ) as process:
+        send_udp(port, SYN, LARGE_ACK)
+        capture, said = process.communicate(timeout=TIMEOUT)
+    assert [message.data for message in read_messages(io.BytesIO(capture))] == [SYN, LARGE_ACK]
     assert said.splitlines()[1:] == [b"Syn", b"Ack"]
 
 
@@ -323,15 +340,17 @@ def test_a_capture_goes_to_standard_output_and_messages_to_standard_error() -> N
 def test_a_file_that_cannot_grow_is_named_and_what_was_seen_is_shown(tmp_path: Path) -> None:
     port, path = free_port(), tmp_path / "full.pcapng"
     small = ["prlimit", "--fsize=80"]  # room for the file's header alone
-    with sniffing("-i", "lo", "--port", str(port), "--fields", "type", "-w", str(path), within=small) as process:
-        send(port, SYN)
-        out, said = process.communicate(timeout=PATIENCE)
+    with running_sniff(
+        "-i", "lo", "--port", str(port), "--fields", "type", "-w", str(path), command_prefix=small
+    ) as process:
+        send_udp(port, SYN)
+        out, said = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, out) == (1, "Syn\n")
     assert said.splitlines()[1:] == [f"scapy-chitchat: {path}: File too large"]
 
 
 @pytest.mark.usefixtures("namespaces")
-@needs("tcpdump")
+@needs_programs("tcpdump")
 @pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
 def test_all_that_tcpdump_sees_of_a_real_cluster_is_shown_and_decoded(tmp_path: Path) -> None:
     figures = live.run(4, tmp_path)
@@ -350,4 +369,4 @@ def test_a_logger_that_ends_does_not_end_the_capture(lab) -> None:
     running.process.send_signal(signal.SIGUSR1)
     time.sleep(1)
     lab.send(SYN)
-    assert running.says("cluster=c")
+    assert running.wait_for_output("cluster=c")

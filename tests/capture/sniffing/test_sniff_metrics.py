@@ -16,12 +16,12 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
 from tests.support.commands import PROGRAM, run
-from tests.support.peers import PATIENCE, eventually, free_port, running, why_no_peer
-from tests.support.sniffing import BEGINS, SYN, needs_root, send, sniffing
+from tests.support.peers import TIMEOUT, eventually, free_port, peer_skip_reason, running_nodes
+from tests.support.sniffing import LISTENING_LINE, SYN, needs_root, running_sniff, send_udp
 
 pytestmark = pytest.mark.long
 
-NO_PEER = why_no_peer()
+NO_PEER = peer_skip_reason()
 
 WITHOUT = f"import sys; sys.modules['prometheus_client'] = None; {PROGRAM}"
 """The command where prometheus_client is not installed."""
@@ -30,7 +30,7 @@ WITHOUT = f"import sys; sys.modules['prometheus_client'] = None; {PROGRAM}"
 def scraped(port: int, by: str = "type") -> dict[tuple[str, str], float]:
     """The samples by name and one of their labels; nothing while nobody answers."""
     try:
-        with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=PATIENCE) as answer:
+        with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=TIMEOUT) as answer:
             text = answer.read().decode()
     except URLError:
         return {}
@@ -48,7 +48,7 @@ def syns(port: int) -> float:
 def failing(*arguments: str, program: str = PROGRAM) -> str:
     """What the command says when it cannot do what it is asked to."""
     command = [sys.executable, "-c", program, "sniff", "-i", "lo", "--seconds", "1", *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
     assert done.returncode in (1, 2)
     assert done.stderr.count("\n") == 1, done.stderr
     return done.stderr
@@ -59,40 +59,40 @@ def failing(*arguments: str, program: str = PROGRAM) -> str:
 def test_messages_are_counted_and_not_shown(user: str) -> None:
     port, served = free_port(), free_port()
     arguments = ["-i", "lo", "--port", str(port), "--metrics", str(served), "--user", user]
-    with sniffing(*arguments, "--per-node") as process:
+    with running_sniff(*arguments, "--per-node") as process:
         assert eventually(lambda: syns(served) == 0)
-        send(port, SYN, SYN, b"not gossip")
+        send_udp(port, SYN, SYN, b"not gossip")
         assert eventually(lambda: syns(served) == 2)
         now = scraped(served)
         assert now["chitchat_messages_total", "unreadable"] == 1
         assert now["chitchat_bytes_total", "Syn"] == 2 * len(SYN)
         assert now["chitchat_clusters", ""] == 1
         process.send_signal(signal.SIGINT)
-        out, said = process.communicate(timeout=PATIENCE)
+        out, said = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, out) == (0, "")
-    assert BEGINS.fullmatch(said)
+    assert LISTENING_LINE.fullmatch(said)
 
 
 @needs_root
 def test_filters_and_lines_are_for_what_is_shown() -> None:
     port, served = free_port(), free_port()
     arguments = ["-i", "lo", "--port", str(port), "--metrics", f"127.0.0.1:{served}", "--fields", "type"]
-    with sniffing(*arguments, "--type", "Ack") as process:
-        send(port, SYN, bytes.fromhex("53b00002") + bytes(20), SYN)
+    with running_sniff(*arguments, "--type", "Ack") as process:
+        send_udp(port, SYN, bytes.fromhex("53b00002") + bytes(20), SYN)
         assert eventually(lambda: syns(served) == 2)
         process.send_signal(signal.SIGINT)
-        out, _ = process.communicate(timeout=PATIENCE)
+        out, _ = process.communicate(timeout=TIMEOUT)
     assert out.split() == ["Ack"]
 
 
 @needs_root
 def test_an_address_that_others_reach_is_said() -> None:
     port, served = free_port(), free_port()
-    with sniffing("-i", "lo", "--port", str(port), "--metrics", f"0.0.0.0:{served}") as process:
-        send(port, SYN)
+    with running_sniff("-i", "lo", "--port", str(port), "--metrics", f"0.0.0.0:{served}") as process:
+        send_udp(port, SYN)
         assert eventually(lambda: syns(served) == 1)
         process.send_signal(signal.SIGINT)
-        _, said = process.communicate(timeout=PATIENCE)
+        _, said = process.communicate(timeout=TIMEOUT)
     assert (
         said.splitlines()[0]
         == f"scapy-chitchat: the metrics are also reachable from other machines: http://0.0.0.0:{served}/metrics"
@@ -102,15 +102,15 @@ def test_an_address_that_others_reach_is_said() -> None:
 @needs_root
 def test_more_clusters_than_labels_are_said_once() -> None:
     port, served = free_port(), free_port()
-    with sniffing("-i", "lo", "--port", str(port), "--metrics", str(served)) as process:
+    with running_sniff("-i", "lo", "--port", str(port), "--metrics", str(served)) as process:
         messages = [
             bytes(Chitchat() / ChitchatSyn(cluster_id=f"c{n}", digest=[NodeDigest(node_id="a")])) for n in range(20)
         ]
-        send(port, *messages)
+        send_udp(port, *messages)
         assert eventually(lambda: syns(served) == 20)
         assert syns(served) == 20
         process.send_signal(signal.SIGINT)
-        _, said = process.communicate(timeout=PATIENCE)
+        _, said = process.communicate(timeout=TIMEOUT)
     assert said.splitlines()[1:] == [
         "scapy-chitchat: only 16 clusters get their own metrics; the rest are added together"
     ]
@@ -135,11 +135,11 @@ def test_without_the_extra_a_line_says_how_to_get_it() -> None:
 @needs_root
 def test_without_the_extra_sniff_is_as_it_was() -> None:
     port = free_port()
-    with sniffing("-i", "lo", "--port", str(port), "-c", "1", program=WITHOUT) as process:
-        send(port, SYN)
-        out, said = process.communicate(timeout=PATIENCE)
+    with running_sniff("-i", "lo", "--port", str(port), "-c", "1", program=WITHOUT) as process:
+        send_udp(port, SYN)
+        out, said = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, out.count("\n")) == (0, 1)
-    assert BEGINS.fullmatch(said)
+    assert LISTENING_LINE.fullmatch(said)
 
 
 def test_nothing_is_imported_for_metrics_unless_they_are_asked_for() -> None:
@@ -177,8 +177,8 @@ def test_a_real_cluster_is_counted_and_a_node_that_ends_is_missed() -> None:
     def members(state: str) -> float:
         return scraped(served, "state").get(("chitchat_members", state), -1)
 
-    with sniffing("-i", "lo", *wanted, "--metrics", str(served)), running(*nodes[:4]) as lasting:
-        with running(nodes[4]):
+    with running_sniff("-i", "lo", *wanted, "--metrics", str(served)), running_nodes(*nodes[:4]) as lasting:
+        with running_nodes(nodes[4]):
             assert eventually(lambda: members("alive") == 5)
             lasting.ask("n0", "set", key="k", value="v")
             assert eventually(lambda: scraped(served)["chitchat_propagation_seconds_count", ""] > 0)

@@ -17,10 +17,10 @@ from scapy.packet import Raw
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.sniffing.bpf import udp_filter
 from tests.support import ROOT
-from tests.support.namespaces import linked, put_on_wire
-from tests.support.peers import PATIENCE
-from tests.support.sniffing import SYN, lines_of, sniffing
-from tests.support.wrapped import FRAMED, inner4, mac
+from tests.support.encapsulations import ETHERNET_TUNNELS, ethernet, inner_ipv4
+from tests.support.namespaces import linked_namespaces, send_frames
+from tests.support.peers import TIMEOUT
+from tests.support.sniffing import SYN, read_lines, running_sniff
 
 FAULTS = ROOT / "tests" / "capture" / "faults"
 
@@ -29,14 +29,14 @@ FAULTS = ROOT / "tests" / "capture" / "faults"
 def on_link(*arguments: str) -> Iterator[tuple[list[str], subprocess.Popen[str]]]:
     """``sniff`` at one end of a link; what runs a command at the other."""
     with (
-        linked(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),
-        sniffing("-i", "gossip", *arguments, within=there) as process,
+        linked_namespaces(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),
+        running_sniff("-i", "gossip", *arguments, command_prefix=there) as process,
     ):
         yield here, process
 
 
-PLAIN = bytes(mac() / inner4())
-LAST = bytes(mac() / IP(src="10.9.9.9") / UDP(sport=7280, dport=7280) / Raw(SYN))
+PLAIN = bytes(ethernet() / inner_ipv4())
+LAST = bytes(ethernet() / IP(src="10.9.9.9") / UDP(sport=7280, dport=7280) / Raw(SYN))
 """A message on a usual port from an address that nothing else comes from: behind it nothing more is sent."""
 
 
@@ -44,7 +44,7 @@ def sniffed(process: subprocess.Popen[str]) -> list[dict[str, Any]]:
     """All messages up to the last."""
     found: list[dict[str, Any]] = []
     while not found or found[-1]["source"] != "10.9.9.9:7280":
-        found.append(json.loads(lines_of(process, 1)[0]))
+        found.append(json.loads(read_lines(process, 1)[0]))
     return found[:-1]
 
 
@@ -53,29 +53,30 @@ def sniffed(process: subprocess.Popen[str]) -> list[dict[str, Any]]:
 @pytest.mark.parametrize("ports", [[], ["--port", "7280"], ["--any-port"]], ids=" ".join)
 def test_every_tunnel_passes_the_kernel_when_asked(ports: list[str]) -> None:
     with on_link("--tunnels", "--json", *ports) as (here, process):
-        put_on_wire(here, [tunnel.frame for tunnel in FRAMED] + [LAST])
+        send_frames(here, [tunnel.frame for tunnel in ETHERNET_TUNNELS] + [LAST])
         found = sniffed(process)
-    assert [tuple(message.get("tunnel", ())) for message in found] == [tunnel.tunnel for tunnel in FRAMED]
+    assert [tuple(message.get("tunnel", ())) for message in found] == [tunnel.tunnel for tunnel in ETHERNET_TUNNELS]
 
 
 @pytest.mark.usefixtures("namespaces")
 def test_without_being_asked_for_tunnels_stay_outside_and_fragments_come() -> None:
-    pieces = [bytes(mac() / part) for part in fragment(inner4() / Raw(bytes(4000)), 1400)]  # type: ignore[no-untyped-call]
+    pieces = [bytes(ethernet() / part) for part in fragment(inner_ipv4() / Raw(bytes(4000)), 1400)]  # type: ignore[no-untyped-call]
     with on_link("--json") as (here, process):
-        put_on_wire(
-            here, [*(tunnel.frame for tunnel in FRAMED if "v4" in tunnel.name or "vxlan" in tunnel.name), *pieces]
+        send_frames(
+            here,
+            [*(tunnel.frame for tunnel in ETHERNET_TUNNELS if "v4" in tunnel.name or "vxlan" in tunnel.name), *pieces],
         )
-        put_on_wire(here, [LAST])
+        send_frames(here, [LAST])
         found = sniffed(process)
     assert [(message["length"], "tunnel" in message) for message in found] == [(len(SYN) + 4000, False)]
 
 
 @pytest.mark.usefixtures("namespaces")
-@pytest.mark.parametrize("frames", [[PLAIN], [FRAMED[0].frame]], ids=["none", "one"])
+@pytest.mark.parametrize("frames", [[PLAIN], [ETHERNET_TUNNELS[0].frame]], ids=["none", "one"])
 def test_it_is_said_that_there_were_no_tunnels(frames: list[bytes]) -> None:
     with on_link("--tunnels", "-c", "1") as (here, process):
-        put_on_wire(here, frames)
-        _, said = process.communicate(timeout=PATIENCE)
+        send_frames(here, frames)
+        _, said = process.communicate(timeout=TIMEOUT)
     assert ("no tunnel traffic on gossip" in said) == (frames == [PLAIN])
 
 
@@ -84,10 +85,10 @@ def test_a_message_behind_a_flood_of_fragments_is_shown() -> None:
     with CaptureFile(FAULTS / "dos-fragments.pcap.gz") as read:
         flood = [frame.data for frame in read]
     with on_link("--json") as (here, process):
-        put_on_wire(here, [*flood, LAST])
+        send_frames(here, [*flood, LAST])
         assert [message for message in sniffed(process) if message["source"] == "10.9.9.9:7280"] == []
         process.send_signal(signal.SIGINT)
-        _, said = process.communicate(timeout=PATIENCE)
+        _, said = process.communicate(timeout=TIMEOUT)
     assert "dropped" not in said
 
 

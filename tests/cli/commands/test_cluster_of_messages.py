@@ -14,10 +14,10 @@ from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.records.classes import Ack, BadCluster, Message, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.report.collector import Collector
-from tests.support.capture_files import pcap
+from tests.support.capture_files import write_payloads
 from tests.support.commands import run
-from tests.support.exports import rows_of
-from tests.support.scripted_messages import Who, digest
+from tests.support.exports import read_table
+from tests.support.scripted_messages import ScriptedNode, digest_records
 
 A, B, C = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 
@@ -27,7 +27,9 @@ def neighbours(path: Path) -> Path:
     sent: list[tuple[Message, str, str]] = []
     for heartbeat in (1, 2, 3):
         a, b, c = (
-            digest({Who(1, name=f"node-{address[-1]}", advertised=f"{address}:7280"): (heartbeat, 0, 1)})
+            digest_records(
+                {ScriptedNode(1, name=f"node-{address[-1]}", advertised=f"{address}:7280"): (heartbeat, 0, 1)}
+            )
             for address in (A, B, C)
         )
         sent += [
@@ -39,7 +41,7 @@ def neighbours(path: Path) -> Path:
             (SynAck(digest=c), C, A),
             (Ack(), A, C),
         ]
-    return pcap(path, [(encode(message), source, destination) for message, source, destination in sent])
+    return write_payloads(path, [(encode(message), source, destination) for message, source, destination in sent])
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
@@ -47,7 +49,7 @@ def test_read_and_the_tables_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(parallel, "MAX_BYTES", 200)
     path = neighbours(tmp_path / "two.pcap")
     run("export", "--tables", "messages", path, "-o", tmp_path / "tables")
-    table = Counter((row["cluster_id"], row["type"]) for row in rows_of(tmp_path / "tables", "messages"))
+    table = Counter((row["cluster_id"], row["type"]) for row in read_table(tmp_path / "tables", "messages"))
     assert table == {
         ("alpha", "Syn"): 6, ("alpha", "SynAck"): 3, ("alpha", "Ack"): 3, ("alpha", "BadCluster"): 3,
         ("beta", "Syn"): 3, ("beta", "BadCluster"): 3,

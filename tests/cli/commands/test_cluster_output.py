@@ -24,17 +24,17 @@ from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest,
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.util.text import printable, short_names
 from tests.support import PCAPS
-from tests.support.capture_files import pcap
-from tests.support.captures import THREE
-from tests.support.commands import objects, run
-from tests.support.processes import on_terminal
+from tests.support.capture_files import write_payloads
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.commands import json_output_of, run
+from tests.support.processes import run_on_terminal
 
 # --- on a terminal ---
 
 
 @pytest.mark.parametrize("command", [["state"], ["state", "--observer", "indexer-1"]])
 def test_a_node_is_one_line_of_a_narrow_terminal(command: list[str]) -> None:
-    shown = on_terminal(80, *command, "--cluster", "prod", PCAPS / "story.pcap.gz", NO_COLOR="1")
+    shown = run_on_terminal(80, *command, "--cluster", "prod", PCAPS / "story.pcap.gz", NO_COLOR="1")
     table = [line for line in re.split("─ *\r\n", shown)[1].split("accuracy:")[0].splitlines() if line.strip()]
     assert max(map(len, table)) <= 80
     assert [line.split()[0] for line in table][:3] == ["control-plane-0", "indexer-0", "indexer-1"]
@@ -66,13 +66,13 @@ def test_the_telling_part_of_a_long_name_is_kept() -> None:
 
 @pytest.mark.long
 def test_colours_are_for_terminals() -> None:
-    assert "\x1b[" in on_terminal(100, "timeline", "--kind", "joined", THREE)
-    assert "\x1b[3" not in on_terminal(100, "timeline", "--kind", "joined", THREE, NO_COLOR="1")
-    assert "\x1b" not in run("timeline", "--kind", "joined", THREE).stdout
+    assert "\x1b[" in run_on_terminal(100, "timeline", "--kind", "joined", THREE_NODES_PCAP)
+    assert "\x1b[3" not in run_on_terminal(100, "timeline", "--kind", "joined", THREE_NODES_PCAP, NO_COLOR="1")
+    assert "\x1b" not in run("timeline", "--kind", "joined", THREE_NODES_PCAP).stdout
 
 
 def test_no_row_is_broken_in_a_pipe() -> None:
-    rows = [line for line in run("state", "--keys", THREE).stdout.splitlines() if "127.0.0." in line]
+    rows = [line for line in run("state", "--keys", THREE_NODES_PCAP).stdout.splitlines() if "127.0.0." in line]
     assert len(rows) == 3
     assert all(row.split()[0].startswith("node-") for row in rows)
 
@@ -82,7 +82,7 @@ def test_no_row_is_broken_in_a_pipe() -> None:
 
 def test_why_key_values_are_not_known() -> None:
     cluster = Cluster()
-    for message in read_messages(THREE):
+    for message in read_messages(THREE_NODES_PCAP):
         cluster.feed(message)
     node = cluster.at()[0].nodes[0]
     assert node.complete
@@ -98,7 +98,7 @@ def test_why_key_values_are_not_known() -> None:
 
 @pytest.mark.long
 def test_a_capture_that_begins_in_the_middle_says_that_it_does_not_know_all(tmp_path: Path) -> None:
-    data = THREE.read_bytes()
+    data = THREE_NODES_PCAP.read_bytes()
     at = 24
     for _ in range(400):
         at += 16 + struct.unpack_from("<I", data, at + 8)[0]
@@ -107,7 +107,7 @@ def test_a_capture_that_begins_in_the_middle_says_that_it_does_not_know_all(tmp_
     shown = run("state", late).stdout
     assert "some keys of node-0, node-1 and node-2 are unknown" in shown
     assert re.search(r"\d\+ *$", shown, re.MULTILINE)
-    (state,) = objects("state", late)
+    (state,) = json_output_of("state", late)
     assert not any(node["complete"] for node in state["nodes"])
     assert "there may be later versions" in run("follow", "*", late).stderr
 
@@ -163,7 +163,7 @@ HARMED = (
 @pytest.mark.long
 def test_no_string_off_the_wire_reaches_a_terminal_unescaped(cluster_id: str, name: str, key: str, value: str) -> None:
     with tempfile.TemporaryDirectory() as folder:
-        path = str(pcap(Path(folder) / "evil.pcap", list(evil_messages(cluster_id, name, key, value))))
+        path = str(write_payloads(Path(folder) / "evil.pcap", list(evil_messages(cluster_id, name, key, value))))
         shown = {command: shown_here([*command.split(), path]) for command in HARMED}
     for command, text in shown.items():
         assert all(char.isprintable() or char == "\n" for char in text), command

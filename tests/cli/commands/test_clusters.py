@@ -22,9 +22,9 @@ from scapy_chitchat.cli.commands.timeline import KINDS
 from scapy_chitchat.records.classes import BadCluster, NodeDigest, Syn
 from scapy_chitchat.records.codec import encode
 from tests.support import PCAPS, ROOT
-from tests.support.capture_files import pcap
-from tests.support.captures import FAULTS, THREE
-from tests.support.commands import COMMAND, objects, run
+from tests.support.capture_files import write_payloads
+from tests.support.captures import THREE_NODES_PCAP, UNUSUAL_CAPTURES
+from tests.support.commands import COMMAND, json_output_of, run
 from tests.support.systems import needs_unix
 
 TWO_CLUSTERS = PCAPS / "v0-bad-cluster.pcap"
@@ -36,7 +36,7 @@ ALL = [["state"], ["timeline"], ["follow", "*"]]
 
 
 def test_the_keys_of_state() -> None:
-    (state,) = objects("state", THREE)
+    (state,) = json_output_of("state", THREE_NODES_PCAP)
     assert list(state) == ["cluster_id", "time", "messages", "predicted", "nodes", "observers"]
     node = state["nodes"][0]
     assert list(node) == [
@@ -60,10 +60,12 @@ def run_of(part: dict[str, Any]) -> tuple[Any, ...]:
 
 @pytest.mark.long
 def test_times_are_epoch_seconds_with_the_decimals_of_the_capture() -> None:
-    first = next(iter(read_messages(THREE)))
-    assert f'"time":{first.time_text},' in run("timeline", "--json", THREE).stdout.splitlines()[0]
-    assert re.search(r'"since":\d{10}\.\d{6}[,}]', run("state", "--json", THREE).stdout)
-    assert re.search(r'"time":\d{10}\.\d{6},"since":\d{10}\.\d{6},', run("follow", "key-1", "--json", THREE).stdout)
+    first = next(iter(read_messages(THREE_NODES_PCAP)))
+    assert f'"time":{first.time_text},' in run("timeline", "--json", THREE_NODES_PCAP).stdout.splitlines()[0]
+    assert re.search(r'"since":\d{10}\.\d{6}[,}]', run("state", "--json", THREE_NODES_PCAP).stdout)
+    assert re.search(
+        r'"time":\d{10}\.\d{6},"since":\d{10}\.\d{6},', run("follow", "key-1", "--json", THREE_NODES_PCAP).stdout
+    )
 
 
 @pytest.mark.long
@@ -71,7 +73,7 @@ def test_each_event_has_the_common_keys_and_those_of_its_kind() -> None:
     assert set(KINDS) == SENTENCES.keys()
     common = {"time", "frame", "event", "cluster_id", "observer", "observer_generation_id", "node_id", "generation_id"}
     seen: dict[str, set[str]] = {}
-    for event in objects("timeline", STORY):
+    for event in json_output_of("timeline", STORY):
         assert common - {"observer_generation_id"} <= event.keys()
         added = event.keys() - common - {"until", "from_start"}  # only some splits have these two
         assert seen.setdefault(event["event"], added) == added, event
@@ -79,7 +81,7 @@ def test_each_event_has_the_common_keys_and_those_of_its_kind() -> None:
 
 
 def test_the_keys_of_follow() -> None:
-    step = objects("follow", "key-*", THREE)[0]
+    step = json_output_of("follow", "key-*", THREE_NODES_PCAP)[0]
     assert list(step) == [
         "cluster_id", "node_id", "generation_id", "gossip_advertise_addr", "key", "value", "version", "status", "time",
         "since", "observers",
@@ -96,14 +98,14 @@ def test_the_keys_of_follow() -> None:
 
 @pytest.mark.long
 def test_a_moment_can_be_named_in_four_ways() -> None:
-    first = next(iter(read_messages(THREE))).time
-    from_start = objects("state", "--at", "+3", THREE)
+    first = next(iter(read_messages(THREE_NODES_PCAP))).time
+    from_start = json_output_of("state", "--at", "+3", THREE_NODES_PCAP)
     assert 0 < from_start[0]["messages"] < 564
-    assert objects("state", "--at", str(first + 3), THREE) == from_start
+    assert json_output_of("state", "--at", str(first + 3), THREE_NODES_PCAP) == from_start
     date = subprocess.run(["date", "-u", "-d", f"@{first + 3}", "+%Y-%m-%dT%H:%M:%S.%6NZ"], capture_output=True)
-    assert objects("state", "--at", date.stdout.decode().strip(), THREE) == from_start
+    assert json_output_of("state", "--at", date.stdout.decode().strip(), THREE_NODES_PCAP) == from_start
     clock = subprocess.run(["date", "-u", "-d", f"@{first + 3}", "+%H:%M:%S.%6N"], capture_output=True)
-    assert objects("state", "--at", clock.stdout.decode().strip(), THREE) == from_start
+    assert json_output_of("state", "--at", clock.stdout.decode().strip(), THREE_NODES_PCAP) == from_start
     assert parse_moment("2026-11-25T16:30:00+02:00") == parse_moment("2026-11-25T14:30:00Z")
     assert parse_moment("2026-11-25T14:30:00.25Z").nanoseconds % 10**9 == 250_000_000
 
@@ -116,17 +118,17 @@ def test_a_time_of_day_is_the_nearest_one() -> None:
 
 
 def test_other_names_of_since_and_until_work_and_are_not_shown() -> None:
-    assert objects("timeline", "--from", "+1", "--to", "+2", THREE) == objects(
-        "timeline", "--since", "+1", "--until", "+2", THREE
+    assert json_output_of("timeline", "--from", "+1", "--to", "+2", THREE_NODES_PCAP) == json_output_of(
+        "timeline", "--since", "+1", "--until", "+2", THREE_NODES_PCAP
     )
     assert "--from" not in run("timeline", "-h").stdout
 
 
 @pytest.mark.long
 def test_a_span_of_the_timeline() -> None:
-    everything = objects("timeline", THREE)
+    everything = json_output_of("timeline", THREE_NODES_PCAP)
     first = everything[0]["time"]
-    span = objects("timeline", "--since", "+5", "--until", "+15", THREE)
+    span = json_output_of("timeline", "--since", "+5", "--until", "+15", THREE_NODES_PCAP)
     assert span
     ends = {"alive", "dead"}  # the verdicts of the last rounds are known when the span ends
     assert [event for event in span if event["event"] not in ends] == [
@@ -136,36 +138,36 @@ def test_a_span_of_the_timeline() -> None:
 
 @pytest.mark.long
 def test_times_are_shown_as_they_are_wanted() -> None:
-    line = run("timeline", THREE).stdout.splitlines()[0]
+    line = run("timeline", THREE_NODES_PCAP).stdout.splitlines()[0]
     assert line.split()[0] == "+0.000"
-    assert run("timeline", "--utc", THREE).stdout.startswith("2026-11-24 06:24:56.380Z")
-    command = [*COMMAND, "timeline", "--local", str(THREE)]
+    assert run("timeline", "--utc", THREE_NODES_PCAP).stdout.startswith("2026-11-24 06:24:56.380Z")
+    command = [*COMMAND, "timeline", "--local", str(THREE_NODES_PCAP)]
     done = subprocess.run(command, capture_output=True, text=True, env={**os.environ, "TZ": "Asia/Kolkata"})
     assert done.stdout.startswith("2026-11-24 11:54:56.380 ")
 
 
 @pytest.mark.long
 def test_filters_keep_what_they_say() -> None:
-    everything = objects("timeline", THREE)
-    assert objects("timeline", "--kind", "changed,joined", "--kind", "Deleted", THREE) == [
+    everything = json_output_of("timeline", THREE_NODES_PCAP)
+    assert json_output_of("timeline", "--kind", "changed,joined", "--kind", "Deleted", THREE_NODES_PCAP) == [
         event for event in everything if event["event"] in ("changed", "joined", "deleted")
     ]
-    assert objects("timeline", "--node", "*-1", THREE) == [
+    assert json_output_of("timeline", "--node", "*-1", THREE_NODES_PCAP) == [
         event for event in everything if event["node_id"] == "node-1"
     ]
-    assert objects("timeline", "--key", "key-1*", THREE) == [
+    assert json_output_of("timeline", "--key", "key-1*", THREE_NODES_PCAP) == [
         event for event in everything if (event.get("key") or "").startswith("key-1")
     ]
-    assert objects("timeline", "--observer", "node-2", THREE) == [
+    assert json_output_of("timeline", "--observer", "node-2", THREE_NODES_PCAP) == [
         event for event in everything if event["observer"] == "node-2"
     ]
-    assert len(everything) > len(objects("timeline", "--node", "node-1", THREE)) > 0
+    assert len(everything) > len(json_output_of("timeline", "--node", "node-1", THREE_NODES_PCAP)) > 0
 
 
 @pytest.mark.long
 def test_a_state_of_some_nodes_keys_and_observers() -> None:
-    (whole,) = objects("state", THREE)
-    (state,) = objects("state", "--node", "node-1", "--key", "key-1*", "--observer", "node-2", THREE)
+    (whole,) = json_output_of("state", THREE_NODES_PCAP)
+    (state,) = json_output_of("state", "--node", "node-1", "--key", "key-1*", "--observer", "node-2", THREE_NODES_PCAP)
     assert [node["node_id"] for node in state["nodes"]] == ["node-1"]
     assert [observer["node_id"] for observer in state["observers"]] == ["node-2"]
     (node,) = (node for node in whole["nodes"] if node["node_id"] == "node-1")
@@ -177,17 +179,17 @@ def test_a_state_of_some_nodes_keys_and_observers() -> None:
 
 @pytest.mark.long
 def test_one_cluster_of_two() -> None:
-    names = {state["cluster_id"] for state in objects("state", TWO_CLUSTERS)}
+    names = {state["cluster_id"] for state in json_output_of("state", TWO_CLUSTERS)}
     assert len(names) == 2
     for name in names:
-        assert [state["cluster_id"] for state in objects("state", "--cluster", name, TWO_CLUSTERS)] == [name]
-        assert {event["cluster_id"] for event in objects("timeline", "--cluster", name, TWO_CLUSTERS)} == {name}
+        assert [state["cluster_id"] for state in json_output_of("state", "--cluster", name, TWO_CLUSTERS)] == [name]
+        assert {event["cluster_id"] for event in json_output_of("timeline", "--cluster", name, TWO_CLUSTERS)} == {name}
 
 
 @pytest.mark.long
 def test_differences_are_what_owners_and_most_observers_do_not_say() -> None:
-    (whole,) = objects("state", "--cluster", "prod", "--at", "+29", STORY)
-    (state,) = objects("state", "--cluster", "prod", "--differences", "--at", "+29", STORY)
+    (whole,) = json_output_of("state", "--cluster", "prod", "--at", "+29", STORY)
+    (state,) = json_output_of("state", "--cluster", "prod", "--differences", "--at", "+29", STORY)
     has = {run_of(node): node["max_version"] for node in whole["nodes"]}
     true = {
         (observer["node_id"], one["node_id"])
@@ -203,7 +205,7 @@ def test_differences_are_what_owners_and_most_observers_do_not_say() -> None:
 @pytest.mark.long
 def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
     for arguments in (["state", "--node"], ["state", "--observer"], ["timeline", "--node"]):
-        done = run(*arguments, "nobody", THREE)
+        done = run(*arguments, "nobody", THREE_NODES_PCAP)
         assert (done.returncode, done.stdout) == (0, "")
         assert re.fullmatch(
             r"scapy-chitchat: no.* in 564 messages; there is no node .nobody.: the nodes seen are .*\n", done.stderr
@@ -220,31 +222,43 @@ def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
         (["timeline", __file__], 1, "not a pcap or pcapng capture"),
         (["follow", "k", "nowhere.pcap"], 1, "nowhere.pcap: No such file"),
         (
-            ["state", "--at", "yesterday", THREE],
+            ["state", "--at", "yesterday", THREE_NODES_PCAP],
             2,
             "'yesterday' is not a valid time: use 2026-11-25T16:30:00Z, 16:30:00 (UTC), ",
         ),
-        (["state", "--at", "+-1", THREE], 2, "is not a valid time"),
-        (["state", "--interval", "inf", THREE], 2, "Invalid value for '--interval'"),
-        (["state", "--at", "", "--utc", "--local", THREE], 2, "choose one of --utc and --local"),
+        (["state", "--at", "+-1", THREE_NODES_PCAP], 2, "is not a valid time"),
+        (["state", "--interval", "inf", THREE_NODES_PCAP], 2, "Invalid value for '--interval'"),
+        (["state", "--at", "", "--utc", "--local", THREE_NODES_PCAP], 2, "choose one of --utc and --local"),
         (
-            ["state", "--at", "2020-01-01Z", THREE],
+            ["state", "--at", "2020-01-01Z", THREE_NODES_PCAP],
             0,
             "no messages by that time: the first one is at 2026-11-24 06:24:56",
         ),
-        (["timeline", "--since", "x", THREE], 2, "is not a valid time"),
-        (["timeline", "--from", "+20", "--to", "+10", THREE], 2, "--since +20 is after --until +10"),
-        (["timeline", "--kind", "died", THREE], 2, "unknown kind 'died'; choose from joined, restarted"),
-        (["timeline", "--json", "--summary", THREE], 2, "choose one of --json and --summary"),
-        (["timeline", "--from", "+999", THREE], 0, "no events match the filters in 564 messages"),
-        (["state", "--rules", "0.8", THREE], 2, "'0.8' is not one of 0.9, 0.10.0, 0.10.1"),
-        (["state", "--cluster", "no", THREE], 0, "no match for cluster 'no' in 564 messages"),
-        (["state", "--cluster-id", "no", THREE], 0, "no match for cluster 'no' in 564 messages"),
-        (["state", "--node", "no", THREE], 0, "there is no node 'no': the nodes seen are node-0, node-1 and node-2"),
-        (["timeline", "--observer", "no", THREE], 0, "there is no node 'no': the nodes seen are node-0, node-1"),
-        (["follow", "*", "--node", "no", THREE], 0, "there is no node 'no': the nodes seen are node-0, node-1"),
-        (["follow", "no", THREE], 0, "no match for key 'no' in 564 messages"),
-        (["follow", "--last", "0", "k", THREE], 2, "--last"),
+        (["timeline", "--since", "x", THREE_NODES_PCAP], 2, "is not a valid time"),
+        (["timeline", "--from", "+20", "--to", "+10", THREE_NODES_PCAP], 2, "--since +20 is after --until +10"),
+        (["timeline", "--kind", "died", THREE_NODES_PCAP], 2, "unknown kind 'died'; choose from joined, restarted"),
+        (["timeline", "--json", "--summary", THREE_NODES_PCAP], 2, "choose one of --json and --summary"),
+        (["timeline", "--from", "+999", THREE_NODES_PCAP], 0, "no events match the filters in 564 messages"),
+        (["state", "--rules", "0.8", THREE_NODES_PCAP], 2, "'0.8' is not one of 0.9, 0.10.0, 0.10.1"),
+        (["state", "--cluster", "no", THREE_NODES_PCAP], 0, "no match for cluster 'no' in 564 messages"),
+        (["state", "--cluster-id", "no", THREE_NODES_PCAP], 0, "no match for cluster 'no' in 564 messages"),
+        (
+            ["state", "--node", "no", THREE_NODES_PCAP],
+            0,
+            "there is no node 'no': the nodes seen are node-0, node-1 and node-2",
+        ),
+        (
+            ["timeline", "--observer", "no", THREE_NODES_PCAP],
+            0,
+            "there is no node 'no': the nodes seen are node-0, node-1",
+        ),
+        (
+            ["follow", "*", "--node", "no", THREE_NODES_PCAP],
+            0,
+            "there is no node 'no': the nodes seen are node-0, node-1",
+        ),
+        (["follow", "no", THREE_NODES_PCAP], 0, "no match for key 'no' in 564 messages"),
+        (["follow", "--last", "0", "k", THREE_NODES_PCAP], 2, "--last"),
     ],
 )
 def test_one_line_says_what_is_wrong(arguments: list[object], code: int, says: str) -> None:
@@ -256,7 +270,7 @@ def test_one_line_says_what_is_wrong(arguments: list[object], code: int, says: s
 
 @pytest.mark.parametrize("command", [*ALL, ["diagnose"]])
 def test_a_capture_without_digests_is_explained(tmp_path: Path, command: list[str]) -> None:
-    path = pcap(tmp_path / "refused.pcap", [(encode(BadCluster()), "10.0.0.1", "10.0.0.2")])
+    path = write_payloads(tmp_path / "refused.pcap", [(encode(BadCluster()), "10.0.0.1", "10.0.0.2")])
     done = run(*command, path)
     assert done.stdout == ""
     assert "this capture has no digests, so the cluster state is unknown" in done.stderr
@@ -264,7 +278,7 @@ def test_a_capture_without_digests_is_explained(tmp_path: Path, command: list[st
 
 @pytest.mark.parametrize("command", [["state"], ["diagnose"]])
 def test_digests_that_are_cut_off_are_not_said_to_be_missing(tmp_path: Path, command: list[str]) -> None:
-    whole = THREE.read_bytes()
+    whole = THREE_NODES_PCAP.read_bytes()
     cut, at = bytearray(whole[:24]), 24
     while at < len(whole):
         length = struct.unpack_from("<I", whole, at + 8)[0]
@@ -285,7 +299,7 @@ def many_clusters(path: Path, number: int) -> Path:
         node = NodeDigest(f"node-{at}", 1, f"10.0.{at}.1:7280", 2 + len(messages), last_gc_version=0, max_version=1)
         syn = encode(Syn(cluster_id=f"cluster-{at}", digest=(node,)))
         messages.append((syn, f"10.0.{at}.1", f"10.0.{at}.2"))
-    return pcap(path, messages)
+    return write_payloads(path, messages)
 
 
 def test_of_many_clusters_state_prints_those_with_the_most_messages(tmp_path: Path) -> None:
@@ -294,7 +308,7 @@ def test_of_many_clusters_state_prints_those_with_the_most_messages(tmp_path: Pa
     printed = re.findall(r"^Cluster (\S+) at", done.stdout, re.MULTILINE)
     assert printed == ["cluster-22", *(f"cluster-{place}" for place in range(19))]
     assert done.stdout.endswith("3 more clusters not shown: use --cluster ID to see one, or --json for all\n")
-    assert len(objects("state", path)) == 23
+    assert len(json_output_of("state", path)) == 23
     few = run("state", many_clusters(tmp_path / "few.pcap", 3)).stdout
     assert re.findall(r"^Cluster (\S+) at", few, re.MULTILINE) == ["cluster-0", "cluster-1", "cluster-2"]
     assert "more cluster" not in few
@@ -302,7 +316,7 @@ def test_of_many_clusters_state_prints_those_with_the_most_messages(tmp_path: Pa
 
 @pytest.mark.parametrize("command", ALL)
 def test_a_capture_without_a_message_is_explained(tmp_path: Path, command: list[str]) -> None:
-    path = pcap(tmp_path / "other.pcap", [(b"hello", "10.0.0.1", "10.0.0.2")])
+    path = write_payloads(tmp_path / "other.pcap", [(b"hello", "10.0.0.1", "10.0.0.2")])
     done = run(*command, path)
     assert (done.returncode, done.stdout) == (0, "")
     assert "no chitchat messages in" in done.stderr
@@ -310,14 +324,14 @@ def test_a_capture_without_a_message_is_explained(tmp_path: Path, command: list[
 
 @pytest.mark.parametrize("command", ALL)
 def test_what_was_lost_is_said(command: list[str]) -> None:
-    done = run(*command, "--json", FAULTS / "port-filtered-first-fragments.pcap")
+    done = run(*command, "--json", UNUSUAL_CAPTURES / "port-filtered-first-fragments.pcap")
     assert "2 datagrams whose later fragments are not in the capture" in done.stderr
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("command", ALL)
 def test_a_capture_that_is_cut_off_shows_what_came_before(command: list[str]) -> None:
-    done = run(*command, "-", given=THREE.read_bytes()[:50_000])
+    done = run(*command, "-", stdin=THREE_NODES_PCAP.read_bytes()[:50_000])
     assert done.returncode == 1
     assert done.stdout
     assert done.stderr.startswith("scapy-chitchat: standard input: the capture is cut off after frame 276\n")
@@ -325,7 +339,7 @@ def test_a_capture_that_is_cut_off_shows_what_came_before(command: list[str]) ->
 
 @pytest.mark.long
 def test_parts_of_a_capture_are_read_in_order(tmp_path: Path) -> None:
-    data = THREE.read_bytes()
+    data = THREE_NODES_PCAP.read_bytes()
     at, cuts = 24, [24]
     while at < len(data):
         at += 16 + struct.unpack_from("<I", data, at + 8)[0]
@@ -333,13 +347,13 @@ def test_parts_of_a_capture_are_read_in_order(tmp_path: Path) -> None:
     middle = cuts[len(cuts) // 2]
     (tmp_path / "a.pcap").write_bytes(data[:24] + data[middle:])
     (tmp_path / "b.pcap").write_bytes(data[:middle])
-    parts = objects("state", tmp_path / "a.pcap", tmp_path / "b.pcap")
-    assert parts == objects("state", THREE)
-    assert parts == objects("state", tmp_path)
+    parts = json_output_of("state", tmp_path / "a.pcap", tmp_path / "b.pcap")
+    assert parts == json_output_of("state", THREE_NODES_PCAP)
+    assert parts == json_output_of("state", tmp_path)
 
 
 def test_after_the_last_message_nobody_is_heard() -> None:
-    done = run("state", "--at", "+1000", THREE)
+    done = run("state", "--at", "+1000", THREE_NODES_PCAP)
     assert done.returncode == 0
     assert "Cluster prod at +1000.000: 564 messages" in done.stdout
     assert re.fullmatch(
@@ -350,7 +364,7 @@ def test_after_the_last_message_nobody_is_heard() -> None:
 
 @needs_unix("bash and head")
 def test_a_reader_that_has_seen_enough_is_no_error() -> None:
-    command = f"{sys.executable} -m scapy_chitchat timeline {THREE} | head -1"
+    command = f"{sys.executable} -m scapy_chitchat timeline {THREE_NODES_PCAP} | head -1"
     done = subprocess.run(["bash", "-o", "pipefail", "-c", command], capture_output=True, text=True, cwd=ROOT)
     assert (done.returncode, done.stderr, done.stdout.count("\n")) == (0, "", 1)
 
@@ -366,7 +380,7 @@ def test_ctrl_c_shows_what_is_known_until_then(command: list[str]) -> None:
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),  # a job in the background has none
     )
     assert process.stdin is not None
-    process.stdin.write(THREE.read_bytes())
+    process.stdin.write(THREE_NODES_PCAP.read_bytes())
     process.stdin.flush()
     while not _waits_for_input(process.pid):
         assert process.poll() is None
@@ -379,7 +393,7 @@ def test_ctrl_c_shows_what_is_known_until_then(command: list[str]) -> None:
     process.stdin.close()
     assert "interrupted" in error
     assert "Traceback" not in error
-    whole = run(*command, THREE).stdout
+    whole = run(*command, THREE_NODES_PCAP).stdout
     assert out.splitlines()[:3] == whole.splitlines()[:3]
     assert len(out) > len(whole) * 0.9
 
@@ -390,7 +404,7 @@ def _waits_for_input(pid: int) -> bool:
     return syscall[0] in ("0", "63") and int(syscall[1], 16) == 0  # of x86-64, and of others
 
 
-@pytest.mark.parametrize(("argument", "missing"), [(THREE, "KEY"), ("-", "KEY"), ("readiness", "FILE")])
+@pytest.mark.parametrize(("argument", "missing"), [(THREE_NODES_PCAP, "KEY"), ("-", "KEY"), ("readiness", "FILE")])
 def test_follow_says_which_argument_is_missing(argument: object, missing: str) -> None:
     done = run("follow", argument)
     assert (done.returncode, done.stdout) == (2, "")

@@ -16,7 +16,7 @@ import pytest
 
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.truth import Change, Run, Truth, View, read_truth
+from tests.support.truth import Change, NodeRun, Truth, View, read_truth
 from tools import examples as questions
 
 pytestmark = pytest.mark.long  # each answer is a run of a command on the whole story
@@ -65,27 +65,27 @@ def prod() -> dict[str, Any]:
     return found
 
 
-def run_of(entry: dict[str, Any]) -> Run:
-    return Run(entry["node_id"], entry["generation_id"], entry["gossip_advertise_addr"])
+def run_of(entry: dict[str, Any]) -> NodeRun:
+    return NodeRun(entry["node_id"], entry["generation_id"], entry["gossip_advertise_addr"])
 
 
-def cluster_of(run: Run) -> str:
+def cluster_of(run: NodeRun) -> str:
     name: str = TRUTH.runs[run]["settings"]["cluster_id"]
     return name
 
 
-def latest(truth: Truth) -> dict[str, Run]:
+def latest(truth: Truth) -> dict[str, NodeRun]:
     return {run.node_id: run for run in truth.runs}  # in order of their start
 
 
-def last_view(run: Run) -> View:
+def last_view(run: NodeRun) -> View:
     (found,) = (view for view in TRUTH.states if view.observer == run)
     return found
 
 
 class Write(NamedTuple):
     time: float
-    run: Run
+    run: NodeRun
     op: int
     key: str
     value: str
@@ -94,7 +94,7 @@ class Write(NamedTuple):
 
 def writes() -> list[Write]:
     """The changes that took a version: one that sets what is there already takes none."""
-    known: dict[Run, int] = defaultdict(int)
+    known: dict[NodeRun, int] = defaultdict(int)
     for each_run, details in TRUTH.runs.items():
         known[each_run] = len(STARTED) if cluster_of(each_run) == "prod" else 0
         assert details["started"]
@@ -112,7 +112,7 @@ STARTED = ("availability_zone", "enabled_services", "grpc_advertise_addr", "inde
 """The keys that a node of the story starts with: versions 1 to 6."""
 
 
-def unsendable() -> dict[Run, int]:
+def unsendable() -> dict[NodeRun, int]:
     """The runs that wrote a value that fits no datagram, and at which version."""
     return {write.run: write.version for write in writes() if len(write.value) > UNSENDABLE}
 
@@ -122,9 +122,9 @@ def told(write: Write) -> bool:
     return cluster_of(write.run) == "prod" and write.version < unsendable().get(write.run, 2**64)
 
 
-def pauses() -> list[tuple[Run, float, float]]:
+def pauses() -> list[tuple[NodeRun, float, float]]:
     found, since = [], {}
-    for deed in TRUTH.deeds:
+    for deed in TRUTH.actions:
         if deed["ev"] == "pause":
             since[deed["run"]] = deed["t"]
         elif deed["ev"] == "wake":
@@ -299,7 +299,7 @@ def test_11_who_hears_bad_cluster() -> None:
 
 def test_why_it_flaps() -> None:
     """Who was cut off is called dead by others, and nothing that it sent was read by them."""
-    cut, mend = (next(deed for deed in TRUTH.deeds if deed["ev"] == what) for what in ("cut", "mend"))
+    cut, mend = (next(deed for deed in TRUTH.actions if deed["ev"] == what) for what in ("cut", "mend"))
     address = cut["run"].gossip_advertise_addr
     inside = [event for event in said("timeline") if cut["t"] + 0.1 < event["time"] < mend["t"]]
     unread = [event for event in inside if event["event"] == "not-read" and event["source"] == address]

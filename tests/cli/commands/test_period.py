@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat.analysis.formatting import times as moments
 from scapy_chitchat.analysis.formatting.times import SECOND, parse_moment
 from tests.support import PCAPS
-from tests.support.captures import KNOWN_FAULTS
+from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
 
 KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
@@ -41,7 +41,7 @@ def test_suggested_times_count_from_the_first_message_of_the_capture():
 
 
 def test_the_suggested_command_shows_the_end_of_the_part():
-    before = KNOWN_FAULTS / "faults" / "gone-before-the-capture.pcap.xz"
+    before = DIAGNOSIS_CAPTURES / "faults" / "gone-before-the-capture.pcap.xz"
     (found,) = problems("--since", "+20", "--until", "+35", before)
     words = shlex.split(found["next"])
     assert words[1] == "state"

@@ -25,7 +25,7 @@ from scapy_chitchat.cli.options.shared import FILTERS, ReadOptions
 from scapy_chitchat.util.text import matches
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.wrapped import SYN, inner4, mac
+from tests.support.encapsulations import SYN, ethernet, inner_ipv4
 
 THREE = PCAPS / "v0-three-nodes.pcap"
 IPV6 = PCAPS / "v0-ipv6.pcap"
@@ -164,7 +164,7 @@ def test_key_node_and_status_are_of_one_row() -> None:
     ack = [NodeOp(node_id="a"), KeyValueOp(key="k"), NodeOp(node_id="b"), KeyValueOp(key="k", status="Delete")]
     capture = pcap(IP(src="10.0.0.1") / UDP(sport=7280, dport=7280) / Raw(bytes(Chitchat() / ChitchatAck(delta=ack))))
     for node, status, count in (("b", "Delete", 1), ("a", "Set", 1), ("a", "Delete", 0), ("b", "Set", 0)):
-        done = run("read", "--key", "k", "--node", node, "--status", status, "-", given=capture)
+        done = run("read", "--key", "k", "--node", node, "--status", status, "-", stdin=capture)
         assert (done.returncode, done.stdout.count("Ack")) == (0, count)
 
 
@@ -187,9 +187,9 @@ def test_joined_values_can_be_taken_apart() -> None:
     values = ["plain", "a,b", 'a "quoted" one', '"', "", ","]
     delta = [NodeOp(node_id="n"), *(KeyValueOp(key=f"k{place}", value=value) for place, value in enumerate(values))]
     capture = pcap(IP(src="10.0.0.1") / UDP(sport=7280, dport=7280) / Raw(bytes(Chitchat() / ChitchatAck(delta=delta))))
-    line = run("read", "--fields", "delta.value", "-", given=capture).stdout.rstrip("\n")
+    line = run("read", "--fields", "delta.value", "-", stdin=capture).stdout.rstrip("\n")
     assert next(csv.reader([line])) == values
-    one = run("read", "--rows", "--fields", "type,delta.value", "-", given=capture).stdout
+    one = run("read", "--rows", "--fields", "type,delta.value", "-", stdin=capture).stdout
     assert one.splitlines() == [f"Ack\t{value}" for value in values]
 
 
@@ -217,16 +217,16 @@ def tunnelled() -> list[Packet]:
     for number, part in enumerate(fragment(inside, 1400)):  # type: ignore[no-untyped-call]
         outer = IP(src="192.168.1.10", dst="192.168.1.11", id=number) / UDP(sport=999, dport=4789)
         whole = outer / VXLAN(vni=5, flags=8) / Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / part
-        made += [mac() / part for part in fragment(whole, 800)]  # type: ignore[no-untyped-call]
+        made += [ethernet() / part for part in fragment(whole, 800)]  # type: ignore[no-untyped-call]
     return made[::-1]
 
 
 def test_the_frames_of_what_passes_are_written_as_they_were(tmp_path: Path) -> None:
-    wanted, other = tunnelled(), mac() / IP(src="10.0.0.9") / UDP(sport=7280, dport=7280) / Raw(SYN)
-    noise = mac() / IP(src="10.0.0.8") / UDP(sport=5353, dport=53) / Raw(b"no gossip")
+    wanted, other = tunnelled(), ethernet() / IP(src="10.0.0.9") / UDP(sport=7280, dport=7280) / Raw(SYN)
+    noise = ethernet() / IP(src="10.0.0.8") / UDP(sport=5353, dport=53) / Raw(b"no gossip")
     mixed = [packet for one in wanted for packet in (one, other, noise)]
     (tmp_path / "ethernet.pcap").write_bytes(pcap(*mixed, linktype=1))
-    (tmp_path / "raw.pcap").write_bytes(pcap(inner4(), inner4() / Raw(b"x")))
+    (tmp_path / "raw.pcap").write_bytes(pcap(inner_ipv4(), inner_ipv4() / Raw(b"x")))
     out = tmp_path / "out.pcapng"
     both = (tmp_path / "ethernet.pcap", tmp_path / "raw.pcap")
     assert len(lines_of("--as-given", "--from", "10.244.*", "-w", out, *both)) == 3
@@ -236,18 +236,21 @@ def test_the_frames_of_what_passes_are_written_as_they_were(tmp_path: Path) -> N
     fragments = [frame for frame in kept if frame.linktype == 1]
     assert sorted(frame.data for frame in fragments) == sorted(given)
     assert all((frame.time, frame.decimals) == (9 * 10**9 + given[frame.data], 9) for frame in fragments)
-    assert [frame.data for frame in kept if frame.linktype == 101] == [bytes(inner4()), bytes(inner4() / Raw(b"x"))]
+    assert [frame.data for frame in kept if frame.linktype == 101] == [
+        bytes(inner_ipv4()),
+        bytes(inner_ipv4() / Raw(b"x")),
+    ]
     assert [message["tunnel"] for message in messages("--port", "7280", out)[:1]] == [
         ["vxlan 5 192.168.1.10 > 192.168.1.11"]
     ]
 
 
 def test_a_frame_that_was_cut_stays_cut(tmp_path: Path) -> None:
-    whole = bytes(inner4())
+    whole = bytes(inner_ipv4())
     head = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 50, 101)
     cut = head + struct.pack("<IIII", 9, 7, 50, len(whole)) + whole[:50]
     out = tmp_path / "out.pcapng"
-    run("read", "-w", out, "-", given=cut)
+    run("read", "-w", out, "-", stdin=cut)
     with CaptureFile(out) as read:
         assert list(read) == [Frame(1, 9_000_007, 6, 101, whole[:50], len(whole))]
 
@@ -259,7 +262,7 @@ def test_kept_frames_of_fragments_are_bounded() -> None:
     padding = bytes(60_000)
     for number in range(1, 3000):
         part = IP(src="10.0.0.1", dst="10.0.0.2", id=number, flags="MF") / UDP() / Raw(bytes(8))
-        reader.read(Frame(number, 0, 6, 1, bytes(mac() / part) + padding, 0))
+        reader.read(Frame(number, 0, 6, 1, bytes(ethernet() / part) + padding, 0))
     assert counters.fragments == 2999
     assert counters.incomplete > 1000
 

@@ -10,15 +10,15 @@ import pytest
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowed
-from tests.support.scripted_messages import Who, introduced
+from tests.support.scripted_messages import ScriptedNode, engine_after_handshake
 
 
 def test_the_wide_state_marks_earlier_runs(capsys: pytest.CaptureFixture[str]) -> None:
-    told = introduced()
-    again = Who(1, generation=0)
-    told.syn(again, Who(2), {again: (2, 0, 0)})
-    (state,) = told.cluster.at()
-    StateTables(state, state, None, StateOptions(wide=True), Clock("start", told.now)).print_cluster()
+    engine = engine_after_handshake()
+    again = ScriptedNode(1, generation=0)
+    engine.syn(again, ScriptedNode(2), {again: (2, 0, 0)})
+    (state,) = engine.cluster.at()
+    StateTables(state, state, None, StateOptions(wide=True), Clock("start", engine.now)).print_cluster()
     rows = [line for line in capsys.readouterr().out.splitlines() if line.split()[:1] in (["n1"], ["n2"])]
     assert ["(earlier)" in row for row in rows] == [False, True, False]
 
@@ -28,13 +28,13 @@ def test_the_wide_state_marks_earlier_runs(capsys: pytest.CaptureFixture[str]) -
     [({}, 2, 2), ({"node": "n1"}, 1, 2), ({"observer": "n2"}, 2, 1), ({"key": "k"}, 1, 2), ({"node": "x"}, 0, 0)],
 )
 def test_a_state_has_what_is_asked_for(options: dict[str, Any], nodes: int, observers: int) -> None:
-    (state,) = introduced().cluster.at()
+    (state,) = engine_after_handshake().cluster.at()
     found = narrowed(state, StateOptions(**options))
     assert (len(found.nodes), len(found.observers)) == (nodes, observers) if found else nodes == 0
 
 
 def test_nobody_is_behind_its_own_heartbeat() -> None:
-    (state,) = introduced().cluster.at()
+    (state,) = engine_after_handshake().cluster.at()
     tables = StateTables(state, state, None, StateOptions(observer="n2", wide=True), Clock("start", 0))
     observer = state.observers[1]
     (cells,) = [tables._replica_row(observer, replica) for replica in observer.replicas if replica.node_id == "n2"]
@@ -42,12 +42,12 @@ def test_nobody_is_behind_its_own_heartbeat() -> None:
 
 
 def test_the_columns_of_an_observer_have_their_own_names(capsys: pytest.CaptureFixture[str]) -> None:
-    (state,) = introduced().cluster.at()
+    (state,) = engine_after_handshake().cluster.at()
     StateTables(state, state, None, StateOptions(observer="n2"), Clock("start", 0)).print_cluster()
     (heading, *_) = [line.split() for line in capsys.readouterr().out.splitlines() if line.split()[:1] == ["node"]]
     assert heading[1:3] == ["verdict", "phi"]
 
 
 def test_who_was_not_judged_is_unknown() -> None:
-    (state,) = introduced().cluster.at()
+    (state,) = engine_after_handshake().cluster.at()
     assert ViewsInWords(state).alive(state.nodes[0])[0] == "unknown"

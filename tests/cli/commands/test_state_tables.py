@@ -15,19 +15,28 @@ from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowe
 from scapy_chitchat.cluster import ClusterState
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.codec import encode
-from tests.support.capture_files import pcap
+from tests.support.capture_files import write_payloads
 from tests.support.commands import run
-from tests.support.scripted_messages import A, B, C, Who, delta, digest, introduced, kv
+from tests.support.scripted_messages import (
+    A,
+    B,
+    C,
+    ScriptedNode,
+    delta_records,
+    digest_records,
+    engine_after_handshake,
+    kv,
+)
 
 
 def behind() -> ClusterState:
     """Two nodes of three have the newest version of the third."""
-    told = introduced()
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.syn_ack(A, C, {A: (6, 0, 2), B: (3, 0, 0), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1), kv("l", 2, "", "Delete")]))
-    told.syn(C, B, {A: (6, 0, 2), B: (3, 0, 0), C: (4, 0, 0)})
-    told.syn(B, A, {A: (6, 0, 1), B: (7, 0, 0), C: (4, 0, 0)})
-    (state,) = told.cluster.at()
+    engine = engine_after_handshake()
+    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.syn_ack(A, C, {A: (6, 0, 2), B: (3, 0, 0), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1), kv("l", 2, "", "Delete")]))
+    engine.syn(C, B, {A: (6, 0, 2), B: (3, 0, 0), C: (4, 0, 0)})
+    engine.syn(B, A, {A: (6, 0, 1), B: (7, 0, 0), C: (4, 0, 0)})
+    (state,) = engine.cluster.at()
     return state
 
 
@@ -77,7 +86,7 @@ def test_a_question_mark_has_its_reason(capsys: pytest.CaptureFixture[str], in_d
 
 
 def test_differences_name_the_observer(capsys: pytest.CaptureFixture[str]) -> None:
-    for state, observers in ((behind(), ["n2"]), (introduced().cluster.at()[0], [])):
+    for state, observers in ((behind(), ["n2"]), (engine_after_handshake().cluster.at()[0], [])):
         found = narrowed(state, StateOptions(differences=True))
         assert found is not None
         shown = rows(printed(capsys, found, state, differences=True), "n1", "n2", "n3")
@@ -97,19 +106,22 @@ def test_differences_name_the_observer(capsys: pytest.CaptureFixture[str]) -> No
 )
 def test_brackets_in_a_name_are_no_pattern(tmp_path: Path, options: tuple[str, ...]) -> None:
     """node[1] is a node, and not node1, for every option of every command; keys are no different."""
-    first = Who(1, name="node[1]", advertised="10.0.0.1:7280")
-    second = Who(1, name="node1", advertised="10.0.0.2:7280")
+    first = ScriptedNode(1, name="node[1]", advertised="10.0.0.1:7280")
+    second = ScriptedNode(1, name="node1", advertised="10.0.0.2:7280")
     messages = (
-        Syn(cluster_id="c", digest=digest({first: (4, 0, 1)})),
-        SynAck(digest=digest({first: (4, 0, 0), second: (3, 0, 1)}), delta=delta([(second, 0, 0, [kv("key1", 1)])])),
-        Ack(delta=delta([(first, 0, 0, [kv("key[1]", 1)])])),
+        Syn(cluster_id="c", digest=digest_records({first: (4, 0, 1)})),
+        SynAck(
+            digest=digest_records({first: (4, 0, 0), second: (3, 0, 1)}),
+            delta=delta_records([(second, 0, 0, [kv("key1", 1)])]),
+        ),
+        Ack(delta=delta_records([(first, 0, 0, [kv("key[1]", 1)])])),
     )
     ends = ("10.0.0.1", "10.0.0.2")
     sent = [(encode(message), *(ends[::-1] if message.type == "SynAck" else ends)) for message in messages]
     for beat in range(10, 16):  # each hears the other until it considers that one alive
-        syn = encode(Syn(cluster_id="c", digest=digest({first: (beat, 0, 1), second: (beat, 0, 1)})))
+        syn = encode(Syn(cluster_id="c", digest=digest_records({first: (beat, 0, 1), second: (beat, 0, 1)})))
         sent += [(syn, *ends), (syn, *ends[::-1])]
-    capture = pcap(tmp_path / "names.pcap", sent)
+    capture = write_payloads(tmp_path / "names.pcap", sent)
     word = "key" if options[-1] in ("--key", "--not-key", "follow") else "node"
     with_brackets, without = (run(*options, f"{word}{end}", "--json", capture).stdout for end in ("[1]", "1"))
     assert with_brackets != without

@@ -13,7 +13,7 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import NodeDigest, Syn
 from tests.support.commands import COMMAND, run
 from tests.support.namespaces import namespace
-from tests.support.peers import running
+from tests.support.peers import running_nodes
 
 DIGEST = (NodeDigest("a", 1, "[::ffff:10.0.0.1]:7280", 1, 0, 0), NodeDigest("b", 1, "[fe80::2]:7280", 1, 0, 0))
 SYN = encode(Syn(cluster_id="c", digest=DIGEST))
@@ -66,7 +66,7 @@ def test_a_link_local_address_is_this_machine_in_its_zone_only(peer):
 def test_a_probe_gets_more_than_one_datagram_from_a_link_local_node():
     keys = {f"k{n}": os.urandom(900).hex() for n in range(100)}
     node = {"version": "0.13", "node_id": "a", "listen": "[::]:7280", "advertise": "[fe80::1]:7280", "keys": keys}
-    with namespace() as inside, running(node, within=inside) as nodes:
+    with namespace() as inside, running_nodes(node, command_prefix=inside) as nodes:
         subprocess.run([*inside, "ip", "addr", "add", "fe80::1/64", "dev", "lo", "nodad"], check=True)
         command = [*inside, *COMMAND, "probe", "[fe80::1%lo]:7280", "--cluster", "test"]
         assert "1 member, 100 keys" in subprocess.check_output(command, text=True)

@@ -10,13 +10,13 @@ import pytest
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.util.text import parse_duration
 from tests.support.commands import run
-from tests.support.options import USES, Use
+from tests.support.options import ALL_OPTIONS, CommandOption
 
 DURATIONS = {"2.5": 2.5, "1e2": 100, "500ms": 0.5, "40s": 40, "10m": 600, "1.5h": 5400}
 
 
-@pytest.mark.parametrize("use", [use for use in USES if use.parameter.declared.metavar == "SECONDS"], ids=str)
-def test_seconds_can_have_a_unit(use: Use) -> None:
+@pytest.mark.parametrize("use", [use for use in ALL_OPTIONS if use.parameter.declared.metavar == "SECONDS"], ids=str)
+def test_seconds_can_have_a_unit(use: CommandOption) -> None:
     declared = use.parameter.declared
     assert isinstance(declared, Option)
     assert {text: replace(declared, min=0).value_of(text, float) for text in DURATIONS} == DURATIONS

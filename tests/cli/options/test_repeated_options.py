@@ -12,13 +12,13 @@ from scapy_chitchat.cli.declarations import is_repeatable
 from scapy_chitchat.cli.options.shared import FILTERS
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.options import USES, Use
+from tests.support.options import ALL_OPTIONS, CommandOption
 from tools.surface.commands import answering
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
 FILTER_USES = [
     use
-    for use in USES
+    for use in ALL_OPTIONS
     if use.option
     and FILTERS in (use.parameter.declared.panel, use.parameter.declared.panel or use.parameter.panel)
     and use.parameter.kind is not bool
@@ -49,7 +49,7 @@ def node() -> Iterator[str]:
 @pytest.mark.parametrize(
     "use", [use for use in FILTER_USES if use.option[0] in MATCHING and use.command != "sniff"], ids=str
 )
-def test_the_first_value_of_a_filter_is_not_dropped(use: Use, short: str, node: str, tmp_path: Path) -> None:
+def test_the_first_value_of_a_filter_is_not_dropped(use: CommandOption, short: str, node: str, tmp_path: Path) -> None:
     words = {
         "probe": [node, "--cluster-id", "prod", "--watch", "0"],
         "follow": ["*", short],

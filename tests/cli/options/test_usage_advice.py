@@ -12,7 +12,7 @@ from scapy_chitchat import diagnosis
 from scapy_chitchat.cli.commands.timeline import KINDS
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.tools import needs
+from tests.support.programs import needs_programs
 
 SEVERAL_PORTS = PCAPS / "v0-ipv6.pcap"
 
@@ -50,13 +50,13 @@ def test_no_option_is_named_for_other_filters(expression):
 
 
 @pytest.mark.long
-@needs("tcpdump")
+@needs_programs("tcpdump")
 @pytest.mark.parametrize(("command", "reader"), [("sniff", "read"), ("diagnose", "diagnose"), ("watch", "watch")])
 def test_the_advised_pipe_has_the_filter(command, reader):
     pipe = re.search(rf"sudo (tcpdump .*) \| scapy-chitchat {reader} -;", advice("udp and not port 7282", command))
     words = shlex.split(pipe[1].replace("-i lo", "-r -"))
     captured = subprocess.run(words, input=SEVERAL_PORTS.read_bytes(), capture_output=True, check=True).stdout
-    printed = run("read", "-", given=captured).stdout
+    printed = run("read", "-", stdin=captured).stdout
     assert ":7281" in printed
     assert ":7282" not in printed
 

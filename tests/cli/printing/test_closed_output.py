@@ -13,7 +13,7 @@ import pytest
 from scapy_chitchat.cli import COMMANDS, main
 from scapy_chitchat.util.output_files import write_whole
 from tests.support import PCAPS
-from tests.support.folders import small_files
+from tests.support.folders import file_size_limit
 from tests.support.systems import needs_unix
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
@@ -70,7 +70,7 @@ def test_what_an_unbuffered_output_did_not_take_is_no_success(
     """PYTHONUNBUFFERED, as most images of containers set it."""
     raw = (tmp_path / "state.json").open("wb", buffering=0)
     monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(raw, write_through=True))  # type: ignore[type-var]
-    with small_files():
+    with file_size_limit():
         code = code_of(["state", "--json", THREE], monkeypatch)
     assert code == 1
     assert capfd.readouterr().err == "scapy-chitchat: standard output: File too large\n"
@@ -94,7 +94,7 @@ def test_a_page_goes_into_a_device_or_a_pipe_and_replaces_neither(tmp_path: Path
 def test_a_file_that_cannot_be_written_whole_stays_as_it_was(tmp_path: Path) -> None:
     path = tmp_path / "page"
     path.write_bytes(b"before")
-    with small_files(), pytest.raises(OSError, match="page") as raised:
+    with file_size_limit(), pytest.raises(OSError, match="page") as raised:
         write_whole(str(path), bytes(2000))
     assert raised.value.filename == str(path)
     assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"before"]

@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat import encode
 from scapy_chitchat.cli.application import run
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
-from tests.support.synthetic_cluster import START, write_capture
+from tests.support.synthetic_cluster import START_MICROSECONDS, write_synthetic_capture
 
 MARKUP = "cpu:100:ok [bold]x[/bold] :fire:"
 NODE = {"node_id": f"node {MARKUP}", "generation_id": 1, "gossip_advertise_addr": "127.0.0.1:7280"}
@@ -27,8 +27,11 @@ def capture(tmp_path_factory: pytest.TempPathFactory) -> Path:
     ]
     messages = [Syn(cluster_id=f"cluster {MARKUP}", digest=digest), SynAck(digest=digest), Ack(delta=delta)]
     ends = "127.0.0.1:7280", "127.0.0.2:7280"
-    packets = [(START + at, ends[at % 2], ends[1 - at % 2], encode(message)) for at, message in enumerate(messages)]
-    write_capture(path, packets)
+    packets = [
+        (START_MICROSECONDS + at, ends[at % 2], ends[1 - at % 2], encode(message))
+        for at, message in enumerate(messages)
+    ]
+    write_synthetic_capture(path, packets)
     return path
 
 

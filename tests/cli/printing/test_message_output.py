@@ -12,7 +12,7 @@ from scapy_chitchat.cli.options.shared import MessageOptions, ReadOptions
 from scapy_chitchat.cli.printing.message_formats import LinePrinter
 from scapy_chitchat.cli.printing.message_output import Output
 from scapy_chitchat.cli.printing.summary import _Sizes
-from tests.support.scripted_gossip import A, B, Gossip
+from tests.support.scripted_gossip import A, B, ScriptedGossip
 
 
 def test_nothing_has_no_size() -> None:
@@ -35,7 +35,7 @@ def test_a_tree_that_nobody_would_read_is_not_shown(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], most: int, shown: bool
 ) -> None:
     monkeypatch.setattr(conf, "color_theme", conf.color_theme)
-    gossip = Gossip()
+    gossip = ScriptedGossip()
     gossip.syn(A, B)
     LinePrinter(MessageOptions(verbose=True, limit=most)).show(gossip.sent[0])
     assert ("###[" in capsys.readouterr().out) == shown

@@ -18,7 +18,7 @@ from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.util.workers import Worker, WorkerDied, Workers
 from tests.support import PCAPS, ROOT
 from tests.support.commands import COMMAND, run
-from tests.support.rotated import rotated
+from tests.support.rotated import split_capture
 
 pytestmark = pytest.mark.long
 
@@ -69,7 +69,7 @@ def test_files_that_end_badly_are_told_in_their_place() -> None:
 
 @pytest.mark.usefixtures("small_batches")
 def test_fragments_over_the_end_of_a_file_are_whole(tmp_path: Path) -> None:
-    parts = rotated(MIXED, tmp_path)
+    parts = split_capture(MIXED, tmp_path)
     fields = ("--fields", "time,source,type,length")  # not the frame, because each file numbers its own
     assert run("read", "--jobs", 2, *fields, *parts) == run("read", *fields, MIXED)
     assert run("read", "--jobs", 2, "--summary", *parts) == run("read", "--summary", *parts)

@@ -162,7 +162,9 @@ class Screen:
         assert eventually(lambda: self.watcher.at_end)
 
 
-def messages_taken(command: str, given: Given, folder: Path, stack: ExitStack) -> tuple[list[bytes], commands.Done]:
+def messages_taken(
+    command: str, given: Given, folder: Path, stack: ExitStack
+) -> tuple[list[bytes], commands.CommandResult]:
     """Run a command. Return the messages that it took from its captures, and what it printed."""
     taken: list[bytes] = []
     pick = capture_messages.DatagramReader.read
@@ -181,7 +183,7 @@ def messages_taken(command: str, given: Given, folder: Path, stack: ExitStack) -
         stack.enter_context(patch("scapy_chitchat.cli.commands.watch._has_terminal", lambda: True))
         stack.enter_context(patch("scapy_chitchat.cli.commands.watch._moved_input", lambda: "-"))
     files = [word for file in given.words for word in (READERS[command], file) if word]
-    return taken, commands.run(*command.split(), *more, *given.flags, *files, given=given.stdin)
+    return taken, commands.run(*command.split(), *more, *given.flags, *files, stdin=given.stdin)
 
 
 def test_the_list_has_the_known_commands() -> None:

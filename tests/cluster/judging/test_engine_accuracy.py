@@ -12,10 +12,10 @@ import pytest
 
 from scapy_chitchat import read_messages
 from tests.support import PCAPS
-from tests.support.judging.ours import Judged, captures_with_truth
+from tests.support.judging.engine_adapter import EngineAdapter, captures_with_truth
 from tests.support.judging.score import Judge, Score
-from tests.support.judging.traffic import VARIANTS, Messages
-from tests.support.truth import Run, Truth, read_truth, truth_of
+from tests.support.judging.traffic import CAPTURE_VARIANTS, Messages
+from tests.support.truth import NodeRun, Truth, read_truth, truth_file_of
 from tools.cluster_mutations import runs
 
 pytestmark = pytest.mark.long  # the engine before the judge, on whole captures
@@ -26,14 +26,14 @@ STORY = PCAPS / "story.pcap.gz"
 
 @cache
 def material(capture: Path) -> tuple[Messages, Truth]:
-    beside = truth_of(capture)
+    beside = truth_file_of(capture)
     assert beside
     return list(read_messages(capture)), read_truth(beside)
 
 
 def judged(capture: Path, variant: str) -> Score:
     messages, truth = material(capture)
-    return Judge(Judged(truth), truth, VARIANTS[variant](messages), messages).run()
+    return Judge(EngineAdapter(truth), truth, CAPTURE_VARIANTS[variant](messages), messages).run()
 
 
 @pytest.mark.parametrize("capture", CAPTURES, ids=lambda path: path.name.partition(".")[0])
@@ -45,17 +45,17 @@ def test_a_whole_capture_shows_all_but_what_cannot_be_known(capture: Path) -> No
     assert score.predicted is None or score.predicted > 0.999
 
 
-@pytest.mark.parametrize("variant", [name for name in VARIANTS if name != "whole"])
+@pytest.mark.parametrize("variant", [name for name in CAPTURE_VARIANTS if name != "whole"])
 def test_nothing_certain_is_false_where_messages_are_missing(variant: str) -> None:
     score = judged(STORY, variant)
     assert not score.false, score.examples
     assert score.certain > 0
 
 
-class Careless(Judged):
+class Careless(EngineAdapter):
     """Our engine, whose reservations are left out."""
 
-    def states(self, time: float, observer: Run) -> Iterator[Mapping[str, Any]]:
+    def states(self, time: float, observer: NodeRun) -> Iterator[Mapping[str, Any]]:
         for state in super().states(time, observer):
             for seen in state["observers"]:
                 for replica in seen["replicas"]:
@@ -67,7 +67,7 @@ class Careless(Judged):
 
 def test_the_reservations_are_needed() -> None:
     messages, truth = material(STORY)
-    some = VARIANTS["30 % missing"](messages)
+    some = CAPTURE_VARIANTS["30 % missing"](messages)
     assert Judge(Careless(truth), truth, some, messages).run().false > 0
 
 

@@ -12,8 +12,8 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
 from tests.support import PCAPS
 from tests.support.judging.score import UNEXPLAINED, Judge, Score
-from tests.support.judging.traffic import VARIANTS, Messages
-from tests.support.truth import Run, Truth, View, read_truth, truth_of
+from tests.support.judging.traffic import CAPTURE_VARIANTS, Messages
+from tests.support.truth import NodeRun, Truth, View, read_truth, truth_file_of
 
 State = dict[str, Any]
 CAPTURE = PCAPS / "story.pcap.gz"
@@ -33,14 +33,14 @@ class Omniscient:
     def finish(self) -> Iterator[Mapping[str, Any]]:
         yield {"event": "contradiction"} if self._spoil is a_contradiction else {"event": "gap"}
 
-    def states(self, time: float, observer: Run) -> Iterator[State]:
+    def states(self, time: float, observer: NodeRun) -> Iterator[State]:
         view = self._views[time]
         state = {"predicted": 1.0, "observers": [{**_id(view.observer), "replicas": list(_replicas(view))}]}
         self._spoil(state)
         yield state
 
 
-def _id(run: Run) -> dict[str, Any]:
+def _id(run: NodeRun) -> dict[str, Any]:
     return run._asdict()
 
 
@@ -64,7 +64,7 @@ def a_contradiction(state: State) -> None:
 
 @pytest.fixture(scope="module")
 def truth() -> Truth:
-    path = truth_of(CAPTURE)
+    path = truth_file_of(CAPTURE)
     assert path
     return read_truth(path)
 
@@ -184,10 +184,10 @@ def test_a_contradiction_is_counted(truth: Truth, messages: Messages) -> None:
 
 
 def test_variants_leave_out_what_they_say(messages: Messages) -> None:
-    left = {name: some(messages) for name, some in VARIANTS.items()}
+    left = {name: some(messages) for name, some in CAPTURE_VARIANTS.items()}
     assert left["whole"] == messages
     assert 0.93 < len(left["5 % missing"]) / len(messages) < 0.97
     assert 0.66 < len(left["30 % missing"]) / len(messages) < 0.74
     assert left["from the middle"][-1] is messages[-1]
     assert 0 < len(left["one node's"]) < len(messages)
-    assert all(some == VARIANTS[name](messages) for name, some in left.items())
+    assert all(some == CAPTURE_VARIANTS[name](messages) for name, some in left.items())

@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Datagram
 from tests.support import PCAPS
-from tests.support.judging.mutate import MUTATIONS, lossy, mutated
+from tests.support.judging.mutate import MUTATIONS, drop_messages, mutate_messages
 from tests.support.judging.traffic import Messages
 
 pytestmark = pytest.mark.long  # hundreds of mutated captures
@@ -27,13 +27,13 @@ def datagrams(messages: Messages) -> list[Datagram]:
 
 @pytest.mark.parametrize("seed", range(30))
 def test_a_loss_takes_away_and_changes_nothing(seed: int, messages: Messages) -> None:
-    kept = lossy(messages, random.Random(seed))
+    kept = drop_messages(messages, random.Random(seed))
     places = [messages.index(message) for message in kept]
     assert places == sorted(set(places))
 
 
 def test_losses_take_more_or_less(messages: Messages) -> None:
-    shares = [len(lossy(messages, random.Random(seed))) / len(messages) for seed in range(50)]
+    shares = [len(drop_messages(messages, random.Random(seed))) / len(messages) for seed in range(50)]
     assert min(shares) < 0.3
     assert max(shares) > 0.8
     assert sum(share == 1 for share in shares) < 5
@@ -47,10 +47,12 @@ def test_each_mutation_changes_a_stream(mutation: object, messages: Messages) ->
 
 
 def test_a_mutated_stream_is_the_same_for_the_same_seed(messages: Messages) -> None:
-    first, again, other = (datagrams(mutated(messages, random.Random(seed))) for seed in (1, 1, 2))
+    first, again, other = (datagrams(mutate_messages(messages, random.Random(seed))) for seed in (1, 1, 2))
     assert first == again != other
 
 
 def test_many_mutated_messages_can_still_be_read(messages: Messages) -> None:
-    read = [message.message is not None for seed in range(20) for message in mutated(messages, random.Random(seed))]
+    read = [
+        message.message is not None for seed in range(20) for message in mutate_messages(messages, random.Random(seed))
+    ]
     assert 0.8 < sum(read) / len(read) < 1, "an engine that only hears what no node reads is not tried"

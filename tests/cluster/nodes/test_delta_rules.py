@@ -9,7 +9,7 @@ from scapy_chitchat.cluster.nodes.delta_rules import RULES, identify_version, ou
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.scripted_messages import A, B, KeyValue, introduced, kv
+from tests.support.scripted_messages import A, B, KeyValue, engine_after_handshake, kv
 
 _ID = ChitchatId("n", 1, "127.0.0.1:7280")
 
@@ -44,24 +44,24 @@ def test_outcomes(rules: str, numbers: tuple[int, int, int], told: ReadSection, 
 
 
 def test_a_reset_that_only_0_9_makes_tells_the_rules() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    told.syn_ack(A, B, {A: (4, 1, 2), B: (5, 0, 0)}, (A, 1, 1, [kv("l", 2)]))
-    told.ack(B, A)
-    told.syn(B, A, {A: (0, 1, 2), B: (7, 0, 0)})  # the heartbeat of a reset
-    nodes = {node.node_id: node for node in told.cluster.at()[0].nodes}
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn_ack(A, B, {A: (4, 1, 2), B: (5, 0, 0)}, (A, 1, 1, [kv("l", 2)]))
+    engine.ack(B, A)
+    engine.syn(B, A, {A: (0, 1, 2), B: (7, 0, 0)})  # the heartbeat of a reset
+    nodes = {node.node_id: node for node in engine.cluster.at()[0].nodes}
     assert nodes["n2"].rules == "0.9"
-    assert told.keys(B, A) == {"l": ("v", 2, True)}, "what was below the section's start is lost for good"
+    assert engine.keys(B, A) == {"l": ("v", 2, True)}, "what was below the section's start is lost for good"
 
 
 def test_a_set_max_version_that_is_taken_rules_0_9_out() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    told.syn_ack(A, B, {A: (4, 0, 4), B: (5, 0, 0)}, (A, 0, 1, 4))
-    told.ack(B, A)
-    told.syn(B, A, {A: (4, 0, 4), B: (7, 0, 0)})
-    assert told.cluster.at()[0].predicted == 1
-    nodes = {node.node_id: node for node in told.cluster.at()[0].nodes}
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn_ack(A, B, {A: (4, 0, 4), B: (5, 0, 0)}, (A, 0, 1, 4))
+    engine.ack(B, A)
+    engine.syn(B, A, {A: (4, 0, 4), B: (7, 0, 0)})
+    assert engine.cluster.at()[0].predicted == 1
+    nodes = {node.node_id: node for node in engine.cluster.at()[0].nodes}
     assert nodes["n2"].rules is None, "0.10.0 and 0.10.1 do the same here"
 
 
@@ -81,34 +81,34 @@ def test_versions_that_no_section_tells_apart_are_shown_by_the_oldest() -> None:
 
 
 def test_the_option_takes_the_place_of_guessing() -> None:
-    told = introduced(Settings(rules="0.9"))
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    told.syn_ack(A, B, {A: (4, 0, 4), B: (5, 0, 0)}, (A, 0, 1, 4))
-    told.ack(B, A)
-    told.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})
-    assert told.cluster.at()[0].predicted == 1
+    engine = engine_after_handshake(Settings(rules="0.9"))
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn_ack(A, B, {A: (4, 0, 4), B: (5, 0, 0)}, (A, 0, 1, 4))
+    engine.ack(B, A)
+    engine.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})
+    assert engine.cluster.at()[0].predicted == 1
 
 
 def test_a_gap_and_an_inapplicable_section_are_said() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    told.syn_ack(A, B, {A: (4, 0, 9), B: (5, 0, 0)}, (A, 0, 8, [kv("l", 9)]))
-    told.ack(B, A)
-    told.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})
-    (gap,) = told.of("gap")
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn_ack(A, B, {A: (4, 0, 9), B: (5, 0, 0)}, (A, 0, 8, [kv("l", 9)]))
+    engine.ack(B, A)
+    engine.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})
+    (gap,) = engine.events_of("gap")
     assert (gap.node_id, gap.observer and gap.observer.node_id, gap.from_version_excluded) == ("n1", "n2", 8)
-    told.syn_ack(A, B, {A: (6, 6, 9), B: (7, 0, 0)}, (A, 6, 1, [kv("l", 9)]))
-    told.ack(B, A)
-    told.syn(B, A, {A: (6, 0, 1), B: (9, 0, 0)})
-    assert len(told.of("inapplicable")) == 1
-    assert told.cluster.at()[0].predicted == 1
+    engine.syn_ack(A, B, {A: (6, 6, 9), B: (7, 0, 0)}, (A, 6, 1, [kv("l", 9)]))
+    engine.ack(B, A)
+    engine.syn(B, A, {A: (6, 0, 1), B: (9, 0, 0)})
+    assert len(engine.events_of("inapplicable")) == 1
+    assert engine.cluster.at()[0].predicted == 1
 
 
 def test_only_a_replica_that_held_something_counts_as_reset() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    told.syn_ack(A, B, {A: (4, 3, 4), B: (5, 0, 0)}, (A, 3, 0, [kv("l", 4)]))
-    told.ack(B, A)
-    told.syn(B, A, {A: (0, 3, 4), B: (7, 0, 0)})
-    assert len(told.of("reset")) == 1
-    assert told.keys(B, A) == {"l": ("v", 4, True)}
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn_ack(A, B, {A: (4, 3, 4), B: (5, 0, 0)}, (A, 3, 0, [kv("l", 4)]))
+    engine.ack(B, A)
+    engine.syn(B, A, {A: (0, 3, 4), B: (7, 0, 0)})
+    assert len(engine.events_of("reset")) == 1
+    assert engine.keys(B, A) == {"l": ("v", 4, True)}

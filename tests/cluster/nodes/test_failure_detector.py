@@ -8,7 +8,7 @@ from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.timing import roundest
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
-from tests.support.scripted_messages import A, B, Who, introduced
+from tests.support.scripted_messages import A, B, ScriptedNode, engine_after_handshake
 
 _DETECTOR = DetectorSettings.of(Settings())
 
@@ -45,27 +45,27 @@ def test_a_full_window_lets_the_oldest_interval_go() -> None:
 
 
 def test_a_heartbeat_that_rose_unseen_was_heard() -> None:
-    told = introduced()
+    engine = engine_after_handshake()
     for turn in range(3):
-        assert told.replica(B, A).alive is not True
-        told.wait(1000)
-        told.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
-    told.cluster.finish()
-    assert told.replica(B, A).alive is True
+        assert engine.replica(B, A).alive is not True
+        engine.wait(1000)
+        engine.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
+    engine.cluster.finish()
+    assert engine.replica(B, A).alive is True
 
 
 def test_a_heartbeat_that_did_not_rise_was_never_heard() -> None:
     phis = []
     for stated in (12, 30):
-        told = introduced()
+        engine = engine_after_handshake()
         for turn in range(3):
-            told.wait(1000)
-            told.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
-        told.wait(1000)
-        told.syn(A, B, {A: (30, 0, 1), B: (14, 0, 0)})
-        told.wait(5000)
-        told.syn(B, A, {A: (stated, 0, 1), B: (16, 0, 0)})  # a round, and one message read: was it that Syn?
-        phis.append(told.replica(B, A).phi)
+            engine.wait(1000)
+            engine.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
+        engine.wait(1000)
+        engine.syn(A, B, {A: (30, 0, 1), B: (14, 0, 0)})
+        engine.wait(5000)
+        engine.syn(B, A, {A: (stated, 0, 1), B: (16, 0, 0)})  # a round, and one message read: was it that Syn?
+        phis.append(engine.replica(B, A).phi)
     unheard, heard = phis
     assert unheard is not None
     assert heard is not None
@@ -105,15 +105,15 @@ def test_guesses_are_as_round_as_they_can_be(low: float, high: float, value: flo
 
 
 def test_a_subject_is_alive_after_the_round_that_judges_it() -> None:
-    told = introduced()
+    engine = engine_after_handshake()
     heartbeat = 3
     for turn in range(4):
-        told.wait(1000)
+        engine.wait(1000)
         heartbeat += 2
-        told.syn(A, B, {A: (heartbeat, 0, 1), B: (3 + 2 * turn, 0, 0)})
-        told.syn_ack(B, A, {A: (heartbeat, 0, 1), B: (5 + 2 * turn, 0, 0)})
-        told.syn(B, Who(9), {A: (heartbeat, 0, 1), B: (6 + 2 * turn, 0, 0)})
-    alive = [event for event in told.of("alive") if event.node_id == "n1"]
+        engine.syn(A, B, {A: (heartbeat, 0, 1), B: (3 + 2 * turn, 0, 0)})
+        engine.syn_ack(B, A, {A: (heartbeat, 0, 1), B: (5 + 2 * turn, 0, 0)})
+        engine.syn(B, ScriptedNode(9), {A: (heartbeat, 0, 1), B: (6 + 2 * turn, 0, 0)})
+    alive = [event for event in engine.events_of("alive") if event.node_id == "n1"]
     assert [event.observer and event.observer.node_id for event in alive] == ["n2"]
-    assert told.replica(B, A).alive is True
-    assert told.replica(A, A).alive is True
+    assert engine.replica(B, A).alive is True
+    assert engine.replica(A, A).alive is True

@@ -7,7 +7,7 @@ from scapy_chitchat.cluster.nodes.version_ranges import MAX_RANGES, add_range, s
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.scripted_messages import A, B, C, KeyValue, Telling, Who, introduced, kv
+from tests.support.scripted_messages import A, B, C, KeyValue, ScriptedEngine, ScriptedNode, engine_after_handshake, kv
 
 
 def history(*told: tuple[int, int, int, list[KeyValue], int]) -> History:
@@ -95,70 +95,70 @@ def test_ranges_are_bounded_and_joined_to_the_unknown_side() -> None:
 
 
 def test_memory_does_not_grow_with_the_versions_of_a_key() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
     heard = 5
     for version in range(2, 1000):
         heartbeat = 3 + 2 * (version - 1)
-        told.syn(A, B, {A: (heartbeat, 0, version), B: (heard, 0, 0)})
+        engine.syn(A, B, {A: (heartbeat, 0, version), B: (heard, 0, 0)})
         heard += 1
-        told.syn_ack(B, A, {A: (heartbeat, 0, version - 1), B: (heard, 0, 0)})
-        told.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
+        engine.syn_ack(B, A, {A: (heartbeat, 0, version - 1), B: (heard, 0, 0)})
+        engine.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
         heard += 1
-    (tracker,) = told.cluster._trackers.values()
+    (tracker,) = engine.cluster._trackers.values()
     (made,) = tracker.key_values.histories.values()
     assert len(made.versions) < 200
-    assert told.keys(B, A)["k"][:2] == ("v", 999)
+    assert engine.keys(B, A)["k"][:2] == ("v", 999)
 
 
 def test_a_constant_generation_is_contested_and_never_certain() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    told.wait(20_000)
-    told.syn(A, B, {A: (40, 0, 1), B: (5, 0, 0)})
-    told.syn(A, B, {A: (2, 0, 1)})  # it began again, as the same run: no datagram is 20 s late
-    assert [event.earlier_generation_id for event in told.of("restarted")] == [1]
-    assert told.keys(B, A) == {"k": ("v", 1, False)}
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.syn_ack(A, C, {A: (3, 0, 1), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1, "another")]))
-    (contested,) = told.of("contested")
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.wait(20_000)
+    engine.syn(A, B, {A: (40, 0, 1), B: (5, 0, 0)})
+    engine.syn(A, B, {A: (2, 0, 1)})  # it began again, as the same run: no datagram is 20 s late
+    assert [event.earlier_generation_id for event in engine.events_of("restarted")] == [1]
+    assert engine.keys(B, A) == {"k": ("v", 1, False)}
+    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.syn_ack(A, C, {A: (3, 0, 1), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1, "another")]))
+    (contested,) = engine.events_of("contested")
     assert (contested.key, contested.version) == ("k", 1)
-    assert told.of("contradiction") == []
+    assert engine.events_of("contradiction") == []
 
 
 def test_a_low_heartbeat_is_a_late_datagram_until_the_node_goes_on_from_there() -> None:
-    told = introduced()
-    told.wait(3000)
-    told.syn(A, B, {A: (40, 0, 1), B: (5, 0, 0)})
-    told.syn(A, B, {A: (5, 0, 1)})
-    told.syn(A, B, {A: (42, 0, 1), B: (5, 0, 0)})
-    told.wait(3000)
-    told.syn(A, B, {A: (6, 0, 1)})
-    assert told.of("restarted") == [], "it went on from its high heartbeat"
-    told.wait(1100)
-    told.syn(A, B, {A: (9, 0, 1)})
-    assert [event.earlier_generation_id for event in told.of("restarted")] == [1]
-    assert told.of("contradiction") == []
+    engine = engine_after_handshake()
+    engine.wait(3000)
+    engine.syn(A, B, {A: (40, 0, 1), B: (5, 0, 0)})
+    engine.syn(A, B, {A: (5, 0, 1)})
+    engine.syn(A, B, {A: (42, 0, 1), B: (5, 0, 0)})
+    engine.wait(3000)
+    engine.syn(A, B, {A: (6, 0, 1)})
+    assert engine.events_of("restarted") == [], "it went on from its high heartbeat"
+    engine.wait(1100)
+    engine.syn(A, B, {A: (9, 0, 1)})
+    assert [event.earlier_generation_id for event in engine.events_of("restarted")] == [1]
+    assert engine.events_of("contradiction") == []
 
 
 def test_two_clusters_do_not_mix() -> None:
-    told = Telling()
-    told.syn(A, B, {A: (2, 0, 1)}, "one")
-    told.syn(C, B, {C: (2, 0, 1)}, "two")
-    told.syn_ack(B, A, {A: (2, 0, 0), B: (2, 0, 0)})
-    told.bad_cluster(B, C)
-    (refused,) = told.of("bad-cluster")
+    engine = ScriptedEngine()
+    engine.syn(A, B, {A: (2, 0, 1)}, "one")
+    engine.syn(C, B, {C: (2, 0, 1)}, "two")
+    engine.syn_ack(B, A, {A: (2, 0, 0), B: (2, 0, 0)})
+    engine.bad_cluster(B, C)
+    (refused,) = engine.events_of("bad-cluster")
     assert (refused.cluster_id, refused.node_id, refused.other_cluster) == ("two", "n3", "one")
-    states = {state.cluster_id: {node.node_id for node in state.nodes} for state in told.cluster.at()}
+    states = {state.cluster_id: {node.node_id for node in state.nodes} for state in engine.cluster.at()}
     assert states == {"one": {"n1", "n2"}, "two": {"n3"}}
 
 
 def test_a_refusal_from_behind_a_translated_address_is_an_answer() -> None:
-    told, service = Telling(), Who(99)
-    told.syn(B, A, {B: (2, 0, 1)}, "one")
+    engine, service = ScriptedEngine(), ScriptedNode(99)
+    engine.syn(B, A, {B: (2, 0, 1)}, "one")
     for heartbeat in range(2, 22, 2):  # one for the round, one for the answer that it read
-        told.syn(C, service, {C: (heartbeat, 0, 1)}, "two")
-        told.bad_cluster(B, C)
-        told.wait(1000)
-    assert told.of("unanswered") == []
-    assert {each.cluster_id for each in told.of("bad-cluster")} == {"two"}
+        engine.syn(C, service, {C: (heartbeat, 0, 1)}, "two")
+        engine.bad_cluster(B, C)
+        engine.wait(1000)
+    assert engine.events_of("unanswered") == []
+    assert {each.cluster_id for each in engine.events_of("bad-cluster")} == {"two"}

@@ -5,123 +5,123 @@ from __future__ import annotations
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from tests.support.scripted_messages import A, B, C, Telling, Who, introduced
+from tests.support.scripted_messages import A, B, C, ScriptedEngine, ScriptedNode, engine_after_handshake
 
 
-def runs(told: Telling) -> dict[tuple[str, int], str]:
+def runs(engine: ScriptedEngine) -> dict[tuple[str, int], str]:
     """Which runs are current, and which earlier."""
-    return {(node.node_id, node.generation_id): node.run for node in told.cluster.at()[0].nodes}
+    return {(node.node_id, node.generation_id): node.run for node in engine.cluster.at()[0].nodes}
 
 
-def gossip(told: Telling, seconds: int, *peers: Who, since: int = 10) -> None:
+def gossip(engine: ScriptedEngine, seconds: int, *peers: ScriptedNode, since: int = 10) -> None:
     """Let these nodes have a round in each second, in which all hear of all."""
     for second in range(seconds):
-        told.wait(1000)
+        engine.wait(1000)
         for peer in peers:
-            told.syn(peer, C, dict.fromkeys(peers, (since + 2 * second, 0, 0)))
+            engine.syn(peer, C, dict.fromkeys(peers, (since + 2 * second, 0, 0)))
 
 
 @pytest.mark.parametrize("generation", [5, 0])
 def test_a_run_that_speaks_where_another_spoke_is_a_restart(generation: int) -> None:
-    told = introduced()
-    again = Who(1, generation=generation)
-    told.syn(again, B, {again: (2, 0, 0)})
-    (restarted,) = told.of("restarted")
+    engine = engine_after_handshake()
+    again = ScriptedNode(1, generation=generation)
+    engine.syn(again, B, {again: (2, 0, 0)})
+    (restarted,) = engine.events_of("restarted")
     assert (restarted.generation_id, restarted.earlier_generation_id) == (generation, 1)
-    assert runs(told) == {("n1", 1): "earlier", ("n1", generation): "current", ("n2", 1): "current"}
-    assert told.of("contradiction") == []
+    assert runs(engine) == {("n1", 1): "earlier", ("n1", generation): "current", ("n2", 1): "current"}
+    assert engine.events_of("contradiction") == []
 
 
 def test_a_restarted_node_stays_the_peer_when_it_hears_of_its_earlier_run() -> None:
-    told = introduced()
-    again = Who(1, generation=0)
-    told.syn(again, B, {again: (2, 0, 0)})
-    told.syn(again, B, {again: (6, 0, 0), A: (4, 0, 1), B: (3, 0, 0)})
-    told.syn(again, B, {again: (8, 0, 0), A: (4, 0, 1), B: (3, 0, 0)})
-    assert runs(told)["n1", 0] == "current"
-    assert len(told.of("restarted")) == 1
+    engine = engine_after_handshake()
+    again = ScriptedNode(1, generation=0)
+    engine.syn(again, B, {again: (2, 0, 0)})
+    engine.syn(again, B, {again: (6, 0, 0), A: (4, 0, 1), B: (3, 0, 0)})
+    engine.syn(again, B, {again: (8, 0, 0), A: (4, 0, 1), B: (3, 0, 0)})
+    assert runs(engine)["n1", 0] == "current"
+    assert len(engine.events_of("restarted")) == 1
 
 
 def test_a_restarted_node_may_know_a_higher_heartbeat_of_its_earlier_run_than_the_capture() -> None:
-    told = introduced()
-    again = Who(1, generation=5)
-    told.syn(again, B, {again: (4, 0, 0), A: (40, 0, 0), B: (9, 0, 0)})
-    told.syn(again, B, {again: (6, 0, 0), A: (40, 0, 1), B: (11, 0, 0)})
-    assert told.of("contradiction") == []
-    assert runs(told)["n1", 5] == "current"
+    engine = engine_after_handshake()
+    again = ScriptedNode(1, generation=5)
+    engine.syn(again, B, {again: (4, 0, 0), A: (40, 0, 0), B: (9, 0, 0)})
+    engine.syn(again, B, {again: (6, 0, 0), A: (40, 0, 1), B: (11, 0, 0)})
+    assert engine.events_of("contradiction") == []
+    assert runs(engine)["n1", 5] == "current"
 
 
 def test_a_capture_without_digests_does_not_show_that_a_run_ended() -> None:
-    told = Telling(Settings(interval=1.0))
-    told.syn(A, B, {A: (2, 0, 0)})
+    engine = ScriptedEngine(Settings(interval=1.0))
+    engine.syn(A, B, {A: (2, 0, 0)})
     for _ in range(20):
-        told.wait(1000)
-        told.ack(A, B)
-    told.syn(Who(7, name="n1", generation=2), B, {Who(7, name="n1", generation=2): (2, 0, 0)})
-    assert told.kinds() == ["joined", "joined"]
+        engine.wait(1000)
+        engine.ack(A, B)
+    engine.syn(ScriptedNode(7, name="n1", generation=2), B, {ScriptedNode(7, name="n1", generation=2): (2, 0, 0)})
+    assert engine.event_kinds() == ["joined", "joined"]
 
 
 def test_a_seed_that_restarts_answers_first() -> None:
-    told = introduced()
-    told.syn(A, B, {A: (9, 0, 1), B: (3, 0, 0)})
-    again = Who(1, generation=0)
-    told.syn(B, A, {A: (9, 0, 1), B: (6, 0, 0)})
-    told.syn_ack(again, B, {again: (2, 0, 0), A: (9, 0, 1), B: (6, 0, 0)})
-    assert [event.generation_id for event in told.of("restarted")] == [0]
+    engine = engine_after_handshake()
+    engine.syn(A, B, {A: (9, 0, 1), B: (3, 0, 0)})
+    again = ScriptedNode(1, generation=0)
+    engine.syn(B, A, {A: (9, 0, 1), B: (6, 0, 0)})
+    engine.syn_ack(again, B, {again: (2, 0, 0), A: (9, 0, 1), B: (6, 0, 0)})
+    assert [event.generation_id for event in engine.events_of("restarted")] == [0]
 
 
 def test_a_restart_elsewhere_is_known_when_the_earlier_run_is_silent() -> None:
-    told = Telling(Settings(interval=1.0))
-    gossip(told, 5, A, B)
-    moved = Who(7, name="n1", generation=2)
-    gossip(told, 4, moved, B, since=30)
-    assert told.of("restarted") == [], "the earlier run may live"
-    gossip(told, 4, moved, B, since=40)
-    (restarted,) = told.of("restarted")
+    engine = ScriptedEngine(Settings(interval=1.0))
+    gossip(engine, 5, A, B)
+    moved = ScriptedNode(7, name="n1", generation=2)
+    gossip(engine, 4, moved, B, since=30)
+    assert engine.events_of("restarted") == [], "the earlier run may live"
+    gossip(engine, 4, moved, B, since=40)
+    (restarted,) = engine.events_of("restarted")
     assert (restarted.node_id, restarted.generation_id, restarted.earlier_generation_id) == ("n1", 2, 1)
 
 
 def test_two_living_nodes_with_one_name() -> None:
-    told = Telling(Settings(interval=1.0))
-    namesake = Who(7, name="n1", generation=2)
-    gossip(told, 5, A, B)
-    gossip(told, 12, A, namesake, B, since=30)
-    (same,) = told.of("same-name")
+    engine = ScriptedEngine(Settings(interval=1.0))
+    namesake = ScriptedNode(7, name="n1", generation=2)
+    gossip(engine, 5, A, B)
+    gossip(engine, 12, A, namesake, B, since=30)
+    (same,) = engine.events_of("same-name")
     assert (same.node_id, same.addresses) == ("n1", [A.address, namesake.address])
-    assert told.of("restarted") == []
-    assert runs(told) == {("n1", 1): "current", ("n1", 2): "current", ("n2", 1): "current"}
+    assert engine.events_of("restarted") == []
+    assert runs(engine) == {("n1", 1): "current", ("n1", 2): "current", ("n2", 1): "current"}
 
 
 def test_an_address_that_another_node_has_taken_over() -> None:
-    told = Telling(Settings(interval=1.0))
-    gossip(told, 5, A, B)
-    heir = Who(1, name="heir")
-    gossip(told, 8, heir, B, since=30)
-    (taken,) = told.of("address-taken")
+    engine = ScriptedEngine(Settings(interval=1.0))
+    gossip(engine, 5, A, B)
+    heir = ScriptedNode(1, name="heir")
+    gossip(engine, 8, heir, B, since=30)
+    (taken,) = engine.events_of("address-taken")
     assert (taken.node_id, taken.earlier_node_id, taken.addresses) == ("heir", "n1", [A.address])
-    assert told.of("odd-address") == told.of("restarted") == []
+    assert engine.events_of("odd-address") == engine.events_of("restarted") == []
 
 
 def test_an_address_that_two_living_nodes_advertise() -> None:
-    told = Telling(Settings(interval=1.0))
-    other = Who(7, advertised=A.address)
-    gossip(told, 12, A, other, B)
-    (odd,) = told.of("odd-address")
+    engine = ScriptedEngine(Settings(interval=1.0))
+    other = ScriptedNode(7, advertised=A.address)
+    gossip(engine, 12, A, other, B)
+    (odd,) = engine.events_of("odd-address")
     assert odd.why == "n1 advertises it, too"
-    assert told.of("address-taken") == []
+    assert engine.events_of("address-taken") == []
 
 
 def test_a_silence_needs_a_capture_that_would_have_shown_a_sign_of_life() -> None:
     for missing, silences in ((0, ["n1"]), (9, [])):
-        told = Telling(Settings(interval=1.0, initial_interval=1.0))
+        engine = ScriptedEngine(Settings(interval=1.0, initial_interval=1.0))
         for second in range(10):
-            told.wait(1000)
+            engine.wait(1000)
             beat = 2 + second * (2 + missing)
-            told.syn(B, A, {A: (beat, 0, 0), B: (2 + second, 0, 0)})
-            told.syn_ack(A, B, {A: (beat + 1, 0, 0), B: (2 + second, 0, 0)})
-            told.syn(A, C, {A: (beat + 2, 0, 0), B: (2 + second, 0, 0)})
+            engine.syn(B, A, {A: (beat, 0, 0), B: (2 + second, 0, 0)})
+            engine.syn_ack(A, B, {A: (beat + 1, 0, 0), B: (2 + second, 0, 0)})
+            engine.syn(A, C, {A: (beat + 2, 0, 0), B: (2 + second, 0, 0)})
         for second in range(30):
-            told.wait(1000)
-            told.syn(B, C, {A: (beat + 2, 0, 0), B: (30 + second, 0, 0)})
-        assert [event.node_id for event in told.of("dead")] == ["n1"]
-        assert [event.node_id for event in told.of("silent")] == silences
+            engine.wait(1000)
+            engine.syn(B, C, {A: (beat + 2, 0, 0), B: (30 + second, 0, 0)})
+        assert [event.node_id for event in engine.events_of("dead")] == ["n1"]
+        assert [event.node_id for event in engine.events_of("silent")] == silences

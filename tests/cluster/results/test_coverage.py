@@ -7,7 +7,7 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster
 from tests.support import PCAPS
-from tests.support.scripted_messages import A, B, C, Telling, introduced
+from tests.support.scripted_messages import A, B, C, ScriptedEngine, engine_after_handshake
 
 HOST = "127.0.0.2:7280"
 
@@ -49,12 +49,12 @@ def test_what_a_capture_of_a_healthy_cluster_lacks_is_said_and_accuses_nobody(wa
 
 
 def test_pairs_have_their_share_and_their_response_time() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    told.wait(120)
-    told.syn_ack(A, B, {A: (6, 0, 1), B: (5, 0, 0)})
-    told.syn_ack(A, B, {A: (8, 0, 1), B: (4, 0, 0)})  # its Syn is missing
-    (coverage,) = told.cluster.coverage()
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.wait(120)
+    engine.syn_ack(A, B, {A: (6, 0, 1), B: (5, 0, 0)})
+    engine.syn_ack(A, B, {A: (8, 0, 1), B: (4, 0, 0)})  # its Syn is missing
+    (coverage,) = engine.cluster.coverage()
     pairs = {(each.source, each.destination): each for each in coverage.pairs}
     there, back = pairs["n2", "n1"], pairs["n1", "n2"]
     assert (there.messages, there.share, there.response_time) == (2, 2 / 3, pytest.approx(0.001))
@@ -64,48 +64,48 @@ def test_pairs_have_their_share_and_their_response_time() -> None:
 
 def test_without_an_answer_the_heartbeat_decides_whether_one_came() -> None:
     for read, unanswered in ((0, 1), (1, 0)):
-        told = introduced()
-        told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-        told.wait(5000)
-        told.syn(B, A, {A: (2, 0, 1), B: (6 + read, 0, 0)})  # a round, and perhaps a message that is not captured
-        assert len(told.of("unanswered")) == unanswered
+        engine = engine_after_handshake()
+        engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+        engine.wait(5000)
+        engine.syn(B, A, {A: (2, 0, 1), B: (6 + read, 0, 0)})  # a round, and perhaps a message that is not captured
+        assert len(engine.events_of("unanswered")) == unanswered
 
 
 def test_without_time_stamps_nobody_is_dead_or_alive() -> None:
-    told = Telling()
+    engine = ScriptedEngine()
     for heartbeat in range(2, 40):
-        told.now = 0
-        told.syn(A, B, {A: (heartbeat, 0, 0), B: (heartbeat, 0, 0)})
-        told.now = 0
-        told.syn(B, A, {A: (heartbeat, 0, 0), B: (heartbeat, 0, 0)})
-    told.cluster.finish()
-    assert told.replica(A, B).alive is None
-    assert told.of("dead") == []
-    (coverage,) = told.cluster.coverage()
+        engine.now = 0
+        engine.syn(A, B, {A: (heartbeat, 0, 0), B: (heartbeat, 0, 0)})
+        engine.now = 0
+        engine.syn(B, A, {A: (heartbeat, 0, 0), B: (heartbeat, 0, 0)})
+    engine.cluster.finish()
+    assert engine.replica(A, B).alive is None
+    assert engine.events_of("dead") == []
+    (coverage,) = engine.cluster.coverage()
     assert coverage.text == "The frames have no timestamps, so there is no way to tell which nodes are alive."
 
 
 def test_an_observer_that_is_silent_judges_nobody() -> None:
-    told = introduced()
+    engine = engine_after_handshake()
     for turn in range(4):
-        told.wait(1000)
-        told.syn(A, B, {A: (6 + turn, 0, 1), B: (9 + turn, 0, 0)})
-        told.syn(B, A, {A: (6 + turn, 0, 1), B: (9 + turn, 0, 0)})
-    assert told.replica(B, A).alive is True
-    assert told.replica(B, A).phi is not None
-    told.wait(20_000)
-    told.syn(A, B, {A: (30, 0, 1), B: (12, 0, 0)})
-    assert (told.replica(B, A).alive, told.replica(B, A).phi) == (None, None)
+        engine.wait(1000)
+        engine.syn(A, B, {A: (6 + turn, 0, 1), B: (9 + turn, 0, 0)})
+        engine.syn(B, A, {A: (6 + turn, 0, 1), B: (9 + turn, 0, 0)})
+    assert engine.replica(B, A).alive is True
+    assert engine.replica(B, A).phi is not None
+    engine.wait(20_000)
+    engine.syn(A, B, {A: (30, 0, 1), B: (12, 0, 0)})
+    assert (engine.replica(B, A).alive, engine.replica(B, A).phi) == (None, None)
 
 
 def test_an_answer_that_may_belong_to_a_message_that_is_not_captured_is_not_measured() -> None:
-    told = Telling()
-    told.syn(B, C, {B: (10, 0, 1)})
-    told.syn(A, B, {A: (10, 0, 1), B: (10, 0, 1)})
-    told.syn_ack(B, A, {A: (10, 0, 1), B: (11, 0, 1)})
-    told.wait(300)
-    told.syn(B, C, {A: (10, 0, 1), B: (13, 0, 1)})  # one round, and the Ack, which the capture lacks
-    told.wait(200)
-    told.ack(A, B)  # to a SynAck that the capture lacks, too
-    (coverage,) = told.cluster.coverage()
+    engine = ScriptedEngine()
+    engine.syn(B, C, {B: (10, 0, 1)})
+    engine.syn(A, B, {A: (10, 0, 1), B: (10, 0, 1)})
+    engine.syn_ack(B, A, {A: (10, 0, 1), B: (11, 0, 1)})
+    engine.wait(300)
+    engine.syn(B, C, {A: (10, 0, 1), B: (13, 0, 1)})  # one round, and the Ack, which the capture lacks
+    engine.wait(200)
+    engine.ack(A, B)  # to a SynAck that the capture lacks, too
+    (coverage,) = engine.cluster.coverage()
     assert {each.response_time for each in coverage.pairs if each.destination == "n1"} == {None}

@@ -12,139 +12,148 @@ from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.cluster.traffic.inbox import MAX_BYTES, Inbox
 from scapy_chitchat.records.classes import Syn
 from tests.support import PCAPS
-from tests.support.scripted_messages import A, B, C, Telling, delivered, digest, introduced, kv
+from tests.support.scripted_messages import (
+    A,
+    B,
+    C,
+    ScriptedEngine,
+    delivered_message,
+    digest_records,
+    engine_after_handshake,
+    kv,
+)
 
 
 def test_what_was_delivered_is_presumed_until_the_heartbeat_proves_it() -> None:
-    told = introduced()
-    assert told.replica(B, A).max_version == 1
-    assert told.replica(B, A).presumed
-    told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})  # the Ack, and a round
-    assert told.replica(B, A).max_version == 1
-    assert not told.replica(B, A).presumed
-    assert told.keys(B, A) == {"k": ("v", 1, True)}
-    assert told.cluster.at()[0].predicted == 1
+    engine = engine_after_handshake()
+    assert engine.replica(B, A).max_version == 1
+    assert engine.replica(B, A).presumed
+    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})  # the Ack, and a round
+    assert engine.replica(B, A).max_version == 1
+    assert not engine.replica(B, A).presumed
+    assert engine.keys(B, A) == {"k": ("v", 1, True)}
+    assert engine.cluster.at()[0].predicted == 1
 
 
 def test_a_node_that_only_an_unread_digest_names_is_presumed() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (4, 0, 1), B: (4, 0, 0), C: (9, 0, 0)})
-    assert (told.replica(A, C).heartbeat, told.replica(A, C).presumed) == (9, True)
-    told.syn_ack(A, B, {A: (6, 0, 1), B: (4, 0, 0), C: (9, 0, 0)})
-    assert not told.replica(A, C).presumed
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (4, 0, 1), B: (4, 0, 0), C: (9, 0, 0)})
+    assert (engine.replica(A, C).heartbeat, engine.replica(A, C).presumed) == (9, True)
+    engine.syn_ack(A, B, {A: (6, 0, 1), B: (4, 0, 0), C: (9, 0, 0)})
+    assert not engine.replica(A, C).presumed
 
 
 def test_a_statement_wins_over_what_was_presumed() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 0), B: (4, 0, 0)})  # a round only: the Ack was not read
-    assert told.replica(B, A).max_version == 0
-    assert told.keys(B, A) == {}
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 0), B: (4, 0, 0)})  # a round only: the Ack was not read
+    assert engine.replica(B, A).max_version == 0
+    assert engine.keys(B, A) == {}
 
 
 def test_a_message_that_others_overtook_long_ago_is_lost() -> None:
-    told = introduced()
-    told.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    told.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # one read: the Syn, so not the Ack before it
-    assert told.of("not-read") == [], "it may be on its way"
-    told.wait(1100)
-    told.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})  # a round
-    told.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
-    told.syn_ack(B, A, {A: (7, 0, 0), B: (6, 0, 0)}, (B, 0, 0, 0))  # the Syn read
-    (lost,) = told.of("not-read")
+    engine = engine_after_handshake()
+    engine.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
+    engine.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # one read: the Syn, so not the Ack before it
+    assert engine.events_of("not-read") == [], "it may be on its way"
+    engine.wait(1100)
+    engine.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})  # a round
+    engine.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
+    engine.syn_ack(B, A, {A: (7, 0, 0), B: (6, 0, 0)}, (B, 0, 0, 0))  # the Syn read
+    (lost,) = engine.events_of("not-read")
     assert (lost.node_id, lost.type, lost.source) == ("n2", "Ack", A.address)
-    assert told.replica(B, A).max_version == 0
+    assert engine.replica(B, A).max_version == 0
 
 
 def test_a_datagram_that_others_overtook_is_read_later() -> None:
-    told = introduced()
-    told.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    told.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # the Syn was read, and not the Ack before it
-    told.wait(1100)
-    told.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})  # a round
-    told.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
-    told.syn_ack(B, A, {A: (7, 0, 1), B: (7, 0, 0)}, (B, 0, 0, 0))  # the Syn, and the Ack
-    assert told.of("not-read") == told.of("not-captured") == []
+    engine = engine_after_handshake()
+    engine.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
+    engine.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # the Syn was read, and not the Ack before it
+    engine.wait(1100)
+    engine.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})  # a round
+    engine.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
+    engine.syn_ack(B, A, {A: (7, 0, 1), B: (7, 0, 0)}, (B, 0, 0, 0))  # the Syn, and the Ack
+    assert engine.events_of("not-read") == engine.events_of("not-captured") == []
 
 
 def test_an_overtaken_request_without_an_answer_does_not_count_as_read() -> None:
-    told = introduced()
-    told.syn(C, B, {C: (2, 0, 0)})
-    told.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    told.syn_ack(B, A, {A: (4, 0, 1), B: (5, 0, 0)}, (B, 0, 0, 0))  # the Ack and the Syn of A, not that of C
-    told.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})  # a round, and a message that comes later in the capture
-    assert [each.count for each in told.of("not-captured")] == [1]
+    engine = engine_after_handshake()
+    engine.syn(C, B, {C: (2, 0, 0)})
+    engine.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
+    engine.syn_ack(B, A, {A: (4, 0, 1), B: (5, 0, 0)}, (B, 0, 0, 0))  # the Ack and the Syn of A, not that of C
+    engine.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})  # a round, and a message that comes later in the capture
+    assert [each.count for each in engine.events_of("not-captured")] == [1]
 
 
 def test_what_was_read_and_not_captured_is_counted() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 1), B: (8, 0, 0)})  # the Ack, a round, and three more
-    (missing,) = told.of("not-captured")
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 1), B: (8, 0, 0)})  # the Ack, a round, and three more
+    (missing,) = engine.events_of("not-captured")
     assert (missing.node_id, missing.count) == ("n2", 3)
-    assert told.cluster.estimates()[0].not_captured == 3
+    assert engine.cluster.estimates()[0].not_captured == 3
 
 
 def test_rounds_without_a_syn_are_no_messages() -> None:
     for seconds, missing in ((5, 0), (3, 2)):
-        told = introduced(Settings(interval=1.0))
-        told.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-        told.wait(seconds * 1000)
-        told.syn(B, A, {A: (2, 0, 1), B: (10, 0, 0)})  # five rounds
-        assert told.cluster.estimates()[0].not_captured == missing
+        engine = engine_after_handshake(Settings(interval=1.0))
+        engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+        engine.wait(seconds * 1000)
+        engine.syn(B, A, {A: (2, 0, 1), B: (10, 0, 0)})  # five rounds
+        assert engine.cluster.estimates()[0].not_captured == missing
 
 
 def test_equal_syns_of_one_round_are_one_round() -> None:
-    told = introduced()
+    engine = engine_after_handshake()
     for to in (A, C, A):
-        told.syn(B, to, {A: (2, 0, 1), B: (5, 0, 0)})
-    assert told.of("not-captured") == []
-    told.syn_ack(A, B, {A: (4, 0, 1), B: (5, 0, 0)})
-    told.syn_ack(A, B, {A: (5, 0, 1), B: (5, 0, 0)})
-    assert told.of("not-captured") == []
-    assert told.of("not-read") == []
+        engine.syn(B, to, {A: (2, 0, 1), B: (5, 0, 0)})
+    assert engine.events_of("not-captured") == []
+    engine.syn_ack(A, B, {A: (4, 0, 1), B: (5, 0, 0)})
+    engine.syn_ack(A, B, {A: (5, 0, 1), B: (5, 0, 0)})
+    assert engine.events_of("not-captured") == []
+    assert engine.events_of("not-read") == []
 
 
 def test_what_came_unseen_is_unknown_and_never_certain() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 9), B: (5, 0, 0)})  # B has versions 2 to 9 from somewhere
-    replica = told.replica(B, A)
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 9), B: (5, 0, 0)})  # B has versions 2 to 9 from somewhere
+    replica = engine.replica(B, A)
     assert (replica.max_version, replica.unknown_versions) == (9, [(1, 9)])
-    assert told.keys(B, A) == {"k": ("v", 1, False)}
-    assert told.cluster.at()[0].predicted == 0
+    assert engine.keys(B, A) == {"k": ("v", 1, False)}
+    assert engine.cluster.at()[0].predicted == 0
 
 
 def test_others_sections_make_unknown_versions_known() -> None:
-    told = introduced()
-    told.syn(B, A, {A: (2, 0, 9), B: (5, 0, 0)})
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.syn_ack(A, C, {A: (5, 0, 9), B: (5, 0, 0), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1), kv("l", 9)]))
-    assert told.replica(B, A).unknown_versions == []
-    assert told.keys(B, A) == {"k": ("v", 1, True), "l": ("v", 9, True)}
+    engine = engine_after_handshake()
+    engine.syn(B, A, {A: (2, 0, 9), B: (5, 0, 0)})
+    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.syn_ack(A, C, {A: (5, 0, 9), B: (5, 0, 0), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1), kv("l", 9)]))
+    assert engine.replica(B, A).unknown_versions == []
+    assert engine.keys(B, A) == {"k": ("v", 1, True), "l": ("v", 9, True)}
 
 
 def test_a_node_that_is_not_yet_stated_takes_nothing() -> None:
-    told = Telling()
-    told.ack(A, B, (A, 0, 5, [kv("k", 6)]))
-    told.syn(B, A, {A: (900, 0, 6), B: (800, 0, 3)})
-    replica = told.replica(B, A)
+    engine = ScriptedEngine()
+    engine.ack(A, B, (A, 0, 5, [kv("k", 6)]))
+    engine.syn(B, A, {A: (900, 0, 6), B: (800, 0, 3)})
+    replica = engine.replica(B, A)
     assert (replica.max_version, replica.unknown_versions) == (6, [(0, 5)])
-    assert told.keys(B, A) == {"k": ("v", 6, True)}, "the contents of the Ack before the first Syn are not lost"
-    assert told.cluster.at()[0].predicted is None
+    assert engine.keys(B, A) == {"k": ("v", 6, True)}, "the contents of the Ack before the first Syn are not lost"
+    assert engine.cluster.at()[0].predicted is None
 
 
 def test_versions_are_never_counted_through() -> None:
-    told = introduced()
+    engine = engine_after_handshake()
     most = 2**64 - 1
-    told.syn(B, A, {A: (2, 0, most), B: (5, 0, most)})
-    told.ack(B, A, (B, most - 1, 0, [kv("x", most)]))
-    assert told.replica(B, A).unknown_versions == [(1, most)]
+    engine.syn(B, A, {A: (2, 0, most), B: (5, 0, most)})
+    engine.ack(B, A, (B, most - 1, 0, [kv("x", most)]))
+    assert engine.replica(B, A).unknown_versions == [(1, most)]
 
 
 def test_times_of_messages_and_events_can_be_compared() -> None:
-    told = Telling()
-    message = told.captured(Syn(cluster_id="c", digest=digest({A: (2, 0, 0)})), A.address, B.address)
-    told.take(message)
-    (joined,) = told.of("joined")
-    assert message.nanoseconds == joined.time == told.now
+    engine = ScriptedEngine()
+    message = engine.next_message(Syn(cluster_id="c", digest=digest_records({A: (2, 0, 0)})), A.address, B.address)
+    engine.feed_captured(message)
+    (joined,) = engine.events_of("joined")
+    assert message.nanoseconds == joined.time == engine.now
     assert message.time == joined.epoch_seconds == Decimal("1800000000.001000000")
 
 
@@ -163,23 +172,23 @@ def test_messages_of_an_unknown_type_accuse_nobody() -> None:
 
 
 def test_messages_that_were_never_read_are_counted() -> None:
-    told = introduced()
-    told.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    told.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # one read: the Syn, so not the Ack before it
-    told.wait(1100)
-    told.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})
-    told.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
-    told.syn_ack(B, A, {A: (7, 0, 0), B: (6, 0, 0)}, (B, 0, 0, 0))
-    assert told.cluster.estimates()[0].not_read == len(told.of("not-read")) == 1
+    engine = engine_after_handshake()
+    engine.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
+    engine.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # one read: the Syn, so not the Ack before it
+    engine.wait(1100)
+    engine.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})
+    engine.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
+    engine.syn_ack(B, A, {A: (7, 0, 0), B: (6, 0, 0)}, (B, 0, 0, 0))
+    assert engine.cluster.estimates()[0].not_read == len(engine.events_of("not-read")) == 1
 
 
 @pytest.mark.parametrize(("length", "has_room"), [(MAX_BYTES - 1, True), (MAX_BYTES, False)])
 def test_a_socket_is_full_of_a_mebibyte(length: int, has_room: bool) -> None:
     inbox = Inbox()
-    first = delivered(1)
+    first = delivered_message(1)
     first.length = length
     assert inbox.put(first)
-    assert inbox.put(delivered(2)) == has_room
+    assert inbox.put(delivered_message(2)) == has_room
 
 
 def test_who_has_read_nothing_has_read_no_share() -> None:
@@ -195,6 +204,6 @@ def test_who_has_read_nothing_has_read_no_share() -> None:
 def test_a_socket_has_room_again_for_as_much_as_was_read(left: int) -> None:
     inbox = Inbox()
     for time in range(1, 2 * MAX_BYTES // 10_000):
-        assert inbox.put(delivered(time))
+        assert inbox.put(delivered_message(time))
         assert len(inbox.settle(int(time > left), time, False, None).read) == (time > left)
         assert len(inbox.waiting) == left

@@ -8,13 +8,13 @@ import pytest
 from scapy_chitchat.cluster.base.units import MILLISECOND
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.cluster.traffic.requests import Pair
-from tests.support.scripted_messages import delivered
+from tests.support.scripted_messages import delivered_message
 
 
 def answered(pair: Pair, *answers: tuple[int, int]) -> None:
     """Let Syns be answered: when each was sent, and how long it took, in milliseconds."""
     for heartbeat, (sent, took) in enumerate(answers, start=1):
-        pair.open_requests.append(delivered(sent * MILLISECOND, "Syn", heartbeat=heartbeat))
+        pair.open_requests.append(delivered_message(sent * MILLISECOND, "Syn", heartbeat=heartbeat))
         assert pair.match_syn(heartbeat, (sent + took) * MILLISECOND) is not None
 
 
@@ -43,21 +43,21 @@ def test_an_answer_that_fit_no_message_is_that_of_one_captured_later() -> None:
     late = pair()
     assert late.match_syn(9, 50) is None
     assert late.missing == 1
-    assert late.take_unmatched_answer(delivered(60, "Syn")) is False, "the answer came before"
-    assert late.take_unmatched_answer(delivered(40, "Syn")) is True
-    assert late.take_unmatched_answer(delivered(40, "Syn")) is False
+    assert late.take_unmatched_answer(delivered_message(60, "Syn")) is False, "the answer came before"
+    assert late.take_unmatched_answer(delivered_message(40, "Syn")) is True
+    assert late.take_unmatched_answer(delivered_message(40, "Syn")) is False
     assert late.missing == 0
 
 
 def test_an_answer_that_may_be_to_another_message_is_not_measured() -> None:
     unsure = pair()
-    unsure.open_requests.append(delivered(MILLISECOND, "Syn", heartbeat=5))
+    unsure.open_requests.append(delivered_message(MILLISECOND, "Syn", heartbeat=5))
     assert unsure.match_syn(7, 30 * MILLISECOND) is not None
     assert not unsure.response_times
 
 
 def test_a_higher_heartbeat_answers_the_latest_syn_below_it() -> None:
     pair = Pair(Peer("127.0.0.1:7280", ""), Peer("127.0.0.2:7280", ""))
-    syns = [delivered(time, "Syn", heartbeat=time) for time in (5, 7, 11)]
+    syns = [delivered_message(time, "Syn", heartbeat=time) for time in (5, 7, 11)]
     pair.open_requests.extend(syns)
     assert pair.match_syn(9, 20) is syns[1]

@@ -14,7 +14,7 @@ from scapy_chitchat.capture.files.reader import first_time
 from scapy_chitchat.export.distributed.capture_parts import CapturePart, CapturePlace, Captures
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 from tests.support import PCAPS
-from tests.support.rotated import rotated
+from tests.support.rotated import split_capture
 
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 THREE = PCAPS / "v0-three-nodes.pcap"
@@ -50,7 +50,7 @@ def in_one_go(files: list[Path], *, as_given: bool = False, dedup: bool = False)
 
 @pytest.mark.parametrize("as_given", [False, True])
 def test_a_ring_of_files_is_a_part_a_file(tmp_path: Path, as_given: bool) -> None:
-    files = rotated(MIXED, tmp_path, 5)
+    files = split_capture(MIXED, tmp_path, 5)
     messages, sizes, end = in_parts(files, as_given=as_given)
     assert len(sizes) == 5
     assert all(sizes)
@@ -61,14 +61,14 @@ def test_a_ring_of_files_is_a_part_a_file(tmp_path: Path, as_given: bool) -> Non
 
 def test_fragments_over_the_end_of_a_file_are_what_the_place_is_for(tmp_path: Path) -> None:
     """Without what is handed on they are lost: the files do end within datagrams."""
-    files = rotated(MIXED, tmp_path, 5)
+    files = split_capture(MIXED, tmp_path, 5)
     alone = sum(len(in_one_go([each])[0]) for each in files)
     assert alone < len(in_one_go([MIXED])[0])
 
 
 def test_rings_that_were_captured_side_by_side(tmp_path: Path) -> None:
     """The same cluster at three hosts: their files end at different moments, and each message is there three times."""
-    files = [each for count in (3, 4, 7) for each in rotated(MIXED, tmp_path / str(count), count)]
+    files = [each for count in (3, 4, 7) for each in split_capture(MIXED, tmp_path / str(count), count)]
     for dedup in (False, True):
         messages, sizes, end = in_parts(files, dedup=dedup)
         assert 3 <= len(sizes) <= 7

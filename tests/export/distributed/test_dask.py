@@ -9,18 +9,18 @@ from pathlib import Path
 import pytest
 
 from tests.support import PCAPS
-from tests.support.distributed import EXPORT, Dask, wait_until
-from tests.support.exports import tables_in
-from tests.support.rotated import rotated
+from tests.support.distributed import EXPORT_COMMAND, DaskCluster, wait_until
+from tests.support.exports import read_tables
+from tests.support.rotated import split_capture
 
 
 @pytest.mark.long
-def test_a_worker_that_is_killed_costs_nothing_but_time(tmp_path: Path, dask: Dask) -> None:
+def test_a_worker_that_is_killed_costs_nothing_but_time(tmp_path: Path, dask: DaskCluster) -> None:
     captures = ("story", "v0-v1-mixed-fragmented", "v0-large-fragmented")
-    files = [each for name in captures for each in rotated(PCAPS / f"{name}.pcap.gz", tmp_path / name, 4)]
+    files = [each for name in captures for each in split_capture(PCAPS / f"{name}.pcap.gz", tmp_path / name, 4)]
     plain, shared = tmp_path / "plain", tmp_path / "shared"
-    subprocess.run([*EXPORT, *files, "-o", plain], check=True, capture_output=True)
-    command = [*EXPORT, "--scheduler", dask.address, *files, "-o", shared]
+    subprocess.run([*EXPORT_COMMAND, *files, "-o", plain], check=True, capture_output=True)
+    command = [*EXPORT_COMMAND, "--scheduler", dask.address, *files, "-o", shared]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
         wait_until(lambda: len(list(shared.glob("_parts/rows-*"))) >= 3)
         dask.workers[0].kill()
@@ -28,16 +28,16 @@ def test_a_worker_that_is_killed_costs_nothing_but_time(tmp_path: Path, dask: Da
         _, told = export.communicate(timeout=240)
     assert (export.returncode, told) == (0, b"")
     assert left < len(files)
-    expected = tables_in(plain)
+    expected = read_tables(plain)
     assert all(expected.values())
-    assert tables_in(shared) == expected
+    assert read_tables(shared) == expected
 
 
 @pytest.mark.long
-def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path, dask: Dask) -> None:
-    files = rotated(PCAPS / "story.pcap.gz", tmp_path / "ring", 8)
+def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path, dask: DaskCluster) -> None:
+    files = split_capture(PCAPS / "story.pcap.gz", tmp_path / "ring", 8)
     shared = tmp_path / "shared"
-    command = [*EXPORT, *files, "-o", shared, "--scheduler"]
+    command = [*EXPORT_COMMAND, *files, "-o", shared, "--scheduler"]
     with subprocess.Popen([*command, dask.address], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
         wait_until(lambda: len(list(shared.glob("_parts/rows-*"))) >= 2)
         dask.scheduler.kill()
@@ -48,13 +48,13 @@ def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path
     )
     subprocess.run([*command, "local", "--jobs", "2"], check=True, capture_output=True)
     plain = tmp_path / "plain"
-    subprocess.run([*EXPORT, *files, "-o", plain], check=True, capture_output=True)
-    assert tables_in(shared) == tables_in(plain)
+    subprocess.run([*EXPORT_COMMAND, *files, "-o", plain], check=True, capture_output=True)
+    assert read_tables(shared) == read_tables(plain)
 
 
 @pytest.mark.long
 def test_without_workers_or_scheduler_it_says_so(tmp_path: Path) -> None:
-    command = [*EXPORT, "--scheduler", "tcp://127.0.0.1:9", PCAPS / "story.pcap.gz", "-o", tmp_path / "tables"]
+    command = [*EXPORT_COMMAND, "--scheduler", "tcp://127.0.0.1:9", PCAPS / "story.pcap.gz", "-o", tmp_path / "tables"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 1
     assert done.stderr.startswith("scapy-chitchat: tcp://127.0.0.1:9: could not reach a Dask scheduler")

@@ -17,9 +17,9 @@ from scapy_chitchat.export.distributed.tasks import CapturesChanged
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.export.schema import TABLES
 from tests.support import PCAPS
-from tests.support.distributed import Here, run_plan, work_of
-from tests.support.exports import Row, tables_in
-from tests.support.rotated import rotated
+from tests.support.distributed import InlineExecutor, export_work, run_plan
+from tests.support.exports import Row, read_tables
+from tests.support.rotated import split_capture
 
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 
@@ -29,7 +29,7 @@ def plain(tmp_path_factory: pytest.TempPathFactory) -> dict[str, list[Row]]:
     """The tables of the whole capture, by one process."""
     folder = tmp_path_factory.mktemp("plain")
     export(read_messages(MIXED), str(folder))
-    found = tables_in(folder)
+    found = read_tables(folder)
     assert all(found[table] for table in ("messages", "digest_entries", "operations", "events"))
     return found
 
@@ -43,8 +43,8 @@ def _with_frames_of_files(rows: dict[str, list[Row]]) -> dict[str, list[Row]]:
 
 
 def test_the_tables_are_those_of_one_process(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
-    outcome = run_plan(work_of(rotated(MIXED, tmp_path / "ring", 4), tmp_path / "tables"), Here())
-    found = tables_in(tmp_path / "tables")
+    outcome = run_plan(export_work(split_capture(MIXED, tmp_path / "ring", 4), tmp_path / "tables"), InlineExecutor())
+    found = read_tables(tmp_path / "tables")
     assert _with_frames_of_files(found) == _with_frames_of_files(plain)
     assert outcome.rows == {table: len(rows) for table, rows in found.items() if rows}
     assert {path.name for path in (tmp_path / "tables").iterdir()} == set(TABLES)
@@ -52,39 +52,39 @@ def test_the_tables_are_those_of_one_process(tmp_path: Path, plain: dict[str, li
 
 @pytest.mark.parametrize("most", [1, 4, 7, 11])
 def test_broken_off_and_run_again_it_goes_on(tmp_path: Path, plain: dict[str, list[Row]], most: int) -> None:
-    work = work_of(rotated(MIXED, tmp_path / "ring", 4), tmp_path / "tables")
-    first, second = Here(most), Here()
+    work = export_work(split_capture(MIXED, tmp_path / "ring", 4), tmp_path / "tables")
+    first, second = InlineExecutor(most), InlineExecutor()
     with pytest.raises(KeyboardInterrupt):
         run_plan(work, first)
     run_plan(work, second)
-    assert len(first.done) == most
-    assert len(set(first.done) | set(second.done)) == 12
-    assert not set(first.done) & set(second.done)
-    assert _with_frames_of_files(tables_in(tmp_path / "tables")) == _with_frames_of_files(plain)
+    assert len(first.completed_steps) == most
+    assert len(set(first.completed_steps) | set(second.completed_steps)) == 12
+    assert not set(first.completed_steps) & set(second.completed_steps)
+    assert _with_frames_of_files(read_tables(tmp_path / "tables")) == _with_frames_of_files(plain)
 
 
 def test_a_step_that_is_done_twice_leaves_nothing_twice(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
     """As after a worker that was given up and worked on."""
 
-    class Twice(Here):
+    class Twice(InlineExecutor):
         def submit(self, task: Callable[..., Any], /, *given: Any, **named: Any) -> Future[Any]:
             if task.__name__ == "export_messages":
                 task(*given)
             return super().submit(task, *given, **named)
 
-    run_plan(work_of([MIXED], tmp_path / "tables"), Twice())
-    assert tables_in(tmp_path / "tables") == plain
+    run_plan(export_work([MIXED], tmp_path / "tables"), Twice())
+    assert read_tables(tmp_path / "tables") == plain
 
 
 def test_tables_in_a_bucket(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
     """Where nothing can be renamed, and folders are only names."""
-    work = work_of([MIXED], "memory://bucket/tables")
+    work = export_work([MIXED], "memory://bucket/tables")
     with pytest.raises(KeyboardInterrupt):
-        run_plan(work, Here(1))
-    run_plan(work, Here())
+        run_plan(work, InlineExecutor(1))
+    run_plan(work, InlineExecutor())
     bucket = fsspec.filesystem("memory")
     bucket.get("/bucket/tables", str(tmp_path / "tables"), recursive=True)
-    assert tables_in(tmp_path / "tables") == plain
+    assert read_tables(tmp_path / "tables") == plain
     with pytest.raises(NotOurs):
         ExportPlan(work)
     ExportPlan(work, anew=True)
@@ -92,25 +92,25 @@ def test_tables_in_a_bucket(tmp_path: Path, plain: dict[str, list[Row]]) -> None
 
 
 def test_captures_that_change_meanwhile_are_not_exported_in_silence(tmp_path: Path) -> None:
-    ring = rotated(MIXED, tmp_path / "ring", 2)
-    work = work_of(ring, tmp_path / "tables")
+    ring = split_capture(MIXED, tmp_path / "ring", 2)
+    work = export_work(ring, tmp_path / "tables")
     with pytest.raises(KeyboardInterrupt):
-        run_plan(work, Here(1))
+        run_plan(work, InlineExecutor(1))
     ring[0].write_bytes(ring[0].read_bytes()[:-1000])
     with pytest.raises(CapturesChanged, match="the capture is cut off after frame"):
-        run_plan(work, Here())
+        run_plan(work, InlineExecutor())
     assert not list((tmp_path / "tables").rglob("*.parquet"))
 
 
 def test_other_work_in_a_folder_is_left_alone(tmp_path: Path) -> None:
     folder = tmp_path / "tables"
     with pytest.raises(KeyboardInterrupt):
-        run_plan(work_of([MIXED], folder), Here(1))
+        run_plan(export_work([MIXED], folder), InlineExecutor(1))
     with pytest.raises(NotOurs, match="with different captures or options"):
-        ExportPlan(work_of([MIXED], folder, "messages"))
+        ExportPlan(export_work([MIXED], folder, "messages"))
     (tmp_path / "full").mkdir()
     (tmp_path / "full" / "mine").write_text("")
     with pytest.raises(NotOurs, match="not empty"):
-        ExportPlan(work_of([MIXED], tmp_path / "full"))
-    ExportPlan(work_of([MIXED], tmp_path / "full"), anew=True)
+        ExportPlan(export_work([MIXED], tmp_path / "full"))
+    ExportPlan(export_work([MIXED], tmp_path / "full"), anew=True)
     assert (tmp_path / "full" / "mine").exists()

@@ -12,9 +12,9 @@ from contextlib import suppress
 import pytest
 
 from tests.support import PCAPS
-from tests.support.distributed import EXPORT, wait_until
-from tests.support.exports import tables_in
-from tests.support.rotated import rotated
+from tests.support.distributed import EXPORT_COMMAND, wait_until
+from tests.support.exports import read_tables
+from tests.support.rotated import split_capture
 
 pytestmark = pytest.mark.long
 CAPTURES, TABLES = "s3://captures/monday/*.pcap.gz", "s3://tables/monday"
@@ -53,11 +53,11 @@ def s3(monkeypatch):
 @pytest.fixture
 def expected(s3, tmp_path):
     """The rows of a local export of the captures in the bucket."""
-    files = rotated(PCAPS / "story.pcap.gz", tmp_path / "ring", 8)
+    files = split_capture(PCAPS / "story.pcap.gz", tmp_path / "ring", 8)
     for file in files:
         s3.put_file(str(file), f"captures/monday/{file.stem}.pcap.gz")
-    subprocess.run([*EXPORT, *files, "-o", tmp_path / "plain"], check=True, capture_output=True)
-    return tables_in(tmp_path / "plain")
+    subprocess.run([*EXPORT_COMMAND, *files, "-o", tmp_path / "plain"], check=True, capture_output=True)
+    return read_tables(tmp_path / "plain")
 
 
 def in_bucket(s3, folder):
@@ -65,7 +65,7 @@ def in_bucket(s3, folder):
         (target := folder / path.removeprefix("tables/monday/")).parent.mkdir(parents=True, exist_ok=True)
         target.write_bytes(s3.cat_file(path))
     assert not (folder / "_parts").exists()
-    return tables_in(folder)
+    return read_tables(folder)
 
 
 def test_the_object_of_a_folder_and_subfolders_are_no_files(s3):
@@ -74,7 +74,9 @@ def test_the_object_of_a_folder_and_subfolders_are_no_files(s3):
         s3.call_s3("put_object", Bucket=bucket, Key=key)
     for key in ("in/a.pcap", "in/old/a.pcap"):
         s3.put_file(str(PCAPS / "v0-three-nodes.pcap"), f"captures/{key}")
-    done = subprocess.run([*EXPORT, "s3://captures/in/", "-o", "s3://tables/new"], capture_output=True, text=True)
+    done = subprocess.run(
+        [*EXPORT_COMMAND, "s3://captures/in/", "-o", "s3://tables/new"], capture_output=True, text=True
+    )
     assert (done.returncode, done.stderr) == (0, "")
     assert " 564 " in done.stdout
 
@@ -84,7 +86,7 @@ def parts_done(s3):
 
 
 def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, dask, tmp_path):
-    command = [*EXPORT, "--scheduler", dask.address, CAPTURES, "-o", TABLES]
+    command = [*EXPORT_COMMAND, "--scheduler", dask.address, CAPTURES, "-o", TABLES]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
         wait_until(lambda: parts_done(s3) >= 2, 200)
         dask.workers[0].kill()
@@ -95,7 +97,7 @@ def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, da
 
 
 def test_without_a_scheduler_and_continued(s3, expected, tmp_path):
-    command = [*EXPORT, CAPTURES, "-o", TABLES]
+    command = [*EXPORT_COMMAND, CAPTURES, "-o", TABLES]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=tmp_path) as export:
         wait_until(lambda: parts_done(s3) >= 1, 200)
         export.send_signal(signal.SIGINT)
@@ -103,13 +105,13 @@ def test_without_a_scheduler_and_continued(s3, expected, tmp_path):
     subprocess.run(command, check=True, capture_output=True, cwd=tmp_path)
     assert in_bucket(s3, tmp_path / "got") == expected
     assert not (tmp_path / "s3:").exists()
-    subprocess.run([*EXPORT, CAPTURES, "-o", tmp_path / "local"], check=True, capture_output=True)
-    assert tables_in(tmp_path / "local") == expected
+    subprocess.run([*EXPORT_COMMAND, CAPTURES, "-o", tmp_path / "local"], check=True, capture_output=True)
+    assert read_tables(tmp_path / "local") == expected
 
 
 @pytest.mark.parametrize("options", [[], ["--scheduler", "local", "--jobs", "1"]])
 def test_a_failure_of_the_store_names_the_url_and_the_cause(s3, options):
-    command = [*EXPORT, *options, PCAPS / "v0-three-nodes.pcap", "-o", "s3://missing/monday"]
+    command = [*EXPORT_COMMAND, *options, PCAPS / "v0-three-nodes.pcap", "-o", "s3://missing/monday"]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 1
     assert done.stderr.startswith("scapy-chitchat: s3://missing/monday")

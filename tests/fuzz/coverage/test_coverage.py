@@ -26,8 +26,8 @@ from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import run
 from tests.support.fuzzing import CONTEXT
 from tests.support.peers import free_port
+from tests.support.programs import skip_unless_installed
 from tests.support.systems import needs_linux, needs_spawn
-from tests.support.tools import want
 
 SOURCE = """\
 use std::net::UdpSocket;
@@ -79,7 +79,7 @@ FILE = "chitchat-0.0.1/src/main.rs"
 
 @pytest.fixture(scope="module")
 def program(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    want("rustc")
+    skip_unless_installed("rustc")
     source = tmp_path_factory.mktemp("built") / FILE
     source.parent.mkdir(parents=True)
     source.write_text(SOURCE)

@@ -22,7 +22,7 @@ from scapy_chitchat.fuzz.search import key_search
 from scapy_chitchat.fuzz.strategies.deviations import Deviation
 from scapy_chitchat.fuzz.strategies.life_kinds import LIFE_KINDS
 from scapy_chitchat.util.text import harmless_json
-from tests.support.fuzzing import some_finding
+from tests.support.fuzzing import sample_finding
 from tests.support.model_applications import KEYS, MORE_KEYS, Application, Bug, ModelTarget, virtual_time
 
 HANG = "no longer answers a Syn"
@@ -34,7 +34,7 @@ DEVIATIONS = [*map(Deviation, KEY_NAMES), *(Deviation(life=life) for life in LIV
 
 def caused_by(deviation: Deviation, group: str = HANG) -> CampaignFinding:
     cause = {"subject": deviation.subject, "deviations": {"member": "CAUSE"}, "reproduced": 1, "tries": 1}
-    return replace(some_finding((b"x",)), group=group, symptom=group, **cause)
+    return replace(sample_finding((b"x",)), group=group, symptom=group, **cause)
 
 
 def titles_in_outputs(finding: CampaignFinding, folder: Path) -> dict[str, str]:
@@ -70,7 +70,7 @@ def test_a_title_with_a_key_matches_a_finding_whose_cause_is_unknown() -> None:
 
 
 def test_a_logged_reason_that_looks_like_a_key_still_matches() -> None:
-    finding = replace(some_finding(()), group="ended with exit code 1: bad input (key too long)")
+    finding = replace(sample_finding(()), group="ended with exit code 1: bad input (key too long)")
     assert accepts(Known([finding.title]), finding)
 
 

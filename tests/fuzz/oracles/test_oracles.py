@@ -45,7 +45,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.protocol import MAX_U64, BlockType
 from tests.support import ROOT
-from tests.support.peers import PATIENCE, free_port
+from tests.support.peers import TIMEOUT, free_port
 
 STRANGER = ChitchatId("nobody", 1, "127.66.0.1:9")
 
@@ -368,7 +368,7 @@ def test_an_end_below_a_supervisor_of_somebody_else_is_a_finding(
         stdout=subprocess.DEVNULL,
         start_new_session=True,
     )
-    target = watched_target(address, "", "c", patience=PATIENCE)
+    target = watched_target(address, "", "c", patience=TIMEOUT)
     panics = encode(syn_ack([entry(STRANGER)], section(STRANGER, [KeyValueOp("é", "", 1, "Set")])))
     campaign = Campaign(target, Plan(narrow_seconds=0.1), tmp_path / "found")
     try:

@@ -27,7 +27,7 @@ from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from tests.support.commands import run
-from tests.support.fuzzing import CONTEXT, FAKE
+from tests.support.fuzzing import CONTEXT, FAKE_NODE_SCRIPT
 from tests.support.peers import free_port
 
 PANIC = "chitchat-0.13.0/src/state.rs:237"
@@ -211,7 +211,7 @@ def test_a_node_that_runs_already_needs_no_trust(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_the_exit_code_tells_new_findings_from_known_ones(tmp_path: Path, known: str) -> None:
     fake, listed, port = tmp_path / "fake.py", tmp_path / "known.txt", free_port()
-    fake.write_text(FAKE)
+    fake.write_text(FAKE_NODE_SCRIPT)
     listed.write_text(known)
     spawn = f"{sys.executable} {fake} {port} exit"
     to = ("--to", f"127.0.0.1:{port}", "--spawn", spawn, "--cluster-id", "c", "-o", tmp_path / "found")

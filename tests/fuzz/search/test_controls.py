@@ -15,7 +15,7 @@ from scapy_chitchat.fuzz.strategies.messages import ack, section
 from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.records.classes import KeyValueOp
-from tests.support.model_applications import Application, Bug, ModelTarget, campaign_of, virtual_time
+from tests.support.model_applications import Application, Bug, ModelTarget, run_campaign, virtual_time
 
 NEEDS_ROLE = Application((Bug("no role", "panic"), Bug("key", "panic")), {"slots": "4", "role": "worker"})
 ANY_MEMBER = Application((Bug("any member", "panic"),), {"slots": "4"})
@@ -31,7 +31,7 @@ def clock():
 
 
 def findings(application, clock, seconds, **options):
-    return campaign_of(application, clock, 1, seconds, **options).progress.findings
+    return run_campaign(application, clock, 1, seconds, **options).progress.findings
 
 
 def minimized(application, clock, finding):
@@ -43,7 +43,7 @@ def minimized(application, clock, finding):
 
 def assert_all_explained(application, found):
     assert {application.bug_of(finding) for finding in found} == set(application.bugs)
-    assert all(application.bug_of(finding).is_true(finding.cause) for finding in found)
+    assert all(application.bug_of(finding).is_described_by(finding.cause) for finding in found)
 
 
 @pytest.mark.parametrize(("delay", "start"), [(1, 0.05), (10, 0.05), (5, 9)])

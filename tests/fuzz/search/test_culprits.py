@@ -16,7 +16,13 @@ from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.search.controls import Controls
 from scapy_chitchat.fuzz.workflows import reproduction
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
-from tests.support.model_applications import Application, ModelTarget, findings_of, outcome_of_reproduce, virtual_time
+from tests.support.model_applications import (
+    Application,
+    ModelTarget,
+    campaign_findings,
+    reproduce_outcome,
+    virtual_time,
+)
 
 SECONDS = 1800
 
@@ -30,17 +36,17 @@ def minimized(application, clock, seed, finding):
 
 def judge(seed, seconds=SECONDS):
     """Return the verdicts about the campaign against one application. A short one is finished by minimizing."""
-    application, verdicts = Application.of(seed), set()
+    application, verdicts = Application.with_one_bug(seed), set()
     with virtual_time() as clock:
-        for finding in findings_of(application, clock, seed, seconds, stop_on_first=seed % 2 == 0):
-            if (outcome := outcome_of_reproduce(application, clock, seed, finding)) != "fails":
+        for finding in campaign_findings(application, clock, seed, seconds, stop_on_first=seed % 2 == 0):
+            if (outcome := reproduce_outcome(application, clock, seed, finding)) != "fails":
                 verdicts.add(f"unfixed bug {outcome}")
             if not finding.cause and seconds < SECONDS:
                 finding = minimized(application, clock, seed, finding)
             if finding.cause:
                 verdicts.add(
                     "true cause"
-                    if application.bug_of(finding).is_true(finding.cause)
+                    if application.bug_of(finding).is_described_by(finding.cause)
                     else f"wrong cause: {finding.cause}"
                 )
             elif "cause unknown" not in finding.title:
@@ -61,12 +67,12 @@ def test_minimizing_finishes_a_short_campaign(seed):
 
 
 def test_a_fixed_bug_passes_only_if_its_case_has_failed_before():
-    application = Application.of(1)
+    application = Application.with_one_bug(1)
     with virtual_time() as clock:
-        (finding,) = findings_of(application, clock, 1, SECONDS)
-        assert outcome_of_reproduce(application, clock, 1, finding, has_bug=False) == "passes"
+        (finding,) = campaign_findings(application, clock, 1, SECONDS)
+        assert reproduce_outcome(application, clock, 1, finding, has_bug=False) == "passes"
         finding.reproduced = 0
-        assert outcome_of_reproduce(application, clock, 1, finding, has_bug=False) == "cannot tell"
+        assert reproduce_outcome(application, clock, 1, finding, has_bug=False) == "cannot tell"
 
 
 @pytest.mark.long
@@ -89,5 +95,5 @@ if __name__ == "__main__":
         verdicts = judge(seed, *seconds)
         counts.update(verdict.partition(":")[0] for verdict in verdicts)
         if verdicts != {"found", "true cause"}:
-            print(seed, sorted(verdicts), Application.of(seed), flush=True)
+            print(seed, sorted(verdicts), Application.with_one_bug(seed), flush=True)
     print(f"{last - first + 1} applications:", ", ".join(f"{name} {count}" for name, count in counts.most_common()))

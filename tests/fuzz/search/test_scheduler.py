@@ -13,20 +13,20 @@ from functools import partial
 
 import pytest
 
-from tests.support.model_applications import KEYS, Application, Bug, findings_of, outcome_of_reproduce, virtual_time
+from tests.support.model_applications import KEYS, Application, Bug, campaign_findings, reproduce_outcome, virtual_time
 
 
 def judge(seed, seconds=60):
     """Count the bugs that a run finds in an application with four, and what becomes of its findings."""
     application, counts, found = Application.with_four_bugs(seed), Counter(bugs=4), set()
     with virtual_time() as clock:
-        for finding in findings_of(application, clock, seed, seconds):
+        for finding in campaign_findings(application, clock, seed, seconds):
             bug = application.bug_of(finding)
             found.add(bug)
             counts["confirmed"] += finding.reproduced > 0
             if finding.cause:
-                counts["true cause" if bug.is_true(finding.cause) else "wrong cause"] += 1
-            counts[f"reproduce: {outcome_of_reproduce(application, clock, seed, finding)}"] += 1
+                counts["true cause" if bug.is_described_by(finding.cause) else "wrong cause"] += 1
+            counts[f"reproduce: {reproduce_outcome(application, clock, seed, finding)}"] += 1
     return counts + Counter(found=len(found))
 
 
@@ -39,16 +39,16 @@ def test_three_quarters_are_found_and_none_passes():
 
 def first_findings(seconds, *bugs, **settings):
     with virtual_time() as clock:
-        return list(findings_of(Application(bugs, KEYS, **settings), clock, 1, seconds, stop_on_first=True))
+        return list(campaign_findings(Application(bugs, KEYS, **settings), clock, 1, seconds, stop_on_first=True))
 
 
 @pytest.mark.parametrize("symptom", ["panic", "request"])
 def test_members_outlive_a_quick_failure_detector_until_a_timer_sees_them(symptom):
     application = Application((Bug("key", symptom),), KEYS, timer=5, is_punctual=True, initial_interval=0.1)
     with virtual_time() as clock:
-        (finding,) = findings_of(application, clock, 1, 20, stop_on_first=True)
+        (finding,) = campaign_findings(application, clock, 1, 20, stop_on_first=True)
         assert finding.reproduced == 1
-        assert outcome_of_reproduce(application, clock, 1, finding) == "fails"
+        assert reproduce_outcome(application, clock, 1, finding) == "fails"
 
 
 def test_a_check_that_needs_reachable_members_counts_only_after_their_death():

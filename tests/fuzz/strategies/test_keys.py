@@ -23,7 +23,7 @@ from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.peers import FOLDER, free_port
+from tests.support.peers import PEER_FOLDER, free_port
 
 
 @pytest.mark.parametrize(
@@ -147,7 +147,7 @@ def test_without_a_capture_no_generated_case_is_of_keys():
 
 
 def planted(name):
-    lines = (FOLDER / "src" / "bin" / f"{name}.rs").read_text("utf-8").splitlines()
+    lines = (PEER_FOLDER / "src" / "bin" / f"{name}.rs").read_text("utf-8").splitlines()
     return {f"src/bin/{name}.rs:{number}" for number, line in enumerate(lines, 1) if line.endswith("// BUG")}
 
 
@@ -187,7 +187,7 @@ def test_minimize_finds_the_member_of_an_unfinished_finding(peer, tmp_path):
 
 @pytest.mark.long
 def test_sarif_points_into_the_repository(peer, tmp_path, monkeypatch):
-    monkeypatch.chdir(FOLDER.parent.parent)
+    monkeypatch.chdir(PEER_FOLDER.parent.parent)
     fuzz(peer, tmp_path, "job-runner", "-c", 100, "--stop-on-first", "--sarif", tmp_path / "a.sarif")
     (result,) = json.loads((tmp_path / "a.sarif").read_text("utf-8"))["runs"][0]["results"]
     place = result["locations"][0]["physicalLocation"]

@@ -15,8 +15,8 @@ from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.records.classes import Ack
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import run
-from tests.support.fuzzing import QuietTarget, some_finding
-from tests.support.peers import eventually, free_port, running
+from tests.support.fuzzing import StubTarget, sample_finding
+from tests.support.peers import eventually, free_port, running_nodes
 from tests.support.systems import needs_linux, needs_spawn
 
 
@@ -75,10 +75,10 @@ def test_a_silence_of_the_crate_is_told_from_a_hang(command):
     ],
 )
 def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure, is_spawned, why):
-    finding = some_finding((encode(Ack()),))
+    finding = sample_finding((encode(Ack()),))
     finding.group, finding.kind = (failure.group, failure.kind) if failure else (finding.group, "panic")
     write_finding(finding, tmp_path / "one")
-    with running({"version": "0.13", "node_id": "n", "cluster_id": "c"}) as nodes:
+    with running_nodes({"version": "0.13", "node_id": "n", "cluster_id": "c"}) as nodes:
         where = ("--to", f"127.0.0.1:{free_port()}" if is_spawned else nodes.address["n"])
         done = run("fuzz", "reproduce", tmp_path / "one", *where, "--spawn", command * is_spawned)
     assert (done.returncode, why in done.stderr, "passed" in done.stdout) == (3, True, False)
@@ -86,7 +86,7 @@ def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure
 
 def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
     for name, group in (("01", catalogue.MADE_UP), ("02", catalogue.OWN_VERSION), ("03", catalogue.MADE_UP)):
-        finding = some_finding((encode(syn_ack([entry(ChitchatId("forged", 1, "127.66.0.1:9"))], ())),))
+        finding = sample_finding((encode(syn_ack([entry(ChitchatId("forged", 1, "127.66.0.1:9"))], ())),))
         finding.group, finding.kind, finding.cluster_id, finding.known = group.group, group.kind, "ci", name == "03"
         finding.reproduced = finding.tries = 1
         write_finding(finding, tmp_path / "run" / name)
@@ -100,7 +100,7 @@ def test_a_count_sends_the_same_cases_however_fast_the_node_is(tmp_path, monkeyp
     def sent(quick):
         monkeypatch.setattr(batch_sender, "QUICK_BATCH_SECONDS", quick)
         messages = []
-        with closing(QuietTarget(lambda batch: messages.extend(batch))) as target:
+        with closing(StubTarget(lambda batch: messages.extend(batch))) as target:
             Campaign(target, Plan(strategies=("order", "numbers", "lengths"), cases=90, rate=1e9), tmp_path).run()
         return messages
 

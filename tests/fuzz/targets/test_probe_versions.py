@@ -10,22 +10,22 @@ from scapy_chitchat.fuzz.strategies.draw import Draw
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.udp import Line
 from scapy_chitchat.node.requests import ask, syn
-from tests.support.peers import eventually, running, why_no_peer
+from tests.support.peers import eventually, peer_skip_reason, running_nodes
 
-NO_PEER = why_no_peer()
+NO_PEER = peer_skip_reason()
 
 
 @pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
 def test_a_full_node_that_leaves_v0_unanswered_is_not_taken_for_dead() -> None:
     node = {"version": "0.13", "protocol": 1, "node_id": "n", "interval": 60_000, "cluster_id": "c"}
-    with running(node) as nodes:
+    with running_nodes(node) as nodes:
         host, _, port = nodes.address["n"].rpartition(":")
         target = Target((host, int(port)), cluster_id="c", patience=10)
         try:
             target.start()
             target.send(STRATEGIES["room"].make(Draw(1, target.context), 0))
             assert eventually(
-                lambda: sum(len(node_state["key_values"]) for node_state in nodes.known("n").values()) >= 60
+                lambda: sum(len(node_state["key_values"]) for node_state in nodes.members_known_to("n").values()) >= 60
             )
             with Line((host, int(port))) as line:
                 assert ask(line, syn(1, "c"), 10, lambda data, _: data)

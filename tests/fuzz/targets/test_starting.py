@@ -31,7 +31,7 @@ from scapy_chitchat.fuzz.workflows import campaign
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support.commands import run
-from tests.support.fuzzing import QuietTarget, some_finding
+from tests.support.fuzzing import StubTarget, sample_finding
 from tests.support.peers import free_port
 from tests.support.systems import needs_linux, needs_spawn
 
@@ -66,7 +66,7 @@ def listener(host: str, number: int = 0) -> socket.socket:
 @needs_linux("/proc")
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0", "::"])
 def test_another_listener_gets_nothing_from_any_command(tmp_path: Path, node: str, host: str) -> None:
-    write_finding(some_finding((b"x",)), tmp_path / "one")
+    write_finding(sample_finding((b"x",)), tmp_path / "one")
     with listener(host) as other:
         where = ("--to", f"127.0.0.1:{other.getsockname()[1]}", "--spawn", node)
         for words in (
@@ -183,7 +183,7 @@ def test_a_test_without_cases_does_not_pass(node: str) -> None:
 def test_a_case_that_is_kept_back_is_not_called_harmless(
     tmp_path: Path, node: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    write_finding(some_finding((b"x",)), tmp_path / "one")
+    write_finding(sample_finding((b"x",)), tmp_path / "one")
     monkeypatch.setattr(Target, "may_send", lambda *_: False)
     for command in ("reproduce", "minimize"):
         done = run("fuzz", command, tmp_path / "one", "--to", f"127.0.0.1:{free_port()}", "--spawn", node)
@@ -201,7 +201,7 @@ def test_a_panic_before_the_first_case_is_named(tmp_path: Path, node: str) -> No
 # --- time, on a simulated clock ---
 
 
-class SlowTarget(QuietTarget):
+class SlowTarget(StubTarget):
     """Takes 2 s to start and 0.1 s for a batch. Each batch of a strategy in ``fatal`` makes a new panic."""
 
     def __init__(self) -> None:
@@ -273,7 +273,7 @@ def test_reducing_is_bounded_and_every_finding_is_saved(slow: SlowTarget, tmp_pa
 
 def test_a_finding_has_the_number_of_its_folder_and_a_title(tmp_path: Path) -> None:
     coming = [catalogue.DROPPED, catalogue.WRITTEN]
-    with closing(QuietTarget(lambda _: coming.pop() if coming else None)) as target:
+    with closing(StubTarget(lambda _: coming.pop() if coming else None)) as target:
         running = Campaign(target, Plan(strategies=("order",), cases=3), tmp_path)
         running.run()
     text = "\n".join(summary(running))

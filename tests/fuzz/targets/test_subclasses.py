@@ -10,7 +10,7 @@ from scapy_chitchat.fuzz import Campaign, Plan, Report, Target
 from scapy_chitchat.fuzz.oracles import all_oracles
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_round
 from scapy_chitchat.fuzz.workflows.reproduction import try_again
-from tests.support.fuzzing import some_finding
+from tests.support.fuzzing import sample_finding
 from tests.support.peers import free_port
 
 
@@ -62,7 +62,7 @@ def test_each_part_of_the_fuzzer_uses_the_overridden_properties(peer: Path, tmp_
             (lambda: CostWatch(target, 1).failure(), "process shows_costs"),
             (campaign.run, "address allow_remote answer_size context while_starting"),
             (lambda: Report.of(campaign), "address_text command"),
-            (lambda: list(try_again(target, some_finding((b"",)), 1)), "backtraces command context startup"),
+            (lambda: list(try_again(target, sample_finding((b"",)), 1)), "backtraces command context startup"),
         ]
         bypassed = {}
         for number, (step, expected) in enumerate(steps):

@@ -23,7 +23,7 @@ from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.fuzz.strategies.traps import TRAPS
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.fuzzing import QuietTarget
+from tests.support.fuzzing import StubTarget
 
 AWAY = "192.0.2.7:7280"
 
@@ -41,7 +41,7 @@ def far_away(data: bytes) -> bool:
 def test_only_a_campaign_that_may_names_other_machines(tmp_path: Path, allow_remote: bool) -> None:
     sent: list[bytes] = []
     captured = [encode(syn_ack([entry(ChitchatId(f"n{index}", 1, AWAY))], ())) for index in range(4)]
-    target = QuietTarget(lambda messages: sent.extend(messages))
+    target = StubTarget(lambda messages: sent.extend(messages))
     plan = Plan(strategies=("mutation",), cases=200, rate=1e9)
     target.allow_remote = allow_remote
     running = Campaign(target, plan, tmp_path, captured=captured)
@@ -54,7 +54,7 @@ def test_only_a_campaign_that_may_names_other_machines(tmp_path: Path, allow_rem
 
 
 def test_a_campaign_may_run_in_any_thread(tmp_path: Path) -> None:
-    target = QuietTarget(lambda messages: None)
+    target = StubTarget(lambda messages: None)
     running = Campaign(target, Plan(strategies=("order", "lives"), cases=30, rate=1e9), tmp_path)
     thread = threading.Thread(target=running.run)
     thread.start()
@@ -75,7 +75,7 @@ def share_of(name: str, folder: Path, *, failing: bool) -> float:
         batches[running.progress.doing] += 1
         return Failure("panicked", "a-1.0/src/b.rs:3") if failing and running.progress.doing == name else None
 
-    target = QuietTarget(heard)
+    target = StubTarget(heard)
     running = Campaign(
         target, Plan(strategies=PAIR, rate=1e9, cases=sys.maxsize), folder, watch=lambda: enough(batches)
     )
@@ -111,7 +111,7 @@ def test_a_strategy_that_only_makes_a_known_failure_is_taken_seldom_but_goes_on(
 
 def test_each_strategy_sends_a_case_before_any_sends_a_second(tmp_path: Path) -> None:
     names, batches = tuple(name for name in STRATEGIES if name != "keys"), []
-    target = QuietTarget(lambda _: batches.append(running.progress.doing))
+    target = StubTarget(lambda _: batches.append(running.progress.doing))
     running = Campaign(target, Plan(strategies=names), tmp_path, watch=lambda: enough(Counter(batches), len(names)))
     with pytest.raises(EnoughError):
         running.run()
@@ -123,7 +123,7 @@ def test_each_trap_has_its_turn_early(tmp_path: Path, monkeypatch: pytest.Monkey
     """A run of a few minutes has some hundred batches, because what is found is narrowed in between."""
     monkeypatch.setattr("scapy_chitchat.fuzz.oracles.delayed_failures.SLOWEST", 0.0)
     batches: list[str] = []
-    target = QuietTarget(lambda _: batches.append(running.progress.doing))
+    target = StubTarget(lambda _: batches.append(running.progress.doing))
     running = Campaign(target, Plan(rate=1e9), tmp_path, watch=lambda: enough(Counter(batches), 150))
     with pytest.raises(EnoughError):
         running.run()
@@ -134,7 +134,7 @@ def test_each_trap_has_its_turn_early(tmp_path: Path, monkeypatch: pytest.Monkey
 
 def test_corpus_case_that_may_not_be_sent_counts_as_kept_back(tmp_path):
     sent = []
-    target = QuietTarget(sent.extend)
+    target = StubTarget(sent.extend)
     corpus = Corpus()
     corpus.cases = [(encode(syn_ack([entry(ChitchatId("n", 1, AWAY))], ())),)]
     no_coverage = SimpleNamespace(environment={}, begin=lambda: None, take_new=set, new=set, lines=dict)

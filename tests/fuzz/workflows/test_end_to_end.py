@@ -32,8 +32,8 @@ from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from scapy_chitchat.records.classes import Ack, BadCluster
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import run
-from tests.support.fuzzing import CONTEXT, FAKE, FUZZ, some_finding
-from tests.support.peers import PATIENCE, free_port
+from tests.support.fuzzing import CONTEXT, FAKE_NODE_SCRIPT, FUZZ_COMMAND, sample_finding
+from tests.support.peers import TIMEOUT, free_port
 from tests.support.systems import needs_spawn
 
 # --- what is found ---
@@ -42,7 +42,7 @@ from tests.support.systems import needs_spawn
 @pytest.mark.long
 def test_a_finding_comes_back_from_its_folder(tmp_path: Path) -> None:
     messages = (case("order", 1, 1, CONTEXT).messages[0], b"\x00broken", b"", case("blocks", 1, 3, CONTEXT).messages[0])
-    finding = some_finding(messages)
+    finding = sample_finding(messages)
     write_finding(finding, tmp_path / "one")
     assert read_finding(tmp_path / "one") == finding.__class__(**{**_fields(finding), "stderr": ""})
     assert "\x1b" not in (tmp_path / "one" / "README.txt").read_text("utf-8")
@@ -71,7 +71,7 @@ def test_messages_for_another_target_get_its_ids() -> None:
     own = CONTEXT.receiver
     data = encode(syn_ack([entry(own)], section(own._replace(generation_id=8), [])))
     there = Context("d", ChitchatId("own", 1000, "127.0.0.1:7280"))
-    (changed,) = readdress((data,), some_finding(()), there)
+    (changed,) = readdress((data,), sample_finding(()), there)
     message: Any = decode(changed)
     assert (message.digest[0].generation_id, message.delta[0].generation_id) == (1000, 1001)
 
@@ -93,7 +93,7 @@ def test_a_target_that_ends_or_falls_silent_is_found(
 ) -> None:
     monkeypatch.setattr(narrowing, "NARROW_PATIENCE", 0.4)
     fake = tmp_path / "fake.py"
-    fake.write_text(FAKE)
+    fake.write_text(FAKE_NODE_SCRIPT)
     port = free_port()
     target = Target(("127.0.0.1", port), f"{sys.executable} {fake} {port} {how}", "c", patience=2.0)
     plan = Plan(seed=1, strategies=("order",), cases=300, stop_on_first=True, narrow_seconds=3.0)
@@ -127,12 +127,12 @@ def test_a_panic_that_comes_after_the_answer_is_a_finding(tmp_path: Path) -> Non
     late = (
         'threading.Timer(0.1, print, ["panicked at /a-1.0/src/b.rs:3:1:"], {"file": sys.stderr, "flush": True}).start()'
     )
-    source = FAKE.replace('if sys.argv[2] == "exit":', f"{late}\n        if False:").replace(
+    source = FAKE_NODE_SCRIPT.replace('if sys.argv[2] == "exit":', f"{late}\n        if False:").replace(
         "time.sleep(1000)", "continue"
     )
     (tmp_path / "fake.py").write_text(source.replace("import os,", "import threading, os,"))
     command = f"{sys.executable} {tmp_path / 'fake.py'} {port} on"
-    target = Target(("127.0.0.1", port), command, "c", PATIENCE, (SlowOracle(),))
+    target = Target(("127.0.0.1", port), command, "c", TIMEOUT, (SlowOracle(),))
     campaign = Campaign(target, Plan(narrow_seconds=0.0), tmp_path / "found")
     try:
         target.start()
@@ -145,11 +145,11 @@ def test_a_panic_that_comes_after_the_answer_is_a_finding(tmp_path: Path) -> Non
 @pytest.mark.long
 def test_a_target_that_also_ends_without_a_case_is_not_reproduced(tmp_path: Path) -> None:
     port = free_port()
-    source = FAKE.replace("while True:", "threading.Timer(0.3, os._exit, [7]).start()\nwhile True:")
+    source = FAKE_NODE_SCRIPT.replace("while True:", "threading.Timer(0.3, os._exit, [7]).start()\nwhile True:")
     (tmp_path / "fake.py").write_text(source.replace("import os,", "import threading, os,"))
     command = f"{sys.executable} {tmp_path / 'fake.py'} {port} on"
-    target = Target(("127.0.0.1", port), command, "c", patience=PATIENCE)
-    finding = some_finding((encode(BadCluster()), Pause(500)))
+    target = Target(("127.0.0.1", port), command, "c", patience=TIMEOUT)
+    finding = sample_finding((encode(BadCluster()), Pause(500)))
     finding.group, finding.kind = "ended with exit code 7", "exit"
     try:
         narrow_finding(finding, target, seconds=0.0)
@@ -164,7 +164,7 @@ def test_only_what_is_tried_again_brings_a_backtrace(tmp_path: Path, monkeypatch
     """A real node takes a tenth of a second for one."""
     monkeypatch.setenv("RUST_BACKTRACE", "1")
     fake = tmp_path / "fake.py"
-    fake.write_text(FAKE)
+    fake.write_text(FAKE_NODE_SCRIPT)
     port = free_port()
     seen: list[str] = []
     target = Target(("127.0.0.1", port), f"{sys.executable} {fake} {port} panic", "c", patience=2.0)
@@ -189,11 +189,11 @@ def test_a_panic_counts_only_if_a_case_may_have_made_it(tmp_path: Path) -> None:
     """A node may write of an earlier crash when it starts."""
     fake = tmp_path / "fake.py"
     says = 'print("panicked at /{}/a-1.0/src/{}.rs:7:1:", file=sys.stderr, flush=True)'
-    source = FAKE.replace("opened =", f"{says.replace('{}', 'old')}\nopened =", 1)
+    source = FAKE_NODE_SCRIPT.replace("opened =", f"{says.replace('{}', 'old')}\nopened =", 1)
     source = source.replace('if sys.argv[2] == "exit":', f"{says.replace('{}', 'new')}\n        if False:")
     fake.write_text(source.replace("time.sleep(1000)", "continue"))
     port = free_port()
-    target = Target(("127.0.0.1", port), f"{sys.executable} {fake} {port} on", "c", patience=PATIENCE)
+    target = Target(("127.0.0.1", port), f"{sys.executable} {fake} {port} on", "c", patience=TIMEOUT)
     try:
         target.start()
         assert target.failure() is None, "what was there before is no failure"
@@ -344,8 +344,8 @@ def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_pat
     port = free_port()
     command = spawn_command(peer, "0.13", port)
     words = ["run", "--to", f"127.0.0.1:{port}", "--spawn", command, "--strategy", "truncation", "-o", str(tmp_path)]
-    process = subprocess.Popen([*FUZZ, *words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-    until = time.monotonic() + PATIENCE
+    process = subprocess.Popen([*FUZZ_COMMAND, *words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    until = time.monotonic() + TIMEOUT
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.settimeout(0.1)
         while time.monotonic() < until:
@@ -358,7 +358,7 @@ def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_pat
     time.sleep(0.5)
     process.send_signal(signal.Signals[stop])
     try:
-        out, _ = process.communicate(timeout=PATIENCE)
+        out, _ = process.communicate(timeout=TIMEOUT)
     finally:
         process.kill()
     assert process.returncode == 130

@@ -27,9 +27,9 @@ from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from tests.support import PCAPS
-from tests.support.fuzzing import CONTEXT, FUZZ
-from tests.support.namespaces import VETH, add_route, linked
-from tests.support.peers import Oracle, RunningNodes, running
+from tests.support.fuzzing import CONTEXT, FUZZ_COMMAND
+from tests.support.namespaces import VETH, add_route, linked_namespaces
+from tests.support.peers import Oracle, RunningNodes, running_nodes
 
 HERE, THERE = "10.77.0.1", "10.77.0.2"
 
@@ -48,10 +48,10 @@ with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3)) as link:
 
 
 @contextmanager
-def heard(within: list[str], path: Path) -> Iterator[None]:
+def heard(command_prefix: list[str], path: Path) -> Iterator[None]:
     """Write what comes over the link into a file."""
     with path.open("wb") as out:
-        process = subprocess.Popen([*within, sys.executable, "-c", LISTEN], stdout=out)
+        process = subprocess.Popen([*command_prefix, sys.executable, "-c", LISTEN], stdout=out)
         try:
             while not path.read_text("utf-8"):
                 assert process.poll() is None
@@ -72,14 +72,28 @@ def fuzzed(peer: Path, folder: Path, *options: str) -> tuple[list[str], bool]:
     node = f"{peer} node --version 0.13 --node-id own --listen 0.0.0.0:7280 --advertise 127.0.0.1:7280"
     spawn = f"{node} --cluster-id test --interval 10"
     bystander = {"version": "0.13", "node_id": "bystander", "listen": "0.0.0.0:7280", "advertise": f"{THERE}:7280"}
-    with linked([f"{HERE}/24"], [f"{THERE}/24"]) as (here, there), running(bystander, within=there) as nodes:
+    with (
+        linked_namespaces([f"{HERE}/24"], [f"{THERE}/24"]) as (here, there),
+        running_nodes(bystander, command_prefix=there) as nodes,
+    ):
         add_route(here, THERE)
         before = held(nodes)
         everything = folder / "known.txt"
         everything.write_text("*\n")  # nothing is narrowed, so that the time goes into cases
         options = (*options, "--known", str(everything))
         with heard(there, folder / "heard"):
-            command = [*here, *FUZZ, "run", "--to", "127.0.0.1:7280", "--spawn", spawn, "-o", str(folder), *options]
+            command = [
+                *here,
+                *FUZZ_COMMAND,
+                "run",
+                "--to",
+                "127.0.0.1:7280",
+                "--spawn",
+                spawn,
+                "-o",
+                str(folder),
+                *options,
+            ]
             done = subprocess.run(command, capture_output=True, text=True, timeout=300)
             assert done.returncode == 0, done.stderr
             assert " cases, " in done.stdout

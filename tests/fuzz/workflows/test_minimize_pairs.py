@@ -7,14 +7,14 @@ import pytest
 
 from scapy_chitchat.fuzz.search.stored_cases import NO_SINGLE_CULPRIT
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
-from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, campaign_of, virtual_time
+from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, run_campaign, virtual_time
 
 
 def minimize_twice(application, seconds):
     """Minimize a new finding for ``seconds``, then for as long as that run asks. Return both, and their progress."""
     progress = []
     with virtual_time() as clock, closing(ModelTarget(application, clock, 1)) as target:
-        (finding,) = campaign_of(application, clock, 1, 5).progress.findings
+        (finding,) = run_campaign(application, clock, 1, 5).progress.findings
         first = Minimization(finding, target)
         first.run(seconds, progress.append)
         second = Minimization(first.finding, target)
@@ -28,11 +28,11 @@ def test_the_advised_time_is_enough_for_a_pair(seconds, is_known):
     first, second, progress = minimize_twice(application, seconds)
     assert (first.finding.cause, first.needs_several) == ("", is_known)
     assert any(text.startswith(NO_SINGLE_CULPRIT) for text in progress)
-    assert application.bugs[0].is_true(second.finding.cause)
+    assert application.bugs[0].is_described_by(second.finding.cause)
 
 
 def test_a_single_culprit_is_not_ruled_out():
     application = Application((Bug("key", "panic"),), KEYS, interval=1.0, start=9)
     _, second, progress = minimize_twice(application, 20)
-    assert application.bugs[0].is_true(second.finding.cause)
+    assert application.bugs[0].is_described_by(second.finding.cause)
     assert not any(NO_SINGLE_CULPRIT in text for text in progress)

@@ -11,7 +11,7 @@ import pytest
 from scapy_chitchat.fuzz import Campaign, Plan, Report, TargetDownError, read_finding
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.fuzz.workflows.reproduction import try_again
-from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, outcome_of_reproduce, virtual_time
+from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, reproduce_outcome, virtual_time
 
 APPLICATION = Application((Bug("change", "panic"),), KEYS, timer=2.5, interval=1.0, initial_interval=0.1)
 
@@ -41,9 +41,9 @@ def test_only_keys_that_the_application_could_read_are_tested(clock, tmp_path):
 def test_reproduce_remembers_a_failure_and_a_fix_passes_in_a_minute(clock, tmp_path):
     (reported,) = report_of(clock, tmp_path, 12).findings
     folder = tmp_path / reported.folder
-    assert outcome_of_reproduce(APPLICATION, clock, 1, read_finding(folder), has_bug=False) == "cannot tell"
-    assert outcome_of_reproduce(APPLICATION, clock, 1, read_finding(folder)) == "fails"
-    assert outcome_of_reproduce(APPLICATION, clock, 1, read_finding(folder), has_bug=False) == "passes"
+    assert reproduce_outcome(APPLICATION, clock, 1, read_finding(folder), has_bug=False) == "cannot tell"
+    assert reproduce_outcome(APPLICATION, clock, 1, read_finding(folder)) == "fails"
+    assert reproduce_outcome(APPLICATION, clock, 1, read_finding(folder), has_bug=False) == "passes"
     assert not read_finding(folder).cause
     with closing(ModelTarget(APPLICATION, clock, 1, has_bug=False)) as target:
         started = clock.now

@@ -23,7 +23,7 @@ NUMBERS = (0, 1, 2, 255, 1 << 32, (1 << 63) - 1, 1 << 63, (1 << 64) - 2, (1 << 6
 Choice = random.Random
 
 
-def lossy(messages: Messages, choice: Choice) -> list[CapturedMessage]:
+def drop_messages(messages: Messages, choice: Choice) -> list[CapturedMessage]:
     """Messages taken away: here and there, in bursts, of one sender, to one receiver, or all before some time."""
     kind = choice.randrange(5)
     if kind == 0:
@@ -51,7 +51,7 @@ def _without_bursts(messages: Messages, choice: Choice) -> list[CapturedMessage]
     return kept
 
 
-def mutated(messages: Messages, choice: Choice) -> list[CapturedMessage]:
+def mutate_messages(messages: Messages, choice: Choice) -> list[CapturedMessage]:
     """Some mutations, one after the other."""
     changed = [message.datagram for message in messages]
     for _ in range(choice.randint(1, 4)):

@@ -15,9 +15,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.support.judging.shown import Engine, Replica, read_view
+from tests.support.judging.engine_view import Engine, Replica, read_view
 from tests.support.judging.traffic import Messages, Traffic, time_of
-from tests.support.truth import Held, Run, Truth, Value, View
+from tests.support.truth import NodeRun, NodeState, Truth, Value, View
 
 UNEXPLAINED = "not explained"
 EDGE = 0.02
@@ -63,16 +63,16 @@ class Score:
 class Judge:
     """Feeds an engine, and asks it whenever nodes were asked."""
 
-    def __init__(self, engine: Engine, truth: Truth, messages: Messages, whole: Messages) -> None:
+    def __init__(self, engine: Engine, truth: Truth, messages: Messages, all_messages: Messages) -> None:
         self.score = Score()
         self._engine = engine
         self._truth = truth
         self._messages = messages
         self._traffic = Traffic(messages, truth)
-        self._whole = Traffic(whole, truth)
+        self._whole = Traffic(all_messages, truth)
         self._turns: dict[tuple[tuple[str, int], tuple[str, int]], list[float]] = defaultdict(list)
         """When an observer judged a subject anew, as the engine says; both by node_id and generation_id."""
-        self._wrong: list[tuple[View, set[Run]]] = []
+        self._wrong: list[tuple[View, set[NodeRun]]] = []
 
     def run(self) -> Score:
         """Ask all requests in order of time, and count."""
@@ -106,7 +106,7 @@ class Judge:
                 self.score.contradictions += 1
                 self.score.differs("contradiction", UNEXPLAINED, json.dumps(event, default=str)[:300])
 
-    def _judge_sample(self, view: View, replicas: dict[Run, Replica]) -> None:
+    def _judge_sample(self, view: View, replicas: dict[NodeRun, Replica]) -> None:
         self.score.samples += 1
         listed = view.live | view.dead
         said = {run: replica.alive for run, replica in replicas.items()}
@@ -121,15 +121,15 @@ class Judge:
         else:
             self.score.samples_equal += 1
 
-    def _say_why(self, view: View, wrong: set[Run]) -> None:
-        def turned(subject: Run) -> bool:
+    def _say_why(self, view: View, wrong: set[NodeRun]) -> None:
+        def turned(subject: NodeRun) -> bool:
             times = self._turns[view.observer[:2], subject[:2]]
             return any(view.asked - EDGE <= time <= view.answered + EDGE for time in times)
 
         now = view.answered
         if all(map(turned, wrong)):
             self.score.differs("liveness", f"judged anew within {EDGE * 1000:.0f} ms of the sample")
-        elif not self._traffic.said(view.observer, now):
+        elif not self._traffic.last_digest_time(view.observer, now):
             self.score.differs("liveness", "nothing was heard of the observer")
         elif self._traffic.digests(view.observer, now) < self._whole.digests(view.observer, now):
             self.score.differs("liveness", "digests that were sent to it are missing here")
@@ -138,7 +138,7 @@ class Judge:
             example = f"at {view.answered:.3f} {view.observer.node_id} has {apart}"
             self.score.differs("liveness", UNEXPLAINED, example)
 
-    def _judge_state(self, view: View, replicas: dict[Run, Replica]) -> None:
+    def _judge_state(self, view: View, replicas: dict[NodeRun, Replica]) -> None:
         for subject, held in view.nodes.items():
             replica = replicas.get(subject)
             why = self._why_behind(view, subject, held, replica)
@@ -156,10 +156,10 @@ class Judge:
                 f"{view.observer.node_id} of {subject.node_id}, unknown to it", NOTHING, replicas[subject]
             )
 
-    def _why_behind(self, view: View, subject: Run, held: Held, replica: Replica | None) -> str:
+    def _why_behind(self, view: View, subject: NodeRun, held: NodeState, replica: Replica | None) -> str:
         """Why an engine cannot know how far a node is: by the messages and the node's own state."""
         observer, now = view.observer, view.answered
-        said = self._traffic.said(observer, now)
+        said = self._traffic.last_digest_time(observer, now)
         if not said:
             return "the observer said nothing that was captured"
         # what was sent just before it spoke may have waited in its socket
@@ -179,7 +179,7 @@ class Judge:
             return "reset after its last statement" if went_back else UNEXPLAINED
         return "read after its last statement" if delivered else UNEXPLAINED
 
-    def _judge_missing(self, who: str, subject: Run, held: Held, replica: Replica | None, why: str) -> None:
+    def _judge_missing(self, who: str, subject: NodeRun, held: NodeState, replica: Replica | None, why: str) -> None:
         """Each key-value that the node has, against what is shown."""
         self.score.key_values += len(held.key_values)
         shown = replica.key_values if replica else {}
@@ -193,7 +193,7 @@ class Judge:
             else:
                 self.score.differs("key-value", UNEXPLAINED, f"{who} {key!r}: {value.version}, shown {shown.get(key)}")
 
-    def _judge_claims(self, who: str, held: Held, replica: Replica) -> None:
+    def _judge_claims(self, who: str, held: NodeState, replica: Replica) -> None:
         """Each key-value that is shown as certain, against what the node has."""
         for key, value in replica.certain.items():
             self.score.certain += 1
@@ -207,7 +207,7 @@ class Judge:
                 self.score.differs("certain", UNEXPLAINED, f"{told} at {_max(replica)} of {held.max_version}")
 
 
-NOTHING = Held(0, 0, 0, {})
+NOTHING = NodeState(0, 0, 0, {})
 """What a node holds of a subject that it does not know."""
 
 
@@ -215,7 +215,7 @@ def _max(replica: Replica | None) -> str:
     return "nothing" if replica is None else f"{replica.max_version}{', presumed' if replica.presumed else ''}"
 
 
-def _refuted(claimed: Value, real: Value | None, held: Held, replica: Replica) -> str:
+def _refuted(claimed: Value, real: Value | None, held: NodeState, replica: Replica) -> str:
     """Whether a certain key-value is true, was true until something that came ``later``, or is ``false``."""
     if claimed == real:
         return "true"
@@ -228,7 +228,7 @@ def _refuted(claimed: Value, real: Value | None, held: Held, replica: Replica) -
     return "later" if real.version > claimed_max else "false"
 
 
-def total(scores: Iterable[Score]) -> Score:
+def total_score(scores: Iterable[Score]) -> Score:
     """All of them in one."""
     sum_of = Score()
     shares = []

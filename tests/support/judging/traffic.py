@@ -16,7 +16,7 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.records.classes import KeyValueOp, Message
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, sections
-from tests.support.truth import Run, Truth
+from tests.support.truth import NodeRun, Truth
 
 Messages = Sequence[CapturedMessage]
 
@@ -30,13 +30,13 @@ class Traffic:
     """What was said and sent in these messages."""
 
     def __init__(self, messages: Messages, truth: Truth) -> None:
-        self._statements: dict[Run, list[float]] = defaultdict(list)
-        self._deliveries: dict[tuple[Run, Run], list[float]] = defaultdict(list)
-        self._resets: dict[tuple[Run, Run], list[float]] = defaultdict(list)
-        self._digests: dict[Run, list[float]] = defaultdict(list)
-        self.contents: dict[Run, set[int]] = defaultdict(set)
+        self._statements: dict[NodeRun, list[float]] = defaultdict(list)
+        self._deliveries: dict[tuple[NodeRun, NodeRun], list[float]] = defaultdict(list)
+        self._resets: dict[tuple[NodeRun, NodeRun], list[float]] = defaultdict(list)
+        self._digests: dict[NodeRun, list[float]] = defaultdict(list)
+        self.contents: dict[NodeRun, set[int]] = defaultdict(set)
         """The versions of each subject whose key-values somebody sent."""
-        self.named: set[tuple[Run, Run]] = set()
+        self.named: set[tuple[NodeRun, NodeRun]] = set()
         """Who named whom in a digest."""
         self._tenants = _tenants(truth)
         for message in messages:
@@ -62,23 +62,23 @@ class Traffic:
                 if section.node.from_version_excluded == 0:
                     self._resets[receiver, subject].append(time)
 
-    def said(self, run: Run, before: float) -> float:
+    def last_digest_time(self, run: NodeRun, before: float) -> float:
         """When a run had last said what it holds, in a digest; 0 where it had not."""
         return _last(self._statements.get(run, []), before)
 
-    def digests(self, run: Run, before: float) -> int:
+    def digests(self, run: NodeRun, before: float) -> int:
         """How many digests, with heartbeats in them, had been sent to a run."""
         return bisect.bisect_right(self._digests.get(run, []), before)
 
-    def delivered(self, observer: Run, subject: Run, before: float) -> float:
+    def delivered(self, observer: NodeRun, subject: NodeRun, before: float) -> float:
         """When a section about a subject had last been sent to an observer; 0 where none had."""
         return _last(self._deliveries.get((observer, subject), []), before)
 
-    def reset(self, observer: Run, subject: Run, before: float) -> float:
+    def reset(self, observer: NodeRun, subject: NodeRun, before: float) -> float:
         """When a section from 0 had last been sent: the only kind that makes an observer's copy go back."""
         return _last(self._resets.get((observer, subject), []), before)
 
-    def _tenant(self, address: str, time: float) -> Run | None:
+    def _tenant(self, address: str, time: float) -> NodeRun | None:
         """The run that had an address at a time."""
         starts, runs = self._tenants.get(address, ([], []))
         place = bisect.bisect_right(starts, time)
@@ -90,8 +90,8 @@ def _last(times: list[float], before: float) -> float:
     return times[place - 1] if place else 0.0
 
 
-def _tenants(truth: Truth) -> dict[str, tuple[list[float], list[Run]]]:
-    found: dict[str, tuple[list[float], list[Run]]] = {}
+def _tenants(truth: Truth) -> dict[str, tuple[list[float], list[NodeRun]]]:
+    found: dict[str, tuple[list[float], list[NodeRun]]] = {}
     for run, details in sorted(truth.runs.items(), key=lambda entry: entry[1]["started"]):
         starts, runs = found.setdefault(run.gossip_advertise_addr, ([], []))
         # a start is noted when the node is ready, which is after its first message
@@ -122,7 +122,7 @@ def of_one_node(messages: Messages) -> Messages:
     return [message for message in messages if place in (message.source, message.destination)]
 
 
-VARIANTS: dict[str, Callable[[Messages], Messages]] = {
+CAPTURE_VARIANTS: dict[str, Callable[[Messages], Messages]] = {
     "whole": lambda messages: messages,
     "5 % missing": without(0.05),
     "30 % missing": without(0.3),

@@ -11,7 +11,7 @@ from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.trust.simulation import PORT, Simulation, write
+from tests.support.trust.simulation import PORT, Simulation, write_simulated_capture
 from tests.support.trust.stories import EPOCH, Machine, Story
 
 CALM = 300
@@ -74,7 +74,7 @@ class Aftermath(Story):
         captured = [each for each in Simulation(self).captured(self._capturing) if each[0] >= self.begin]
         cluster = Cluster()
         diagnosis = Diagnosis(cluster)
-        for event in cluster.events(read_messages(write(folder / "gossip.pcap", captured))):
+        for event in cluster.events(read_messages(write_simulated_capture(folder / "gossip.pcap", captured))):
             diagnosis.see(event)
         if self.is_probed:
             cluster.learn("prod", map(_probed_role, self._starts))

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from tests.support.truth import Run
+from tests.support.truth import NodeRun
 
 ROUNDS = 3
 """Gossip rounds at both ends of a capture of which no claim is judged, and by which a claim may miss a fault's time."""
@@ -103,7 +103,7 @@ class Claim(NamedTuple):
     """The kinds of faults that make it true."""
     is_accusation: bool
     """Whether it counts as false if nothing explains it: a note does not."""
-    said: object
+    printed: object
     """What the command printed."""
 
 
@@ -119,7 +119,7 @@ def faults_of(truth):
             deed["t"],
             deed["until"] or float("inf"),
         )
-        for deed in truth.deeds
+        for deed in truth.actions
         if deed["ev"] == "fault"
     ]
 
@@ -129,7 +129,7 @@ def absences(truth):
     cluster = cluster_of(truth)
     for run, details in truth.runs.items():
         yield Fault("absent", cluster, frozenset([run.node_id]), [], 0, details["started"])
-    for deed in truth.deeds:
+    for deed in truth.actions:
         if deed["ev"] == "kill":
             yield Fault("ended", cluster, frozenset([deed["run"][:2]]), [], deed["t"], float("inf"))
 
@@ -185,7 +185,7 @@ def wrongly_dead(states, truth):
 
 
 def _run(shown):
-    return Run(shown["node_id"], shown["generation_id"], shown["gossip_advertise_addr"])
+    return NodeRun(shown["node_id"], shown["generation_id"], shown["gossip_advertise_addr"])
 
 
 def explains(fault, claim, real_times, margin):
@@ -198,7 +198,7 @@ def explains(fault, claim, real_times, margin):
     )
 
 
-def names(claim, fault):
+def names_fault(claim, fault):
     """Whether a claim that a fault explains says what the fault is, not only a symptom of it."""
     return claim.kind in NAMED_BY.get(fault.kind, {fault.kind})
 

@@ -40,27 +40,27 @@ def arrived_late(frame):
     return frame.data[IP_AT + 8] == RELAYED
 
 
-def datagram(frame):
+def datagram_key(frame):
     """What the frame as it was sent has in common with the one that a slow link delivered."""
     return frame.data[IP_AT + 2 : IP_AT + 8], frame.data[26:34], frame.data[MESSAGE_AT:]
 
 
-def later(frame, seconds):
+def delayed(frame, seconds):
     """The same at another time."""
     return frame._replace(time=frame.time + round(seconds * 10**frame.decimals))
 
 
-def seconds(frame):
+def epoch_seconds(frame):
     """When it was captured, in epoch seconds."""
     return frame.time / 10**frame.decimals
 
 
-def in_time(frames):
+def sorted_by_time(frames):
     """Frames by their time stamps."""
     return sorted(frames, key=lambda frame: frame.time)
 
 
-def on_any(frame, interface, hops=0):
+def as_linux_cooked(frame, interface, hops=0):
     """As ``tcpdump -i any`` writes it: a Linux cooked header that names the interface, behind so many hops."""
     head = struct.pack(">HHIHBB", 0x0800, 0, interface, 1, 0, 6) + frame.data[6:12] + b"\0\0"
     data = head + routed(frame, hops).data[IP_AT:]
@@ -91,7 +91,7 @@ def in_vxlan(frame, network, outer):
     return frame._replace(data=data, length=len(data))
 
 
-def between(frame, sender, receiver):
+def with_addresses(frame, sender, receiver):
     """The same between other addresses."""
     packet = bytearray(frame.data)
     packet[26:34] = sender + receiver
@@ -100,7 +100,7 @@ def between(frame, sender, receiver):
     return frame._replace(data=_with_checksum(packet))
 
 
-def cut_short(frame, snap):
+def truncated(frame, snap):
     """The same captured with a snap length."""
     return frame._replace(data=frame.data[:snap])
 

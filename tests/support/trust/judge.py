@@ -13,7 +13,7 @@ from functools import cached_property
 from itertools import pairwise, product
 from math import inf
 
-from tests.support.trust.stories import CUTS, EPOCH, LINKS, STOPS, WARM_UP, Incident
+from tests.support.trust.stories import CUT_FAULTS, EPOCH, LINK_FAULTS, STOP_FAULTS, WARM_UP, Incident
 
 MARGIN = 20
 """The seconds by which a verdict may miss a time. Nodes need up to 10 s to hold a peer for dead."""
@@ -28,17 +28,17 @@ READINESS_LAG = 45
 LONGEST_DRAIN = 300
 """The seconds after which Quickwit gives up draining an indexer."""
 
-_ABSENT = {*STOPS, *CUTS, "pause", "mtu"}  # a digest may outgrow the MTU
+_ABSENT = {*STOP_FAULTS, *CUT_FAULTS, "pause", "mtu"}  # a digest may outgrow the MTU
 CAUSES = {
-    "dead": {*STOPS, "pause", "scale-down", "rollout"},
+    "dead": {*STOP_FAULTS, "pause", "scale-down", "rollout"},
     "unreachable": {*_ABSENT, "scale-down", "rollout"},
     "paused": {"pause"},
-    "restarted": {*STOPS, "zombie", "rollout"},
-    "removed": {*STOPS, "hang", "scale-down", "rollout"},
-    "split": {*CUTS, "mtu"},
-    "alone": {*CUTS},
-    "apart": {*CUTS},
-    "lossy": {*CUTS, "loss", "one-way", "mtu"},
+    "restarted": {*STOP_FAULTS, "zombie", "rollout"},
+    "removed": {*STOP_FAULTS, "hang", "scale-down", "rollout"},
+    "split": {*CUT_FAULTS, "mtu"},
+    "alone": {*CUT_FAULTS},
+    "apart": {*CUT_FAULTS},
+    "lossy": {*CUT_FAULTS, "loss", "one-way", "mtu"},
     "behind": {"mtu"},
     "slow": {"delay"},
     "same-name": {"twins"},
@@ -66,7 +66,7 @@ class Entry:
     """An entry with times as in the story, and with machines instead of names."""
 
     def __init__(self, said, story):
-        self.said, self.kind, self.severity, self.text = said, said["kind"], said["severity"], said["text"]
+        self.printed, self.kind, self.severity, self.text = said, said["kind"], said["severity"], said["text"]
         self.advice = said["check"]
         self.since = said["since"] - EPOCH
         self.until = inf if said["until"] is None else said["until"] - EPOCH
@@ -87,7 +87,7 @@ class Judge:
         self.margin = MARGIN + view.clock
         self.incidents = [*self.story.faults, *self.story.routine]
 
-    def wrongs(self):
+    def mistakes(self):
         """The name of each check that fails, with the entry or the fault that it is about."""
         return [(name, str(subject)) for name, check in CHECKS.items() for subject in check(self)]
 
@@ -99,7 +99,7 @@ class Judge:
     def _causes(self, incident, verdict):
         lag = READINESS_LAG if verdict.kind == "not-ready" else self.margin
         if incident.kind not in CAUSES.get(verdict.kind, ()) and not (
-            incident.kind in CUTS and "cut off" in verdict.advice
+            incident.kind in CUT_FAULTS and "cut off" in verdict.advice
         ):
             return False
         if not overlap(incident.spans, [(verdict.since - lag, verdict.until + self.margin)]):
@@ -133,11 +133,11 @@ class Judge:
         if is_open or incident.kind == "partition" or verdict.sides:
             return set(self.story.machines)
         if (
-            incident.ways
+            incident.directions
             and verdict.kind in ("lossy", "slow")
             and (machines & verdict.named or incident.kind == "one-way")
         ):
-            return {machine for way in incident.ways for end in way for machine in end}
+            return {machine for way in incident.directions for end in way for machine in end}
         return machines
 
     def is_hidden(self, incident, margin=MARGIN):
@@ -148,13 +148,15 @@ class Judge:
 
     def _hides(self, fault):
         is_at_capture = len(self.view.machines) < len(self.story.machines) and {*fault.machines} & {*self.view.machines}
-        return fault.kind in (*CUTS, "mtu") or (fault.kind in (*STOPS, "pause", "scale-down") and bool(is_at_capture))
+        return fault.kind in (*CUT_FAULTS, "mtu") or (
+            fault.kind in (*STOP_FAULTS, "pause", "scale-down") and bool(is_at_capture)
+        )
 
     def harms(self, fault):
         """The seconds for which an announced shutdown leaves its role without a node or a hole, or is overdue."""
         (machine,), ((since, until),) = fault.machines, fault.spans
         peers, seconds = self.story.peers_of(machine), range(int(since), int(min(until, self.story.end)))
-        outages = [each for each in self.story.faults if each.kind in (*STOPS, "pause", "hang")]
+        outages = [each for each in self.story.faults if each.kind in (*STOP_FAULTS, "pause", "hang")]
         away = {peer: [span for each in outages if peer in each.machines for span in each.spans] for peer in peers}
         alone = sum(all(overlap(away[peer], [(at, at + 1)]) for peer in peers) for at in seconds)
         if fault.kind == "hang":
@@ -170,16 +172,16 @@ class Judge:
         if fault.kind in ("drain", "hang"):
             # without names or keys, nothing tells that no other indexer is left
             return self.harms(fault) >= LONG and fault.machines[0].naming == "stateful" and not self.is_hidden(fault)
-        if fault.kind in (*STOPS, "pause"):
+        if fault.kind in (*STOP_FAULTS, "pause"):
             watched = self.watched()
             seen = [span for span in spans if overlap([(span[1], span[1] + 5)], watched)]
             return overlap(spans, watched) >= LONG or len(seen) >= OFTEN
-        if fault.kind in CUTS:
+        if fault.kind in CUT_FAULTS:
             return any(self._misses_a_peer(machine, fault, spans) for machine in self.view.machines)
         if fault.kind == "twins":  # the capture may have only one of them until the partition heals
             (zombie,) = (each for each in self.story.faults if each.kind == "zombie")
             spans = [(zombie.spans[0][1], spans[0][1])]
-        if fault.kind in LINKS:
+        if fault.kind in LINK_FAULTS:
             return self._shows_link(fault, spans) and not self.is_hidden(fault)
         return overlap(spans, self.watched()) >= LONG and not self.is_hidden(fault)
 
@@ -210,7 +212,7 @@ class Judge:
 
     def is_in_part(self, fault):
         """Whether a fault fills much of the part that was asked for. A link shows its fault only after some use."""
-        spans = [(since + MARGIN * (fault.kind in LINKS), until) for since, until in fault.spans]
+        spans = [(since + MARGIN * (fault.kind in LINK_FAULTS), until) for since, until in fault.spans]
         return overlap(spans, [(self.view.since + self.view.clock, self.view.until - self.view.clock)]) >= 15
 
 
@@ -273,7 +275,7 @@ def wrong_direction(judge):
                 {judge.story.machine_of(name) for name in re.findall(r"[\w-]+", part)} - {None}
                 for part in way.groups()[:2]
             )
-            true = {pair for cause in causes for ends in cause.ways for pair in product(*ends)}
+            true = {pair for cause in causes for ends in cause.directions for pair in product(*ends)}
             if not all(any((one, other) in true for other in receivers) for one in senders):
                 yield verdict
 
@@ -287,11 +289,11 @@ def wrong_time(judge):
         lag = READINESS_LAG if "NOT_READY" in verdict.text else 0
         # a link shows its losses only when it is used
         margin = judge.margin * (2 if verdict.kind in ("lossy", "slow", "behind") else 1)
-        others = [each for each in judge.incidents if each.kind in (*CUTS, *STOPS, "pause", "mtu", "twins")]
+        others = [each for each in judge.incidents if each.kind in (*CUT_FAULTS, *STOP_FAULTS, "pause", "mtu", "twins")]
         moments = [min(time, end) for each in (*causes, *others) for span in each.spans for time in span]
         moments += [time + LONGEST_DRAIN for each in causes if each.kind == "hang" for time, _ in each.spans]
         moments += [time for each in judge.incidents for time, _ in each.spans if "unknown role" in verdict.text]
-        times = [verdict.since] * (not verdict.said["from_start"]) + [verdict.until] * (verdict.until < inf)
+        times = [verdict.since] * (not verdict.printed["from_start"]) + [verdict.until] * (verdict.until < inf)
         if not all(any(-margin <= time - moment <= margin + lag for moment in moments) for time in times):
             yield verdict
 
@@ -343,13 +345,13 @@ def too_mild(judge):
             may_be_meant = (is_spare and machine.naming in ("deployment", "stateful")) or (
                 is_followed and machine.naming in ("task", "fixed")
             )
-            if not (may_be_meant or judge.is_hidden(causes[0]) or verdict.said["from_start"]):
+            if not (may_be_meant or judge.is_hidden(causes[0]) or verdict.printed["from_start"]):
                 yield verdict
 
 
 def unnamed_end(judge):
     """Each name that ended in plain view is in some entry."""
-    said = str([entry.said for entry in judge.entries])
+    said = str([entry.printed for entry in judge.entries])
     if judge.view.machines == judge.story.machines:
         for pod in (pod for machine in judge.story.machines for pod in machine.pods):
             if WARM_UP < pod.until < judge.story.end - MARGIN and pod.name not in said:
@@ -360,14 +362,14 @@ def wrong_count(judge):
     """No node restarted less often than an entry says, and no role had fewer nodes."""
     for entry in judge.entries:
         if restarts := re.search(r"restarted (\d+)( to \d+)? times", entry.text.replace("twice", "2 times")):
-            for name in entry.said["nodes"]:
+            for name in entry.printed["nodes"]:
                 if sum(pod.name == name for pod in judge.story.machine_of(name).pods) <= int(restarts[1]):
                     yield entry
         counts = r"(\w+) nodes? left and \d+ joined(?:\. For [^,]+, [^,.]+)?, with at least (\d+) running"
         for role, fewest in re.findall(counts, entry.text):
             pods = [pod for machine in judge.story.machines if machine.role == role for pod in machine.pods]
             # a last heartbeat may reach the capture some rounds late
-            for end in (pod.until for pod in pods if pod.name in entry.said["nodes"] and pod.until < inf):
+            for end in (pod.until for pod in pods if pod.name in entry.printed["nodes"] and pod.until < inf):
                 if sum(pod.since < end + 3 and end < pod.until for pod in pods) < int(fewest):
                     yield entry
 

@@ -17,6 +17,7 @@ from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.application import run
 from tests.support import PCAPS, ROOT
+from tests.support.trust.capture_methods import Recording
 from tests.support.trust.claims import (
     ROUNDS,
     absences,
@@ -24,12 +25,11 @@ from tests.support.trust.claims import (
     claims_of_problems,
     explains,
     faults_of,
-    names,
+    names_fault,
     wrongly_dead,
 )
-from tests.support.trust.frames import seconds
-from tests.support.trust.ways import Recording
-from tests.support.truth import read_truth, truth_of
+from tests.support.trust.frames import epoch_seconds
+from tests.support.truth import read_truth, truth_file_of
 
 WRONG_USAGE = 2
 CAPTURES = ROOT / "tests" / "trust" / "captures"
@@ -54,7 +54,7 @@ class Verdict(NamedTuple):
 
 def load(path, neighbour=()):
     """A recording. ``neighbour``: the frames of another cluster with the same addresses."""
-    truth = read_truth(truth_of(path))
+    truth = read_truth(truth_file_of(path))
     hosts = {run.node_id: host(run.gossip_advertise_addr) for run in truth.runs}
     faulty = [hosts[name] for fault in faults_of(truth) for name in sorted(fault.nodes)]
     listed = sorted(set(hosts.values()))
@@ -62,7 +62,7 @@ def load(path, neighbour=()):
 
 
 @cache
-def kept(name):
+def load_recording(name):
     """A recording of those beside this file."""
     return load(CAPTURES / f"{name}.pcap.gz", frames_of(PCAPS / "v1-five-nodes.pcap"))
 
@@ -78,41 +78,43 @@ def frames_of(path):
         return list(frames)
 
 
-def judge(way, recording):
+def judge_recording(way, recording):
     """Run the commands on a cluster captured in this way, and compare what they say with the truth."""
     capture, truth = way(recording), recording.truth
     with TemporaryDirectory() as folder:
-        paths = [write(frames, Path(folder) / f"host-{place}.pcapng") for place, frames in enumerate(capture.files)]
+        paths = [
+            write_frames(frames, Path(folder) / f"host-{place}.pcapng") for place, frames in enumerate(capture.files)
+        ]
         claims = list(claims_of_events(answer("timeline", capture.options, paths), truth))
         dead = list(wrongly_dead(answer("state", capture.options, paths), truth))
         problems = list(claims_of_problems(answer("diagnose", capture.options, paths)))
-    times = [seconds(frame) for frames in capture.files for frame in frames]
+    times = [epoch_seconds(frame) for frames in capture.files for frame in frames]
     margin = ROUNDS * truth.settings["interval"]
     first, last = min(times) + margin, max(times) - margin
     has_times = any(times)
     judged = [each for each in claims + problems if not has_times or (each.until > first and each.since < last)]
-    verdict = compare(judged, problems, truth, capture.real_times, margin)
+    verdict = compare_claims(judged, problems, truth, capture.real_times, margin)
     if dead:
         verdict.false[DEAD_IN_STATE] = len(dead)
         verdict.examples[DEAD_IN_STATE] = dead
     return verdict
 
 
-def compare(claims, naming, truth, real_times, margin):
+def compare_claims(claims, naming, truth, real_times, margin):
     """Find the false ones among the claims, and the faults that those of ``naming`` name."""
     false, examples, faults = Counter(), {}, faults_of(truth)
     causes = [*faults, *absences(truth)]
     for claim in claims:
         if claim.is_accusation and not any(explains(cause, claim, real_times, margin) for cause in causes):
             false[claim.kind] += 1
-            examples.setdefault(claim.kind, []).append(claim.said)
+            examples.setdefault(claim.kind, []).append(claim.printed)
     named, missed, repeated = {}, [], []
     for fault in faults:
-        found = [claim for claim in naming if names(claim, fault) and explains(fault, claim, real_times, margin)]
+        found = [claim for claim in naming if names_fault(claim, fault) and explains(fault, claim, real_times, margin)]
         if not found:
             missed.append(fault.kind)
             continue
-        events = [each for each in claims if "event" in each.said and names(each, fault)]
+        events = [each for each in claims if "event" in each.printed and names_fault(each, fault)]
         reported = [real_times(each.since) for each in events if explains(fault, each, real_times, margin)]
         named[fault.kind] = round(min(map(min, reported)) - fault.since, 1) if reported and all(reported) else None
         if len(found) > 1:
@@ -120,7 +122,7 @@ def compare(claims, naming, truth, real_times, margin):
     return Verdict(false, named, missed, repeated, examples)
 
 
-def write(frames, path):
+def write_frames(frames, path):
     """Write frames as a capture."""
     with CaptureWriter(path) as file:
         for frame in frames:

@@ -84,7 +84,7 @@ def address_of(packed):
     return socket.inet_ntoa(packed)
 
 
-def write(path, captured, clock=0.0, snap_length=65535):
+def write_simulated_capture(path, captured, clock=0.0, snap_length=65535):
     """Write times and datagrams as a capture whose clock is so many seconds ahead. Return the path."""
     with open(path, "wb") as file:
         file.write(_PCAP_OF_IPV4)
@@ -100,4 +100,4 @@ def write(path, captured, clock=0.0, snap_length=65535):
 def write_rotated(path, captured, seconds, clock=0.0):
     """Write a new file every so many seconds, named as ``tcpdump -C`` does. Return the paths."""
     by_file = groupby(captured, lambda each: int((each[0] - WARM_UP) // seconds))
-    return [write(path.with_name(f"{path.name}{number}"), some, clock) for number, some in by_file]
+    return [write_simulated_capture(path.with_name(f"{path.name}{number}"), some, clock) for number, some in by_file]

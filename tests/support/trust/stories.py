@@ -16,12 +16,12 @@ EPOCH = 1_798_000_000
 WARM_UP = 40
 """The time at which captures begin."""
 
-STOPS = ("crash", "restart", "crash-loop", "drain")
+STOP_FAULTS = ("crash", "restart", "crash-loop", "drain")
 """The faults in which a process ends. ``drain``: an indexer announces its shutdown, and stays away."""
-CUTS = ("partition", "unplugged", "deaf", "mute", "zombie")
+CUT_FAULTS = ("partition", "unplugged", "deaf", "mute", "zombie")
 """The faults that separate live nodes. ``zombie``: a pod lives on behind a partition, although it has a successor."""
-LINKS = ("loss", "one-way", "mtu", "delay")
-FAULTS = (*STOPS, *CUTS, *LINKS, "pause", "hang", "database")
+LINK_FAULTS = ("loss", "one-way", "mtu", "delay")
+FAULTS = (*STOP_FAULTS, *CUT_FAULTS, *LINK_FAULTS, "pause", "hang", "database")
 """``hang``: an indexer announces its shutdown, and goes on running. ``database``: the metastores are NOT_READY."""
 
 _LETTERS = "bcdfghjklmnpqrstvwxz2456789"
@@ -65,7 +65,7 @@ class Incident:
     kind: str
     machines: list[Machine]
     spans: list[tuple[float, float]]
-    ways: list[tuple[list[Machine], list[Machine]]] = field(default_factory=list)
+    directions: list[tuple[list[Machine], list[Machine]]] = field(default_factory=list)
     """The senders and the receivers of the messages that are lost or late."""
 
     def __str__(self):
@@ -210,7 +210,7 @@ class Story:
         fault = Incident(kind, fitting if kind == "database" else fitting[:1], self._spans(kind not in _ONCE))
         self._free = [each for each in self._free if each not in fault.machines]
         self.faults.append(fault)
-        if kind in (*CUTS, *LINKS):
+        if kind in (*CUT_FAULTS, *LINK_FAULTS):
             self._disturb_network(fault)
         else:
             self._disturb_nodes(fault)
@@ -251,7 +251,7 @@ class Story:
         if kind == "one-way":  # the remaining nodes pass the gossip on
             far = pick.sample(others, pick.randint(1, len(others) - 2))
         outward, inward = (near, far), (far, near)
-        fault.ways = {
+        fault.directions = {
             "deaf": [inward],
             "mute": [outward],
             "one-way": [pick.choice([inward, outward])],
@@ -262,7 +262,7 @@ class Story:
             "mtu": _ETHERNET if kind == "mtu" else 0,
             "delay": pick.uniform(0.15, 0.4) if kind == "delay" else 0,
         }
-        ways = fault.ways
+        ways = fault.directions
         if kind == "zombie":
             self._outlive(fault)
             old = [replace(machine, pods=machine.pods[:1])]
@@ -334,7 +334,7 @@ class Story:
                 self._step(at, pod, "set", key=f"load-{number % 3}", value=str(number))
 
 
-class Blips(Story):
+class ShortFaultsStory(Story):
     """A story in which up to three nodes have the same short fault again and again, and maybe one has another fault."""
 
     def _kinds_of_faults(self):
@@ -352,7 +352,7 @@ class Blips(Story):
         return [(since, since + pick.uniform(6, 12)) for since in starts if since < self.end - 20]
 
 
-class Takeover(Story):
+class AddressTakeoverStory(Story):
     """A story in which a node crashes, and a node with another name gets its address."""
 
     def _add_fault(self, kind):

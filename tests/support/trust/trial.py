@@ -21,7 +21,7 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support.commands import run
 from tests.support.trust.judge import Judge, View, disagreements
-from tests.support.trust.simulation import Simulation, write, write_rotated
+from tests.support.trust.simulation import Simulation, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP, Story
 from tests.support.watching import watcher_of
 
@@ -31,13 +31,13 @@ class Result(NamedTuple):
 
     seed: int
     view: str
-    wrongs: list[tuple[str, str]]
+    mistakes: list[tuple[str, str]]
     """The name of each failed check, and what it is about."""
     arguments: list[str]
     truth: list[str]
 
     def __str__(self):
-        lines = [f"{name}: {subject}" for name, subject in self.wrongs] + [f"truth: {each}" for each in self.truth]
+        lines = [f"{name}: {subject}" for name, subject in self.mistakes] + [f"truth: {each}" for each in self.truth]
         return "\n    ".join(
             [f"seed {self.seed}, {self.view}: scapy-chitchat diagnose {shlex.join(self.arguments)}", *lines]
         )
@@ -51,7 +51,7 @@ def try_seed(seed, keep: Path, kind=Story) -> list[Result]:
             results += _Trial(kind(seed), Path(temporary)).results()
         except Exception:
             results.append(Result(seed, "the next view", [("exception", traceback.format_exc(-3))], [], []))
-        if any(result.wrongs for result in results):
+        if any(result.mistakes for result in results):
             shutil.copytree(temporary, keep / str(seed), dirs_exist_ok=True)
     kept = str(keep / str(seed))
     return [each._replace(arguments=[word.replace(temporary, kept) for word in each.arguments]) for each in results]
@@ -69,14 +69,16 @@ class _Trial:
         host = pick.choice(faulty if faulty and pick.random() < 0.3 else lasting)
         hosts = [host, *pick.sample([each for each in lasting if each is not host], 2)]
 
-        yield self._judged("network", View(story.machines), [write(self.folder / "network.pcap", captured())])[0]
+        yield self._judged(
+            "network", View(story.machines), [write_simulated_capture(self.folder / "network.pcap", captured())]
+        )[0]
 
-        one = write(self.folder / "host.pcap", captured(host))
+        one = write_simulated_capture(self.folder / "host.pcap", captured(host))
         result, whole = self._judged("one host", View([host]), [one])
-        said = [entry.said for entry in whole.entries]
-        result.wrongs.extend(("command prints nothing", each) for each in _silent_commands(said))
+        said = [entry.printed for entry in whole.entries]
+        result.mistakes.extend(("command prints nothing", each) for each in _silent_commands(said))
         if story.seed % 4 == 0:
-            result.wrongs.extend(("views disagree", each) for each in _other_views(one, said))
+            result.mistakes.extend(("views disagree", each) for each in _other_views(one, said))
         yield result
 
         (self.folder / "hosts").mkdir()
@@ -100,13 +102,13 @@ class _Trial:
         view = View(whole.view.machines, since, until, whole.view.clock, is_rotated=capture.is_dir())
         times = [time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(EPOCH + each)) for each in (since, until)]
         result, part = self._judged("part", view, ["--since", times[0], "--until", times[1], capture])
-        result.wrongs.extend(("part disagrees", str(fault)) for fault in disagreements(whole, part))
+        result.mistakes.extend(("part disagrees", str(fault)) for fault in disagreements(whole, part))
         return result
 
     def _judged(self, name, view, arguments):
         done = run("diagnose", "--json", *arguments)
         judge = Judge(self.simulation, view, list(map(json.loads, done.stdout.splitlines())))
-        wrongs = judge.wrongs()
+        wrongs = judge.mistakes()
         has_gap = done.returncode == 1 and not judge.verdicts and len(view.machines) == 1 and self.story.faults
         if done.returncode != (3 if judge.verdicts else 0) and not has_gap:
             wrongs.append(("exit code", f"{done.returncode}: {done.stderr}"))

@@ -52,10 +52,10 @@ from scapy_chitchat.wireshark.translator.dissector import Ports, StockDissector,
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 from tests.support import ROOT
 from tests.support.commands import COMMAND, run
-from tests.support.readings import differences, forms_of, scapy_readings, shown
-from tests.support.tools import want
-from tests.support.toys import PORT, toy
-from tests.support.tsharks import Tshark, every_tshark, write_capture
+from tests.support.field_comparison import field_differences, field_types, scapy_fields, tshark_fields
+from tests.support.programs import skip_unless_installed
+from tests.support.toy_protocol import PORT, toy_protocol
+from tests.support.tsharks import Tshark, every_tshark, write_datagrams
 
 pytestmark = pytest.mark.long
 
@@ -160,12 +160,12 @@ def check(layer: type[Packet], tshark: Tshark, folder: Path, sent: list[bytes], 
     made.write_layers()
     script = folder / f"{layer.__name__}.lua"
     script.write_text(made.text("pytest", Ports([port])))
-    capture = write_capture(folder / f"{layer.__name__}.pcap", sent, port=port)
-    leaves = shown(tshark.run(capture, "-T", "pdml", script=script), {"sample": forms_of(made)})
+    capture = write_datagrams(folder / f"{layer.__name__}.pcap", sent, port=port)
+    leaves = tshark_fields(tshark.run(capture, "-T", "pdml", script=script), {"sample": field_types(made)})
     for number, data in enumerate(sent, 1):
-        readings = scapy_readings(layer, data)
+        readings = scapy_fields(layer, data)
         assert readings
-        assert not list(differences("sample", readings, leaves[number]))
+        assert not list(field_differences("sample", readings, leaves[number]))
     return made
 
 
@@ -182,7 +182,7 @@ def test_a_message_that_ends_anywhere(tshark: Tshark, tmp_path: Path) -> None:
     script = tmp_path / "sink.lua"
     script.write_text(made.text("pytest", bound_ports(Sink)))
     whole = sinks()[1]
-    capture = write_capture(tmp_path / "short.pcap", [whole[:size] for size in range(1, 100)], port=5557)
+    capture = write_datagrams(tmp_path / "short.pcap", [whole[:size] for size in range(1, 100)], port=5557)
     fields = ("sample.too_short", "sample.unread", "_ws.lua.error")
     lines = tshark.run(capture, "-T", "fields", *(word for name in fields for word in ("-e", name)), script=script)
     assert len(lines.splitlines()) == 99
@@ -204,7 +204,7 @@ def test_damaged_messages_are_no_mistake_of_the_file(tshark: Tshark, tmp_path: P
     made.write_layers()
     script = tmp_path / "sink.lua"
     script.write_text(made.text("pytest", bound_ports(Sink)))
-    capture = write_capture(tmp_path / "damaged.pcap", damaged, port=5557)
+    capture = write_datagrams(tmp_path / "damaged.pcap", damaged, port=5557)
     assert tshark.run(capture, "-T", "fields", "-e", "_ws.lua.error", script=script).split() == []
     assert len(tshark.run(capture, "-Y", "sample", script=script).splitlines()) == len(damaged)
 
@@ -306,13 +306,13 @@ def test_a_layer_that_reads_its_bytes_by_itself_is_refused() -> None:
 
 @every_tshark
 def test_layers_that_say_all_of_themselves(tshark: Tshark, tmp_path: Path) -> None:
-    of = toy()
+    of = toy_protocol()
     made = dissector_of(of.root, "toy", Ports([PORT]))
     assert made.not_expressed == []
     script = tmp_path / "toy.lua"
     script.write_text(made.text)
     message = bytes(of.message(who="me", words=[of.word(text="a"), of.word(text="é", count=7)]))
-    capture = write_capture(tmp_path / "toy.pcap", [message, message[:9]], port=PORT)
+    capture = write_datagrams(tmp_path / "toy.pcap", [message, message[:9]], port=PORT)
     fields = ("toy.who", "toy.word.text", "_ws.expert.message", "_ws.lua.error")
     lines = tshark.run(capture, "-T", "fields", *(word for name in fields for word in ("-e", name)), script=script)
     whole, short = (line.split("\t") for line in lines.split("\n")[:2])
@@ -337,7 +337,7 @@ def test_the_example_of_the_page(tshark: Tshark, tmp_path: Path) -> None:
     ran = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path)
     assert ran.stdout.splitlines()[:2] == ["station.lua written", "registered on UDP 5557"], ran.stderr
     sent = [b"\x12\x02\x05north\x12\x34", b"\x10\x01\x01s"]
-    capture = write_capture(tmp_path / "station.pcap", sent, port=5557)
+    capture = write_datagrams(tmp_path / "station.pcap", sent, port=5557)
     fields = ("-Y", "station.kind == 2", "-T", "fields", "-e", "station.name", "-e", "station.wind")
     assert tshark.run(capture, *fields, script=tmp_path / "station.lua") == "north\t0x1234\n"
 
@@ -355,7 +355,7 @@ class Beacon(Packet):
 def test_binary_strings_flags_and_the_name(tshark: Tshark, tmp_path: Path) -> None:
     (script := tmp_path / "made.lua").write_text(dissector_of(Beacon, "made", Ports([5557])).text)
     texts = {b"\0\xff\x10": r"\x00\xff\x10", b"a\0b": r"a\x00b", b"\0\0\0": r"\x00" * 3, "é\0".encode(): "é"}
-    capture = write_capture(tmp_path / "made.pcap", [bytes(Beacon(text=text)) for text in texts], port=5557)
+    capture = write_datagrams(tmp_path / "made.pcap", [bytes(Beacon(text=text)) for text in texts], port=5557)
     lines = [line.strip() for line in tshark.run(capture, "-P", "-O", "made", script=script).splitlines()]
     assert [line[6:].replace("\\\\", "\\") for line in lines if line.startswith("text: ")] == list(texts.values())
     assert lines[0].endswith('Weather "beacon"')
@@ -364,7 +364,7 @@ def test_binary_strings_flags_and_the_name(tshark: Tshark, tmp_path: Path) -> No
 
 
 def test_the_file_is_tried_in_tshark() -> None:
-    want("tshark")
+    skip_unless_installed("tshark")
     with pytest.raises(NoDissectorError, match=r"Bluetooth Mesh Beacon; .* --name"):
         try_in_tshark(dissector_of(Beacon))
     made = dissector_of(Beacon, "made")

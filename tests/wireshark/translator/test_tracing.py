@@ -15,7 +15,7 @@ from scapy_chitchat.wireshark.translator.layers import FieldsWriter
 from scapy_chitchat.wireshark.translator.names import DissectorNames
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError, as_condition, as_number
 from tests.support import ROOT
-from tests.support.tools import want
+from tests.support.programs import skip_unless_installed
 
 READING = ROOT / "scapy_chitchat" / "wireshark" / "translator" / "reading.lua"
 
@@ -72,7 +72,7 @@ def python_says(function: Callable[[Any], Any], data: bytes) -> int:
 
 @pytest.mark.parametrize("lua", ["lua5.2", "lua5.4"])
 def test_lua_gives_what_python_gives(lua: str) -> None:
-    want(lua)
+    skip_unless_installed(lua)
     fields = writer()
     source = READING.read_text("utf-8").partition("-- Fields\n")[0].replace("TreeItem.", "nil and TreeItem.")
     lines = [source, "local function require_value(r, value) return value or error('not there') end", "local r"]

@@ -12,7 +12,7 @@ from scapy_chitchat.wire.layers import TYPE_NAMES
 from scapy_chitchat.wire.packet import WirePacket
 
 
-def plain(message: Packet) -> dict[str, Any]:
+def layer_values(message: Packet) -> dict[str, Any]:
     """A message's values with the keys of its JSON."""
     body = message.payload
     values: dict[str, Any] = {"version": message.version, "type": TYPE_NAMES[type(body)]}

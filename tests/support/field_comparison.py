@@ -138,7 +138,7 @@ def _reading(field: Any, layer: str, name: str, before: Any, after: Any, value: 
             yield Reading(layer, name, data.at + index * size, data.at + (index + 1) * size, each)
 
 
-def scapy_readings(layer: type[Packet], data: bytes) -> list[Reading] | None:
+def scapy_fields(layer: type[Packet], data: bytes) -> list[Reading] | None:
     """What Scapy reads of a message; None where it gives up."""
     with watched() as readings:
         try:
@@ -151,14 +151,14 @@ def scapy_readings(layer: type[Packet], data: bytes) -> list[Reading] | None:
 # --- what tshark shows ---
 
 
-def forms_of(dissector: StockDissector) -> dict[str, str]:
+def field_types(dissector: StockDissector) -> dict[str, str]:
     """The type of each field of a generated dissector, by its name in filters."""
     declarations = "\n".join(dissector.names.fields.values())
     return {name: form for form, name in re.findall(r'^ProtoField\.(\w+)\("([^"]+)"', declarations, re.MULTILINE)}
 
 
 @dataclass(frozen=True)
-class Shown:
+class TsharkField:
     """A leaf of tshark's tree."""
 
     name: str
@@ -168,12 +168,14 @@ class Shown:
     form: str
 
 
-def shown(pdml: str, protocols: Mapping[str, Mapping[str, str]], header: int = 28) -> dict[int, list[Shown]]:
+def tshark_fields(
+    pdml: str, protocols: Mapping[str, Mapping[str, str]], header: int = 28
+) -> dict[int, list[TsharkField]]:
     """The leaves of some protocols by number of frame, from `-T pdml`.
 
     ``protocols``: their names, with the types of their fields; ``header``: how many bytes stand before each message.
     """
-    found: dict[int, list[Shown]] = {}
+    found: dict[int, list[TsharkField]] = {}
     for number, packet in enumerate(ElementTree.fromstring(pdml).iter("packet"), 1):
         for proto in packet.iter("proto"):
             name = proto.get("name", "")
@@ -182,12 +184,12 @@ def shown(pdml: str, protocols: Mapping[str, Mapping[str, str]], header: int = 2
     return found
 
 
-def _leaves(tree: ElementTree.Element, protocol: str, forms: Mapping[str, str], header: int) -> Iterator[Shown]:
+def _leaves(tree: ElementTree.Element, protocol: str, forms: Mapping[str, str], header: int) -> Iterator[TsharkField]:
     for each in tree:
         name = each.get("name", "")
         if name.startswith(protocol) and forms.get(name) not in ("none", "bool"):
             start = int(each.get("pos", 0)) - header
-            yield Shown(name, start, start + int(each.get("size", 0)), each.get("show", ""), forms.get(name, ""))
+            yield TsharkField(name, start, start + int(each.get("size", 0)), each.get("show", ""), forms.get(name, ""))
         yield from _leaves(each, protocol, forms, header)
 
 
@@ -196,7 +198,7 @@ def _leaves(tree: ElementTree.Element, protocol: str, forms: Mapping[str, str], 
 THEIRS = {layer.__name__ for layer in BUILTIN_DISSECTORS}
 
 
-def differences(name: str, readings: list[Reading], leaves: list[Shown]) -> Iterator[str]:
+def field_differences(name: str, readings: list[Reading], leaves: list[TsharkField]) -> Iterator[str]:
     """What one of them has and the other has not, or has otherwise. ``name``: the protocol's in tshark.
 
     From where Wireshark may go on by itself, the dissector need not show anything; where Scapy gave a layer up, it may
@@ -223,7 +225,7 @@ def differences(name: str, readings: list[Reading], leaves: list[Shown]) -> Iter
             yield f"Scapy reads {each}, tshark does not show it"
 
 
-def _agree(reading: Reading, leaf: Shown) -> bool:
+def _agree(reading: Reading, leaf: TsharkField) -> bool:
     """Whether a leaf is a field as Scapy read it: by name, place and, for numbers and addresses, value."""
     if not leaf.name.rpartition(".")[2].startswith(plain(reading.name)):
         return False
@@ -232,7 +234,7 @@ def _agree(reading: Reading, leaf: Shown) -> bool:
     return (reading.start, reading.stop) == (leaf.start, leaf.stop) and _same(reading.value, leaf)
 
 
-def _same(value: Any, leaf: Shown) -> bool:
+def _same(value: Any, leaf: TsharkField) -> bool:
     """Whether what tshark shows is Scapy's value. Bytes and texts are compared by their place alone."""
     if leaf.form in ("float", "double"):
         return bool(abs(float(leaf.text) - value) <= 1e-3 + 1e-5 * abs(value) or value != value)

@@ -14,7 +14,7 @@ ASKED = {"ip": "-V", "setcap": "-h", "lua5.1": "-v", "lua5.2": "-v", "lua5.3": "
 
 
 @cache
-def why_not(program: str) -> str:
+def program_skip_reason(program: str) -> str:
     """Return why a program cannot be used here, or nothing if it works.
 
     It is run once: ``rustc`` without a toolchain, for example, is installed and cannot do anything.
@@ -34,14 +34,14 @@ def _first_line(done: subprocess.CompletedProcess[str]) -> str:
     return said[0] if said else f"exit code {done.returncode}"
 
 
-def want(*programs: str) -> None:
+def skip_unless_installed(*programs: str) -> None:
     """Skip the test that runs unless all these programs work."""
     for each in programs:
-        if why := why_not(each):
+        if why := program_skip_reason(each):
             pytest.skip(why)
 
 
-def needs(*programs: str) -> pytest.MarkDecorator:
+def needs_programs(*programs: str) -> pytest.MarkDecorator:
     """Return a mark that skips a test unless the programs work."""
-    why = next(filter(None, map(why_not, programs)), "")
+    why = next(filter(None, map(program_skip_reason, programs)), "")
     return pytest.mark.skipif(bool(why), reason=why)

@@ -13,14 +13,14 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.records.identity import id_of
 from tests.support import PCAPS, ROOT
-from tests.support.truth import FAILURE_DETECTOR, Run, Truth, truth_of
+from tests.support.truth import FAILURE_DETECTOR, NodeRun, Truth, truth_file_of
 
 NOT_TOLD = {"initial_interval": 0.1}
 """For captures that were made elsewhere: their settings are not told, and the crate's 5 s do not fit. Values from 0.1
 to 0.25 s give every verdict that their nodes said of themselves."""
 
 
-class Judged:
+class EngineAdapter:
     """The engine of this project, as the judge asks it: all by its JSON.
 
     It is told the settings of the failure detector, which no message shows; everything else is its own finding.
@@ -49,7 +49,7 @@ class Judged:
         for event in self._cluster.finish():
             yield event.as_dict()
 
-    def states(self, time: float, observer: Run) -> Iterator[Mapping[str, Any]]:
+    def states(self, time: float, observer: NodeRun) -> Iterator[Mapping[str, Any]]:
         """All clusters at a time, the view of one observer alone: the JSON of all would take long."""
         for state in self._cluster.at(max(self._now, round(time * 10**9))):
             wanted = [each for each in state.observers if id_of(each) == observer]
@@ -61,7 +61,7 @@ def captures_with_truth(folders: Iterable[Path]) -> Iterator[tuple[Path, Path]]:
     seen: set[str] = set()
     for folder in (PCAPS, ROOT.parent / "shared" / "captures", *folders):
         for capture in sorted(folder.glob("*.pcap*")):
-            name, truth = capture.name.partition(".pcap")[0], truth_of(capture)
+            name, truth = capture.name.partition(".pcap")[0], truth_file_of(capture)
             if truth and name not in seen and not name.startswith("old-"):
                 seen.add(name)
                 yield capture, truth

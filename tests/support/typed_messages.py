@@ -10,12 +10,12 @@ from scapy_chitchat import Message, decode
 M = TypeVar("M", bound=Message)
 
 
-def decoded(kind: type[M], data: bytes, **limits: int) -> M:
+def decode_as(kind: type[M], data: bytes, **limits: int) -> M:
     """The message in a datagram, which is of this type."""
-    return of_type(kind, decode(data, **limits))
+    return expect_type(kind, decode(data, **limits))
 
 
-def of_type(kind: type[M], message: Message) -> M:
+def expect_type(kind: type[M], message: Message) -> M:
     """The message, which is of this type."""
     assert isinstance(message, kind)
     return message

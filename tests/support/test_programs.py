@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.programs import program_skip_reason, skip_unless_installed
 from tests.support.systems import needs_unix
-from tests.support.tools import want, why_not
 
 
 def installed(folder: Path, name: str, text: str) -> None:
@@ -22,10 +22,10 @@ def test_a_program_is_run_before_a_test_relies_on_it(tmp_path: Path, monkeypatch
     installed(tmp_path, "works-here", "exit 0")
     installed(tmp_path, "no-toolchain", "echo 'error: no default toolchain' >&2; echo more >&2; exit 1")
     installed(tmp_path, "silent-here", "exit 3")
-    assert why_not("works-here") == ""
-    assert why_not("no-toolchain") == "no-toolchain does not work: error: no default toolchain"
-    assert why_not("silent-here") == "silent-here does not work: exit code 3"
-    assert why_not("not-there") == "not-there is not installed"
-    want("works-here")
+    assert program_skip_reason("works-here") == ""
+    assert program_skip_reason("no-toolchain") == "no-toolchain does not work: error: no default toolchain"
+    assert program_skip_reason("silent-here") == "silent-here does not work: exit code 3"
+    assert program_skip_reason("not-there") == "not-there is not installed"
+    skip_unless_installed("works-here")
     with pytest.raises(pytest.skip.Exception, match="no-toolchain does not work"):
-        want("works-here", "no-toolchain")
+        skip_unless_installed("works-here", "no-toolchain")

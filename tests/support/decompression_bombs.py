@@ -7,7 +7,7 @@ from scapy_chitchat import NodeOp, SetMaxVersionOp
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, MAX_DATAGRAM
 from scapy_chitchat.wire.stream import block_bytes, compress_block
 
-HEADER = b"\x53\xb0\0\2"
+ACK_HEADER = b"\x53\xb0\0\2"
 
 
 def dense_ack(number: int, blocks: int = MAX_DATAGRAM) -> bytes:
@@ -15,7 +15,7 @@ def dense_ack(number: int, blocks: int = MAX_DATAGRAM) -> bytes:
 
     Each number gives another message.
     """
-    start = HEADER + block_bytes(*compress_block(bytes(NodeOp(node_id=f"node-{number}"))))
+    start = ACK_HEADER + block_bytes(*compress_block(bytes(NodeOp(node_id=f"node-{number}"))))
     operation = bytes(SetMaxVersionOp(max_version=number))
     block = block_bytes(*compress_block(operation * (MAX_BLOCK_OUTPUT // len(operation))))
     return start + block * min(blocks, (MAX_DATAGRAM - len(start)) // len(block)) + b"\0"

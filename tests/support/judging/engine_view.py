@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from scapy_chitchat.capture import CapturedMessage
-from tests.support.truth import Run, Value
+from tests.support.truth import NodeRun, Value
 
 
 class Engine(Protocol):
@@ -20,7 +20,7 @@ class Engine(Protocol):
     def finish(self) -> Iterable[Mapping[str, Any]]:
         """The events that are only known at the end."""
 
-    def states(self, time: float, observer: Run) -> Iterable[Mapping[str, Any]]:
+    def states(self, time: float, observer: NodeRun) -> Iterable[Mapping[str, Any]]:
         """Each cluster at a time, epoch seconds, as the JSON object of ``state --json``; this observer is enough."""
 
 
@@ -39,10 +39,10 @@ class Replica:
     """Those of them that are shown without a reservation."""
 
 
-View = dict[Run, Replica]
+View = dict[NodeRun, Replica]
 
 
-def read_view(states: Iterable[Mapping[str, Any]], run: Run) -> View:
+def read_view(states: Iterable[Mapping[str, Any]], run: NodeRun) -> View:
     """What is shown of one observer in the JSON of all clusters."""
     view: View = {}
     for state in states:
@@ -52,8 +52,8 @@ def read_view(states: Iterable[Mapping[str, Any]], run: Run) -> View:
     return view
 
 
-def _run(entry: Mapping[str, Any]) -> Run:
-    return Run(entry["node_id"], entry["generation_id"], entry["gossip_advertise_addr"])
+def _run(entry: Mapping[str, Any]) -> NodeRun:
+    return NodeRun(entry["node_id"], entry["generation_id"], entry["gossip_advertise_addr"])
 
 
 def _replica(entry: Mapping[str, Any]) -> Replica:

@@ -15,14 +15,14 @@ from scapy_chitchat.wireshark.shared_constants import LIMITS
 from tests.support.tsharks import Tshark
 
 
-def links(tshark: Tshark, capture: Path, options: Sequence[str] = ("-2",)) -> dict[int, int]:
+def response_links(tshark: Tshark, capture: Path, options: Sequence[str] = ("-2",)) -> dict[int, int]:
     """Return the frame of each response's request."""
     fields = ("-T", "fields", "-e", "frame.number", "-e", "chitchat.response_to")
     rows = (line.split("\t") for line in tshark.run(capture, *options, *fields).splitlines())
     return {int(frame): int(request) for frame, request in rows if request}
 
 
-def without_a_tenth(capture: Path, path: Path, seed: int) -> list[int]:
+def drop_tenth_of_frames(capture: Path, path: Path, seed: int) -> list[int]:
     """Write a pcap file without a random tenth of its frames. Return 0, and the numbers that the others had."""
     kept, draw = [0], random.Random(seed)
     reader = RawPcapReader(str(capture))
@@ -35,7 +35,7 @@ def without_a_tenth(capture: Path, path: Path, seed: int) -> list[int]:
     return kept
 
 
-def first_alike(capture: Path) -> dict[int, int]:
+def first_duplicates(capture: Path) -> dict[int, int]:
     """Return for each frame the first with the same addresses and bytes, if that is so close that it may be a copy."""
     found, firsts = {}, {}
     for message in read_messages(capture):
@@ -47,7 +47,9 @@ def first_alike(capture: Path) -> dict[int, int]:
     return found
 
 
-def judge(whole: dict[int, int], found: dict[int, int], kept: Sequence[int], alike: dict[int, int]) -> Counter[str]:
+def score_links(
+    whole: dict[int, int], found: dict[int, int], kept: Sequence[int], alike: dict[int, int]
+) -> Counter[str]:
     """Count the links ``found`` in what was ``kept``, the wrong ones, and the pairs of the ``whole`` that are left.
 
     A link is not wrong if it only mistakes a frame for one that is ``alike``.

@@ -18,18 +18,18 @@ from tests.support.trust.frames import (
     SYN,
     SYN_ACK,
     arrived_late,
-    between,
-    cut_short,
-    datagram,
+    as_linux_cooked,
+    datagram_key,
+    delayed,
     destination,
-    in_time,
+    epoch_seconds,
     in_vxlan,
-    later,
     message_type,
-    on_any,
     on_vlan,
-    seconds,
+    sorted_by_time,
     source,
+    truncated,
+    with_addresses,
 )
 from tests.support.truth import Truth
 
@@ -64,13 +64,13 @@ def sent(recording):
 
 def at_hosts(recording, hosts):
     """What tcpdump sees on some of the hosts: what they sent, and what arrived there."""
-    late = {datagram(frame) for frame in recording.frames if arrived_late(frame)}
+    late = {datagram_key(frame) for frame in recording.frames if arrived_late(frame)}
     seen = []
     for frame in recording.frames:
         if source(frame) in hosts:
             if not arrived_late(frame):
                 seen.append(frame)
-        elif destination(frame) in hosts and (arrived_late(frame) or datagram(frame) not in late):
+        elif destination(frame) in hosts and (arrived_late(frame) or datagram_key(frame) not in late):
             seen.append(frame)
     return seen
 
@@ -96,7 +96,7 @@ def written_out_of_order(recording):
 def stamped_out_of_order(recording):
     """Time stamps that are late by up to 0.3 ms, and the file in their order."""
     choice = random.Random(2)
-    return Capture([in_time(later(frame, choice.uniform(0, 0.0003)) for frame in sent(recording))])
+    return Capture([sorted_by_time(delayed(frame, choice.uniform(0, 0.0003)) for frame in sent(recording))])
 
 
 def coarse_times(recording):
@@ -113,9 +113,9 @@ def copies(number, *options):
         for frame in sent(recording):
             at = 0.0
             for copy in range(number):
-                seen.append(later(on_any(frame, 2 + copy, hops=copy // 2), at))
+                seen.append(delayed(as_linux_cooked(frame, 2 + copy, hops=copy // 2), at))
                 at += choice.uniform(2e-6, 40e-6)
-        return Capture([in_time(seen)], options)
+        return Capture([sorted_by_time(seen)], options)
 
     return way
 
@@ -126,14 +126,16 @@ def copies_by_direction(recording):
     seen = []
     for frame in at_hosts(recording, [host]):
         for copy in range(3 if destination(frame) == host else 1):
-            seen.append(later(on_any(frame, 2 + copy), copy * choice.uniform(2e-6, 40e-6)))
-    return Capture([in_time(seen)])
+            seen.append(delayed(as_linux_cooked(frame, 2 + copy), copy * choice.uniform(2e-6, 40e-6)))
+    return Capture([sorted_by_time(seen)])
 
 
 def mirrored(recording):
     """A switch that mirrors two ports: what is sent from one to the other comes twice, with equal bytes."""
     choice = random.Random(5)
-    return Capture([in_time(later(frame, at) for frame in sent(recording) for at in (0, choice.uniform(1e-6, 2e-4)))])
+    return Capture(
+        [sorted_by_time(delayed(frame, at) for frame in sent(recording) for at in (0, choice.uniform(1e-6, 2e-4)))]
+    )
 
 
 def overlay(recording):
@@ -141,8 +143,8 @@ def overlay(recording):
     outer = [socket.inet_aton("192.0.2.1"), socket.inet_aton("192.0.2.2")]
     seen = []
     for frame in sent(recording):
-        seen += [frame, later(in_vxlan(frame, 42, outer), 15e-6)]
-    return Capture([in_time(seen)])
+        seen += [frame, delayed(in_vxlan(frame, 42, outer), 15e-6)]
+    return Capture([sorted_by_time(seen)])
 
 
 def two_hosts(ahead, *options):
@@ -156,9 +158,9 @@ def two_hosts(ahead, *options):
         there = recording.hosts[half:]
         one, other = at_hosts(recording, recording.hosts[:half]), at_hosts(recording, there)
         # what comes from the first half arrives a little later than it was sent
-        arrived = in_time(frame if source(frame) in there else later(frame, 80e-6) for frame in other)
-        first, length = seconds(arrived[0]), seconds(arrived[-1]) - seconds(arrived[0])
-        moved = [later(frame, ahead((seconds(frame) - first) / length)) for frame in arrived]
+        arrived = sorted_by_time(frame if source(frame) in there else delayed(frame, 80e-6) for frame in other)
+        first, length = epoch_seconds(arrived[0]), epoch_seconds(arrived[-1]) - epoch_seconds(arrived[0])
+        moved = [delayed(frame, ahead((epoch_seconds(frame) - first) / length)) for frame in arrived]
         return Capture([one, moved], options, lambda shown: (shown, *(shown - ahead(over) for over in (0, 1))))
 
     return way
@@ -184,7 +186,7 @@ def clock_jumps(jump):
     def way(recording):
         frames = sent(recording)
         turn = middle(frames)
-        return Capture([[later(frame, jump) if frame.time >= turn else frame for frame in frames]])
+        return Capture([[delayed(frame, jump) if frame.time >= turn else frame for frame in frames]])
 
     return way
 
@@ -196,7 +198,7 @@ def without_times(recording):
 # --- a part of it ---
 
 
-def losing(share):
+def with_random_loss(share):
     """Frames missing at random."""
 
     def way(recording):
@@ -250,7 +252,7 @@ def from_the_middle(recording):
 
 def snapped(recording):
     """``tcpdump -s 128``: long messages are cut short."""
-    return Capture([[cut_short(frame, 128) for frame in sent(recording)]])
+    return Capture([[truncated(frame, 128) for frame in sent(recording)]])
 
 
 # --- other networks ---
@@ -259,13 +261,17 @@ def snapped(recording):
 def two_vlans(recording):
     """Two clusters with equal addresses, each on a VLAN of its own. All nodes of the other one run already."""
     ours = sent(recording)
-    started = seconds(recording.neighbour[0]) + 2
-    shift = seconds(ours[0]) - started
-    running = [each for each in recording.neighbour if seconds(each) >= started and not arrived_late(each)]
-    theirs = [later(frame, shift) for frame in running]
+    started = epoch_seconds(recording.neighbour[0]) + 2
+    shift = epoch_seconds(ours[0]) - started
+    running = [each for each in recording.neighbour if epoch_seconds(each) >= started and not arrived_late(each)]
+    theirs = [delayed(frame, shift) for frame in running]
     last = ours[-1].time
     return Capture(
-        [in_time([on_vlan(each, 10) for each in ours] + [on_vlan(each, 20) for each in theirs if each.time <= last])]
+        [
+            sorted_by_time(
+                [on_vlan(each, 10) for each in ours] + [on_vlan(each, 20) for each in theirs if each.time <= last]
+            )
+        ]
     )
 
 
@@ -278,7 +284,9 @@ def behind_nat(recording):
         if kind is not None:
             before[ends] = kind == SYN_ACK if ends[1] == node else kind in (SYN, ACK)
         translated = node in ends and before.get(ends, False)
-        seen.append(between(frame, *(outside if host == node else host for host in ends)) if translated else frame)
+        seen.append(
+            with_addresses(frame, *(outside if host == node else host for host in ends)) if translated else frame
+        )
     return Capture([seen])
 
 
@@ -304,7 +312,10 @@ def with_service(frames, pod, seed):
         elif ends == (pod, seed) and kind == ACK:
             translated = acknowledged
         before[ends] = translated
-        yield frame, between(frame, *(SERVICE if host == seed else host for host in ends)) if translated else None
+        yield (
+            frame,
+            with_addresses(frame, *(SERVICE if host == seed else host for host in ends)) if translated else None,
+        )
 
 
 def service_address(recording):
@@ -320,11 +331,11 @@ def service_on_any(recording):
     seen = []
     for frame, inside in with_service(at_hosts(recording, [pod]), pod, seed):
         first, second = (inside or frame, frame) if source(frame) == pod else (frame, inside or frame)
-        seen += [on_any(first, 2), later(on_any(second, 3, hops=1), 12e-6)]
-    return Capture([in_time(seen)])
+        seen += [as_linux_cooked(first, 2), delayed(as_linux_cooked(second, 3, hops=1), 12e-6)]
+    return Capture([sorted_by_time(seen)])
 
 
-WAYS = {
+CAPTURE_METHODS = {
     "whole": whole,
     "written out of order": written_out_of_order,
     "stamped out of order": stamped_out_of_order,
@@ -347,8 +358,8 @@ WAYS = {
     "clock an hour ahead": clock_jumps(3600),
     "clock 5 s back": clock_jumps(-5),
     "all times 0": without_times,
-    "5 % missing": losing(0.05),
-    "half missing": losing(0.5),
+    "5 % missing": with_random_loss(0.05),
+    "half missing": with_random_loss(0.5),
     "2 s missing": losing_a_burst(2),
     "begun late": from_the_middle,
     "-s 128": snapped,

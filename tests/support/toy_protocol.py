@@ -66,7 +66,7 @@ class Toy:
         return self.root(version=version) / self.greeting(**values)  # type: ignore[no-any-return]
 
 
-def toy(*more: Any, in_words: Sequence[Any] = ()) -> Toy:
+def toy_protocol(*more: Any, in_words: Sequence[Any] = ()) -> Toy:
     """The protocol with ``more`` fields in its greeting, and more fields in its words."""
     not_last = Unless("type", 0)
     entry = word("Word", *in_words)
