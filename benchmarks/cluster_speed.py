@@ -29,7 +29,7 @@ from rich.table import Table
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Settings
-from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP
 from tests.support.synthetic_cluster import SyntheticCluster, interleaved_rounds, write_synthetic_capture
 
 SMALL = 10
@@ -119,7 +119,7 @@ def main() -> int:
         clusters = [SyntheticCluster(SMALL, number) for number in range(options.nodes // SMALL)]
         write_synthetic_capture(small, interleaved_rounds(clusters, 20))
         write_synthetic_capture(large, SyntheticCluster(options.nodes).rounds(12))
-        story = PCAPS / "story.pcap.gz"
+        story = STORY_PCAP
         named = [
             (f"{len(clusters)} clusters of {SMALL}", small, 1),
             (f"{options.nodes} nodes, all observing all", large, 1),

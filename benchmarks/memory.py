@@ -24,6 +24,8 @@ from rich.table import Table
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureFile
+from tests.support.capture_files import ETHERNET, pcap_header
+from tests.support.captures import FIVE_NODES_PCAP
 
 PCAPS = Path(__file__).parent.parent / "pcaps"
 READ = [sys.executable, "-c", "from scapy_chitchat.cli import main; main()", "read", "--json", "-"]
@@ -33,7 +35,7 @@ def records(path: Path) -> tuple[bytes, list[tuple[int, bytes]]]:
     """The head of a classic capture, and its frames with their times in microseconds."""
     with CaptureFile(path) as capture:
         frames = [(frame.time, struct.pack("<II", len(frame.data), frame.length) + frame.data) for frame in capture]
-    return struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 1), frames
+    return pcap_header(ETHERNET), frames
 
 
 def repeated(path: Path, times: int) -> Iterator[bytes]:
@@ -63,7 +65,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--messages", type=int, default=1_000_000)
     parser.add_argument(
-        "captures", nargs="*", type=Path, default=[PCAPS / "v1-five-nodes.pcap", PCAPS / "v0-large-fragmented.pcap.gz"]
+        "captures", nargs="*", type=Path, default=[FIVE_NODES_PCAP, PCAPS / "v0-large-fragmented.pcap.gz"]
     )
     options = parser.parse_args()
     table = Table(box=box.SIMPLE_HEAD)

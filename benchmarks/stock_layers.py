@@ -34,8 +34,8 @@ from scapy.packet import Packet, fuzz
 
 from scapy_chitchat.wireshark.translator.dissector import Ports, StockDissector
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
+from tests.support.capture_files import write_datagrams
 from tests.support.field_comparison import TsharkField, field_differences, field_types, scapy_fields, tshark_fields
-from tests.support.tsharks import write_datagrams
 
 FIRST_PORT = 20000
 

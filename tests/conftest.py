@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What tests are judged by: captures of real nodes, real nodes' verdicts, and a real node itself.
+"""Fixtures that any test can use. tests/support/README.md describes them, along with the other shared helpers.
 
-The captures in ``pcaps/`` and the verdicts are always there. More captures lie in the folder ``shared`` beside the
-repository where the project is developed; the node is built from ``tests/peer``. Tests that need what is not there are
-skipped; where everything has to be there, in continuous integration, a skipped test is a failed one.
+A test is skipped if it needs something that this machine doesn't have. In CI, where everything should be installed, a
+skipped test counts as a failure.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from typing import Any
 import pytest
 
 from tests.support import ROOT
-from tests.support.captures import SHARED, capture_id, capture_paths, is_quick_capture
+from tests.support.captures import capture_id, capture_paths, is_quick_capture
 from tests.support.loopback_only import confine_to_loopback
 from tests.support.namespaces import NOT_IN_KERNEL, NoNamespaces, check_namespaces
 from tests.support.peers import NoPeer, peer_program
@@ -48,15 +47,6 @@ def capture(request: pytest.FixtureRequest) -> Path:
     """Each capture."""
     path: Path = request.param
     return path
-
-
-@pytest.fixture(scope="session")
-def shared_captures() -> list[Path]:
-    """The captures that are not in the repository."""
-    found = sorted((SHARED / "captures").glob("v*.pcap"))
-    if not found:
-        pytest.skip("the folder shared/captures is not beside the repository")
-    return found
 
 
 @pytest.fixture

@@ -11,10 +11,9 @@ from pathlib import Path
 import pytest
 
 from tests.support import PCAPS, ROOT
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import COMMAND
 from tests.support.truth import read_truth
-
-STORY = PCAPS / "story.pcap.gz"
 
 
 def run_example(script: str, *arguments: object) -> subprocess.CompletedProcess[str]:
@@ -24,18 +23,18 @@ def run_example(script: str, *arguments: object) -> subprocess.CompletedProcess[
 
 @pytest.mark.long
 def test_the_check_passes_and_fails() -> None:
-    done = run_example("everybody_has_it.py", STORY, "indexer-1", 7, 10)
+    done = run_example("everybody_has_it.py", STORY_PCAP, "indexer-1", 7, 10)
     assert (done.returncode, done.stdout) == (0, "every observer has version 7 of indexer-1\n")
-    late = run_example("everybody_has_it.py", STORY, "indexer-1", 10, 22)
+    late = run_example("everybody_has_it.py", STORY_PCAP, "indexer-1", 10, 22)
     assert late.returncode == 1
     assert "searcher-0" in late.stdout, "it stood still at that time"
-    unknown = run_example("everybody_has_it.py", STORY, "nobody", 1, 1)
+    unknown = run_example("everybody_has_it.py", STORY_PCAP, "nobody", 1, 1)
     assert (unknown.returncode, unknown.stderr.count("\n")) == (1, 1)
     assert "nobody has named nobody" in unknown.stderr
 
 
 def test_an_encrypted_capture_is_read_with_the_key(tmp_path: Path) -> None:
-    capture = PCAPS / "v0-three-nodes.pcap"
+    capture = THREE_NODES_PCAP
     folder = ROOT / "examples"
     program = COMMAND
     reading = [*program, "read", "--fields", "source,destination,type,digest.node_id"]
@@ -58,7 +57,7 @@ def test_an_encrypted_capture_is_read_with_the_key(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_the_walk_goes_to_its_end() -> None:
-    done = run_example("walk.py", STORY)
+    done = run_example("walk.py", STORY_PCAP)
     assert (done.returncode, done.stderr) == (0, "")
     truth = read_truth(PCAPS / "story.jsonl.gz")
     for each in truth.runs:

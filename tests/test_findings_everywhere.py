@@ -21,9 +21,10 @@ from scapy_chitchat.records.classes import NodeDigest, NodeOp, SynAck
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
+from tests.support.capture_files import write_datagrams
 from tests.support.commands import output_of, run
 from tests.support.finding_examples import FINDING_EXAMPLES
-from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, every_dissector, write_datagrams
+from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, every_dissector
 
 FRAMES = {code: (3 * place + 2, 3 * place + 3) for place, code in enumerate([*FINDING_EXAMPLES, "cut"])}
 """The numbers of the two frames that have each example."""

@@ -25,7 +25,8 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from scapy_chitchat.capture import CaptureError, CaptureFile, Frame
-from tests.support import ROOT
+from tests.support.capture_files import MICROSECOND_MAGIC, NANOSECOND_MAGIC
+from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.wiretap import Libpcap, LibraryFrame, ReadResult, Wiretap
 
 LARGEST_SEED = 4096
@@ -63,12 +64,12 @@ PLAIN = {0, 1, 12, 14, 101, 113, 228, 229, 276}
 
 def seeds() -> list[bytes]:
     """The captures that are damaged."""
-    files = [each.read_bytes() for each in sorted((ROOT / "tests" / "capture" / "faults").glob("*.pcap*"))]
+    files = [each.read_bytes() for each in sorted(UNUSUAL_CAPTURES.glob("*.pcap*"))]
     small = [data for data in files if len(data) <= LARGEST_SEED]
     found = [data for data in small if data[:4] == b"\x0a\x0d\x0d\x0a"]
     for data in small:
         if data[:4] == b"\xd4\xc3\xb2\xa1":
-            found += [written(data, order, magic) for order in "<>" for magic in (0xA1B2C3D4, 0xA1B23C4D)]
+            found += [written(data, order, magic) for order in "<>" for magic in (MICROSECOND_MAGIC, NANOSECOND_MAGIC)]
     return found
 
 
@@ -146,7 +147,7 @@ class Ours(NamedTuple):
     """What the reader of this package makes of a file."""
 
     frames: list[Frame]
-    trouble: str
+    error: str
 
 
 def ours(path: Path) -> Ours:
@@ -180,7 +181,7 @@ ELSEWHERE = ("network type", "option", "savefile version", "sll_protocol", "NRB"
 """What others stop at though no frame is hurt: link types that they do not know, options, versions, names of hosts."""
 
 
-PCAP_MAGICS = (0xA1B2C3D4, 0xA1B23C4D, 0xD4C3B2A1, 0x4D3CB2A1)
+PCAP_MAGICS = (MICROSECOND_MAGIC, NANOSECOND_MAGIC, 0xD4C3B2A1, 0x4D3CB2A1)
 """Seconds of what others take for an empty frame where another capture begins."""
 
 

@@ -13,11 +13,12 @@ import io
 from rich.console import Console
 from rich.text import Text
 
-from tests.support import PCAPS, ROOT
+from tests.support import ROOT
+from tests.support.captures import STORY_PCAP
 from tests.support.processes import run_on_terminal
 
 PICTURE = ROOT / "docs" / "pictures" / "diagnose.svg"
-COMMAND = ("diagnose", (PCAPS / "story.pcap.gz").relative_to(ROOT))
+COMMAND = ("diagnose", STORY_PCAP.relative_to(ROOT))
 WIDTH = 100
 
 

@@ -16,12 +16,12 @@ import tempfile
 from html.parser import HTMLParser
 from pathlib import Path
 
-from tests.support import PCAPS, ROOT
+from tests.support import ROOT
 from tests.support.browser import chromium, open_page
+from tests.support.captures import STORY_PCAP
 
 FOLDER = ROOT / "docs" / "pictures"
 TEXT = FOLDER / "report.txt"
-STORY = PCAPS / "story.pcap.gz"
 _WIDTH = 1280
 """The width of the picture in pixels. It extends down to the end of the first chart."""
 
@@ -56,7 +56,15 @@ def text_of(page: str) -> str:
 
 def story_page(path: Path) -> None:
     """Write the report of the story's capture, as the command line does."""
-    command = [sys.executable, "-m", "scapy_chitchat", "report", STORY.relative_to(ROOT).as_posix(), "-o", str(path)]
+    command = [
+        sys.executable,
+        "-m",
+        "scapy_chitchat",
+        "report",
+        STORY_PCAP.relative_to(ROOT).as_posix(),
+        "-o",
+        str(path),
+    ]
     subprocess.run(command, check=True, cwd=ROOT)
 
 

@@ -31,8 +31,9 @@ from pathlib import Path
 import zstandard
 
 from scapy_chitchat import Block, Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
+from tests.support.capture_files import write_datagrams
 from tests.support.mutator import Mutator
-from tests.support.tsharks import LUA_DISSECTOR, Tshark, write_datagrams
+from tests.support.tsharks import LUA_DISSECTOR, Tshark
 
 TIMER = """
 local slowest, PROTOCOL, dissect = 0, require("fields").PROTOCOL, require("dissector").dissect

@@ -8,7 +8,7 @@ from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange
 from scapy_chitchat.analysis.window import ReadingWindow, WindowWithContext
 from scapy_chitchat.cluster import Cluster
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 
 
 def uses(window: ReadingWindow) -> list[str]:
@@ -28,6 +28,6 @@ def test_context_is_read_for_as_long_as_it_is_needed() -> None:
 def test_the_diagnosis_sees_the_events_of_the_engine_and_of_a_probe() -> None:
     diagnosis, learned = Mock(), Mock()
     feed = EngineFeed(Cluster(), diagnosis, poll=lambda cluster: [learned])
-    events = feed.take_all(read_messages(PCAPS / "v0-three-nodes.pcap")) + feed.finish()
+    events = feed.take_all(read_messages(THREE_NODES_PCAP)) + feed.finish()
     assert len(events) > events.count(learned) == feed.messages
     assert [call.args[0] for call in diagnosis.see.call_args_list] == events

@@ -16,7 +16,7 @@ from scapy_chitchat import (
     read_messages,
 )
 from scapy_chitchat.capture.writing import CaptureWriter
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 
 UNKNOWN_TYPE = b"S\xb0\0\x09"
@@ -27,7 +27,7 @@ START = 1_790_000_000 * 10**9
 def half_upgraded(path, header, port):
     """Write a healthy capture on ``port``, plus seven messages with this header and a DNS query that resembles them."""
     with CaptureWriter(path) as writer:
-        for number, message in enumerate(read_messages(PCAPS / "v0-three-nodes.pcap")):
+        for number, message in enumerate(read_messages(THREE_NODES_PCAP)):
             ends = (f"{message.datagram.source}:{port}", f"{message.datagram.destination}:{port}")
             writer.datagram(ends, message.data, message.nanoseconds)
             if number < 7:

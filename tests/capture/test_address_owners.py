@@ -14,15 +14,13 @@ from scapy_chitchat.capture.owner_clues import clues_in
 from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.replay import Choice, Messages
 from tests.support.commands import run
-from tests.support.peers import peer_skip_reason
+from tests.support.programs import needs_peer
 from tests.support.scripted_messages import ScriptedEngine, ScriptedNode
 from tests.support.trust.simulation import Simulation, address_of, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP
 
 # --- real nodes ---
 
-NO_PEER = peer_skip_reason()
-needs_peer = pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
 
 END = 80
 SEEDS = [("seed-1", "10.0.1.1", 0.1, END), ("seed-2", "10.0.2.1", 0.35, END)]

@@ -10,8 +10,8 @@ from scapy.packet import Packet, Raw
 
 from scapy_chitchat import Chitchat, ChitchatSynAck, NodeDigest
 from scapy_chitchat.capture import notes
-from tests.support.capture_files import EMPTY_ACK, timed_pcap_bytes
-from tests.support.encapsulations import SYN
+from tests.support.capture_files import timed_pcap_bytes
+from tests.support.packets import EMPTY_ACK, SYN
 from tests.support.small_captures import read_capture_bytes
 
 SYN_ACK = bytes(Chitchat() / ChitchatSynAck(digest=[NodeDigest(node_id="a", heartbeat=3)]))

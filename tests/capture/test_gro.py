@@ -22,12 +22,12 @@ from scapy_chitchat.capture.gro import TURN_OFF
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.packets import PROTOCOL_UDP
-from tests.support import ROOT
-from tests.support.capture_files import EMPTY_ACK, timed_pcap_bytes
+from tests.support.capture_files import timed_pcap_bytes
+from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.commands import run
-from tests.support.encapsulations import SYN
+from tests.support.packets import EMPTY_ACK, SYN
 
-FOLDER = ROOT / "tests" / "capture" / "faults"
+FOLDER = UNUSUAL_CAPTURES
 CAPTURES = ["gro-list.pcap", "gro-list-checksums.pcap", "gro-forwarding.pcap"]
 TYPES = ["Syn", "Syn", "Ack"] * 2
 

@@ -7,11 +7,13 @@ import pytest
 from scapy.all import IP, UDP, Ether, IPv6, Raw, fragment, rdpcap, sniff
 from scapy.layers.vxlan import VXLAN
 
-from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, analyze_captures, read_messages, replay_captures
+from scapy_chitchat import Chitchat, ChitchatSession, analyze_captures, read_messages, replay_captures
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from tests.support import PCAPS
-from tests.support.replaying import THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, mock_node
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.packets import syn_layers
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, mock_node
 
 FORMS = {
     "rdpcap": lambda path: rdpcap(str(path), count=200),
@@ -21,10 +23,6 @@ FORMS = {
 }
 LINK = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
 V4, V6 = IP(src="127.0.0.2", dst="127.0.0.3"), IPv6(src="::1", dst="::1")
-
-
-def syn(cluster_id):
-    return Chitchat() / ChitchatSyn(cluster_id=cluster_id)
 
 
 @pytest.mark.parametrize("form", FORMS.values(), ids=FORMS)
@@ -39,16 +37,16 @@ def test_each_form_has_the_messages_of_its_file(form, name):
 @pytest.mark.parametrize("cluster_id", ["", "same", "much longer than before"])
 @pytest.mark.parametrize("is_copy", [False, True])
 def test_an_edited_packet_is_whole_despite_its_lengths(below, cluster_id, is_copy):
-    packet = type(below)(bytes(below / UDP() / syn("prod")) + b"padding")
+    packet = type(below)(bytes(below / UDP() / syn_layers("prod")) + b"padding")
     packet = packet.copy() if is_copy else packet
     packet.cluster_id = cluster_id
     (found,) = read_messages(packet)
-    assert (found.data, found.findings) == (bytes(syn(cluster_id)), [])
+    assert (found.data, found.findings) == (bytes(syn_layers(cluster_id)), [])
     assert found.source in ("127.0.0.2:7280", "[::1]:7280")
 
 
 def test_a_part_of_a_datagram_stays_a_part():
-    whole = V4 / UDP() / syn("x" * 200)
+    whole = V4 / UDP() / syn_layers("x" * 200)
     cut = IP(bytes(whole)[:-5])
     assert [each.datagram.cut for each in read_messages([cut, cut.copy(), *read_messages(cut)])] == [5, 5, 5]
     first, second = (IP(bytes(each)) for each in fragment(whole, 120))
@@ -61,7 +59,7 @@ def test_a_crafted_message_counts_whatever_its_header():
     packets = [V4 / UDP() / Chitchat(magic=1), V4 / UDP(dport=7280) / Raw(b"other")]
     assert [each.error.code for each in read_messages(read_messages(packets))] == ["bad-magic"]
     with pytest.raises(ValueError, match=r"IP\(\) / UDP\(\)"):
-        list(read_messages([syn("c")]))
+        list(read_messages([syn_layers("c")]))
 
 
 def test_packets_are_replayed_in_each_pass():

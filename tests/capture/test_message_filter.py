@@ -13,7 +13,8 @@ from scapy.packet import Raw
 from scapy_chitchat.capture import notes
 from scapy_chitchat.net.addresses import address_text
 from tests.support.capture_files import START_SECONDS, timed_pcap_bytes
-from tests.support.encapsulations import IPV4_FRAME, SYN
+from tests.support.encapsulations import IPV4_FRAME
+from tests.support.packets import SYN
 from tests.support.small_captures import read_capture_bytes
 
 

@@ -18,25 +18,13 @@ from scapy.layers.ppp import PPP
 from scapy.packet import Packet, Raw
 from scapy.utils import PcapNgWriter, PcapWriter
 
-from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp, read_messages
+from scapy_chitchat import Chitchat, ChitchatAck, KeyValueOp, NodeOp, read_messages
 from scapy_chitchat.capture import CaptureError, Counters, reassembly
 from scapy_chitchat.capture.reassembly import FRAGMENT_TIMEOUT, PACKET_COST, PIECE_COST
 from tests.support import PCAPS
+from tests.support.capture_files import RAW_IP, pcap_bytes
+from tests.support.packets import LARGE_SYN, SYN
 from tests.support.programs import skip_unless_installed
-
-SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")]))
-LARGE = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
-
-
-def pcap(
-    frames: list[bytes], linktype: int, *, nano: bool = False, start: int = 1_700_000_000, step: float = 0
-) -> bytes:
-    """A classic capture of these frames."""
-    magic = 0xA1B23C4D if nano else 0xA1B2C3D4
-    out = struct.pack("<IHHiIII", magic, 2, 4, 0, 0, 262144, linktype)
-    for index, frame in enumerate(frames):
-        out += struct.pack("<IIII", start + int(index * step), 123456, len(frame), len(frame)) + frame
-    return out
 
 
 def messages(data: bytes, **options: object) -> list[bytes]:
@@ -76,12 +64,12 @@ def datagram6(payload: bytes = SYN) -> Packet:
     ],
 )
 def test_link_layers_are_looked_through(linktype: int, frame: Packet | bytes) -> None:
-    assert messages(pcap([bytes(frame)], linktype)) == [SYN]
+    assert messages(pcap_bytes([bytes(frame)], linktype)) == [SYN]
 
 
 def test_an_unknown_link_type_is_counted_and_gives_nothing() -> None:
     counters = Counters()
-    assert messages(pcap([bytes(datagram())], 65000), counters=counters) == []
+    assert messages(pcap_bytes([bytes(datagram())], 65000), counters=counters) == []
     assert counters.unreadable_links == {65000}
 
 
@@ -104,7 +92,7 @@ def test_an_unknown_link_type_is_counted_and_gives_nothing() -> None:
     ],
 )
 def test_ip_headers_are_looked_through(packet: Packet) -> None:
-    assert messages(pcap([bytes(packet)], 101)) == [SYN]
+    assert messages(pcap_bytes([bytes(packet)], RAW_IP)) == [SYN]
 
 
 def fragments_of(packet: Packet) -> list[bytes]:
@@ -119,40 +107,40 @@ def fragments6_of(payload: bytes) -> list[bytes]:
 @pytest.mark.parametrize("version", [4, 6])
 @pytest.mark.parametrize("seed", range(8))
 def test_fragments_are_put_together_in_any_order_with_duplicates(version: int, seed: int) -> None:
-    pieces = fragments_of(datagram(LARGE)) if version == 4 else fragments6_of(LARGE)
+    pieces = fragments_of(datagram(LARGE_SYN)) if version == 4 else fragments6_of(LARGE_SYN)
     assert len(pieces) > 8
     shuffled = pieces + random.Random(seed).sample(pieces, 5)
     random.Random(seed).shuffle(shuffled)
     counters = Counters()
-    found = messages(pcap(shuffled, 101), counters=counters)
-    assert found.count(LARGE) == len(found) >= 1
+    found = messages(pcap_bytes(shuffled, RAW_IP), counters=counters)
+    assert found.count(LARGE_SYN) == len(found) >= 1
     assert counters.fragments == len(shuffled)
 
 
 def test_the_frame_of_a_fragmented_message_is_the_one_that_completed_it() -> None:
-    pieces = fragments_of(datagram(LARGE))
-    data = pcap([*pieces[1:], bytes(datagram()), pieces[0]], 101)
+    pieces = fragments_of(datagram(LARGE_SYN))
+    data = pcap_bytes([*pieces[1:], bytes(datagram()), pieces[0]], RAW_IP)
     frames = {each.data: each.frame for each in read_messages(io.BytesIO(data))}
-    assert frames == {SYN: len(pieces), LARGE: len(pieces) + 1}
+    assert frames == {SYN: len(pieces), LARGE_SYN: len(pieces) + 1}
 
 
 @pytest.mark.parametrize("version", [4, 6])
 def test_fragments_wait_as_long_as_in_linux_and_no_longer(version: int) -> None:
-    *first, last = fragments_of(datagram(LARGE)) if version == 4 else fragments6_of(LARGE)
+    *first, last = fragments_of(datagram(LARGE_SYN)) if version == 4 else fragments6_of(LARGE_SYN)
     start = 1_700_000_000
-    for seconds, found in ((FRAGMENT_TIMEOUT, [LARGE]), (FRAGMENT_TIMEOUT + 1, [])):
+    for seconds, found in ((FRAGMENT_TIMEOUT, [LARGE_SYN]), (FRAGMENT_TIMEOUT + 1, [])):
         counters = Counters()
-        data = pcap(first, 101, start=start) + pcap([last], 101, start=start + seconds)[24:]
+        data = pcap_bytes(first, RAW_IP, seconds=start) + pcap_bytes([last], RAW_IP, seconds=start + seconds)[24:]
         assert messages(data, counters=counters) == found, f"the last fragment comes after {seconds} seconds"
         assert counters.reassembled == len(found)
         assert counters.incomplete == (0 if found else 2), "what came first, and the late one, which stays alone"
 
 
 def test_a_late_fragment_does_not_wait_for_another_datagrams_of_the_same_number() -> None:
-    old, new = fragments_of(datagram(LARGE)), fragments_of(datagram(LARGE[::-1]))
-    data = pcap(old[:3], 101, start=1000) + pcap(new, 101, start=1000 + FRAGMENT_TIMEOUT + 1)[24:]
+    old, new = fragments_of(datagram(LARGE_SYN)), fragments_of(datagram(LARGE_SYN[::-1]))
+    data = pcap_bytes(old[:3], RAW_IP, seconds=1000) + pcap_bytes(new, RAW_IP, seconds=1000 + FRAGMENT_TIMEOUT + 1)[24:]
     counters = Counters()
-    assert messages(data, ports=[7280], counters=counters) == [LARGE[::-1]]
+    assert messages(data, ports=[7280], counters=counters) == [LARGE_SYN[::-1]]
     assert counters.incomplete == 1
 
 
@@ -166,33 +154,33 @@ def numbered(piece: bytes, ident: int) -> bytes:
     [
         ("number", 0, []),
         ("number", 1, []),
-        ("number", 3, [LARGE]),
-        ("number", 11, [LARGE]),
+        ("number", 3, [LARGE_SYN]),
+        ("number", 11, [LARGE_SYN]),
         ("bytes", 0, []),
         ("bytes", 3, []),  # what comes of it takes the room of others, and then its own
-        ("bytes", 11, [LARGE]),
+        ("bytes", 11, [LARGE_SYN]),
     ],
 )
 def test_waiting_fragments_are_bounded(
     monkeypatch: pytest.MonkeyPatch, bound: str, ident: int, found: list[bytes]
 ) -> None:
     """Of twelve datagrams that wait, no more than ten are kept, the latest."""
-    first, *rest = fragments_of(datagram(LARGE))
+    first, *rest = fragments_of(datagram(LARGE_SYN))
     if bound == "number":
         monkeypatch.setattr(reassembly, "MAX_WAITING", 10)
     else:
         monkeypatch.setattr(reassembly, "MAX_WAITING_BYTES", 10 * (len(first) - 20 + PACKET_COST + PIECE_COST))
     frames = [numbered(first, number) for number in range(12)]
     counters = Counters()
-    whole = pcap([*frames, *(numbered(piece, ident) for piece in rest)], 101)
+    whole = pcap_bytes([*frames, *(numbered(piece, ident) for piece in rest)], RAW_IP)
     assert messages(whole, counters=counters) == found
     assert counters.reassembled == len(found)
     assert counters.incomplete == 12 - len(found) + (not found), "all are accounted for"
 
 
 def test_a_message_cut_by_the_snap_length_is_said_to_be_cut() -> None:
-    frame = bytes(datagram(LARGE))[:300]
-    data = pcap([], 101) + struct.pack("<IIII", 1, 2, len(frame), len(bytes(datagram(LARGE)))) + frame
+    frame = bytes(datagram(LARGE_SYN))[:300]
+    data = pcap_bytes([], RAW_IP) + struct.pack("<IIII", 1, 2, len(frame), len(bytes(datagram(LARGE_SYN)))) + frame
     (found,) = read_messages(io.BytesIO(data))
     assert [each.code for each in found.findings] == ["cut"]
     assert (found.message, found.error) == (None, None), "nobody can tell what a node would say"
@@ -208,7 +196,7 @@ def test_what_a_cut_took_away_is_no_error(kept: int) -> None:
     """Header, type, lengths, strings: whatever the capture lacks, a node had it."""
     whole = bytes(datagram(SYN))
     frame = whole[: 28 + kept]
-    data = pcap([], 101) + struct.pack("<IIII", 1, 2, len(frame), len(whole)) + frame
+    data = pcap_bytes([], RAW_IP) + struct.pack("<IIII", 1, 2, len(frame), len(whole)) + frame
     (found,) = read_messages(io.BytesIO(data), ports=[7280])
     assert [(each.code, each.severity) for each in found.findings] == [("cut", "warning")]
     assert (found.message, found.error) == (None, None)
@@ -216,7 +204,7 @@ def test_what_a_cut_took_away_is_no_error(kept: int) -> None:
 
 def test_what_a_cut_left_may_still_be_wrong() -> None:
     whole = bytes(datagram(b"\x53\xb1" + SYN[2:]))
-    data = pcap([], 101) + struct.pack("<IIII", 1, 2, 40, len(whole)) + whole[:40]
+    data = pcap_bytes([], RAW_IP) + struct.pack("<IIII", 1, 2, 40, len(whole)) + whole[:40]
     (found,) = read_messages(io.BytesIO(data), ports=[7280])
     assert [each.code for each in found.findings] == ["cut", "bad-magic"]
     assert repr(found).startswith("<CapturedMessage no message, ")
@@ -225,7 +213,7 @@ def test_what_a_cut_left_may_still_be_wrong() -> None:
 
 def test_our_own_limit_is_not_said_to_be_a_nodes_refusal() -> None:
     delta = [NodeOp(node_id="n"), *(KeyValueOp(key="k", value="v" * 60000, version=i + 1) for i in range(5))]
-    data = pcap([bytes(datagram(bytes(Chitchat() / ChitchatAck(delta=delta))))], 101)
+    data = pcap_bytes([bytes(datagram(bytes(Chitchat() / ChitchatAck(delta=delta))))], RAW_IP)
     (found,) = read_messages(io.BytesIO(data), limit=100_000)
     assert (found.message, found.error) == (None, None)
     assert [each.code for each in found.findings] == ["stream-limit"]
@@ -237,7 +225,7 @@ def test_formats_compressions_and_resolutions(tmp_path: Path) -> None:
     frame.time = 1700000000.123456
     PcapNgWriter(str(tmp_path / "a.pcapng")).write(frame)
     PcapWriter(str(tmp_path / "b.pcap"), linktype=101, nano=True).write(frame)
-    (tmp_path / "c.pcap.gz").write_bytes(gzip.compress(pcap([bytes(frame)], 101)))
+    (tmp_path / "c.pcap.gz").write_bytes(gzip.compress(pcap_bytes([bytes(frame)], RAW_IP, fraction=123456)))
     found = [(each.data, each.time_text[:17]) for each in read_messages(sorted(tmp_path.iterdir()))]
     assert found == [(SYN, "1700000000.123456")] * 3
     nano = next(iter(read_messages(tmp_path / "b.pcap")))
@@ -246,7 +234,7 @@ def test_formats_compressions_and_resolutions(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("keep", [1, 8, 15, 17, 40])
 def test_a_capture_cut_off_gives_what_came_before_and_then_says_so(keep: int) -> None:
-    data = pcap([bytes(datagram())] * 3, 101)
+    data = pcap_bytes([bytes(datagram())] * 3, RAW_IP)
     record = 16 + len(bytes(datagram()))
     found = read_messages(io.BytesIO(data[: 24 + 2 * record + keep]))
     assert [next(found).data, next(found).data] == [SYN, SYN]
@@ -255,7 +243,7 @@ def test_a_capture_cut_off_gives_what_came_before_and_then_says_so(keep: int) ->
 
 
 def test_a_cut_gzip_file_says_so(tmp_path: Path) -> None:
-    whole = gzip.compress(pcap([random.Random(i).randbytes(200) for i in range(200)], 101))
+    whole = gzip.compress(pcap_bytes([random.Random(i).randbytes(200) for i in range(200)], RAW_IP))
     path = tmp_path / "cut.pcap.gz"
     path.write_bytes(whole[: len(whole) // 2])
     with pytest.raises(CaptureError, match="cut off"):
@@ -297,19 +285,19 @@ def test_a_missing_file_is_refused_with_its_name() -> None:
 
 def test_messages_are_known_by_their_header_on_any_port_and_by_the_port_where_it_is_named() -> None:
     frames = [bytes(datagram(sport=1234, dport=4321)), bytes(datagram(b"something else", 1234, 4321))]
-    assert messages(pcap(frames, 101)) == [SYN]
-    assert messages(pcap(frames, 101), ports=[4321]) == [SYN, b"something else"]
-    assert messages(pcap(frames, 101), ports=[7280]) == []
+    assert messages(pcap_bytes(frames, RAW_IP)) == [SYN]
+    assert messages(pcap_bytes(frames, RAW_IP), ports=[4321]) == [SYN, b"something else"]
+    assert messages(pcap_bytes(frames, RAW_IP), ports=[7280]) == []
 
 
 def test_the_same_packet_captured_twice_is_dropped_on_request() -> None:
     first = datagram()
     routed: Packet = first.copy()
     routed.ttl = 3
-    frames = [bytes(CookedLinuxV2(proto=0x0800) / each) for each in (first, routed, datagram(LARGE[:900]))]
-    assert len(messages(pcap(frames, 276))) == 3
+    frames = [bytes(CookedLinuxV2(proto=0x0800) / each) for each in (first, routed, datagram(LARGE_SYN[:900]))]
+    assert len(messages(pcap_bytes(frames, 276))) == 3
     counters = Counters()
-    assert len(messages(pcap(frames, 276), drop_duplicates=True, counters=counters)) == 2
+    assert len(messages(pcap_bytes(frames, 276), drop_duplicates=True, counters=counters)) == 2
     assert counters.duplicates == 1
 
 
@@ -324,7 +312,7 @@ def test_garbage_frames_never_raise() -> None:
                 if data:
                     data[chooser.randrange(len(data))] = chooser.randrange(256)
             broken.append(bytes(data))
-        for _ in read_messages(io.BytesIO(pcap(broken, linktype))):
+        for _ in read_messages(io.BytesIO(pcap_bytes(broken, linktype))):
             pass
 
 

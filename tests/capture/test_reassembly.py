@@ -14,8 +14,9 @@ from scapy.packet import Raw
 from scapy_chitchat.capture import Counters, notes
 from scapy_chitchat.capture.reassembly import MAX_REMEMBERED, MAX_WAITING_BYTES, Piece, Reassembler
 from tests.support.capture_files import timed_pcap_bytes
-from tests.support.encapsulations import IPV4_PACKET, SYN
-from tests.support.small_captures import LARGE_SYN, ip_fragments, read_capture_bytes
+from tests.support.encapsulations import IPV4_PACKET
+from tests.support.packets import LARGE_SYN, SYN
+from tests.support.small_captures import ip_fragments, read_capture_bytes
 
 
 def test_a_frame_with_a_time_far_ahead_throws_nothing_away() -> None:

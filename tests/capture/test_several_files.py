@@ -16,7 +16,8 @@ from scapy_chitchat.capture.files.reader import Source, in_time
 from scapy_chitchat.capture.writing import CaptureWriter
 from tests.support import PCAPS
 from tests.support.capture_files import START_SECONDS, timed_pcap_bytes
-from tests.support.small_captures import LARGE_SYN, ip_fragments
+from tests.support.packets import LARGE_SYN
+from tests.support.small_captures import ip_fragments
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-large-fragmented.pcap.gz"])

@@ -10,7 +10,17 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.files.pcapng_options import read_options
 from scapy_chitchat.capture.writing import CaptureWriter
-from tests.support.capture_files import pcapng_block
+from tests.support.capture_files import (
+    ETHERNET,
+    PACKET_BLOCK,
+    interface_block,
+    packet_block,
+    padded,
+    pcap_bytes,
+    pcapng_block,
+    pcapng_options,
+    section_block,
+)
 from tests.support.encapsulations import IPV4_FRAME
 from tests.support.tsharks import all_tsharks
 
@@ -18,37 +28,15 @@ ETHERNET_FRAME = bytes(IPV4_FRAME)
 IP_PACKET = ETHERNET_FRAME[14:]
 SECONDS = 1_790_000_000
 
-ETHERNET, PFLOG, NFLOG = 1, 117, 239
-SECTION, INTERFACE, OLD_PACKET, PACKET, APPLE_PROCESS = 0x0A0D0D0A, 1, 2, 6, 0x80000001
+PFLOG, NFLOG = 117, 239
+OLD_PACKET, APPLE_PROCESS = 2, 0x80000001
 COMMENT, FLAGS, TIME_RESOLUTION, TIME_OFFSET, APPLE_PROCESS_INDEX = 1, 2, 9, 14, 0x8001
 
 both_byte_orders = pytest.mark.parametrize("order", "<>", ids=["little-endian", "big-endian"])
 
 
-def padded(data):
-    return data + bytes(-len(data) % 4)
-
-
-def encoded(order, options):
-    return b"".join(struct.pack(order + "HH", code, len(value)) + padded(value) for code, value in options) + bytes(4)
-
-
-def section(order, options=()):
-    return pcapng_block(order, SECTION, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1) + encoded(order, options))
-
-
-def interface(order, options=(), linktype=ETHERNET):
-    return pcapng_block(order, INTERFACE, struct.pack(order + "HHI", linktype, 0, 0) + encoded(order, options))
-
-
 def packet(order, options=(), ticks=SECONDS * 10**6, data=ETHERNET_FRAME):
-    header = struct.pack(order + "5I", 0, *divmod(ticks, 1 << 32), len(data), len(data))
-    return pcapng_block(order, PACKET, header + padded(data) + encoded(order, options))
-
-
-def pcap(order, network, data):
-    header = struct.pack(order + "IHH4I", 0xA1B2C3D4, 2, 4, 0, 0, 65535, network)
-    return header + struct.pack(order + "4I", SECONDS, 0, len(data), len(data)) + data
+    return packet_block(order, options, data=data, ticks=ticks)
 
 
 def copied(*captures):
@@ -73,7 +61,7 @@ def blocks_of(capture, wanted_type):
 
 def packet_options(capture):
     options_at = 20 + len(padded(ETHERNET_FRAME))
-    return [list(read_options(body[options_at:], "<")) for body in blocks_of(capture, PACKET)]
+    return [list(read_options(body[options_at:], "<")) for body in blocks_of(capture, PACKET_BLOCK)]
 
 
 def every_option(order):
@@ -103,12 +91,14 @@ def every_option(order):
         (8, pack("II", 1234, 5)),  # epb_processid_threadid
         (2988, pack("I", 32473) + b"custom"),
     ]
-    return section(order, [(4, b"a program")]) + interface(order, interface_options) + packet(order, options)
+    return (
+        section_block(order, [(4, b"a program")]) + interface_block(order, interface_options) + packet(order, options)
+    )
 
 
 def with_time_options(order, resolution, offset, ticks):
     options = [(TIME_RESOLUTION, bytes([resolution])), (TIME_OFFSET, struct.pack(order + "q", offset))]
-    return section(order) + interface(order, options) + packet(order, ticks=ticks)
+    return section_block(order) + interface_block(order, options) + packet(order, ticks=ticks)
 
 
 TIMES = {
@@ -133,18 +123,18 @@ def pflog_frame(order):
 def from_macos(order, *processes):
     """A capture with one packet from each process, which are (ID, name). The last process sends first."""
     blocks = [
-        pcapng_block(order, APPLE_PROCESS, struct.pack(order + "I", process_id) + encoded(order, [(2, name)]))
+        pcapng_block(order, APPLE_PROCESS, struct.pack(order + "I", process_id) + pcapng_options(order, [(2, name)]))
         for process_id, name in processes
     ]
     indexes = reversed(range(len(processes)))
     packets = [packet(order, [(APPLE_PROCESS_INDEX, struct.pack(order + "I", index))]) for index in indexes]
-    return b"".join([section(order), interface(order), *blocks, *packets])
+    return b"".join([section_block(order), interface_block(order), *blocks, *packets])
 
 
 def with_old_packet_block(order):
     size = len(ETHERNET_FRAME)
     header = struct.pack(order + "HH4I", 0, 3, *divmod(SECONDS * 10**6, 1 << 32), size, size)  # 3 packets were dropped
-    return section(order) + interface(order) + pcapng_block(order, OLD_PACKET, header + ETHERNET_FRAME)
+    return section_block(order) + interface_block(order) + pcapng_block(order, OLD_PACKET, header + ETHERNET_FRAME)
 
 
 def test_big_endian_options_are_converted():
@@ -159,18 +149,26 @@ def test_big_endian_options_are_converted():
     ids=["do-not-copy string", "do-not-copy bytes", "local use", "short flags", "custom without an owner"],
 )
 def test_option_that_must_not_be_copied_is_dropped(order, option):
-    capture = section(order, [option] * (option[0] != FLAGS)) + interface(order) + packet(order, [option, (1, b"kept")])
-    assert copied(capture) == copied(section("<") + interface("<") + packet("<", [(COMMENT, b"kept")]))
+    capture = (
+        section_block(order, [option] * (option[0] != FLAGS))
+        + interface_block(order)
+        + packet(order, [option, (1, b"kept")])
+    )
+    assert copied(capture) == copied(section_block("<") + interface_block("<") + packet("<", [(COMMENT, b"kept")]))
 
 
 def test_only_the_first_of_repeated_flags_is_copied():
     inbound, outbound = (FLAGS, b"\1\0\0\0"), (FLAGS, b"\2\0\0\0")
-    assert packet_options(copied(section("<") + interface("<") + packet("<", [inbound, outbound]))) == [[inbound]]
+    assert packet_options(copied(section_block("<") + interface_block("<") + packet("<", [inbound, outbound]))) == [
+        [inbound]
+    ]
 
 
 @pytest.mark.parametrize(("order", "expected"), [("<", [(99, b"new!")]), (">", [])], ids=["little", "big"])
 def test_unknown_option_is_only_copied_if_it_needs_no_conversion(order, expected):
-    assert packet_options(copied(section(order) + interface(order) + packet(order, [(99, b"new!")]))) == [expected]
+    assert packet_options(copied(section_block(order) + interface_block(order) + packet(order, [(99, b"new!")]))) == [
+        expected
+    ]
 
 
 @both_byte_orders
@@ -190,13 +188,13 @@ def test_packets_from_several_macos_captures_keep_their_processes(order):
 
 
 def test_reference_to_a_missing_macos_process_is_dropped():
-    capture = section("<") + interface("<") + packet("<", [(APPLE_PROCESS_INDEX, bytes(4))])
+    capture = section_block("<") + interface_block("<") + packet("<", [(APPLE_PROCESS_INDEX, bytes(4))])
     assert packet_options(copied(capture)) == [[]]
 
 
 @both_byte_orders
 def test_nflog_is_read_in_either_byte_order(order):
-    (message,) = read_messages(io.BytesIO(pcap(order, NFLOG, nflog_frame(order))))
+    (message,) = read_messages(io.BytesIO(pcap_bytes([nflog_frame(order)], NFLOG, seconds=SECONDS, order=order)))
     assert message.data == IP_PACKET[28:]
 
 
@@ -207,10 +205,12 @@ ORIGINALS = {
     "every option": every_option(">"),
     "macOS processes": from_macos("<", (10, b"curl"), (20, b"quickwit")),
     "old packet block": with_old_packet_block(">"),
-    "NFLOG in pcap": pcap(">", NFLOG, nflog_frame(">")),
-    "NFLOG in pcapng": section(">") + interface(">", linktype=NFLOG) + packet(">", data=nflog_frame(">")),
-    "pflog": pcap(">", PFLOG, pflog_frame(">")),
-    "frame check sequence": pcap("<", ETHERNET | FOUR_BYTE_FCS, ETHERNET_FRAME + b"\1\2\3\4"),
+    "NFLOG in pcap": pcap_bytes([nflog_frame(">")], NFLOG, seconds=SECONDS, order=">"),
+    "NFLOG in pcapng": section_block(">") + interface_block(">", linktype=NFLOG) + packet(">", data=nflog_frame(">")),
+    "pflog": pcap_bytes([pflog_frame(">")], PFLOG, seconds=SECONDS, order=">"),
+    "frame check sequence": pcap_bytes(
+        [ETHERNET_FRAME + b"\1\2\3\4"], ETHERNET | FOUR_BYTE_FCS, seconds=SECONDS, order="<"
+    ),
     **{name: with_time_options(">", **values) for name, values in TIMES.items()},
 }
 

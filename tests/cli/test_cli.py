@@ -7,7 +7,6 @@ import json
 import os
 import re
 import signal
-import struct
 import subprocess
 from pathlib import Path
 
@@ -18,6 +17,7 @@ from scapy.utils import wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
 from tests.support import PCAPS
+from tests.support.capture_files import pcap_bytes
 from tests.support.captures import THREE_NODES_PCAP, UNUSUAL_CAPTURES
 from tests.support.commands import COMMAND, run
 from tests.support.systems import needs_unix, unix_module
@@ -245,7 +245,7 @@ def test_what_was_lost_is_said_at_the_end_whatever_is_asked_for() -> None:
 
 def test_a_file_of_a_link_type_that_cannot_be_read_is_bad_input(tmp_path: Path) -> None:
     path = tmp_path / "usb.pcap"
-    path.write_bytes(struct.pack("<IHHiIIIIIII", 0xA1B2C3D4, 2, 4, 0, 0, 65535, 189, 1, 0, 4, 4) + b"abcd")
+    path.write_bytes(pcap_bytes([b"abcd"], linktype=189))
     done = run("read", path)
     assert (done.returncode, done.stdout) == (1, "")
     assert "1 frame skipped: link type 189 (USB) is not supported" in done.stderr

@@ -32,11 +32,10 @@ from scapy_chitchat.cli.typer_app import application, flattened
 from scapy_chitchat.util import shell
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS, ROOT, commands
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND, CommandResult
 from tests.support.options import ALL_OPTIONS
 from tests.support.systems import IS_WINDOWS, unix_module
-
-THREE = str(PCAPS / "v0-three-nodes.pcap")
 
 TWO_MEANINGS = {
     "--interface": "where to capture; where to send whole packets",
@@ -187,7 +186,9 @@ def test_a_former_name_works_and_is_hidden(
 
 def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path) -> None:
     for version in (*ProtocolVersion, max(ProtocolVersion) + 1):
-        done = run_80_wide("replay", "-w", str(tmp_path / "out.pcapng"), "--protocol", str(int(version)), THREE)
+        done = run_80_wide(
+            "replay", "-w", str(tmp_path / "out.pcapng"), "--protocol", str(int(version)), str(THREE_NODES_PCAP)
+        )
         assert done.returncode == (0 if isinstance(version, ProtocolVersion) else 2)
 
 
@@ -205,7 +206,7 @@ def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
 @pytest.mark.parametrize("given", [["Ack", "Syn"], ["ack,SYN"], ["ack, syn,"], ["Ack,Ack,syn"]])
 def test_types_are_taken_in_any_case_and_as_a_list(given: list[str]) -> None:
     words = [word for value in given for word in ("--type", value)]
-    lines = run_80_wide("read", "--fields", "type", *words, THREE).stdout.splitlines()
+    lines = run_80_wide("read", "--fields", "type", *words, str(THREE_NODES_PCAP)).stdout.splitlines()
     assert Counter(lines) == {"Ack": 188, "Syn": 188}
 
 
@@ -225,7 +226,7 @@ def test_a_wrong_value_gets_one_sentence(line: str, said: str) -> None:
 
 
 def test_an_unknown_type_is_told_the_known_ones() -> None:
-    done = run_80_wide("read", "--type", "Ack,Sin", THREE)
+    done = run_80_wide("read", "--type", "Ack,Sin", str(THREE_NODES_PCAP))
     assert (done.returncode, done.stdout) == (2, "")
     assert "unknown type 'Sin'; choose from Syn, SynAck, Ack, BadCluster; see scapy-chitchat read -h" in done.stderr
 
@@ -306,7 +307,7 @@ def test_paragraphs_of_help_are_as_wide_as_the_terminal(width: int) -> None:
         (["fuzz", "generate", "-n", "1"], "scapy-chitchat fuzz generate"),
         (["fuzz", "generate", "--json", "--strategy", "none"], "scapy-chitchat fuzz generate"),
         (["wireshark", "install", "--bogus"], "scapy-chitchat wireshark install"),
-        (["replay", "--asap", "--rate", "1", "--to", "127.0.0.1:9", THREE], "scapy-chitchat replay"),
+        (["replay", "--asap", "--rate", "1", "--to", "127.0.0.1:9", str(THREE_NODES_PCAP)], "scapy-chitchat replay"),
     ],
 )
 def test_an_error_names_the_help_of_its_command(arguments: list[str], help_of: str) -> None:
@@ -341,7 +342,7 @@ def on_terminal(*arguments: str, **environment: str) -> bytes:
 @pytest.mark.parametrize("arguments", [["read"], ["read", "-v"], ["read", "--findings"], ["read", "--summary"]])
 def test_no_color_and_dumb_terminals_are_respected(arguments: list[str]) -> None:
     capture = str(PCAPS / "v0-bad-cluster.pcap")
-    command = [*arguments, capture] if arguments[-1] != "--findings" else [*arguments, THREE]
+    command = [*arguments, capture] if arguments[-1] != "--findings" else [*arguments, str(THREE_NODES_PCAP)]
     plain = [on_terminal(*command, NO_COLOR="1"), on_terminal(*command, TERM="dumb")]
     assert plain[0] == plain[1]
     assert b"\x1b" not in plain[0]
@@ -379,7 +380,7 @@ HEAVY = {"scapy", "rich", "yaml", "asyncio"}
 def test_commands_start_without_heavy_modules(command: str) -> None:
     script = (
         "import atexit, sys; atexit.register(lambda: print(*sys.modules, file=sys.stderr)); "
-        f"sys.argv[1:] = {[*command.split(), THREE]!r}; from scapy_chitchat.cli import main; main()"
+        f"sys.argv[1:] = {[*command.split(), str(THREE_NODES_PCAP)]!r}; from scapy_chitchat.cli import main; main()"
     )
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
     assert not set(done.stderr.splitlines()[-1].split()) & HEAVY
@@ -400,7 +401,7 @@ def test_the_version_needs_no_framework() -> None:
     [
         (["read", "-h"], {}, False),
         ([], {**COMPLETE, "COMP_WORDS": "scapy-chitchat read --type Syn", "COMP_CWORD": "3"}, False),
-        (["read", THREE], {}, False),
+        (["read", str(THREE_NODES_PCAP)], {}, False),
     ],
     ids=["help", "completion", "work"],
 )

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import COMMAND, PROGRAM
 from tests.support.peers import TIMEOUT
 
@@ -32,7 +32,7 @@ def test_what_was_read_so_far_is_written(command: str, way: str, tmp_path: Path)
     ) as process:
         assert process.stdin
         assert process.stderr
-        process.stdin.write(gzip.decompress((PCAPS / "story.pcap.gz").read_bytes()))
+        process.stdin.write(gzip.decompress(STORY_PCAP.read_bytes()))
         process.stdin.flush()
         for _ in range(2):
             os.kill(process.pid, signal.Signals[way])
@@ -49,7 +49,7 @@ def test_an_ignored_hangup_stays_ignored() -> None:
     ) as process:
         assert process.stdin
         assert process.stdout
-        process.stdin.write((PCAPS / "v0-three-nodes.pcap").read_bytes())
+        process.stdin.write(THREE_NODES_PCAP.read_bytes())
         process.stdin.flush()
         process.stdout.readline()
         os.kill(process.pid, signal.SIGHUP)

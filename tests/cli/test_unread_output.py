@@ -22,18 +22,19 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.fuzz.findings.finding import write_finding
 from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND, PROGRAM, run
 from tests.support.fuzzing import sample_finding
 from tests.support.options import ALL_OPTIONS
+from tests.support.packets import SYN
 from tests.support.peers import TIMEOUT, eventually
 from tests.support.replaying import write_syns_at
-from tests.support.sniffing import SYN, needs_root, send_udp
-from tests.support.systems import IS_ROOT, needs_linux, needs_unix, unix_module
+from tests.support.sniffing import send_udp
+from tests.support.systems import IS_ROOT, needs_linux, needs_root, needs_unix, unix_module
 from tools.reference.exit_codes import OWN
 
 pytestmark = needs_unix("terminals and FIFOs")
 
-THREE = PCAPS / "v0-three-nodes.pcap"
 KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
 EMPTY_SYN_ACK = b"\x53\xb0\0\1\0\0\0"
 FULL_DISK = Path("/dev/full")
@@ -104,7 +105,7 @@ def start(port: int, tmp_path: Path) -> Iterator[Start]:
     with ExitStack() as stack:
         silent = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
         silent.bind(("127.0.0.1", 0))
-        names = {"three": THREE, "killed": KILLED, "port": port, "node": f"127.0.0.1:{port}"}
+        names = {"three": THREE_NODES_PCAP, "killed": KILLED, "port": port, "node": f"127.0.0.1:{port}"}
         names["silent"] = f"127.0.0.1:{silent.getsockname()[1]}"
 
         def start(line: str, *, grace: float | None = None, **given: Any) -> subprocess.Popen[bytes]:
@@ -185,7 +186,7 @@ def feed(process: subprocess.Popen[bytes]) -> None:
     """Write a whole capture to a command's standard input, and leave the pipe open like a silent live capture."""
     assert process.stdin
     with suppress(BrokenPipeError):
-        process.stdin.write(THREE.read_bytes())
+        process.stdin.write(THREE_NODES_PCAP.read_bytes())
 
 
 @pytest.mark.long
@@ -231,8 +232,8 @@ def test_a_named_pipe_without_a_writer_does_not_keep_a_command_alive(start: Star
 def test_a_pipe_that_ends_is_saved_in_full(command: str, start: Start, tmp_path: Path) -> None:
     with closed() as output:
         process = start(f"{command} - -w out", grace=TIMEOUT, stdout=output)
-    process.communicate(THREE.read_bytes(), timeout=TIMEOUT)
-    assert (process.returncode, count_of(tmp_path / "out")) == (0, count_of(THREE))
+    process.communicate(THREE_NODES_PCAP.read_bytes(), timeout=TIMEOUT)
+    assert (process.returncode, count_of(tmp_path / "out")) == (0, count_of(THREE_NODES_PCAP))
 
 
 @pytest.mark.long
@@ -288,7 +289,7 @@ def test_a_command_that_only_prints_does_not_wait_for_its_end(line: str, kind: s
 @pytest.mark.long
 @pytest.mark.parametrize("options", ["", "--jobs 2", "-w -"])
 def test_a_failure_that_was_met_is_said(options: str, start: Start, tmp_path: Path) -> None:
-    (tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:1001])
+    (tmp_path / "cut.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:1001])
     with closed() as output:
         code, said = end_of(start(f"read cut.pcap {options}", stdout=output))
     assert (code, said.count("cut.pcap")) == (1, 1)
@@ -297,7 +298,7 @@ def test_a_failure_that_was_met_is_said(options: str, start: Start, tmp_path: Pa
 def test_a_capture_on_standard_output_needs_no_standard_error(start: Start, tmp_path: Path) -> None:
     with closed() as errors, (tmp_path / "out").open("wb") as out:
         assert end_of(start("read -v {three} -w -", stdout=out, stderr=errors))[0] == 0
-    assert count_of(tmp_path / "out") == count_of(THREE)
+    assert count_of(tmp_path / "out") == count_of(THREE_NODES_PCAP)
 
 
 @pytest.mark.long

@@ -11,6 +11,7 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, ClusterState, Event
+from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 
 pytestmark = pytest.mark.long  # whole captures of real nodes, also cut and shuffled
 
@@ -88,7 +89,7 @@ def test_shuffled_doubled_and_cut_streams_are_borne() -> None:
 
 
 def test_feeding_again_holds_no_more() -> None:
-    messages = list(read_messages(PCAPS / "v0-three-nodes.pcap"))
+    messages = list(read_messages(THREE_NODES_PCAP))
     cluster = Cluster()
     held = []
     for turn in range(4):
@@ -116,7 +117,7 @@ def test_settings_show_in_the_traffic() -> None:
 
 
 def test_asking_changes_nothing() -> None:
-    messages = list(read_messages(PCAPS / "v1-five-nodes.pcap"))
+    messages = list(read_messages(FIVE_NODES_PCAP))
     cluster = Cluster()
     for message in messages:
         cluster.feed(message)

@@ -6,18 +6,19 @@ from pathlib import Path
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster, Event
+from tests.support.captures import DIAGNOSIS_CAPTURES
 
 CAPTURES = Path(__file__).parent / "captures"
 
 
-def engine(name: str) -> tuple[Cluster, list[Event]]:
+def engine(capture: Path) -> tuple[Cluster, list[Event]]:
     """An engine that has taken a capture, and the events."""
     cluster = Cluster()
-    return cluster, list(cluster.events(read_messages(CAPTURES / name)))
+    return cluster, list(cluster.events(read_messages(capture)))
 
 
 def test_far_nodes_are_answered_and_their_response_time_is_known() -> None:
-    cluster, events = engine("far-nodes.pcap.gz")
+    cluster, events = engine(CAPTURES / "far-nodes.pcap.gz")
     assert not {event.event for event in events} & {"unanswered", "not-read", "contradiction"}
     (coverage,) = cluster.coverage()
     times = {(each.source, each.destination): each.response_time for each in coverage.pairs}
@@ -26,7 +27,7 @@ def test_far_nodes_are_answered_and_their_response_time_is_known() -> None:
 
 
 def test_two_living_nodes_with_one_name_are_no_restart() -> None:
-    cluster, events = engine("one-name-two-living.pcap.gz")
+    cluster, events = engine(DIAGNOSIS_CAPTURES / "one-name-two-living.pcap.gz")
     assert [event.node_id for event in events if event.event == "same-name"] == ["indexer-0"]
     assert "restarted" not in {event.event for event in events}
     (state,) = cluster.at()
@@ -34,7 +35,7 @@ def test_two_living_nodes_with_one_name_are_no_restart() -> None:
 
 
 def test_a_restart_with_a_clock_that_was_set_back() -> None:
-    cluster, events = engine("clock-back-at-restart.pcap.gz")
+    cluster, events = engine(CAPTURES / "clock-back-at-restart.pcap.gz")
     (restarted,) = (event for event in events if event.event == "restarted")
     assert (restarted.generation_id or 0) < (restarted.earlier_generation_id or 0)
     assert "contradiction" not in {event.event for event in events}
@@ -43,7 +44,7 @@ def test_a_restart_with_a_clock_that_was_set_back() -> None:
 
 
 def test_a_node_that_is_cut_off_stays_dead_without_a_new_heartbeat() -> None:
-    _, events = engine("one-host-in-a-split.pcap.xz")
+    _, events = engine(CAPTURES / "one-host-in-a-split.pcap.xz")
     host = [event for event in events if event.observer and event.observer.node_id == "quickwit-searcher-1"]
     dead = [event.node_id for event in host if event.event == "dead"]
     assert len(dead) == len(set(dead)) > 5

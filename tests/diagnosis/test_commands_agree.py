@@ -23,7 +23,7 @@ from scapy_chitchat.report.texts import member_rows
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.watcher import Snapshot
 from tests.support import PCAPS
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PCAP
 from tests.support.commands import run
 from tests.support.watching import watcher_of
 
@@ -58,8 +58,8 @@ def watched(path: Path) -> Snapshot:
         DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz",
         PCAPS / "v0-bad-cluster.pcap",
         pytest.param(DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz", marks=pytest.mark.long),
-        pytest.param(PCAPS / "story.pcap.gz", marks=pytest.mark.long),
-        pytest.param(PCAPS / "v1-five-nodes.pcap", marks=pytest.mark.long),
+        pytest.param(STORY_PCAP, marks=pytest.mark.long),
+        pytest.param(FIVE_NODES_PCAP, marks=pytest.mark.long),
     ],
     ids=lambda path: path.name,
 )

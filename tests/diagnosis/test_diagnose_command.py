@@ -19,21 +19,21 @@ from scapy_chitchat.cli.application import run as run_here
 from scapy_chitchat.cli.options.shared import FileOptions
 from scapy_chitchat.cli.printing.problems import capture_words
 from tests.support import PCAPS
-from tests.support.captures import DIAGNOSIS_CAPTURES, THREE_NODES_PCAP
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
+from tests.support.packets import SYN
 from tests.support.peers import free_port
 from tests.support.processes import run_and_interrupt
-from tests.support.sniffing import SYN, needs_root, send_udp
-from tests.support.systems import needs_linux
+from tests.support.sniffing import send_udp
+from tests.support.systems import needs_linux, needs_root
 from tests.support.watching import screenshot_text
 from tools.diagnose_picture import PICTURE
 
-STORY = PCAPS / "story.pcap.gz"
 SPLIT = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
 
 
 def test_the_answer_is_short_and_the_worst_stands_first() -> None:
-    done = run("diagnose", STORY)
+    done = run("diagnose", STORY_PCAP)
     lines = done.stdout.splitlines()
     assert done.returncode == 3
     assert len(lines) <= 20
@@ -41,13 +41,13 @@ def test_the_answer_is_short_and_the_worst_stands_first() -> None:
     assert severities[:4] == ["problem", "problem", "warning", "warning"]
     assert max(len(line) for line in lines if "scapy-chitchat" not in line) <= 100
     picture = "".join(screenshot_text(PICTURE.read_text("utf-8")).split())
-    said = "".join(done.stdout.replace(str(STORY), "pcaps/story.pcap.gz").split())
+    said = "".join(done.stdout.replace(str(STORY_PCAP), "pcaps/story.pcap.gz").split())
     assert picture.endswith(said), "python -m tools.diagnose_picture takes it anew"
 
 
 @pytest.mark.long
 def test_each_problem_has_a_command_that_shows_more() -> None:
-    problems = list(map(json.loads, run("diagnose", "--json", STORY).stdout.splitlines()))
+    problems = list(map(json.loads, run("diagnose", "--json", STORY_PCAP).stdout.splitlines()))
     assert len(problems) > 3
     for problem in problems:
         program, *arguments = shlex.split(problem["next"])
@@ -141,7 +141,7 @@ def test_an_interface_is_listened_to(tmp_path: Path) -> None:
 
 
 def test_a_capture_that_is_cut_off_is_judged_as_far_as_it_goes(tmp_path: Path) -> None:
-    whole = gzip.decompress(STORY.read_bytes())
+    whole = gzip.decompress(STORY_PCAP.read_bytes())
     cut = tmp_path / "cut.pcap"
     cut.write_bytes(whole[:900_000])
     done = run("diagnose", cut)

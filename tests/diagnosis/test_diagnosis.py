@@ -13,10 +13,9 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from tests.support import PCAPS, ROOT
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.diagnosing import diagnose_capture
 
-STORY = PCAPS / "story.pcap.gz"
 KILLED = ROOT / "tests" / "trust" / "captures" / "killed.pcap.gz"
 
 
@@ -26,7 +25,7 @@ def kinds(path: Path) -> list[tuple[str, str]]:
 
 def test_the_story_has_its_six_faults_and_no_other() -> None:
     """pcaps/README.md tells what was done to which node, and when."""
-    first, problems = diagnose_capture(STORY)
+    first, problems = diagnose_capture(STORY_PCAP)
     found = [
         (
             each.kind,
@@ -101,7 +100,7 @@ def test_healthy_clusters_have_no_problem(name: str) -> None:
 
 
 def test_what_was_over_can_be_forgotten() -> None:
-    messages, cluster = list(read_messages(STORY)), Cluster()
+    messages, cluster = list(read_messages(STORY_PCAP)), Cluster()
     diagnosis = Diagnosis(cluster)
     for event in cluster.events(messages):
         diagnosis.see(event)
@@ -128,7 +127,7 @@ def test_an_old_node_that_cannot_read_the_others_is_named() -> None:
 
 def test_who_has_answered_before_is_not_said_to_answer_nothing() -> None:
     cluster = Cluster()
-    events = list(cluster.events(read_messages(STORY)))
+    events = list(cluster.events(read_messages(STORY_PCAP)))
     assert sum(each.event == "unanswered" and each.type == "Syn" for each in events) > 10
     assert not [each for found in cluster.coverage() for each in found.pairs if each.unanswered >= 10]
 

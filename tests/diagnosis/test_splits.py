@@ -10,8 +10,7 @@ import pytest
 
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.cluster import Event
-from tests.support import PCAPS
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.commands import run
 
 SECOND = 10**9
@@ -51,7 +50,7 @@ def test_a_split_that_does_not_end_has_no_end() -> None:
 
 def test_a_node_that_nobody_hears_is_a_side_of_its_own() -> None:
     """In the story nobody hears indexer-0 from +33 to +49.5. Two others are paused, wake and restart: no splits."""
-    first, (begun, ended) = splits(str(PCAPS / "story.pcap.gz"))
+    first, (begun, ended) = splits(str(STORY_PCAP))
     others, alone = begun.sides
     assert alone == ["indexer-0"]
     assert len(others) == 8  # without the one that is paused then, and the one that was killed

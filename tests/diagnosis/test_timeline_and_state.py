@@ -8,19 +8,17 @@ import re
 
 import pytest
 
-from tests.support import PCAPS
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.commands import run
 
 CHANGING = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
-STORY = PCAPS / "story.pcap.gz"
 
 
 @pytest.mark.parametrize(
     ("arguments", "times"),
     [
         (["--kind", "changed", "--key", "indexing_plan.revision", CHANGING], 38),
-        (["--kind", "bad-cluster", STORY], 62),
+        (["--kind", "bad-cluster", STORY_PCAP], 62),
     ],
 )
 def test_what_comes_again_and_again_is_folded(arguments: list[object], times: int) -> None:
@@ -35,8 +33,8 @@ def test_what_comes_again_and_again_is_folded(arguments: list[object], times: in
 
 
 def test_a_key_is_left_out() -> None:
-    everything = list(map(json.loads, run("timeline", "--json", STORY).stdout.splitlines()))
-    without = list(map(json.loads, run("timeline", "--json", "--not-key", "*task*", STORY).stdout.splitlines()))
+    everything = list(map(json.loads, run("timeline", "--json", STORY_PCAP).stdout.splitlines()))
+    without = list(map(json.loads, run("timeline", "--json", "--not-key", "*task*", STORY_PCAP).stdout.splitlines()))
     assert without == [each for each in everything if "task" not in each.get("key", "")]
     assert len(without) < len(everything)
 

@@ -12,10 +12,9 @@ import pytest
 from scapy_chitchat.capture.files.sources import expand
 from scapy_chitchat.export import formats
 from scapy_chitchat.export.distributed import dask
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 
-THREE = PCAPS / "v0-three-nodes.pcap"
 OLD = "messages/cluster=old/hour=2020-01-01T00/part-000007.parquet"
 GONE = "some or all of the earlier export's tables have been deleted"
 
@@ -31,7 +30,7 @@ def with_old_table(folder: Path) -> Path:
 @both_ways
 def test_the_name_of_the_folder_is_no_pattern(scheme, tmp_path):
     named, other = with_old_table(tmp_path / "run[1]"), with_old_table(tmp_path / "run1")
-    done = run("export", THREE, "-o", f"{scheme}{named}", "--force")
+    done = run("export", THREE_NODES_PCAP, "-o", f"{scheme}{named}", "--force")
     assert (done.returncode, GONE in done.stderr) == (0, False)
     assert ((named / OLD).exists(), (other / OLD).exists()) == (False, True)
 
@@ -57,12 +56,12 @@ def test_a_failure_says_its_cause_and_whether_tables_are_gone(scheme, has_tables
     monkeypatch.setattr(formats._ExactCsv, "write", Mock(side_effect=OSError(errno.ENOSPC, "full")))
     monkeypatch.setattr(Path, "unlink", locked)
     folder = with_old_table(tmp_path) if has_tables else tmp_path
-    done = run("export", THREE, "-o", f"{scheme}{folder}", "--force", "--csv", "--exact")
+    done = run("export", THREE_NODES_PCAP, "-o", f"{scheme}{folder}", "--force", "--csv", "--exact")
     assert (done.returncode, GONE in done.stderr) == (1, has_tables)
     assert done.stderr.endswith("No space left on device\n")
 
 
 def test_nothing_is_deleted_if_the_scheduler_cannot_be_reached(tmp_path, monkeypatch):
     monkeypatch.setattr(dask, "dask", Mock(side_effect=dask.NoCluster("no scheduler")))
-    done = run("export", THREE, "-o", with_old_table(tmp_path), "--force", "--scheduler", "local")
+    done = run("export", THREE_NODES_PCAP, "-o", with_old_table(tmp_path), "--force", "--scheduler", "local")
     assert (done.stderr, (tmp_path / OLD).exists()) == ("scapy-chitchat: no scheduler\n", True)

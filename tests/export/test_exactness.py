@@ -13,7 +13,7 @@ from scapy_chitchat import CaptureError, Cluster, read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.export.exporting import export
 from tests.support import PCAPS
-from tests.support.captures import UNUSUAL_CAPTURES
+from tests.support.captures import STORY_PCAP, UNUSUAL_CAPTURES
 from tests.support.exports import message_row, operation_rows, parse_json_row, read_table, rows_by_message
 from tests.support.hostile_strings import write_hostile_capture
 from tests.support.mutator import Mutator
@@ -60,7 +60,7 @@ def test_tables_say_what_the_json_says(name: str, tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_the_tables_of_all_captures_say_what_the_json_says_in_a_tenth(captures: list[Path], tmp_path: Path) -> None:
-    sizes = [check(path, tmp_path / path.name) for path in [*captures, PCAPS / "story.pcap.gz"]]
+    sizes = [check(path, tmp_path / path.name) for path in [*captures, STORY_PCAP]]
     as_json, as_tables = map(sum, zip(*sizes, strict=True))
     assert as_tables * 10 <= as_json, f"{as_tables:,} bytes, JSON {as_json:,}"
 

@@ -13,7 +13,8 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.export.exporting import export
-from tests.support import PCAPS, ROOT
+from tests.support import ROOT
+from tests.support.captures import STORY_PCAP
 
 QUERIES = ROOT / "examples" / "queries"
 ROWS = {
@@ -35,7 +36,7 @@ ROWS = {
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("story")
-    export(read_messages(PCAPS / "story.pcap.gz"), str(folder / "tables"))
+    export(read_messages(STORY_PCAP), str(folder / "tables"))
     return folder
 
 

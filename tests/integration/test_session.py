@@ -20,16 +20,16 @@ from scapy.sendrecv import AsyncSniffer, sniff
 from scapy.supersocket import StreamSocket
 from scapy.utils import RawPcapReader, RawPcapWriter, rdpcap, wrpcap
 
-from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, NodeDigest, read_messages
+from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, read_messages
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.udp import udp_socket
 from tests.support import PCAPS
+from tests.support.packets import LARGE_SYN
 from tests.support.peers import TIMEOUT, eventually, free_port
-from tests.support.systems import IS_ROOT
+from tests.support.systems import needs_root
 
 TOKEN_RING = 6
 SMALL = bytes(Chitchat() / ChitchatSyn(cluster_id="c"))
-LARGE = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
 
 
 def through(packets: list[Packet], session: object = ChitchatSession) -> PacketList:
@@ -80,10 +80,10 @@ def test_ports_say_what_is_a_message() -> None:
 @pytest.mark.parametrize("family", ["IPv4", "IPv6"])
 def test_fragments_come_out_as_one_packet(family: str, order: str) -> None:
     if family == "IPv4":
-        packet = IP(src="10.0.0.1", dst="10.0.0.2", id=7) / udp(LARGE)
+        packet = IP(src="10.0.0.1", dst="10.0.0.2", id=7) / udp(LARGE_SYN)
         fragments = fragment(packet, 1480)  # type: ignore[no-untyped-call]
     else:
-        whole = IPv6(src="fd00::1", dst="fd00::2") / IPv6ExtHdrFragment(id=7) / udp(LARGE)
+        whole = IPv6(src="fd00::1", dst="fd00::2") / IPv6ExtHdrFragment(id=7) / udp(LARGE_SYN)
         fragments = fragment6(whole, 1480)  # type: ignore[no-untyped-call]
     fragments = [Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / each for each in fragments]
     assert len(fragments) > 5
@@ -94,13 +94,13 @@ def test_fragments_come_out_as_one_packet(family: str, order: str) -> None:
     elif order == "every one twice":
         fragments = [each for each in fragments for _ in range(2)]
     (packet,) = through(fragments)
-    assert bytes(packet[Chitchat]) == packet[Chitchat].original == LARGE
+    assert bytes(packet[Chitchat]) == packet[Chitchat].original == LARGE_SYN
     assert IPv6ExtHdrFragment not in packet
     again = Ether(bytes(packet))
-    assert bytes(again[Chitchat]) == LARGE
-    assert again[UDP].len == len(LARGE) + 8
+    assert bytes(again[Chitchat]) == LARGE_SYN
+    assert again[UDP].len == len(LARGE_SYN) + 8
     if family == "IPv4":
-        assert (again[IP].len, int(again[IP].flags), again[IP].frag) == (len(LARGE) + 28, 0, 0)
+        assert (again[IP].len, int(again[IP].flags), again[IP].frag) == (len(LARGE_SYN) + 28, 0, 0)
 
 
 def test_scapy_keeps_the_link_type_of_frames_that_it_has_no_layer_for(tmp_path: Path) -> None:
@@ -115,7 +115,7 @@ def test_scapy_keeps_the_link_type_of_frames_that_it_has_no_layer_for(tmp_path: 
 
 def test_a_session_counts_what_it_meets() -> None:
     session = ChitchatSession()
-    first, *rest = fragment(IP(id=1) / udp(LARGE), 1480)  # type: ignore[no-untyped-call]
+    first, *rest = fragment(IP(id=1) / udp(LARGE_SYN), 1480)  # type: ignore[no-untyped-call]
     through([first, *rest, in_ipv4(b"hello", dport=53)], session)
     assert (session.counters.fragments, session.counters.reassembled, session.counters.other) == (len(rest) + 1, 1, 1)
 
@@ -125,13 +125,13 @@ def test_messages_from_a_socket_need_no_root() -> None:
         receiver.bind(("127.0.0.1", 0))
         sniffer = AsyncSniffer(opened_socket=StreamSocket(receiver, Chitchat), session=ChitchatSession, count=2)
         sniffer.start()
-        for data in (SMALL, LARGE):
+        for data in (SMALL, LARGE_SYN):
             sender.sendto(data, receiver.getsockname())
         sniffer.join(timeout=TIMEOUT)
-        assert [bytes(packet) for packet in sniffer.results or ()] == [SMALL, LARGE]
+        assert [bytes(packet) for packet in sniffer.results or ()] == [SMALL, LARGE_SYN]
 
 
-@pytest.mark.skipif(not IS_ROOT, reason="capturing on an interface needs root")
+@needs_root
 @pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
 def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> None:
     port = free_port()
@@ -155,7 +155,7 @@ def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> Non
     assert seen == sent
 
 
-@pytest.mark.skipif(not IS_ROOT, reason="capturing on an interface needs root")
+@needs_root
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_live_messages_come_off_an_interface(host: str) -> None:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
@@ -166,7 +166,7 @@ def test_live_messages_come_off_an_interface(host: str) -> None:
         session=ChitchatSession(ports=[port]),
         prn=lambda packet: seen.append(bytes(packet[Chitchat])),
         store=False,
-        stop_filter=lambda packet: SMALL in seen and LARGE in seen,
+        stop_filter=lambda packet: SMALL in seen and LARGE_SYN in seen,
     )
     deadline = time.monotonic() + TIMEOUT
     sniffer.start()
@@ -174,10 +174,10 @@ def test_live_messages_come_off_an_interface(host: str) -> None:
         receiver.bind((host, port))
         assert sniffer.thread
         while sniffer.thread.is_alive() and time.monotonic() < deadline:
-            sender.sendto(LARGE, (host, port))
+            sender.sendto(LARGE_SYN, (host, port))
             sender.sendto(SMALL, (host, port))
             time.sleep(0.1)
-    assert {SMALL, LARGE} == set(seen)
+    assert {SMALL, LARGE_SYN} == set(seen)
 
 
 @pytest.mark.parametrize("keeps_all", [False, True])

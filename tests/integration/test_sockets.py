@@ -20,7 +20,7 @@ from scapy_chitchat.integration import buffers, session
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.interfaces import ETHERNET_HARDWARE, LOOPBACK_HARDWARE
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 
 AF_PACKET = 17
 ETHER = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
@@ -136,7 +136,7 @@ def test_a_new_packet_has_the_comments_of_its_tunnel_or_else_of_its_frame():
 
 
 def test_a_capture_socket_is_closed():
-    with CaptureSocket(PCAPS / "v0-three-nodes.pcap") as sock:
+    with CaptureSocket(THREE_NODES_PCAP) as sock:
         assert not sock.closed
     assert sock.closed
 

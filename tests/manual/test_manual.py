@@ -10,7 +10,8 @@ import sys
 import pytest
 
 from tests.manual.reader import blocks, commands, lacking
-from tests.support import PCAPS, ROOT
+from tests.support import ROOT
+from tests.support.captures import STORY_PCAP
 from tests.support.commands import COMMAND
 from tests.support.namespaces import namespace
 from tests.support.programs import needs_programs
@@ -86,7 +87,7 @@ def test_the_commands_for_other_questions_run():
     found = re.findall(r"(?m)^\| [^|]+\? \| `([^`]+)` \|", page)
     assert len(found) == 7
     for words in found:
-        command = [*COMMAND, *shlex.split(words), PCAPS / "story.pcap.gz"]
+        command = [*COMMAND, *shlex.split(words), STORY_PCAP]
         done = subprocess.run(command, capture_output=True, text=True)
         assert done.returncode == 0, (words, done.stderr)
 

@@ -10,31 +10,31 @@ import pytest
 from scapy_chitchat.records.classes import NodeDigest, Syn
 from scapy_chitchat.records.codec import encode
 from tests.support import PCAPS, ROOT
+from tests.support.captures import STORY_PCAP
 from tests.support.commands import run
 from tests.support.peers import eventually, running_nodes
 
 PAGE = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
 COMMANDS = dict(re.findall(r"(?m)^\| ([^|`]+) \| `([^`]+)` \|", PAGE.partition("## Runbook")[2].partition("\n## ")[0]))
 RECORDED = ROOT / "tests" / "diagnosis" / "captures"
-STORY = PCAPS / "story.pcap.gz"
 
 # the symptom, a capture, a time after the fault began, and what the command must print
 CAPTURED = [
     ("A node has left the cluster.", PCAPS / "quickwit-metastore-killed.pcap.gz", 46, r"metastore\S+ .* has been gone"),
     ("A node has left the cluster.", RECORDED / "faults" / "gone-before-the-capture.pcap.xz", 0, r"searcher-1 .* gone"),
-    ("Nodes flap between alive and dead.", STORY, 34, r"silent +searcher-0 sent nothing"),
-    ("Nodes flap between alive and dead.", STORY, 34, r"not-read .* from 127\.0\.0\.5:7280"),
+    ("Nodes flap between alive and dead.", STORY_PCAP, 34, r"silent +searcher-0 sent nothing"),
+    ("Nodes flap between alive and dead.", STORY_PCAP, 34, r"not-read .* from 127\.0\.0\.5:7280"),
     (
         "Nodes disagree about the members.",
         RECORDED / "split-in-two.pcap.gz",
         8,
         r"partitioned .*indexer-0",
     ),
-    ("A new node does not join.", STORY, 45, r"staging-searcher-0 \(cluster staging\) sent Syns to nodes in"),
+    ("A new node does not join.", STORY_PCAP, 45, r"staging-searcher-0 \(cluster staging\) sent Syns to nodes in"),
     ("A new node does not join.", RECORDED / "faults" / "alone.pcap.xz", 10, r"searcher-9 is alone: .* never answers"),
     (
         "A change does not arrive.",
-        STORY,
+        STORY_PCAP,
         45,
         r"(?s)janitor-0 .* indexer-0 .* janitor-0 is too large to fit in a datagram",
     ),

@@ -21,7 +21,7 @@ from tests.support.alerts import (
     scrape_capture,
     to_time_series,
 )
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PCAP
 from tests.support.scripted_messages import A, B, ScriptedEngine, ScriptedNode
 from tests.support.trust.capture_methods import CAPTURE_METHODS, with_random_loss
 from tests.support.trust.recorded import load_recording, write_frames
@@ -127,7 +127,7 @@ def test_alerts_of_faults_that_are_over_end(tmp_path):
     """A node stands still for 16 s, which are eight minutes for Prometheus."""
     lasting = {"ChitchatStuck", "ChitchatBadCluster", "ChitchatResets"}
     ever = lasting | {"ChitchatSplit", "ChitchatMemberDead"}
-    assert ever_and_at_the_end(tmp_path, PCAPS / "story.pcap.gz", minutes=40) == (ever, lasting)
+    assert ever_and_at_the_end(tmp_path, STORY_PCAP, minutes=40) == (ever, lasting)
 
 
 @needs_promtool
@@ -150,7 +150,7 @@ def test_an_exporter_on_the_wrong_interface_is_silent(tmp_path):
     """It has never seen a message. That one host of several has no node is no fault."""
     nothing = [families(Tally(), Counters(), 0, 0)] * 4
     assert set(firing_alerts(tmp_path, to_time_series(nothing, minutes=10))) == {"ChitchatSilent"}
-    others = to_time_series(scrape_capture(read_messages(PCAPS / "v1-five-nodes.pcap")), "host-2", minutes=10)
+    others = to_time_series(scrape_capture(read_messages(FIVE_NODES_PCAP)), "host-2", minutes=10)
     assert set(firing_alerts(tmp_path, to_time_series(nothing, minutes=10) | others)) == set()
 
 
@@ -262,7 +262,7 @@ def test_faults_that_no_capture_shows(fired, tmp_path):
         many.syn(A, B, {A: (number + 2, 0, 1)}, cluster_id=f"c{number % 20}")
         many.wait(100)
     assert "ChitchatExporterFlooded" in fired(many.messages)
-    healthy = to_time_series(scrape_capture(read_messages(PCAPS / "v1-five-nodes.pcap")), minutes=25)
+    healthy = to_time_series(scrape_capture(read_messages(FIVE_NODES_PCAP)), minutes=25)
     quick = re.compile(r"le='(0|1|2|3|5|10|20|30)\.")
     late = {name: [0.0] * len(each) if quick.search(name) else each for name, each in healthy.items()}
     assert set(firing_alerts(tmp_path, late)) == {"ChitchatPropagationSlow"}

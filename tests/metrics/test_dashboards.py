@@ -18,8 +18,9 @@ from scapy_chitchat.capture import Counters
 from scapy_chitchat.metrics.definitions import TABLE
 from scapy_chitchat.metrics.families import families, written
 from scapy_chitchat.metrics.tally import Tally
-from tests.support import PCAPS, ROOT
+from tests.support import ROOT
 from tests.support.alerts import ALERTS_FILE, PROMTOOL, alert_rules, needs_promtool
+from tests.support.captures import STORY_PCAP
 
 DASHBOARD: dict[str, Any] = json.loads((ROOT / "dashboards" / "chitchat.json").read_text("utf-8"))
 PAGE = (ROOT / "docs" / "monitoring.md").read_text("utf-8")
@@ -161,7 +162,7 @@ def test_promtool_takes_the_metrics() -> None:
 
 def example() -> str:
     """What the page's command prints."""
-    command = [sys.executable, str(ROOT / "examples" / "metrics_of_a_capture.py"), str(PCAPS / "story.pcap.gz")]
+    command = [sys.executable, str(ROOT / "examples" / "metrics_of_a_capture.py"), str(STORY_PCAP)]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 

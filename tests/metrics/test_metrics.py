@@ -22,10 +22,9 @@ from scapy_chitchat.metrics.families import families, state_of, written
 from scapy_chitchat.metrics.tally import MOST_CLUSTERS, OTHER, ClusterLabels, Tally, label
 from tests.support import PCAPS
 from tests.support.alerts import scrape_capture
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.scripted_messages import A, B, C, Digest, ScriptedEngine, ScriptedNode
 
-STORY = PCAPS / "story.pcap.gz"
 CAPTURES = sorted(PCAPS.glob("*.pcap*"))
 
 
@@ -80,7 +79,7 @@ def test_what_is_told_is_what_the_table_has_and_no_sample_comes_twice(capture: o
 
 
 def test_without_per_node_no_node_is_named() -> None:
-    text = text_of(counted(STORY)[0], per_node=False)
+    text = text_of(counted(STORY_PCAP)[0], per_node=False)
     assert "node_id" not in text
     assert "indexer" not in text
 
@@ -97,7 +96,7 @@ def test_openmetrics_is_given_to_who_asks_for_it(version: str) -> None:
 
 
 def test_traffic_is_counted_by_type() -> None:
-    tally, counters, messages = counted(STORY)
+    tally, counters, messages = counted(STORY_PCAP)
     text = text_of(tally, counters)
     for kind in ("Syn", "SynAck", "Ack", "BadCluster"):
         of_kind = [each for each in messages if each.message and each.message.type == kind]
@@ -108,7 +107,7 @@ def test_traffic_is_counted_by_type() -> None:
 
 
 def test_events_are_counted_as_timeline_tells_them() -> None:
-    tally, counters, messages = counted(STORY)
+    tally, counters, messages = counted(STORY_PCAP)
     text = text_of(tally, counters)
     cluster = Cluster()
     events = [event for message in messages for event in cluster.feed(message)]
@@ -132,7 +131,7 @@ def test_events_are_counted_as_timeline_tells_them() -> None:
 @pytest.mark.parametrize("until", [500, 2500, 5000, 10**9])
 def test_gauges_are_what_the_state_has(until: int) -> None:
     """Held against the engine's own state, which is worked out in another way."""
-    tally, messages = Tally(), list(read_messages(str(STORY)))[:until]
+    tally, messages = Tally(), list(read_messages(str(STORY_PCAP)))[:until]
     for message in messages:
         tally.take(message)
     states = tally.cluster.at()  # which judges the last round, too
@@ -204,7 +203,7 @@ def test_most_of_those_that_can_tell_decide(alive: int, dead: int, state: str) -
 
 
 def test_problems_that_last_are_counted_and_those_that_are_over_are_not() -> None:
-    tally, counters, _ = counted(STORY)
+    tally, counters, _ = counted(STORY_PCAP)
     text = text_of(tally, counters)
     over = {each.kind for each in tally.diagnosis.problems() if each.until is not None}
     assert {"split", "paused"} <= over

@@ -14,7 +14,8 @@ import pytest
 from scapy_chitchat import probe, read_messages, replay_captures
 from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.net import udp
-from tests.support.replaying import THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, UdpReceiver, mock_node
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, UdpReceiver, mock_node
 
 QUEUE_FULL = OSError(errno.ENOBUFS, "No buffer space available")
 

@@ -5,26 +5,27 @@ from __future__ import annotations
 
 import pytest
 
-from scapy_chitchat import Chitchat, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp, encode
+from scapy_chitchat import KeyValueOp, NodeDigest, NodeOp, encode
 from scapy_chitchat.node.members import KeyValue, Member, Membership
 from scapy_chitchat.records import classes
 from scapy_chitchat.records.sections import sections
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM
+from tests.support.packets import syn_layers
 from tests.support.typed_messages import decode_as, expect_type
 
 ADDRESS = "127.0.0.1:7280"
 KEYS = [KeyValue("a", "1", 4), KeyValue("b", "2", 6), KeyValue("c", "3", 9)]
 
 
-def syn(*digest: NodeDigest) -> classes.Syn:
-    return decode_as(classes.Syn, bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=list(digest))))
+def syn_record(*digest: NodeDigest) -> classes.Syn:
+    return decode_as(classes.Syn, bytes(syn_layers(digest=digest)))
 
 
 def told(member: Member, known: int | None) -> list[tuple[object, ...]]:
     """What a reader hears of a member: the floor of each section, then the versions in it."""
     digest = [] if known is None else [NodeDigest(node_id="n", generation_id=1, max_version=known)]
     heard: list[tuple[object, ...]] = []
-    for op in expect_type(classes.SynAck, Membership("c", [member]).answer(syn(*digest))).delta:
+    for op in expect_type(classes.SynAck, Membership("c", [member]).answer(syn_record(*digest))).delta:
         if isinstance(op, classes.NodeOp):
             heard.append(("from", op.from_version_excluded, op.last_gc_version))
         elif isinstance(op, classes.KeyValueOp):
@@ -60,7 +61,7 @@ def test_what_another_run_of_a_node_knew_does_not_count() -> None:
         NodeDigest(node_id="n", generation_id=1, port=7281, max_version=9),
         NodeDigest(node_id="m", generation_id=1, max_version=9),
     ):
-        said = Membership("c", [Member("n", ADDRESS, key_values=list(KEYS))]).answer(syn(entry))
+        said = Membership("c", [Member("n", ADDRESS, key_values=list(KEYS))]).answer(syn_record(entry))
         (section, *_) = sections(expect_type(classes.SynAck, said).delta)
         assert section.node.from_version_excluded == 0
 
@@ -75,10 +76,10 @@ def filling(size: int) -> Member:
 
 def test_an_answer_ends_where_a_node_would_end_it() -> None:
     """A node counts operations as if nothing of them were compressed, and three bytes for each block's header."""
-    room = MAX_DATAGRAM - len(encode(Membership("c", [Member("n", ADDRESS)]).answer(syn())))
+    room = MAX_DATAGRAM - len(encode(Membership("c", [Member("n", ADDRESS)]).answer(syn_record())))
     blocks = room // BLOCK_SIZE + 1
     fits = room - 3 * blocks
     assert (fits // BLOCK_SIZE + 1, blocks) == (4, 4), "both sizes take as many blocks"
     for size, keys in ((fits - 1, 4), (fits, 4), (fits + 1, 3), (room, 3)):
-        delta = expect_type(classes.SynAck, Membership("c", [filling(size)]).answer(syn())).delta
+        delta = expect_type(classes.SynAck, Membership("c", [filling(size)]).answer(syn_record())).delta
         assert len(delta) - 1 == keys, size - fits

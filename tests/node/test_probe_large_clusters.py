@@ -17,11 +17,11 @@ from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, No
 from scapy_chitchat.node.probe import Answer, NoAnswerError, probe
 from scapy_chitchat.node.probe_answers import ToldMember
 from tests.support.commands import run
-from tests.support.peers import RunningNodes, eventually, free_port, peer_skip_reason, running_nodes
+from tests.support.peers import RunningNodes, eventually, free_port, running_nodes
+from tests.support.programs import needs_peer
 
-NO_PEER = peer_skip_reason()
 pytestmark = [
-    pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER),
+    needs_peer,
     pytest.mark.long,  # real nodes with more than an answer holds
 ]
 

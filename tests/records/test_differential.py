@@ -25,12 +25,12 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.support import debug_text
-from tests.support.peers import Oracle, peer_skip_reason
+from tests.support.peers import Oracle
+from tests.support.programs import needs_peer
 from tools.differential import compare_seeds
 
-NO_PEER = peer_skip_reason()
 pytestmark = [
-    pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER),
+    needs_peer,
     pytest.mark.long,  # tens of thousands of messages, each put before real nodes
 ]
 

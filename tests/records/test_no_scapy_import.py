@@ -6,7 +6,7 @@ from __future__ import annotations
 import subprocess
 import sys
 
-from tests.support import PCAPS
+from tests.support.captures import FIVE_NODES_PCAP
 
 WITHOUT_SCAPY = f"""
 import sys
@@ -16,7 +16,7 @@ from scapy_chitchat.node.probe import probe
 from scapy_chitchat.records.checks import findings
 from scapy_chitchat.records.codec import decode, encode
 
-data = next(read_messages({str(PCAPS / "v1-five-nodes.pcap")!r})).data
+data = next(read_messages({str(FIVE_NODES_PCAP)!r})).data
 assert encode(decode(data)) == data
 assert findings(data[:9])
 try:

@@ -11,7 +11,7 @@ from scapy.layers.inet import IP, UDP
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 
 
 def load(name: str):
@@ -20,7 +20,7 @@ def load(name: str):
 
 def test_old_counters_equal_new_ones() -> None:
     new = Counters()
-    list(read_messages(PCAPS / "v0-three-nodes.pcap", counters=new))
+    list(read_messages(THREE_NODES_PCAP, counters=new))
     assert asdict(load("counters")) == asdict(new)
 
 

@@ -13,9 +13,10 @@ from scapy_chitchat.replay.guards import NAMES_ELSEWHERE, UNREAD_BLOCK
 from scapy_chitchat.wire.stream import compress_block
 from tests.replay.trials import DAY
 from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.peers import running_nodes
-from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_PCAP, mock_node
+from tests.support.replaying import LOOPBACK_ENDPOINTS, mock_node
 
 ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
 

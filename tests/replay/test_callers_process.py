@@ -10,7 +10,8 @@ from contextlib import ExitStack
 import pytest
 
 from scapy_chitchat import analyze_captures, probe, replay_captures
-from tests.support.replaying import THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, mock_node
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, mock_node
 from tests.support.systems import needs_unix
 
 pytestmark = needs_unix("named pipes, alarms and limits of open files")

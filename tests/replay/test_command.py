@@ -16,16 +16,11 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatSyn, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints, ip_packets
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
 from tests.support.namespaces import NoNamespaces, check_namespaces
 from tests.support.peers import TIMEOUT
-from tests.support.replaying import (
-    LOOPBACK_ENDPOINTS,
-    REPLAY_COMMAND,
-    THREE_NODES_CLUSTER_ID,
-    THREE_NODES_PCAP,
-    UdpReceiver,
-)
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, THREE_NODES_CLUSTER_ID, UdpReceiver
 from tests.support.systems import IS_ROOT, needs_unix
 
 # --- into a file, and onto an interface ---

@@ -12,17 +12,19 @@ from unittest.mock import Mock
 import pytest
 from scapy.all import IP, UDP
 
-from scapy_chitchat import CaptureError, Chitchat, ChitchatSyn, encode, read_messages, replay_captures
+from scapy_chitchat import CaptureError, Chitchat, encode, read_messages, replay_captures
 from scapy_chitchat.capture import inputs
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.replay import Choice, Rewriting, player
 from scapy_chitchat.replay.channels import ToNode
-from tests.support.replaying import THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, ack_with_keys, mock_node, write_messages
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.packets import syn_layers
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, ack_with_keys, mock_node, write_messages
 from tests.support.systems import needs_unix
 
 
-def syn(name, seconds=None):
-    packet = IP(src="127.0.0.2", dst="127.0.0.3") / UDP() / Chitchat() / ChitchatSyn(cluster_id=str(name))
+def syn_packet(name, seconds=None):
+    packet = IP(src="127.0.0.2", dst="127.0.0.3") / UDP() / syn_layers(str(name))
     if seconds is not None:
         packet.time = seconds
     return packet
@@ -54,7 +56,7 @@ def test_each_message_is_sent_before_the_next_is_read(replay, sent, options, wra
 
     def packets():
         for number in range(3):
-            yield syn(number, 0)
+            yield syn_packet(number, 0)
             progress.append(len(sent))
 
     replay(wrap(packets()), **options)
@@ -63,7 +65,7 @@ def test_each_message_is_sent_before_the_next_is_read(replay, sent, options, wra
 
 @pytest.mark.parametrize("choice", [Choice(), Choice(types=frozenset({"Ack"}))], ids=["sent", "filtered out"])
 def test_an_endless_generator_stops_at_the_time_limit(replay, choice):
-    assert replay(map(syn, count()), seconds=0.2, choice=choice).tally.ended_early
+    assert replay(map(syn_packet, count()), seconds=0.2, choice=choice).tally.ended_early
 
 
 @needs_unix("time limits on pipes")
@@ -105,14 +107,14 @@ def test_a_finite_generator_sends_the_same_as_its_file(replay, sent, tmp_path, o
 @pytest.mark.parametrize("outer", [list, iter])
 def test_several_generators_are_merged_by_time(replay, sent, monkeypatch, outer, open_generators):
     monkeypatch.setattr(inputs, "MAX_OPEN_GENERATORS", open_generators)
-    replay(outer([(syn(second, second) for second in seconds) for seconds in ([2, 3], [1, 4])]), asap=True)
+    replay(outer([(syn_packet(second, second) for second in seconds) for seconds in ([2, 3], [1, 4])]), asap=True)
     assert sent == [encode(Syn(cluster_id=name)) for name in "1234"]
 
 
 def test_paths_and_lists_may_follow_the_packets_of_a_generator(replay, sent, tmp_path):
     path = write_messages(tmp_path, [Syn(cluster_id="2")])
     expected = [encode(Syn(cluster_id=name)) for name in "1234"]
-    items = [syn(1, 0), path, [syn(3, 3)], syn(4, 4)]
+    items = [syn_packet(1, 0), path, [syn_packet(3, 3)], syn_packet(4, 4)]
     assert [message.data for message in read_messages(iter(items))] == expected
     items[1] = tmp_path
     replay(iter(items), asap=True, loop=2)
@@ -133,7 +135,7 @@ def test_errors_at_the_start_of_a_generator_are_raised_before_sending(replay, se
 @pytest.mark.parametrize("wrap", [iter, lambda packets: read_messages(packets, on_error=print)])
 def test_an_exception_from_the_generator_reaches_the_caller(replay, sent, error, wrap):
     def packets():
-        yield syn(1)
+        yield syn_packet(1)
         raise error
 
     with pytest.raises(type(error)) as raised:
@@ -143,7 +145,7 @@ def test_an_exception_from_the_generator_reaches_the_caller(replay, sent, error,
 
 def test_an_unusable_item_is_reported_with_its_position(replay):
     with pytest.raises(ValueError, match="captures: packet 2: it starts with Chitchat"):
-        replay(iter([syn(1), Chitchat()]))
+        replay(iter([syn_packet(1), Chitchat()]))
 
 
 def test_a_generator_may_yield_the_same_packet_with_new_values():
@@ -152,7 +154,7 @@ def test_a_generator_may_yield_the_same_packet_with_new_values():
             packet.cluster_id = str(name)
             yield packet
 
-    assert [found.message.cluster_id for found in islice(read_messages(packets(syn(""))), 3)] == ["0", "1", "2"]
+    assert [found.message.cluster_id for found in islice(read_messages(packets(syn_packet(""))), 3)] == ["0", "1", "2"]
 
 
 def test_time_spent_on_one_new_packet_is_not_a_pause_before_the_next(replay, monkeypatch):
@@ -168,7 +170,7 @@ def test_time_spent_on_one_new_packet_is_not_a_pause_before_the_next(replay, mon
     monkeypatch.setattr(player, "time", Mock(time=lambda: now[0], perf_counter=lambda: now[0]))
     monkeypatch.setattr(ToNode, "send", send_slowly)
     monkeypatch.setattr(ToNode, "wait", wait)
-    assert replay((syn(number, now[0]) for number in range(4)), speed=0.5).tally.sent.total() == 4
+    assert replay((syn_packet(number, now[0]) for number in range(4)), speed=0.5).tally.sent.total() == 4
     assert max(waits) < 1  # it only waits briefly for the last responses
 
 
@@ -177,5 +179,5 @@ def test_a_long_pause_is_announced_before_it_starts(replay, sent, wrap):
     with warnings.catch_warnings():
         warnings.simplefilter("error", UserWarning)
         with pytest.raises(UserWarning, match=r"due in [01]:\d\d:\d\d; use max_gap"):
-            replay(wrap([syn(1, time.time() - 3600), syn(2)]))
+            replay(wrap([syn_packet(1, time.time() - 3600), syn_packet(2)]))
     assert len(sent) == 1

@@ -15,16 +15,10 @@ from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.records.classes import Ack
 from scapy_chitchat.replay import Messages, Pace, ToNode, play
 from scapy_chitchat.replay.tally import kind_of
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.peers import eventually
-from tests.support.replaying import (
-    LOOPBACK_ENDPOINTS,
-    THREE_NODES_CLUSTER_ID,
-    THREE_NODES_PCAP,
-    FreshNode,
-    UdpReceiver,
-    mock_node,
-)
+from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_CLUSTER_ID, FreshNode, UdpReceiver, mock_node
 
 CAPTURED = list(read_messages(THREE_NODES_PCAP))
 

@@ -24,9 +24,10 @@ from scapy_chitchat.replay.channels import ToFile, ToNode
 from scapy_chitchat.replay.rewrite import Rewriting, parse_address_mapping
 from scapy_chitchat.replay.verify import RecordingChannel
 from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.peers import TIMEOUT, eventually, receive_queue_bytes
-from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_PCAP, FreshNode, keys_in_capture
+from tests.support.replaying import LOOPBACK_ENDPOINTS, FreshNode, keys_in_capture
 
 
 class AtTheNodesPace(ToNode):

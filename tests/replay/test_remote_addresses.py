@@ -18,9 +18,8 @@ from scapy_chitchat.replay import Messages, Pace, names_elsewhere
 from scapy_chitchat.wire import stream
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
-from tests.support.peers import Oracle, peer_skip_reason
-
-needs_peer = pytest.mark.skipif(bool(peer_skip_reason()), reason=peer_skip_reason())
+from tests.support.peers import Oracle
+from tests.support.programs import needs_peer
 
 REMOTE, LOCAL = "192.0.2.7", "127.0.0.1"
 SKIPPABLE = struct.pack("<II", 0x184D2A50, 4) + b"skip"
@@ -43,7 +42,7 @@ def ack(*compressed):
     return b"\x53\xb0\0\2" + blocks(*compressed)
 
 
-def syn(*compressed):
+def syn_with_blocks(*compressed):
     return b"\x53\xb0\1\0" + blocks(*compressed) + b"\1\0c"
 
 
@@ -76,7 +75,7 @@ def let_through(tmp_path):
 
 def hidden_in_legacy_frames(version):
     """Yield messages that nodes accept, and that have a remote address in or next to a legacy frame."""
-    for message, items in ((ack, section(REMOTE)), (syn_ack, section(REMOTE)), (syn, entry(REMOTE))):
+    for message, items in ((ack, section(REMOTE)), (syn_ack, section(REMOTE)), (syn_with_blocks, entry(REMOTE))):
         whole = frame_of_version(version, items)
         start, rest = items[:5], items[5:]
         yield message(whole)
@@ -121,7 +120,7 @@ DROPPED = [
     ack(b"\x25\xb5\x2f\xfd\xf0" + raw_block(section(REMOTE)) + END_BLOCK),  # reserved bits in the header
     ack(LEGACY_HEADERS[6] + b"\x80\0\1\0" + raw_block(section(REMOTE)[1:]) + END_BLOCK),  # only 0.7 can repeat a byte
     ack(frame_of_version(1, section(REMOTE)))[:-1],  # no closing block
-    syn(frame_of_version(1, entry(REMOTE)))[:-1],  # a truncated cluster ID
+    syn_with_blocks(frame_of_version(1, entry(REMOTE)))[:-1],  # a truncated cluster ID
 ]
 
 
@@ -201,7 +200,7 @@ def test_real_nodes_agree_with_the_examples():
 
 def mutated_message(rng):
     """Return a message whose items are spread over frames of random formats, with a few random bytes changed."""
-    message, make_items = rng.choice([(ack, section), (syn_ack, section), (syn, entry)])
+    message, make_items = rng.choice([(ack, section), (syn_ack, section), (syn_with_blocks, entry)])
     items = make_items(rng.choice([REMOTE, LOCAL]))
     cuts = sorted(rng.sample(range(1, len(items)), rng.randrange(3)))
     frames = b""

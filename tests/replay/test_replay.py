@@ -7,7 +7,6 @@ import os
 import re
 import signal
 import socket
-import struct
 import subprocess
 import threading
 import time
@@ -29,13 +28,14 @@ from scapy_chitchat.replay import Choice, Messages, Pace, Tally, play
 from scapy_chitchat.replay.channels import ToNode
 from scapy_chitchat.replay.remote_addresses import named_nodes
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
+from tests.support.capture_files import pcap_header, pcap_record
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.peers import TIMEOUT, eventually
 from tests.support.replaying import (
     LOOPBACK_ENDPOINTS,
     REPLAY_COMMAND,
     THREE_NODES_CLUSTER_ID,
-    THREE_NODES_PCAP,
     UdpReceiver,
     mock_node,
     write_syns_at,
@@ -290,9 +290,9 @@ def test_what_the_capture_cut_is_not_sent_but_counted(tmp_path: Path, skip_refus
     whole = [captured.data for captured in read_messages(THREE_NODES_PCAP)][:3]
     packets = [next(ip_packets(LOOPBACK_ENDPOINTS, data, 1)) for data in whole]
     kept = [packets[0], packets[1][:60], packets[2]]
-    out = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101)
+    out = pcap_header()
     for second, (packet, frame) in enumerate(zip(packets, kept, strict=True)):
-        out += struct.pack("<IIII", second, 0, len(frame), len(packet)) + frame
+        out += pcap_record(frame, seconds=second, original_length=len(packet))
     path.write_bytes(out)
     messages = Messages([path], skip_refused=skip_refused)
     assert [message.data for message in messages] == [whole[0], whole[2]]

@@ -18,7 +18,8 @@ from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.replay import Choice, Messages, Rewriting, Tally, ToFile, ToNode, restarts, runs, summary
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.guards import NOT_ITS_CLUSTER
-from tests.support.replaying import MEMBER_ID, THREE_NODES_PCAP, ack_with_keys, mock_node, write_messages
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.replaying import MEMBER_ID, ack_with_keys, mock_node, write_messages
 
 DIGEST = (NodeDigest(*MEMBER_ID, 1, 0, 0),)
 SYN = Syn(cluster_id="c", digest=DIGEST)

@@ -13,8 +13,9 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.replay import Choice, LoopbackAddresses, Messages, Rewriting, ToFile, ToNode, play
 from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_CLUSTER_ID, THREE_NODES_PCAP, mock_node
+from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_CLUSTER_ID, mock_node
 
 ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
 REAL = [each.datagram for each in islice(read_messages(ROLLOUT), 1500)]

@@ -16,18 +16,12 @@ from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, SetMaxVe
 from scapy_chitchat.records.sections import delta_of
 from scapy_chitchat.replay import Choice, Rewriting
 from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.replaying import (
-    LOOPBACK_ENDPOINTS,
-    MEMBER_ID,
-    THREE_NODES_PCAP,
-    ack_with_keys,
-    mock_node,
-    write_messages,
-)
+from tests.support.replaying import LOOPBACK_ENDPOINTS, MEMBER_ID, ack_with_keys, mock_node, write_messages
 
 
-def syn(heartbeat=1, cluster_id="c", address=MEMBER_ID[2]):
+def member_syn(heartbeat=1, cluster_id="c", address=MEMBER_ID[2]):
     return Syn(cluster_id=cluster_id, digest=(NodeDigest(*MEMBER_ID[:2], address, heartbeat, 0, 0),))
 
 
@@ -60,27 +54,27 @@ def only_warning(result):
     [(change(0, "k1", "edited", 1), "k1=edited"), (change(0, "k1", "", 1, "Delete"), "k1= (Delete)")],
 )
 def test_an_edit_of_a_later_copy_is_reported(replay, edited, shown, fill_gaps):
-    warning = only_warning(replay(syn(), ack_with_keys(0, 1, 2), edited, fill_gaps=fill_gaps))
+    warning = only_warning(replay(member_syn(), ack_with_keys(0, 1, 2), edited, fill_gaps=fill_gaps))
     assert f"the node ignored {shown} with version 1" in warning
 
 
 def test_an_edit_is_reported_even_if_filling_a_gap_drops_it(replay):
     repeated = Ack(delta=(*change(0, "other", "edited", 1).delta, *ack_with_keys(0, 5).delta[1:]))
     warning = only_warning(
-        replay(syn(), ack_with_keys(0, 1), ack_with_keys(2, 3), repeated, ack_with_keys(3, 4), fill_gaps=True)
+        replay(member_syn(), ack_with_keys(0, 1), ack_with_keys(2, 3), repeated, ack_with_keys(3, 4), fill_gaps=True)
     )
     assert "other=edited" in warning
 
 
 def test_an_edit_that_a_reset_undoes_is_reported(replay):
     assert "k1=edited" in only_warning(
-        replay(syn(), change(0, "k1", "edited", 1), ack_with_keys(0, 1, 6, last_gc_version=5))
+        replay(member_syn(), change(0, "k1", "edited", 1), ack_with_keys(0, 1, 6, last_gc_version=5))
     )
 
 
 def test_repeats_and_replaced_values_do_not_count(replay):
     result = replay(
-        syn(),
+        member_syn(),
         ack_with_keys(0, 1),
         ack_with_keys(0, 1),
         change(0, "k1", "edited", 1),
@@ -100,7 +94,7 @@ EDIT = change(0, "k1", "edited", 1)
 )
 def test_a_message_that_was_not_due_in_time_does_not_count(tmp_path, address, in_time, too_late, is_verified):
     with CaptureWriter(tmp_path / "a.pcapng") as out:
-        for second, message in ((0, syn()), (0, ack_with_keys(0, 1)), (0, in_time), (1000, too_late)):
+        for second, message in ((0, member_syn()), (0, ack_with_keys(0, 1)), (0, in_time), (1000, too_late)):
             out.datagram(LOOPBACK_ENDPOINTS, encode(message), second * 10**9)
     result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c", seconds=500)
     assert (result.verified, result.keys, not result.warnings) == (is_verified, 1, is_verified)
@@ -111,35 +105,35 @@ def test_a_message_that_was_not_due_in_time_does_not_count(tmp_path, address, in
     [
         (encode(ack_with_keys(1, 2))[:-1], "1 message that nodes drop as invalid (first in frame 3)"),
         (encode(ack_with_keys(1, 2)) + b"more", "1 message with extra bytes at the end"),
-        (syn(address="192.0.2.1:7280"), "skipped 1 message with non-loopback addresses"),
+        (member_syn(address="192.0.2.1:7280"), "skipped 1 message with non-loopback addresses"),
         (Ack(delta=(*ack_with_keys(5).delta, SetMaxVersionOp(6))), "the node ignored key updates from 1 member"),
     ],
     ids=["invalid", "trailing bytes", "held back", "after a gap"],
 )
 def test_a_message_that_had_no_effect_is_reported(replay, message, reason):
-    assert reason in only_warning(replay(syn(), ack_with_keys(0, 1), message))
+    assert reason in only_warning(replay(member_syn(), ack_with_keys(0, 1), message))
 
 
 def test_a_rejected_syn_is_reported(replay):
-    result = replay(syn(), syn(cluster_id="other"), syn(), cluster_id=None)
+    result = replay(member_syn(), member_syn(cluster_id="other"), member_syn(), cluster_id=None)
     assert "rejected 1 Syn from another cluster" in only_warning(result)
 
 
 def test_a_message_that_cannot_be_rewritten_is_reported(replay):
     both = Ack(delta=(*ack_with_keys(0, 1).delta, *ack_with_keys(0, 1, name="b").delta))
-    result = replay(syn(), both, rewriting=Rewriting(nodes={"b": "a"}))
+    result = replay(member_syn(), both, rewriting=Rewriting(nodes={"b": "a"}))
     assert "never got 1 selected message: two nodes of one delta" in only_warning(result)
 
 
 def test_invalid_messages_that_the_user_skips_do_not_count(replay):
-    assert replay(syn(), encode(ack_with_keys(0, 1))[:-1], skip_refused=True).verified
+    assert replay(member_syn(), encode(ack_with_keys(0, 1))[:-1], skip_refused=True).verified
 
 
 @pytest.mark.parametrize(("types", "is_verified"), [({"Syn"}, True), ({"Syn", "Ack"}, False)])
 def test_a_truncated_message_counts_if_it_was_selected(tmp_path, address, types, is_verified):
     (packet,) = ip_packets(LOOPBACK_ENDPOINTS, encode(ack_with_keys(0, 1)), 2)
     with CaptureWriter(tmp_path / "a.pcapng") as out:
-        out.datagram(LOOPBACK_ENDPOINTS, encode(syn()), 1)
+        out.datagram(LOOPBACK_ENDPOINTS, encode(member_syn()), 1)
         out.frame(Frame(2, 2, 9, RAW_IP, packet[:-5], len(packet)))
     result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c", choice=Choice(frozenset(types)))
     assert (result.ok, result.verified) == (True, is_verified)
@@ -161,7 +155,7 @@ LARGE_ACK = encode(ack_with_keys(0, 1, value=random.Random(1).randbytes(3000).he
 )
 def test_a_lost_datagram_counts_if_it_may_have_been_selected(tmp_path, address, large, fragment, types, is_verified):
     with CaptureWriter(tmp_path / "a.pcapng") as out:
-        out.datagram(LOOPBACK_ENDPOINTS, encode(syn()), 1)
+        out.datagram(LOOPBACK_ENDPOINTS, encode(member_syn()), 1)
         out.write(list(ip_packets(LOOPBACK_ENDPOINTS, large, 2, mtu=1500))[fragment], 2)
     result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c", choice=Choice(frozenset(types)))
     assert (result.ok, result.verified) == (True, is_verified)
@@ -169,14 +163,14 @@ def test_a_lost_datagram_counts_if_it_may_have_been_selected(tmp_path, address, 
 
 
 def test_an_unreadable_frame_is_reported(address):
-    packet = IP(dst="127.0.0.1") / UDP(sport=7281, dport=7280) / encode(syn())
+    packet = IP(dst="127.0.0.1") / UDP(sport=7281, dport=7280) / encode(member_syn())
     result = replay_captures([packet, Raw(encode(ack_with_keys(0, 1)))], address, cluster_id="c", asap=True)
     assert (result.ok, result.verified) == (True, False)
     assert "1 frame could not be read" in result.warnings[-1]
 
 
 def test_a_damaged_capture_is_not_verified(tmp_path, address):
-    capture = write_messages(tmp_path, [syn(), ack_with_keys(0, 1)])
+    capture = write_messages(tmp_path, [member_syn(), ack_with_keys(0, 1)])
     capture.write_bytes(capture.read_bytes()[:-10])
     done = run("replay", "--to", address, "--cluster-id", "c", "--verify", capture)
     assert done.returncode == 1
@@ -184,7 +178,7 @@ def test_a_damaged_capture_is_not_verified(tmp_path, address):
 
 
 def test_the_command_says_what_did_not_arrive(tmp_path, address):
-    capture = write_messages(tmp_path, [syn(), ack_with_keys(0, 1), change(0, "k1", "edited", 1)])
+    capture = write_messages(tmp_path, [member_syn(), ack_with_keys(0, 1), change(0, "k1", "edited", 1)])
     done = run("replay", "--to", address, "--cluster-id", "c", "--verify", capture)
     assert done.returncode == 0
     assert done.stdout.splitlines()[-1] == "partial     not everything reached the node; it did get: 1 member, 1 key"
@@ -193,12 +187,12 @@ def test_the_command_says_what_did_not_arrive(tmp_path, address):
 
 @pytest.mark.parametrize("verify", [False, True])
 def test_a_replay_fails_if_the_address_check_holds_back_every_member(replay, verify):
-    result = replay(syn(address="192.0.2.1:7280"), Ack(), verify=verify)
+    result = replay(member_syn(address="192.0.2.1:7280"), Ack(), verify=verify)
     assert result.failures == ["no member was sent, because the address check held back the messages about 1 member"]
 
 
 def test_a_heartbeat_that_a_real_node_ignores_is_reported(tmp_path, node):
-    v0, v1 = syn(5, "laptop"), structs.replace(syn(9, "laptop"), version=1)
+    v0, v1 = member_syn(5, "laptop"), structs.replace(member_syn(9, "laptop"), version=1)
     result = replay_captures(write_messages(tmp_path, [v0, v1]), node.address)
     if node.version == "0.10":
         assert "has heartbeat 5, but 9 was sent" in only_warning(result)

@@ -18,9 +18,10 @@ from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.node.requests import syn
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.peers import eventually, running_nodes
-from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, THREE_NODES_PCAP, FreshNode, mock_node
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, FreshNode, mock_node
 
 QUICKWIT = PCAPS / "quickwit-healthy.pcap.gz"
 HOME = ["--cluster-id", "laptop", "--to-loopback", "--asap", "--until", "+2"]

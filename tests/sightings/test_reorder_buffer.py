@@ -11,6 +11,7 @@ import pytest
 from scapy_chitchat import read_messages, sent_messages
 from scapy_chitchat.sightings import Sightings, reorder_buffer
 from tests.support import PCAPS
+from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.scripted_gossip import (
     A,
     B,
@@ -57,7 +58,7 @@ def test_it_goes_on_in_another_process(after):
 
 
 def test_a_message_can_be_pickled():
-    (message,) = ScriptedGossip().sent[:1] or [next(read_messages(PCAPS / "v1-five-nodes.pcap"))]
+    (message,) = ScriptedGossip().sent[:1] or [next(read_messages(FIVE_NODES_PCAP))]
     assert pickle.loads(pickle.dumps(message)).datagram == message.datagram
 
 

@@ -12,11 +12,11 @@ from scapy_chitchat.capture import CaptureFile, DatagramReader, Frame, expand
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.sightings.rotation import RotatedFiles
 from tests.support import PCAPS
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, THREE_NODES_PCAP
 
 MILLISECOND = 10**6
 
-QUICK_CAPTURES = [PCAPS / "v0-three-nodes.pcap", PCAPS / "v0-bad-cluster.pcap"]
+QUICK_CAPTURES = [THREE_NODES_PCAP, PCAPS / "v0-bad-cluster.pcap"]
 LONG_CAPTURES = [
     PCAPS / "v0-v1-mixed-fragmented.pcap.gz",
     PCAPS / "quickwit-metastore-killed.pcap.gz",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures of real nodes: those of the repository, and those of the folder ``shared`` where that is beside it."""
+"""The captures in the repository that several tests use. pcaps/README.md describes those in ``pcaps``."""
 
 from __future__ import annotations
 
@@ -7,44 +7,39 @@ from pathlib import Path
 
 from tests.support import PCAPS, ROOT
 
-SHARED = ROOT.parent / "shared"
+THREE_NODES_PCAP = PCAPS / "v0-three-nodes.pcap"
+"""Three healthy nodes that use protocol V0. They listen on port 7280 of 127.0.0.1 to 127.0.0.3."""
+FIVE_NODES_PCAP = PCAPS / "v1-five-nodes.pcap"
+"""Five healthy nodes that use protocol V1."""
+STORY_PCAP = PCAPS / "story.pcap.gz"
+"""A large capture in which several things go wrong. The manual uses it in its examples."""
 
-QUICK = {"v0-three-nodes", "v0-bad-cluster", "v0-v1-mixed-fragmented"}
-"""Both versions, all types, fragments, in a second or two; what is looked for in the other captures takes long."""
+UNUSUAL_CAPTURES = ROOT / "tests" / "capture" / "faults"
+"""A folder of files with unusual formats, link types, tunnels and damage."""
+DIAGNOSIS_CAPTURES = ROOT / "tests" / "diagnosis" / "captures"
+"""A folder of captures of real clusters with known faults."""
 
-
+QUICK_CAPTURES = {"v0-three-nodes", "v0-bad-cluster", "v0-v1-mixed-fragmented"}
+"""These take a second or two to process, and have both versions, all message types and IP fragments."""
 REPRESENTATIVE_CAPTURES = {"v0-bad-cluster", "v0-v1-mixed-fragmented", "v1-emptied-nodes"}
-"""Together they have all versions, types, operations, statuses and findings of the others, and fragments."""
-
-
-def frame_limit(capture: Path) -> int:
-    """How many frames of it are worth a slow look: in those that are not among the few, more of the same follows."""
-    return 10_000 if capture.name.partition(".")[0] in REPRESENTATIVE_CAPTURES else 500
+"""Together, these have IP fragments and every version, type, operation, status and finding that the others have."""
 
 
 def capture_paths() -> list[Path]:
-    """All captures of messages with a magic number that there are, each once."""
-    own = sorted(PCAPS.glob("v*.pcap*"))
-    names = {path.name.partition(".")[0] for path in own}
-    return own + [path for path in sorted((SHARED / "captures").glob("v*.pcap")) if path.stem not in names]
+    """Return the captures of protocol V0 and V1 that tests go through message by message."""
+    return sorted(PCAPS.glob("v*.pcap*"))
+
+
+def frame_limit(capture: Path) -> int:
+    """Return how many frames a slow test should look at. Later frames only add something in representative captures."""
+    return 10_000 if capture.name.partition(".")[0] in REPRESENTATIVE_CAPTURES else 500
 
 
 def is_quick_capture(capture: Path) -> bool:
-    """Whether a test may go through all of it at any time."""
-    return capture.name.partition(".")[0] in QUICK
+    """Return whether a test can process the whole capture without being marked ``long``."""
+    return capture.name.partition(".")[0] in QUICK_CAPTURES
 
 
 def capture_id(capture: Path) -> str:
-    """How tests call it."""
+    """Return the id of a test case for this capture."""
     return f"{capture.parent.name}/{capture.name}"
-
-
-UNUSUAL_CAPTURES = ROOT / "tests" / "capture" / "faults"
-THREE_NODES_PCAP = PCAPS / "v0-three-nodes.pcap"
-
-DIAGNOSIS_CAPTURES = ROOT / "tests" / "diagnosis" / "captures"
-"""Captures of real nodes with known faults."""
-
-FIVE_NODES_PCAP = ROOT / "pcaps" / "v1-five-nodes.pcap"
-
-STORY_PCAP = ROOT / "pcaps" / "story.pcap.gz"

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import re
-import struct
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from scapy.utils import wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest, encode
 from scapy_chitchat.records.classes import Ack, NodeDigestRecord, Syn, SynAck
+from tests.support.capture_files import write_payloads
 from tests.support.tsharks import Tshark
 
 PROD_SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[NodeDigest(node_id="a")]))
@@ -33,17 +33,8 @@ def info_column(tshark: Tshark) -> str:
 
 def write_addressed_messages(path: Path, sent: Sequence[tuple[str, str, Chitchat]], at: Sequence[int] = ()) -> Path:
     """A capture of messages between IPv4 addresses, at these milliseconds, or a second apart."""
-    with path.open("wb") as file:
-        file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101))
-        for when, (source, target, message) in zip(at or range(0, 1000 * len(sent), 1000), sent, strict=True):
-            data = bytes(message)
-            addresses = bytes(map(int, f"{source}.{target}".split(".")))
-            ip = struct.pack(">BBHHHBBH", 0x45, 0, 28 + len(data), 0, 0, 64, 17, 0) + addresses
-            frame = ip + struct.pack(">HHHH", 7280, 7280, 8 + len(data), 0) + data
-            file.write(
-                struct.pack("<IIII", 1800000000 + when // 1000, when % 1000 * 1000, len(frame), len(frame)) + frame
-            )
-    return path
+    datagrams = [(bytes(message), source, target) for source, target, message in sent]
+    return write_payloads(path, datagrams, at or range(0, 1000 * len(sent), 1000))
 
 
 def syn_with_heartbeats(**heartbeats: int) -> Chitchat:

@@ -22,9 +22,8 @@ from scapy.layers.ppp import HDLC, PPP, PPPoE
 from scapy.layers.vxlan import VXLAN
 from scapy.packet import Packet, Raw
 
-from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
+from tests.support.packets import SYN
 
-SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")]))
 CARRIED = "192.168.1.10 > 192.168.1.11"
 CARRIED_6 = "fd02::1 > fd02::2"
 

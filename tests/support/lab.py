@@ -14,8 +14,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
 
-from scapy_chitchat import encode, read_messages
-from scapy_chitchat.records.classes import Syn
+from scapy_chitchat import read_messages
 from tests.support.commands import COMMAND
 from tests.support.namespaces import namespace
 from tests.support.peers import TIMEOUT, eventually
@@ -32,10 +31,6 @@ def socket_in_namespace(command_prefix: Sequence[str], *arguments: int) -> socke
 
     with ThreadPoolExecutor(1) as thread:  # only that thread changes its namespace
         return thread.submit(make).result()
-
-
-def syn_bytes(cluster_id: str) -> bytes:
-    return encode(Syn(cluster_id=cluster_id))
 
 
 class RunningCommand:

@@ -1,18 +1,42 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A message with all that there is in one, made of layers."""
+"""Sample messages, as bytes and as Scapy layers."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 import pytest
 from scapy.packet import Packet, Raw
 
 import scapy_chitchat
-from scapy_chitchat import Chitchat, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
+from scapy_chitchat import (
+    Chitchat,
+    ChitchatAck,
+    ChitchatSyn,
+    ChitchatSynAck,
+    KeyValueOp,
+    NodeDigest,
+    NodeOp,
+    SetMaxVersionOp,
+)
 
 EVAL_NAMESPACE: dict[str, Any] = {name: getattr(scapy_chitchat, name) for name in scapy_chitchat.__all__} | {"Raw": Raw}
 both_versions = pytest.mark.parametrize("version", [0, 1])
+
+SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")]))
+LARGE_SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
+"""Too large for one Ethernet frame."""
+EMPTY_ACK = bytes(Chitchat() / ChitchatAck())
+
+
+def syn_layers(cluster_id: str = "c", digest: Iterable[Packet] = ()) -> Packet:
+    return Chitchat() / ChitchatSyn(cluster_id=cluster_id, digest=list(digest))
+
+
+def syn_bytes(cluster_id: str) -> bytes:
+    """Return a Syn with an empty digest. Tests use its cluster_id as a label."""
+    return bytes(syn_layers(cluster_id))
 
 
 def built_syn_ack(version: int) -> Packet:

@@ -45,3 +45,7 @@ def needs_programs(*programs: str) -> pytest.MarkDecorator:
     """Return a mark that skips a test unless the programs work."""
     why = next(filter(None, map(program_skip_reason, programs)), "")
     return pytest.mark.skipif(bool(why), reason=why)
+
+
+needs_peer = pytest.mark.usefixtures("peer")
+"""Skips a test unless the real node in tests/peer has been built."""

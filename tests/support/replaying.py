@@ -19,10 +19,9 @@ from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeOp
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, sections
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND
 
-THREE_NODES_PCAP = PCAPS / "v0-three-nodes.pcap"
 THREE_NODES_CLUSTER_ID = next(read_messages(THREE_NODES_PCAP)).message.cluster_id
 LOOPBACK_ENDPOINTS = Endpoints("127.0.0.1", 7281, "127.0.0.1", 7280)
 MEMBER_ID = "a", 1, "127.0.0.9:7280"

@@ -8,10 +8,9 @@ import io
 from scapy.layers.inet import IP, UDP, fragment
 from scapy.packet import Raw
 
-from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest, read_messages
+from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
-
-LARGE_SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
+from tests.support.packets import LARGE_SYN
 
 
 def ip_fragments(ident: int = 7, payload: bytes = LARGE_SYN) -> list[bytes]:

@@ -13,21 +13,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from scapy_chitchat import (
     Chitchat,
     ChitchatAck,
-    ChitchatSyn,
     KeyValueOp,
-    NodeDigest,
     NodeOp,
 )
 from tests.support.commands import COMMAND, PROGRAM
 from tests.support.peers import TIMEOUT, eventually
-from tests.support.systems import IS_ROOT
 
-SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")]))
 LARGE_ACK = bytes(
     Chitchat(version=1) / ChitchatAck(delta=[NodeOp(node_id="b"), KeyValueOp(key="k", value="v" * 50_000)])
 )
@@ -35,7 +29,6 @@ LISTENING_LINE = re.compile(
     "scapy-chitchat: listening on .*, (?:all UDP ports|UDP ports? [0-9, ]+)(?:, metrics at .*)?\n"
 )
 """What ``sniff`` says on standard error when it begins."""
-needs_root = pytest.mark.skipif(not IS_ROOT, reason="capturing on an interface needs root")
 
 
 def send_udp(port: int, *messages: bytes, host: str = "127.0.0.1") -> None:

@@ -8,7 +8,6 @@ Nothing is deleted and nothing is lost. For measuring speed where real nodes wou
 from __future__ import annotations
 
 import random
-import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -16,6 +15,7 @@ from pathlib import Path
 from scapy_chitchat.records.classes import Ack, DeltaItem, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId
+from tests.support.capture_files import RAW_IPV4, pcap_header, pcap_record_at, udp_packet
 
 FANOUT = 3
 """Peers that a node speaks to in a round."""
@@ -142,15 +142,12 @@ def write_synthetic_capture(path: Path, packets: Iterable[Packet]) -> int:
     """A capture of these packets, as of a network of large frames; gives how many there are."""
     written = 0
     with path.open("wb") as file:
-        file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262_144, 228))
+        file.write(pcap_header(RAW_IPV4))
         for time, source, destination, data in packets:
-            whole = len(data) + 28
-            ip = struct.pack("!BBHHHBBH4s4s", 69, 0, whole, 0, 0, 64, 17, 0, _host(source), _host(destination))
-            file.write(struct.pack("<IIII", time // 10**6, time % 10**6, whole, whole) + ip)
-            file.write(struct.pack("!HHHH", PORT, PORT, len(data) + 8, 0) + data)
+            file.write(pcap_record_at(time, udp_packet(data, _host(source), _host(destination), port=PORT)))
             written += 1
     return written
 
 
-def _host(address: str) -> bytes:
-    return bytes(map(int, address.rpartition(":")[0].split(".")))
+def _host(address: str) -> str:
+    return address.rpartition(":")[0]

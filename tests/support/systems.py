@@ -45,4 +45,4 @@ def make_link(link: Path, target: Path | str) -> bool:
     return link.is_symlink()
 
 
-needs_root = pytest.mark.skipif(not IS_ROOT, reason="packets past the kernel's UDP need root")
+needs_root = pytest.mark.skipif(not IS_ROOT, reason="capturing packets or sending raw ones needs root")

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from scapy_chitchat.net import targets
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.loopback_only import confine_to_loopback
 
@@ -30,7 +30,7 @@ def sent(monkeypatch: pytest.MonkeyPatch) -> Mock:
 
 @pytest.mark.parametrize(
     "command",
-    [["probe"], ["replay", PCAPS / "v0-three-nodes.pcap", "--to"], ["fuzz", "run", "-n", "1", "--to"]],
+    [["probe"], ["replay", THREE_NODES_PCAP, "--to"], ["fuzz", "run", "-n", "1", "--to"]],
     ids=lambda command: command[0],
 )
 def test_a_broken_guard_sends_nothing(command, sent, monkeypatch, tmp_path) -> None:

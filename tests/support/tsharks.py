@@ -19,10 +19,9 @@ import os
 import re
 import shutil
 import stat
-import struct
 import subprocess
 import tempfile
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -246,24 +245,6 @@ every_chroot_tshark = pytest.mark.parametrize(
     "tshark", [each for each in all_tsharks() if each.values[0] and each.values[0].folder]
 )
 """Those that have a system of their own, whose plugin folders the tests may touch."""
-
-
-# --- captures ---
-
-
-def write_datagrams(path: Path, datagrams: Iterable[bytes], *, port: int = 7280, truncate_by: int = 0) -> Path:
-    """A capture of UDP datagrams in IPv4 (raw IP), a millisecond apart. ``truncate_by``: bytes left out of each."""
-    with path.open("wb") as file:
-        file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101))
-        for index, data in enumerate(datagrams):
-            size = 28 + len(data)
-            ip = struct.pack(">BBHHHBBHII", 0x45, 0, size, index & 0xFFFF, 0, 64, 17, 0, 0x0A000001, 0x0A000002)
-            frame = ip + struct.pack(">HHHH", port, port, 8 + len(data), 0) + data
-            kept = frame[: len(frame) - truncate_by]
-            file.write(
-                struct.pack("<IIII", 1800000000 + index // 1000, index % 1000 * 1000, len(kept), len(frame)) + kept
-            )
-    return path
 
 
 # --- what tshark shows ---

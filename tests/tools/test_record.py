@@ -10,16 +10,14 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
 from tests.support.judging.traffic import time_of
-from tests.support.peers import peer_skip_reason
-from tests.support.programs import needs_programs
+from tests.support.programs import needs_peer, needs_programs
 from tests.support.truth import Truth, read_truth
 from tools.record import main, record
 from tools.recording.scenario import Scenario, Step
 from tools.recording.scenarios import SCENARIOS, again, asleep, cut_off, on_loopback
 
-NO_PEER = peer_skip_reason()
 recording = [
-    pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER),
+    needs_peer,
     pytest.mark.usefixtures("namespaces"),
     needs_programs("tcpdump"),
 ]

@@ -7,7 +7,7 @@ from scapy_chitchat.cluster import Settings
 from scapy_chitchat.watch.model import RingBuffer, WatchModel
 from scapy_chitchat.watch.playback import Playback
 from scapy_chitchat.watch.snapshot import SnapshotRequests
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 
 
 def played_to_second_14(*, can_rewind: bool = True) -> Playback:
@@ -59,7 +59,7 @@ def test_a_request_is_served_once() -> None:
 
 
 def test_the_model_has_all_messages_at_the_end() -> None:
-    messages = list(read_messages(PCAPS / "v0-three-nodes.pcap"))
+    messages = list(read_messages(THREE_NODES_PCAP))
     model = WatchModel(Settings(), ["capture"])
     for message in messages:
         model.message_captured(message)

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND
 from tests.support.peers import TIMEOUT, eventually
 from tests.support.systems import unix_module
@@ -23,7 +23,7 @@ def test_watch_leaves_the_terminal_as_it_was(way: str) -> None:
     process, terminal = unix_module("pty").fork()
     if process == 0:
         os.environ["TERM"] = "xterm"
-        os.execv(sys.executable, [*COMMAND, "watch", str(PCAPS / "v0-three-nodes.pcap")])
+        os.execv(sys.executable, [*COMMAND, "watch", str(THREE_NODES_PCAP)])
     shown = bytearray()
 
     def ended() -> bool:

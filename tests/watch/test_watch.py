@@ -35,7 +35,7 @@ from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerMessages, 
 from scapy_chitchat.watch.sources import WatchedSource
 from scapy_chitchat.watch.watcher import Watcher
 from tests.support import PCAPS
-from tests.support.captures import STORY_PCAP
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.trust.frames import delayed
 from tests.support.watching import (
     OPTIONS,
@@ -462,7 +462,7 @@ def test_live_space_holds_the_screen_and_not_the_engine() -> None:
 
 
 def test_a_live_view_forgets_runs_that_are_long_gone() -> None:
-    with CaptureFile(PCAPS / "v0-three-nodes.pcap") as one, CaptureFile(PCAPS / "v0-bad-cluster.pcap") as other:
+    with CaptureFile(THREE_NODES_PCAP) as one, CaptureFile(PCAPS / "v0-bad-cluster.pcap") as other:
         first, second = list(one), list(other)
     gap = (first[-1].time - second[0].time) // 10 ** second[0].decimals
 

@@ -24,6 +24,7 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import NodeDigest, Syn
 from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.peers import TIMEOUT, eventually
 from tests.support.watching import pause_at, running_watch, table_widget
 
@@ -36,7 +37,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("my files").mkdir()
     shutil.copy(PCAPS / "quickwit-metastore-killed.pcap.gz", "my files/killed.pcap.gz")
-    shutil.copy(PCAPS / "v0-three-nodes.pcap", "three.pcap")
+    shutil.copy(THREE_NODES_PCAP, "three.pcap")
 
 
 def typed(line: str, code: int = 0) -> str:

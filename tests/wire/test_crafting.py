@@ -39,13 +39,12 @@ from scapy_chitchat import (
 from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.records.classes import SynAck
 from scapy_chitchat.wire.lists import ItemsField
-from tests.support import PCAPS, ROOT
+from tests.support import ROOT
+from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.namespaces import namespace
 
 TO_NODE = IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=7281, dport=7280)
-REAL = next(
-    each.data for each in read_messages(PCAPS / "v1-five-nodes.pcap") if len(each.values().get("delta", ())) > 2
-)
+REAL = next(each.data for each in read_messages(FIVE_NODES_PCAP) if len(each.values().get("delta", ())) > 2)
 
 
 def drawn(packet, count=500):

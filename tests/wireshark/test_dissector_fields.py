@@ -10,7 +10,8 @@ from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
 from scapy_chitchat.wire.layers import KeyValueOp
 from scapy_chitchat.wire.protocol import BlockType, DeletionStatus, DeltaOpTag, MessageType, ProtocolVersion
 from scapy_chitchat.wireshark.experts import EXPERTS
-from tests.support.tsharks import Tshark, every_dissector, write_datagrams
+from tests.support.capture_files import write_datagrams
+from tests.support.tsharks import Tshark, every_dissector
 
 VALUES = {
     "version": ProtocolVersion, "type": MessageType, "block.type": BlockType, "key_value_op.status": DeletionStatus,

@@ -26,9 +26,10 @@ from scapy_chitchat import (
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
 from scapy_chitchat.wireshark.shared_constants import LIMITS
+from tests.support.capture_files import write_datagrams
 from tests.support.legacy_zstd import LEGACY_HEADERS, frame_of_version, legacy_frame
 from tests.support.mutator import Mutator
-from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, both_dissectors, every_dissector, write_datagrams
+from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, both_dissectors, every_dissector
 
 pytestmark = pytest.mark.long
 

@@ -17,8 +17,10 @@ from scapy_chitchat import SetMaxVersionOp as MaxVersion
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
+from tests.support.capture_files import write_datagrams
+from tests.support.captures import FIVE_NODES_PCAP, STORY_PCAP
 from tests.support.dissecting import write_addressed_messages
-from tests.support.tsharks import Tshark, every_c_dissector, every_dissector, write_datagrams
+from tests.support.tsharks import Tshark, every_c_dissector, every_dissector
 
 pytestmark = pytest.mark.long
 
@@ -34,7 +36,6 @@ SYN_ACK = Chitchat(version=1) / ChitchatSynAck(
         MaxVersion(max_version=9),
     ],
 )
-STORY = PCAPS / "story.pcap.gz"
 
 
 @every_dissector
@@ -104,7 +105,7 @@ def test_a_repeated_header_is_a_hint_of_coalesced_datagrams(tshark: Tshark, tmp_
 @pytest.mark.parametrize("passes", [[], ["-2"]])
 @every_dissector
 def test_computed_fields_are_there_when_lists_would_be_skipped(tshark: Tshark, passes: list[str]) -> None:
-    capture = PCAPS / "v1-five-nodes.pcap"
+    capture = FIVE_NODES_PCAP
     messages = list(read_messages(capture))
 
     def frames(condition: str) -> list[int]:
@@ -122,12 +123,12 @@ def test_computed_fields_are_there_when_lists_would_be_skipped(tshark: Tshark, p
 
 @every_dissector
 def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_path: Path) -> None:
-    subprocess.run(["editcap", "-s", "200", STORY, cut := tmp_path / "cut.pcapng"], check=True)
+    subprocess.run(["editcap", "-s", "200", STORY_PCAP, cut := tmp_path / "cut.pcapng"], check=True)
     unanswered = [
         tshark.run(
             capture, "-2", "-Y", 'chitchat.finding in {"no-response", "not-yet-seen"} && chitchat.type == 0'
         ).count("\n")
-        for capture in (STORY, cut)
+        for capture in (STORY_PCAP, cut)
     ]
     assert unanswered[0] == 73
     assert 70 <= unanswered[1] <= 73
@@ -136,8 +137,8 @@ def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_pat
 
 @every_c_dissector
 def test_the_dissector_in_c_shows_the_same_text(tshark: Tshark, tmp_path: Path) -> None:
-    subprocess.run(["editcap", "-s", "200", "-r", STORY, cut := tmp_path / "cut.pcapng", "1-3200"], check=True)
-    subprocess.run(["editcap", "-r", STORY, whole := tmp_path / "whole.pcapng", "1-300", "2900-3100"], check=True)
+    subprocess.run(["editcap", "-s", "200", "-r", STORY_PCAP, cut := tmp_path / "cut.pcapng", "1-3200"], check=True)
+    subprocess.run(["editcap", "-r", STORY_PCAP, whole := tmp_path / "whole.pcapng", "1-300", "2900-3100"], check=True)
     for capture in (cut, whole, PCAPS / "v0-bad-cluster.pcap", PCAPS / "v0-ipv6.pcap"):
         in_c, in_lua = (each.run(capture, "-2", "-P", "-O", "chitchat") for each in (tshark, Tshark(tshark.folder)))
         different = [pair for pair in zip(in_c.splitlines(), in_lua.splitlines(), strict=False) if pair[0] != pair[1]]

@@ -17,7 +17,8 @@ from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.layers import ITEMS, Chitchat
 from scapy_chitchat.wire.lists import BlocksField, items_bytes
 from scapy_chitchat.wireshark.model.names import snake_case
-from tests.support.captures import frame_limit
+from tests.support.capture_files import write_datagrams
+from tests.support.captures import FIVE_NODES_PCAP, frame_limit
 from tests.support.tsharks import (
     DISSECT_ALL_DATAGRAMS,
     Leaf,
@@ -29,7 +30,6 @@ from tests.support.tsharks import (
     protocol_trees,
     scapy_leaves,
     tshark_leaves,
-    write_datagrams,
 )
 
 JSON = ("-T", "json", "-x", "-J", "frame chitchat")
@@ -104,7 +104,7 @@ def test_broken_messages_are_shown_as_far_as_scapy_shows_them(
 @pytest.mark.parametrize("port", [7280, 4444])
 @every_dissector
 def test_what_a_stream_holds_can_be_left_packed(tshark: Tshark, port: int, tmp_path: Path) -> None:
-    message = Path(__file__).parents[2] / "pcaps" / "v1-five-nodes.pcap"
+    message = FIVE_NODES_PCAP
     data = [each.data for each in read_messages(message)][4]
     capture = write_datagrams(tmp_path / "one.pcap", [data], port=port)
     output = tshark.run(capture, *JSON, "-o", "chitchat.decompress:FALSE")

@@ -20,8 +20,9 @@ from scapy_chitchat import (
     NodeOp,
 )
 from tests.support import PCAPS
+from tests.support.capture_files import write_datagrams
 from tests.support.dissecting import PROD_SYN, field_values, info_column
-from tests.support.tsharks import Tshark, every_dissector, write_datagrams
+from tests.support.tsharks import Tshark, every_dissector
 
 pytestmark = pytest.mark.long
 

@@ -12,7 +12,8 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeOp, SetMaxVersionOp, decode
 from scapy_chitchat.capture import read_messages
 from tests.support import PCAPS
-from tests.support.tsharks import Tshark, every_dissector, protocol_trees, write_datagrams
+from tests.support.capture_files import write_datagrams
+from tests.support.tsharks import Tshark, every_dissector, protocol_trees
 
 pytestmark = pytest.mark.long
 

@@ -21,8 +21,9 @@ from scapy_chitchat import (
     NodeOp,
     SetMaxVersionOp,
 )
+from tests.support.capture_files import write_datagrams
 from tests.support.mutator import Mutator
-from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_tshark, last_tshark, write_datagrams
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_tshark, last_tshark
 
 pytestmark = pytest.mark.long
 

@@ -11,6 +11,7 @@ import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, NodeDigest
 from tests.support import PCAPS
+from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.dissecting import field_values, info_column, syn_with_heartbeats, write_addressed_messages
 from tests.support.response_links import drop_tenth_of_frames, first_duplicates, response_links, score_links
 from tests.support.tsharks import Tshark, every_dissector
@@ -35,7 +36,7 @@ def test_a_slow_answer_has_its_exact_time(tshark: Tshark, tmp_path: Path) -> Non
 @every_dissector
 def test_links_with_a_tenth_of_the_frames_missing(tshark: Tshark, tmp_path: Path) -> None:
     counts = Counter[str]()
-    for capture in (KILLED, PCAPS / "v1-five-nodes.pcap"):
+    for capture in (KILLED, FIVE_NODES_PCAP):
         whole = response_links(tshark, capture)
         assert sorted(whole) == frames(tshark, capture, 'chitchat.type != "Syn" && !icmp')
         for seed in range(3):

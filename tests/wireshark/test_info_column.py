@@ -15,8 +15,9 @@ from scapy_chitchat import (
     NodeDigest,
     NodeOp,
 )
+from tests.support.capture_files import write_datagrams
 from tests.support.dissecting import PROD_SYN, field_values, info_column
-from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, every_dissector, write_datagrams
+from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, every_dissector
 
 
 @every_dissector

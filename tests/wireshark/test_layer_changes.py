@@ -21,9 +21,10 @@ from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.generic import dissector_of
 from scapy_chitchat.wireshark.model.layers import CannotDescribeError, Tables
 from scapy_chitchat.wireshark.translator.dissector import Ports
+from tests.support.capture_files import write_datagrams
 from tests.support.programs import skip_unless_installed
 from tests.support.toy_protocol import PORT, toy_protocol
-from tests.support.tsharks import LUA_DISSECTOR, Tshark, both_dissectors, every_tshark, write_datagrams
+from tests.support.tsharks import LUA_DISSECTOR, Tshark, both_dissectors, every_tshark
 
 NEXT = max(ProtocolVersion) + 1
 """A protocol version that does not exist."""

@@ -12,8 +12,9 @@ from scapy.packet import Raw
 
 from scapy_chitchat import encode
 from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from tests.support.capture_files import write_datagrams
 from tests.support.dissecting import NODE_IPS, ScriptedCapture, field_values, info_tags, parse_tables, statistics_rows
-from tests.support.tsharks import both_dissectors, every_tshark, write_datagrams
+from tests.support.tsharks import both_dissectors, every_tshark
 
 PASSES = ((), ("-2",))
 

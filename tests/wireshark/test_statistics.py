@@ -16,6 +16,7 @@ from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
+from tests.support.captures import FIVE_NODES_PCAP, STORY_PCAP
 from tests.support.dissecting import parse_tables, statistics_rows, syn_with_heartbeats, write_addressed_messages
 from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_tshark
 
@@ -128,7 +129,7 @@ def test_members_are_those_of_the_cluster_engine(tshark: Tshark) -> None:
 
 @every_tshark
 def test_keys_of_a_node(tshark: Tshark) -> None:
-    capture = PCAPS / "v1-five-nodes.pcap"
+    capture = FIVE_NODES_PCAP
     sent = Counter[str]()
     last: dict[str, KeyValueOp] = {}
     for each in key_values(capture):
@@ -179,7 +180,7 @@ def test_long_names_and_keys_fit_a_terminal(tshark: Tshark, tmp_path: Path) -> N
 
 @every_tshark
 def test_bytes_by_prefix(tshark: Tshark) -> None:
-    capture = PCAPS / "v1-five-nodes.pcap"
+    capture = FIVE_NODES_PCAP
     sizes = defaultdict(list)
     for each in key_values(capture):
         prefix = re.match("[^:/]*[:/]?", each.key)
@@ -194,7 +195,7 @@ def test_bytes_by_prefix(tshark: Tshark) -> None:
 @every_tshark
 def test_resets_and_findings(tshark: Tshark) -> None:
     """A node that was paused gets hundreds of resets for at most three copies, and a new one has none to discard."""
-    capture = PCAPS / "story.pcap.gz"
+    capture = STORY_PCAP
     rows = statistics_rows(tshark, capture, "resets")
     counted = Counter[tuple[str, str]]()
     for row in rows:
@@ -237,7 +238,7 @@ def test_members_and_keys_have_their_first_frames(tshark: Tshark) -> None:
 
 @every_tshark
 def test_a_filter_chooses_the_messages(tshark: Tshark) -> None:
-    rows = statistics_rows(tshark, PCAPS / "v1-five-nodes.pcap", "messages,frame.number < 4 && udp")
+    rows = statistics_rows(tshark, FIVE_NODES_PCAP, "messages,frame.number < 4 && udp")
     assert sum(int(row["Count"]) for row in rows) == 3
 
 

@@ -19,8 +19,9 @@ from scapy_chitchat.capture import read_messages
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import MAGIC
 from tests.support import PCAPS
+from tests.support.capture_files import write_datagrams
 from tests.support.programs import needs_programs
-from tests.support.tsharks import LUA_DISSECTOR, Leaf, first_difference, scapy_leaves, write_datagrams
+from tests.support.tsharks import LUA_DISSECTOR, Leaf, first_difference, scapy_leaves
 
 PACKAGE = os.environ.get("CHITCHAT_WIREGASM", "")
 

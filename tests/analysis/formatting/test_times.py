@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import json
-import struct
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,11 +14,11 @@ from scapy.layers.inet import IP, UDP
 from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange, parse_moment
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
-from tests.support import PCAPS
+from tests.support.capture_files import pcap_header, pcap_record
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.systems import NOT_ON_THIS_SYSTEM
 
-THREE = PCAPS / "v0-three-nodes.pcap"
 """564 messages from 2026-11-24 06:24:56.38 UTC on."""
 HOUR = 3600 * SECOND
 START = parse_moment("2026-11-24T08:00:20.123456789Z").nanoseconds
@@ -29,9 +28,9 @@ def hourly(folder: Path, hours: int) -> tuple[Path, list[int]]:
     """Write a capture with a message at START and after each of ``hours`` hours. Return it and its times."""
     packet = bytes(IP() / UDP(sport=7280, dport=7280) / encode(Syn(cluster_id="c", digest=[])))
     times = [START + hour * HOUR for hour in range(hours + 1)]
-    frames = (struct.pack("<4I", *divmod(each, SECOND), len(packet), len(packet)) + packet for each in times)
+    frames = (pcap_record(packet, seconds=ns // SECOND, fraction=ns % SECOND) for ns in times)
     path = folder / "hourly.pcap"
-    path.write_bytes(struct.pack("<IHH4I", 0xA1B23C4D, 2, 4, 0, 0, 65535, 101) + b"".join(frames))
+    path.write_bytes(pcap_header(nanoseconds=True) + b"".join(frames))
     return path, times
 
 
@@ -75,7 +74,7 @@ def test_what_is_no_time(text: str) -> None:
 
 
 def test_a_duration_is_answered_with_the_time_to_write() -> None:
-    done = run("read", "--since", "10m", THREE)
+    done = run("read", "--since", "10m", THREE_NODES_PCAP)
     assert done.returncode == 2
     assert "write +10m for 10m after the first message" in done.stderr
 
@@ -121,9 +120,9 @@ def test_the_time_that_read_prints_selects_that_message(tmp_path: Path) -> None:
 
 
 def test_commands_take_the_minute_in_which_the_capture_begins() -> None:
-    assert run("read", "--since", "06:24", THREE).stdout.count("\n") == 564
-    assert run("timeline", "--since", "06:24", THREE).stdout == run("timeline", THREE).stdout
-    assert "no messages by that time" in run("state", "--at", "06:24:56", THREE).stderr
+    assert run("read", "--since", "06:24", THREE_NODES_PCAP).stdout.count("\n") == 564
+    assert run("timeline", "--since", "06:24", THREE_NODES_PCAP).stdout == run("timeline", THREE_NODES_PCAP).stdout
+    assert "no messages by that time" in run("state", "--at", "06:24:56", THREE_NODES_PCAP).stderr
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
@@ -150,7 +149,7 @@ COMMANDS = [
 @pytest.mark.parametrize("command", COMMANDS)
 def test_the_zone_is_named_if_a_local_date_selects_all_or_nothing(command: str) -> None:
     def said(date: str) -> str:
-        return run(*command.split(), date, THREE).stderr
+        return run(*command.split(), date, THREE_NODES_PCAP).stderr
 
     before, after = said("2026-11-24 06:25"), said("2026-11-24 16:00")
     assert "means 2026-11-23 21:25:00.000Z, because it is local time (JST, UTC+0900); add Z for UTC" in before

@@ -5,14 +5,21 @@ from __future__ import annotations
 
 import gzip
 import io
-import struct
 from collections.abc import Callable
 
 import pytest
 
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.files import pcap, pcapng
-from tests.support.capture_files import pcapng_block
+from tests.support.capture_files import (
+    ETHERNET,
+    interface_block,
+    packet_block,
+    pcap_header,
+    pcap_record,
+    pcapng_block,
+    section_block,
+)
 
 
 class Pipe:
@@ -33,16 +40,14 @@ LENGTHS = (7, 90, 300, 64, 301, 5)
 
 
 def pcap_capture() -> bytes:
-    head = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 1)
-    return head + b"".join(struct.pack("<IIII", 1, size, size, size) + bytes([size & 255]) * size for size in LENGTHS)
+    records = (pcap_record(bytes([size & 255]) * size, seconds=1, fraction=size) for size in LENGTHS)
+    return pcap_header(ETHERNET) + b"".join(records)
 
 
 def pcapng_capture() -> bytes:
-    out = pcapng_block("<", 0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)) + pcapng_block(
-        "<", 1, struct.pack("<HHI", 1, 0, 0)
-    )
+    out = section_block() + interface_block()
     for size in LENGTHS:
-        out += pcapng_block("<", 6, struct.pack("<IIIII", 0, 0, size, size, size) + bytes([size & 255]) * size)
+        out += packet_block(data=bytes([size & 255]) * size, ticks=size)
         out += pcapng_block("<", 0x7777, bytes(size))
     return out
 

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.capture import CaptureError, CaptureFile
+from tests.support.capture_files import ETHERNET, interface_block, pcap_header, section_block
 from tests.support.wiretap import LIBRARIES
 from tools.capture_mutations import run
 
@@ -32,8 +33,12 @@ def test_damaged_captures_give_the_frames_that_wireshark_sees(count: int, tmp_pa
     assert found["the same frames, damage told"] > count / 2
 
 
-def pcap(version: int, minor: int, *lengths: int) -> bytes:
-    return struct.pack("<IHHiIIIIIII", 0xA1B2C3D4, version, minor, 0, 0, 65535, 1, 5, 6, *lengths) + bytes(4)
+def pcap_of_version(version: int, minor: int, *lengths: int) -> bytes:
+    return (
+        pcap_header(ETHERNET, snap_length=65535, version=(version, minor))
+        + struct.pack("<4I", 5, 6, *lengths)
+        + bytes(4)
+    )
 
 
 @pytest.mark.parametrize(("minor", "lengths"), [(4, (4, 9)), (3, (4, 9)), (3, (9, 4)), (2, (9, 4))])
@@ -41,31 +46,28 @@ def test_old_pcap_files_have_their_lengths_the_other_way_round(
     minor: int, lengths: tuple[int, int], tmp_path: Path
 ) -> None:
     path = tmp_path / "old.pcap"
-    path.write_bytes(pcap(2, minor, *lengths))
+    path.write_bytes(pcap_of_version(2, minor, *lengths))
     (frame,) = CaptureFile(path)
     assert (len(frame.data), frame.length) == (4, 9)
 
 
 def test_a_pcap_file_of_no_known_version_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "damaged.pcap"
-    path.write_bytes(pcap(1, 4, 4, 4))
+    path.write_bytes(pcap_of_version(1, 4, 4, 4))
     with pytest.raises(CaptureError, match=r"unknown pcap version 1\.4"):
         CaptureFile(path)
 
 
 def test_a_packet_that_is_longer_than_its_block_is_damage(tmp_path: Path) -> None:
     path = tmp_path / "damaged.pcapng"
-    section = struct.pack("<IIIHHqI", 0x0A0D0D0A, 28, 0x1A2B3C4D, 1, 0, -1, 28)
-    interface = struct.pack("<IIHHII", 1, 20, 1, 0, 0, 20)
     packet = struct.pack("<IIIIIII4xI", 6, 36, 0, 0, 0, 5, 5, 36)
-    path.write_bytes(section + interface + packet)
+    path.write_bytes(section_block() + interface_block() + packet)
     with pytest.raises(CaptureError, match="is damaged after frame 0"):
         list(CaptureFile(path))
 
 
 def test_a_journal_entry_without_room_for_its_time_is_damage(tmp_path: Path) -> None:
     path = tmp_path / "damaged.pcapng"
-    section = struct.pack("<IIIHHqI", 0x0A0D0D0A, 28, 0x1A2B3C4D, 1, 0, -1, 28)
-    path.write_bytes(section + struct.pack("<II8xI", 9, 20, 20))
+    path.write_bytes(section_block() + struct.pack("<II8xI", 9, 20, 20))
     with pytest.raises(CaptureError, match="is damaged after frame 0"):
         list(CaptureFile(path))

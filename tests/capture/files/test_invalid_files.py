@@ -7,7 +7,6 @@ import bz2
 import gzip
 import io
 import lzma
-import struct
 import sys
 import tarfile
 from collections.abc import Callable, Iterator
@@ -18,19 +17,11 @@ import pytest
 import zstandard
 
 from scapy_chitchat.capture import CaptureError, CaptureFile, Frame
-from tests.support import PCAPS, ROOT
+from tests.support import PCAPS
+from tests.support.capture_files import ETHERNET, pcap_bytes
+from tests.support.captures import UNUSUAL_CAPTURES
 
-FAULTS = ROOT / "tests" / "capture" / "faults"
-SOUND = [*sorted(PCAPS.glob("*.pcap")), *sorted(FAULTS.glob("*-le*.pcapng")), FAULTS / "vlan.pcap"]
-
-
-def pcap(*frames: bytes) -> bytes:
-    head = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 1)
-    sizes = map(len, frames)
-    return head + b"".join(
-        struct.pack("<IIII", 1_700_000_000, at, size, size) + frame
-        for at, (size, frame) in enumerate(zip(sizes, frames, strict=True))
-    )
+SOUND = [*sorted(PCAPS.glob("*.pcap")), *sorted(UNUSUAL_CAPTURES.glob("*-le*.pcapng")), UNUSUAL_CAPTURES / "vlan.pcap"]
 
 
 @pytest.mark.parametrize("path", SOUND, ids=lambda path: path.name)
@@ -45,13 +36,13 @@ def test_a_capture_that_went_through_a_terminal_is_named(path: Path) -> None:
 
 @pytest.mark.parametrize("frames", [[b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"] * 3, [b"\r\n"], [b"", b"\r\n" * 9, b"a"]])
 def test_frames_of_text_did_not_go_through_a_terminal(frames: list[bytes]) -> None:
-    assert [each.data for each in CaptureFile(io.BytesIO(pcap(*frames)))] == frames
+    assert [each.data for each in CaptureFile(io.BytesIO(pcap_bytes(frames, ETHERNET, step=1)))] == frames
 
 
 def test_a_live_capture_is_shown_as_it_comes() -> None:
     """Frames with a line feed, too: nobody waits for the next frame to be sure that no terminal is in the way."""
     frames = [b"one", b"t\nwo", b"three"]
-    data = pcap(*frames)
+    data = pcap_bytes(frames, ETHERNET, step=1)
     asked = 0
 
     def parts() -> Iterator[bytes]:
@@ -87,7 +78,11 @@ PACKINGS: list[Callable[[bytes], bytes]] = [
 
 
 @pytest.mark.parametrize("pack", PACKINGS, ids=["plain", "gzip", "zstd", "xz", "lz4", "bzip2"])
-@pytest.mark.parametrize("start", [b"", pcap(), pcap(b"one", b"")], ids=["nothing", "a header", "two frames"])
+@pytest.mark.parametrize(
+    "start",
+    [b"", pcap_bytes([], ETHERNET), pcap_bytes([b"one", b""], ETHERNET, step=1)],
+    ids=["nothing", "a header", "two frames"],
+)
 def test_zeros_are_refused_before_they_are_unpacked(pack: Callable[[bytes], bytes], start: bytes) -> None:
     packed = io.BytesIO(pack(start + bytes(8 << 20)))
     found: list[Frame] = []
@@ -98,13 +93,13 @@ def test_zeros_are_refused_before_they_are_unpacked(pack: Callable[[bytes], byte
 
 @pytest.mark.parametrize("pack", PACKINGS[1:], ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
 def test_a_damaged_compressed_file_is_not_called_cut_off(pack: Callable[[bytes], bytes]) -> None:
-    damaged = io.BytesIO(pack(pcap(b"one"))[:6] + b"\xff" * 100)
+    damaged = io.BytesIO(pack(pcap_bytes([b"one"], ETHERNET))[:6] + b"\xff" * 100)
     with pytest.raises(CaptureError, match=r"not a pcap or pcapng capture: the compressed file is damaged$"):
         CaptureFile(damaged)
 
 
 def test_captures_that_were_joined_byte_by_byte_are_read_one_behind_the_other() -> None:
-    joined = pcap(b"one", b"two") + pcap(b"three").replace(b"\xd4\xc3\xb2\xa1", b"\x4d\x3c\xb2\xa1")
+    joined = pcap_bytes([b"one", b"two"], ETHERNET, step=1) + pcap_bytes([b"three"], ETHERNET, nanoseconds=True)
     frames = list(CaptureFile(io.BytesIO(joined)))
     assert [(each.number, each.data, each.decimals) for each in frames] == [
         (1, b"one", 6),
@@ -114,7 +109,7 @@ def test_captures_that_were_joined_byte_by_byte_are_read_one_behind_the_other() 
 
 
 def test_without_lz4_one_sentence_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
-    packed = io.BytesIO(lz4.frame.compress(pcap(b"one")))
+    packed = io.BytesIO(lz4.frame.compress(pcap_bytes([b"one"], ETHERNET)))
     monkeypatch.setitem(sys.modules, "lz4.frame", None)
     with pytest.raises(CaptureError, match=r"the capture is compressed with lz4: run .*pip install .*lz4 to read it$"):
         CaptureFile(packed)
@@ -138,7 +133,7 @@ def _tar() -> bytes:
     ("data", "why"),
     [
         ("╘├▓í\x02".encode("utf-16"), "PowerShell"),
-        (pcap(b"one").decode("utf-8", "replace").encode(), "PowerShell"),
+        (pcap_bytes([b"one"], ETHERNET).decode("utf-8", "replace").encode(), "PowerShell"),
         (b"12:00:01.123456 IP 10.0.0.1.7280 > 10.0.0.2.7280: UDP, length 60\n", "this is text; use -w"),
         (b'[{"_index": "packets-2026-11-25"}]\n', "this is text; use -w"),
         (_tar(), "this is an archive, so unpack it first"),

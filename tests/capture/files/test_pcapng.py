@@ -14,36 +14,36 @@ import pytest
 from scapy_chitchat.capture import CaptureFile, in_time
 from scapy_chitchat.capture.files.frame import RemarkedFrame
 from scapy_chitchat.capture.writing import CaptureWriter
-from tests.support.capture_files import pcapng_block
+from tests.support.capture_files import (
+    ETHERNET,
+    interface_block,
+    packet_block,
+    pcap_header,
+    pcapng_block,
+    pcapng_options,
+    section_block,
+)
 from tests.support.encapsulations import IPV4_FRAME
 
 MOMENT = 1_700_000_000 * 10**9
 TEXT = ("frame.comment", "frame.interface_name", "frame.interface_description", "frame.packet_flags")
 
 
-def options(order: str, *given: tuple[int, bytes]) -> bytes:
-    """The options of a block, and their end."""
-    parts = (struct.pack(order + "HH", code, len(value)) + value + bytes(-len(value) % 4) for code, value in given)
-    return b"".join(parts) + bytes(4)
-
-
 def remarked(order: str) -> bytes:
     """Three messages on two interfaces: one with nanoseconds and an offset of an hour, one with microseconds."""
     number = struct.Struct(order + "Q").pack
-    about = options(order, (1, b"whole capture"), (1, b"and more"), (4, b"a program"))
-    out = pcapng_block(order, 0x0A0D0D0A, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1) + about)
-    first = options(order, (2, b"eth7"), (9, b"\x09"), (8, number(10**9)), (14, number(3600)), (3, "Büro".encode()))
-    out += pcapng_block(order, 1, struct.pack(order + "HHI", 1, 0, 0) + first)
-    out += pcapng_block(order, 1, struct.pack(order + "HHI", 1, 0, 0) + options(order, (2, b"eth8")))
+    out = section_block(order, [(1, b"whole capture"), (1, b"and more"), (4, b"a program")])
+    out += interface_block(
+        order, [(2, b"eth7"), (9, b"\x09"), (8, number(10**9)), (14, number(3600)), (3, "Büro".encode())]
+    )
+    out += interface_block(order, [(2, b"eth8")])
     flags = struct.pack(order + "I", 1)
-    for interface, ticks, remarks in (
-        (0, MOMENT, options(order, (1, b"see ticket 12"), (1, b"and 13"), (2, flags))),
-        (1, MOMENT // 1000, b""),
-        (0, MOMENT + 1, options(order, (4, number(7)), (1, b"last"))),
+    for interface, ticks, options in (
+        (0, MOMENT, [(1, b"see ticket 12"), (1, b"and 13"), (2, flags)]),
+        (1, MOMENT // 1000, None),
+        (0, MOMENT + 1, [(4, number(7)), (1, b"last")]),
     ):
-        data = bytes(IPV4_FRAME)
-        head = struct.pack(order + "IIIII", interface, ticks >> 32, ticks & 0xFFFFFFFF, len(data), len(data))
-        out += pcapng_block(order, 6, head + data + bytes(-len(data) % 4) + remarks)
+        out += packet_block(order, options, data=bytes(IPV4_FRAME), ticks=ticks, interface=interface)
     return out
 
 
@@ -56,7 +56,7 @@ def test_the_offset_of_an_interface_is_in_seconds_whatever_its_units(order: str)
 
 @pytest.mark.parametrize("order", "<>")
 def test_remarks_are_written_again(order: str, tmp_path: Path) -> None:
-    others = io.BytesIO(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 1))
+    others = io.BytesIO(pcap_header(ETHERNET))
     with CaptureWriter(tmp_path / "kept.pcapng") as writer:
         for frame in in_time([others, io.BytesIO(remarked(order))], CaptureFile):
             writer.frame(frame)
@@ -98,11 +98,8 @@ def test_the_processes_that_wireshark_describes_take_no_frame_numbers(order: str
 
 def test_the_process_of_a_packet_is_the_same_in_both_byte_orders() -> None:
     def first(order: str) -> object:
-        data = bytes(IPV4_FRAME)
-        out = pcapng_block(order, 0x0A0D0D0A, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1))
-        out += pcapng_block(order, 1, struct.pack(order + "HHI", 1, 0, 0))
-        head = struct.pack(order + "IIIII", 0, 0, 1, len(data), len(data)) + data + bytes(-len(data) % 4)
-        out += pcapng_block(order, 6, head + options(order, (8, struct.pack(order + "II", 1234, 0))))
+        out = section_block(order) + interface_block(order)
+        out += packet_block(order, [(8, struct.pack(order + "II", 1234, 0))], data=bytes(IPV4_FRAME), ticks=1)
         (frame,) = CaptureFile(io.BytesIO(out))
         return frame.remarks
 
@@ -116,7 +113,7 @@ def test_processes_that_wireshark_describes_are_written_again(order: str, tmp_pa
     size = struct.unpack_from(order + "I", rest, 4)[0]
     bodies = {
         way: [
-            struct.pack(way + "IIII", 32622, 3, 20, number) + options(way, (2, name))
+            struct.pack(way + "IIII", 32622, 3, 20, number) + pcapng_options(way, [(2, name)])
             for number, name in ((1234, b"quickwit"), (77, b"curl"))
         ]
         for way in {order, "<"}

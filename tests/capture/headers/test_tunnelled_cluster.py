@@ -14,7 +14,8 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage, Counters
 from tests.support.namespaces import TUNNEL, NoNamespaces
-from tests.support.peers import TIMEOUT, peer_skip_reason
+from tests.support.peers import TIMEOUT
+from tests.support.programs import needs_peer
 from tests.support.sniffing import running_sniff, running_tcpdump
 from tools.record import OUTER, beside, network, record, settled
 from tools.recording.recorder import Recorder
@@ -22,11 +23,9 @@ from tools.recording.scenarios import TUNNELLED
 
 pytestmark = pytest.mark.long  # real nodes in a tunnel for seconds
 
-NO_PEER = peer_skip_reason()
-
 
 @pytest.mark.usefixtures("namespaces")
-@pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
+@needs_peer
 @pytest.mark.parametrize("kind", list(TUNNELLED))
 def test_outside_of_the_tunnel_is_what_tcpdump_sees_inside(kind: str, tmp_path: Path) -> None:
     capture = tmp_path / "outer.pcap"
@@ -46,7 +45,7 @@ def test_outside_of_the_tunnel_is_what_tcpdump_sees_inside(kind: str, tmp_path: 
 
 
 @pytest.mark.usefixtures("namespaces")
-@pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
+@needs_peer
 @pytest.mark.parametrize("kind", list(TUNNELLED))
 def test_sniffed_outside_of_the_tunnel_is_what_tcpdump_sees_inside(kind: str, tmp_path: Path) -> None:
     ours, inside = tmp_path / "ours.jsonl", tmp_path / "inside.pcap"

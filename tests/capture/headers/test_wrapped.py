@@ -18,34 +18,23 @@ from scapy_chitchat.capture.headers.link_types import LINKS, UNREAD
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, PORTS
 from scapy_chitchat.capture.udp_finder import MAX_TUNNELS
 from scapy_chitchat.integration.captures import CaptureSocket
+from tests.support.capture_files import ETHERNET, RAW_IP, pcap_bytes
 from tests.support.commands import output_of
-from tests.support.encapsulations import (
-    SYN,
-    Encapsulation,
-    inner_ipv4,
-    link_type_frames,
-    outer_ipv4,
-    over_ip,
-    tunnel_frames,
-)
+from tests.support.encapsulations import Encapsulation, inner_ipv4, link_type_frames, outer_ipv4, over_ip, tunnel_frames
+from tests.support.packets import SYN
 
 ALL = tunnel_frames() + link_type_frames()
 
 
-def capture(linktype: int, *frames: bytes) -> bytes:
-    head = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, linktype)
-    return head + b"".join(struct.pack("<IIII", 1_700_000_000, 0, len(each), len(each)) + each for each in frames)
-
-
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
 def test_the_message_is_found_with_the_inner_addresses(wrapped: Encapsulation) -> None:
-    found = list(read_messages(io.BytesIO(capture(wrapped.linktype, wrapped.frame))))
+    found = list(read_messages(io.BytesIO(pcap_bytes([wrapped.frame], wrapped.linktype))))
     assert [(each.data, each.source, each.tunnel) for each in found] == [(SYN, wrapped.source, wrapped.tunnel)]
 
 
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
 def test_the_session_finds_it_too(wrapped: Encapsulation) -> None:
-    data = io.BytesIO(capture(wrapped.linktype, wrapped.frame))
+    data = io.BytesIO(pcap_bytes([wrapped.frame], wrapped.linktype))
     (found,) = sniff(opened_socket=CaptureSocket(data), session=ChitchatSession, quiet=True)
     assert bytes(found["Chitchat"]).startswith(SYN)
     assert tuple(text.decode() for text in found.comments or ()) == wrapped.tunnel
@@ -54,7 +43,7 @@ def test_the_session_finds_it_too(wrapped: Encapsulation) -> None:
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
 def test_every_shorter_frame_is_passed_over_without_an_exception(wrapped: Encapsulation) -> None:
     frames = [wrapped.frame[:size] for size in range(len(wrapped.frame))]
-    for each in read_messages(io.BytesIO(capture(wrapped.linktype, *frames))):
+    for each in read_messages(io.BytesIO(pcap_bytes(frames, wrapped.linktype))):
         assert each.datagram.cut or each.data == SYN
 
 
@@ -77,17 +66,17 @@ def test_every_row_of_the_tables_is_tried() -> None:
 )
 def test_link_types_that_are_not_supported_are_named_as_the_ietf_does(linktypes: list[int], said: str) -> None:
     counters = Counters()
-    files = [io.BytesIO(capture(each, bytes(60))) for each in linktypes]
+    files = [io.BytesIO(pcap_bytes([bytes(60)], each)) for each in linktypes]
     assert list(read_messages(files, counters=counters)) == []
     assert list(notes(counters)) == [said]
 
 
 def test_tunnels_are_followed_to_a_bounded_depth() -> None:
     counters = Counters()
-    assert list(read_messages(io.BytesIO(capture(1, _nested(MAX_TUNNELS + 1))), counters=counters)) == []
+    assert list(read_messages(io.BytesIO(pcap_bytes([_nested(MAX_TUNNELS + 1)], ETHERNET)), counters=counters)) == []
     assert counters.too_deep == 1
     assert "too many nested tunnels" in "\n".join(notes(counters))
-    (found,) = read_messages(io.BytesIO(capture(1, _nested(MAX_TUNNELS))))
+    (found,) = read_messages(io.BytesIO(pcap_bytes([_nested(MAX_TUNNELS)], ETHERNET)))
     assert len(found.tunnel) == MAX_TUNNELS
 
 
@@ -102,7 +91,7 @@ def test_an_unknown_inside_is_named() -> None:
     strange: Packet = outer_ipv4() / Raw(bytes.fromhex("0000ffaa") + b"x" * 20)
     strange[IP].proto = 47
     counters = Counters()
-    assert list(read_messages(io.BytesIO(capture(1, bytes(strange))), counters=counters)) == []
+    assert list(read_messages(io.BytesIO(pcap_bytes([bytes(strange)], ETHERNET)), counters=counters)) == []
     assert list(notes(counters)) == ["1 packet skipped: cannot look inside GRE with protocol 0xffaa"]
 
 
@@ -123,7 +112,7 @@ def _udp(port: int, payload: bytes) -> bytes:
 def test_an_encrypted_tunnel_is_reported_without_advice_about_ports(name: str, jobs: int, tmp_path: Path) -> None:
     port, payload, tunnel = ENCRYPTED[name]
     path = tmp_path / "encrypted.pcap"
-    path.write_bytes(capture(101, _udp(port, payload)))
+    path.write_bytes(pcap_bytes([_udp(port, payload)], RAW_IP))
     said = output_of("read", "--jobs", jobs, path)
     assert f"(1 UDP datagram); the traffic looks like encrypted {tunnel}" in said
     assert "--port" not in said
@@ -131,7 +120,7 @@ def test_an_encrypted_tunnel_is_reported_without_advice_about_ports(name: str, j
 
 def test_traffic_outside_an_encrypted_tunnel_keeps_the_advice_about_ports(tmp_path: Path) -> None:
     path = tmp_path / "mixed.pcap"
-    path.write_bytes(capture(101, _udp(4500, b"\xff"), _udp(9999, b"sealed")))
+    path.write_bytes(pcap_bytes([_udp(4500, b"\xff"), _udp(9999, b"sealed")], RAW_IP))
     said = output_of("read", path)
     assert "some of the traffic looks like encrypted IPsec" in said
     assert "--port" in said
@@ -139,7 +128,7 @@ def test_traffic_outside_an_encrypted_tunnel_keeps_the_advice_about_ports(tmp_pa
 
 @pytest.mark.parametrize("port", [4500, 51871])
 def test_a_tunnels_usual_port_does_not_change_what_is_read_or_counted(port: int) -> None:
-    signed = capture(101, _udp(port, b"\4\0\0\0" + SYN))
+    signed = pcap_bytes([_udp(port, b"\4\0\0\0" + SYN)], RAW_IP)
     (found,) = read_messages(io.BytesIO(signed), skip_bytes=4)
     assert found.data == SYN
     counters = Counters()
@@ -149,7 +138,7 @@ def test_a_tunnels_usual_port_does_not_change_what_is_read_or_counted(port: int)
 
 def test_a_message_to_a_tunnels_port_is_a_message() -> None:
     frame = bytes(IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=4789, dport=8472) / Raw(SYN))
-    (found,) = read_messages(io.BytesIO(capture(101, frame)))
+    (found,) = read_messages(io.BytesIO(pcap_bytes([frame], RAW_IP)))
     assert (found.data, found.tunnel) == (SYN, ())
 
 
@@ -176,10 +165,10 @@ NOT_OPENED = {
 @pytest.mark.parametrize("name", NOT_OPENED)
 def test_what_says_that_it_holds_no_packet_is_not_opened(name: str) -> None:
     linktype, frame = NOT_OPENED[name]
-    assert list(read_messages(io.BytesIO(capture(linktype, frame)))) == []
+    assert list(read_messages(io.BytesIO(pcap_bytes([frame], linktype)))) == []
 
 
 def test_without_what_keeps_them_shut_they_are_opened() -> None:
     for linktype, frame in ((1, gre(0)), (105, wireless(0x08, 0))):
-        (found,) = read_messages(io.BytesIO(capture(linktype, frame)))
+        (found,) = read_messages(io.BytesIO(pcap_bytes([frame], linktype)))
         assert found.data == SYN

@@ -12,6 +12,7 @@ from scapy_chitchat.capture import Counters, Datagram, notes
 from scapy_chitchat.capture.sniffing.decompression_budget import BURST_SECONDS, RATES, without_oversized
 from scapy_chitchat.wire.stream import block_bytes, stream_bytes, unpacked_size
 from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP
 from tests.support.decompression_bombs import ACK_HEADER, dense_ack
 from tests.support.legacy_zstd import legacy_frame
 
@@ -80,7 +81,7 @@ def test_all_senders_together_have_a_budget_and_ordinary_messages_need_none() ->
 
 
 def test_no_captured_message_is_too_large() -> None:
-    messages = [each.data for each in read_messages([PCAPS / "story.pcap.gz", PCAPS / "v0-large-fragmented.pcap.gz"])]
+    messages = [each.data for each in read_messages([STORY_PCAP, PCAPS / "v0-large-fragmented.pcap.gz"])]
     assert remaining(*messages)[0] == messages
 
 

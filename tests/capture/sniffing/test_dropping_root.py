@@ -19,9 +19,11 @@ from scapy_chitchat import Chitchat, ChitchatSyn, NodeOp
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support.commands import PROGRAM
 from tests.support.legacy_zstd import legacy_frame
-from tests.support.peers import TIMEOUT, eventually, peer_skip_reason, running_nodes
-from tests.support.sniffing import LARGE_ACK, SYN, needs_root
-from tests.support.systems import needs_linux, unix_module
+from tests.support.packets import SYN
+from tests.support.peers import TIMEOUT, eventually, running_nodes
+from tests.support.programs import needs_peer
+from tests.support.sniffing import LARGE_ACK
+from tests.support.systems import needs_linux, needs_root, unix_module
 
 pytestmark = [needs_root, needs_linux("packet sockets")]
 
@@ -124,7 +126,7 @@ def test_sniff_imports_nothing_after_dropping_root(start, options, expected):
     assert run.finish() == (0, []), run.output
 
 
-@pytest.mark.skipif(bool(peer_skip_reason()), reason=peer_skip_reason())
+@needs_peer
 def test_metrics_with_a_probe_import_nothing_after_dropping_root(start):
     with running_nodes({"version": "0.13", "node_id": "real", "cluster_id": "c"}) as nodes:
         run = start(f"sniff --metrics 127.0.0.1:0 --per-node --probe {nodes.address['real']}")

@@ -13,10 +13,11 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.util.programs import find_program
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND
 from tests.support.encapsulations import ETHERNET_TUNNELS
-from tests.support.lab import Lab, syn_bytes
+from tests.support.lab import Lab
+from tests.support.packets import syn_bytes
 from tests.support.peers import TIMEOUT, eventually
 from tests.support.programs import needs_programs
 
@@ -93,7 +94,7 @@ def test_dumpcap_is_found_where_wireshark_installs_it(system: str, folder: str, 
 
 def test_read_prints_when_its_input_pauses() -> None:
     with subprocess.Popen([*COMMAND, "read", "-"], stdin=-1, stdout=-1) as process:
-        process.stdin.write((PCAPS / "v0-three-nodes.pcap").read_bytes()[:600])
+        process.stdin.write(THREE_NODES_PCAP.read_bytes()[:600])
         process.stdin.flush()
         assert b"Syn" in process.stdout.readline()
         process.kill()

@@ -22,8 +22,9 @@ from scapy_chitchat.cli.declarations import options_of
 from scapy_chitchat.cli.options.live import LiveOptions
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeOp
 from tests.support.decompression_bombs import dense_ack
-from tests.support.lab import Lab, syn_bytes
+from tests.support.lab import Lab
 from tests.support.options import ALL_OPTIONS
+from tests.support.packets import syn_bytes
 from tests.support.peers import TIMEOUT, eventually
 from tests.support.programs import needs_programs
 from tests.support.sniffing import SNIFF_COMMAND

@@ -13,8 +13,8 @@ from shutil import which
 
 import pytest
 
-from tests.support import PCAPS
 from tests.support.alerts import ALERTS_FILE, PROMTOOL, needs_promtool
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.lab import Lab
 from tests.support.peers import eventually, running_nodes
@@ -66,7 +66,7 @@ def test_watch_shows_it(lab: Lab, nodes) -> None:
 )
 def test_wrong_usage(words: str, said: str, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
-    Path("a.pcap").symlink_to(PCAPS / "v0-three-nodes.pcap")
+    Path("a.pcap").symlink_to(THREE_NODES_PCAP)
     done = run(*words.split())
     assert (done.returncode, said in done.stderr) == (2, True), done.stderr
 

@@ -31,24 +31,22 @@ from scapy_chitchat.capture import CaptureFile
 from tests.support.commands import PROGRAM
 from tests.support.decompression_bombs import dense_ack
 from tests.support.namespaces import linked_namespaces, send_frames
-from tests.support.peers import TIMEOUT, eventually, free_port, peer_skip_reason
-from tests.support.programs import needs_programs
+from tests.support.packets import SYN
+from tests.support.peers import TIMEOUT, eventually, free_port
+from tests.support.programs import needs_peer, needs_programs
 from tests.support.sniffing import (
     LARGE_ACK,
     LISTENING_LINE,
     SNIFF_COMMAND,
-    SYN,
-    needs_root,
     read_lines,
     running_sniff,
     running_tcpdump,
     send_udp,
 )
+from tests.support.systems import needs_root
 from tools import live
 
 pytestmark = pytest.mark.long
-
-NO_PEER = peer_skip_reason()
 
 
 @needs_root
@@ -351,7 +349,7 @@ def test_a_file_that_cannot_grow_is_named_and_what_was_seen_is_shown(tmp_path: P
 
 @pytest.mark.usefixtures("namespaces")
 @needs_programs("tcpdump")
-@pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
+@needs_peer
 def test_all_that_tcpdump_sees_of_a_real_cluster_is_shown_and_decoded(tmp_path: Path) -> None:
     figures = live.run(4, tmp_path)
     assert (figures.missing, figures.refused, figures.dropped) == (0, 0, 0)

@@ -16,12 +16,14 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
 from tests.support.commands import PROGRAM, run
-from tests.support.peers import TIMEOUT, eventually, free_port, peer_skip_reason, running_nodes
-from tests.support.sniffing import LISTENING_LINE, SYN, needs_root, running_sniff, send_udp
+from tests.support.packets import SYN
+from tests.support.peers import TIMEOUT, eventually, free_port, running_nodes
+from tests.support.programs import needs_peer
+from tests.support.sniffing import LISTENING_LINE, running_sniff, send_udp
+from tests.support.systems import needs_root
 
 pytestmark = pytest.mark.long
 
-NO_PEER = peer_skip_reason()
 
 WITHOUT = f"import sys; sys.modules['prometheus_client'] = None; {PROGRAM}"
 """The command where prometheus_client is not installed."""
@@ -165,7 +167,7 @@ def test_the_help_says_where_and_what() -> None:
 
 
 @needs_root
-@pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
+@needs_peer
 def test_a_real_cluster_is_counted_and_a_node_that_ends_is_missed() -> None:
     ports, served = [free_port() for _ in range(5)], free_port()
     nodes: list[dict[str, Any]] = [

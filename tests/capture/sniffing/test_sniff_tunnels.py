@@ -16,13 +16,12 @@ from scapy.packet import Raw
 
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.sniffing.bpf import udp_filter
-from tests.support import ROOT
+from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.encapsulations import ETHERNET_TUNNELS, ethernet, inner_ipv4
 from tests.support.namespaces import linked_namespaces, send_frames
+from tests.support.packets import SYN
 from tests.support.peers import TIMEOUT
-from tests.support.sniffing import SYN, read_lines, running_sniff
-
-FAULTS = ROOT / "tests" / "capture" / "faults"
+from tests.support.sniffing import read_lines, running_sniff
 
 
 @contextmanager
@@ -82,7 +81,7 @@ def test_it_is_said_that_there_were_no_tunnels(frames: list[bytes]) -> None:
 
 @pytest.mark.usefixtures("namespaces")
 def test_a_message_behind_a_flood_of_fragments_is_shown() -> None:
-    with CaptureFile(FAULTS / "dos-fragments.pcap.gz") as read:
+    with CaptureFile(UNUSUAL_CAPTURES / "dos-fragments.pcap.gz") as read:
         flood = [frame.data for frame in read]
     with on_link("--json") as (here, process):
         send_frames(here, [*flood, LAST])

@@ -23,9 +23,8 @@ from scapy_chitchat.cluster import Coverage
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.util.text import printable, short_names
-from tests.support import PCAPS
 from tests.support.capture_files import write_payloads
-from tests.support.captures import THREE_NODES_PCAP
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run
 from tests.support.processes import run_on_terminal
 
@@ -34,7 +33,7 @@ from tests.support.processes import run_on_terminal
 
 @pytest.mark.parametrize("command", [["state"], ["state", "--observer", "indexer-1"]])
 def test_a_node_is_one_line_of_a_narrow_terminal(command: list[str]) -> None:
-    shown = run_on_terminal(80, *command, "--cluster", "prod", PCAPS / "story.pcap.gz", NO_COLOR="1")
+    shown = run_on_terminal(80, *command, "--cluster", "prod", STORY_PCAP, NO_COLOR="1")
     table = [line for line in re.split("─ *\r\n", shown)[1].split("accuracy:")[0].splitlines() if line.strip()]
     assert max(map(len, table)) <= 80
     assert [line.split()[0] for line in table][:3] == ["control-plane-0", "indexer-0", "indexer-1"]

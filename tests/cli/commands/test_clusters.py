@@ -23,12 +23,11 @@ from scapy_chitchat.records.classes import BadCluster, NodeDigest, Syn
 from scapy_chitchat.records.codec import encode
 from tests.support import PCAPS, ROOT
 from tests.support.capture_files import write_payloads
-from tests.support.captures import THREE_NODES_PCAP, UNUSUAL_CAPTURES
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP, UNUSUAL_CAPTURES
 from tests.support.commands import COMMAND, json_output_of, run
 from tests.support.systems import needs_unix
 
 TWO_CLUSTERS = PCAPS / "v0-bad-cluster.pcap"
-STORY = PCAPS / "story.pcap.gz"
 ALL = [["state"], ["timeline"], ["follow", "*"]]
 
 
@@ -73,7 +72,7 @@ def test_each_event_has_the_common_keys_and_those_of_its_kind() -> None:
     assert set(KINDS) == SENTENCES.keys()
     common = {"time", "frame", "event", "cluster_id", "observer", "observer_generation_id", "node_id", "generation_id"}
     seen: dict[str, set[str]] = {}
-    for event in json_output_of("timeline", STORY):
+    for event in json_output_of("timeline", STORY_PCAP):
         assert common - {"observer_generation_id"} <= event.keys()
         added = event.keys() - common - {"until", "from_start"}  # only some splits have these two
         assert seen.setdefault(event["event"], added) == added, event
@@ -188,8 +187,8 @@ def test_one_cluster_of_two() -> None:
 
 @pytest.mark.long
 def test_differences_are_what_owners_and_most_observers_do_not_say() -> None:
-    (whole,) = json_output_of("state", "--cluster", "prod", "--at", "+29", STORY)
-    (state,) = json_output_of("state", "--cluster", "prod", "--differences", "--at", "+29", STORY)
+    (whole,) = json_output_of("state", "--cluster", "prod", "--at", "+29", STORY_PCAP)
+    (state,) = json_output_of("state", "--cluster", "prod", "--differences", "--at", "+29", STORY_PCAP)
     has = {run_of(node): node["max_version"] for node in whole["nodes"]}
     true = {
         (observer["node_id"], one["node_id"])

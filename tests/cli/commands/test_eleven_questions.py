@@ -15,13 +15,13 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP
 from tests.support.commands import run
 from tests.support.truth import Change, NodeRun, Truth, View, read_truth
 from tools import examples as questions
 
 pytestmark = pytest.mark.long  # each answer is a run of a command on the whole story
 
-STORY = PCAPS / "story.pcap.gz"
 TRUTH = read_truth(PCAPS / "story.jsonl.gz")
 INTERVAL = 1.0
 """Seconds between the rounds of the story's nodes: what a node changes is seen in its next round, or the one after."""
@@ -55,7 +55,7 @@ def test_an_output_that_is_out_of_date_is_seen() -> None:
 
 @cache
 def said(*arguments: str) -> list[dict[str, Any]]:
-    done = run(*arguments, "--json", STORY)
+    done = run(*arguments, "--json", STORY_PCAP)
     assert (done.returncode, done.stderr) == (0, "")
     return [json.loads(line) for line in done.stdout.splitlines()]
 

@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat.analysis.formatting import times as moments
 from scapy_chitchat.analysis.formatting.times import SECOND, parse_moment
 from tests.support import PCAPS
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import run
 
 KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
@@ -50,7 +50,7 @@ def test_the_suggested_command_shows_the_end_of_the_part():
 
 @pytest.mark.long
 def test_cutting_does_not_kill_a_node_that_lives_on(tmp_path):
-    capture, until, node, kind = PCAPS / "story.pcap.gz", "+28", "searcher-0", "paused"
+    capture, until, node, kind = STORY_PCAP, "+28", "searcher-0", "paused"
     cut = tmp_path / "cut.pcapng"
     run("read", "--stats", "--until", until, "-w", cut, capture)
     assert node in gone(problems(cut))
@@ -66,7 +66,7 @@ def test_cutting_does_not_kill_a_node_that_lives_on(tmp_path):
 
 def test_a_time_counts_back_from_now(monkeypatch):
     assert abs(parse_moment("-90").nanoseconds + 90 * SECOND - time.time_ns()) < 60 * SECOND
-    three = PCAPS / "v0-three-nodes.pcap"
+    three = THREE_NODES_PCAP
     first = parse_moment(run("read", "-c", "1", "--fields", "time", three).stdout.strip()).nanoseconds
     monkeypatch.setattr(moments, "time_ns", lambda: first + 61 * SECOND)
     selected = run("read", "--since", "-1m", three).stdout
@@ -87,7 +87,7 @@ def test_a_time_counts_back_from_now(monkeypatch):
     ],
 )
 def test_an_empty_part_is_no_all_clear(command, times, code, says):
-    done = run(*command, *times, PCAPS / "v0-three-nodes.pcap")
+    done = run(*command, *times, THREE_NODES_PCAP)
     assert (done.returncode, done.stdout) == (code, "")
     assert says in done.stderr
 

@@ -6,7 +6,6 @@ from __future__ import annotations
 import csv
 import io
 import json
-import struct
 from datetime import datetime, timezone
 from decimal import Decimal
 from pathlib import Path
@@ -24,10 +23,12 @@ from scapy_chitchat.cli.declarations import Option, options_of
 from scapy_chitchat.cli.options.shared import FILTERS, ReadOptions
 from scapy_chitchat.util.text import matches
 from tests.support import PCAPS
+from tests.support.capture_files import ETHERNET, pcap_bytes, pcap_header, pcap_record
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.encapsulations import SYN, ethernet, inner_ipv4
+from tests.support.encapsulations import ethernet, inner_ipv4
+from tests.support.packets import SYN
 
-THREE = PCAPS / "v0-three-nodes.pcap"
 IPV6 = PCAPS / "v0-ipv6.pcap"
 RESETS = PCAPS / "v0-gc-resets.pcap.gz"
 
@@ -67,7 +68,7 @@ EXCLUDING = {
     ],
 )
 def test_every_filter_takes_effect_and_is_named_in_the_hint(option: str, tmp_path: Path) -> None:
-    run("read", "-c", 1, "-w", tmp_path / "one.pcapng", THREE)
+    run("read", "-c", 1, "-w", tmp_path / "one.pcapng", THREE_NODES_PCAP)
     given = f"{option} {EXCLUDING[option]}".strip()
     done = run("read", *given.split(), tmp_path / "one.pcapng")
     assert (done.returncode, done.stdout) == (0, "")
@@ -78,22 +79,22 @@ def test_every_filter_takes_effect_and_is_named_in_the_hint(option: str, tmp_pat
 
 
 def test_a_period_has_both_its_ends_and_nothing_else() -> None:
-    every = messages(THREE)
+    every = messages(THREE_NODES_PCAP)
     since, until = every[100]["time"], every[200]["time"]
     expected = [message for message in every if since <= message["time"] <= until]
     assert 100 < len(expected) < len(every)
     first = every[0]["time"]
     dates = [datetime.fromtimestamp(float(seconds), timezone.utc).isoformat() for seconds in (since, until)]
     for named in ([since, until], dates, [f"+{since - first}", f"+{until - first}"]):
-        assert messages("--since", named[0], "--until", named[1], THREE) == expected
+        assert messages("--since", named[0], "--until", named[1], THREE_NODES_PCAP) == expected
     # what counts is the first message of all, not the first that passes
-    assert messages("--type", "Ack", "--since", f"+{since - first}", "--until", f"+{until - first}", THREE) == [
-        message for message in expected if message["type"] == "Ack"
-    ]
+    assert messages(
+        "--type", "Ack", "--since", f"+{since - first}", "--until", f"+{until - first}", THREE_NODES_PCAP
+    ) == [message for message in expected if message["type"] == "Ack"]
 
 
 def test_no_time_is_said() -> None:
-    done = run("read", "--since", "yesterday", THREE)
+    done = run("read", "--since", "yesterday", THREE_NODES_PCAP)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1)
     assert "'yesterday' is not a valid time: use 2026" in done.stderr
 
@@ -103,10 +104,12 @@ def test_no_time_is_said() -> None:
 
 @pytest.mark.parametrize("who", ["node-1", "127.0.0.2", "127.0.0.2:7280", "127.0.0.2:*", "*-1"])
 def test_who_is_named_by_node_id_address_or_pattern(who: str) -> None:
-    every = messages(THREE)
-    assert messages("--from", who, THREE) == [message for message in every if message["source"] == "127.0.0.2:7280"]
+    every = messages(THREE_NODES_PCAP)
+    assert messages("--from", who, THREE_NODES_PCAP) == [
+        message for message in every if message["source"] == "127.0.0.2:7280"
+    ]
     # a receiver's node_id is not known before some digest has told it
-    kept = messages("--to", who, THREE)
+    kept = messages("--to", who, THREE_NODES_PCAP)
     expected = [message for message in every if message["destination"] == "127.0.0.2:7280"]
     assert kept == expected[len(expected) - len(kept) :]
     assert len(expected) - len(kept) <= 1
@@ -122,7 +125,7 @@ def test_an_address_in_brackets_is_no_pattern() -> None:
 
 
 def test_all_that_is_asked_for_must_hold() -> None:
-    kept = messages("--from", "node-0", "--to", "node-2", "--type", "SynAck", "-c", "7", THREE)
+    kept = messages("--from", "node-0", "--to", "node-2", "--type", "SynAck", "-c", "7", THREE_NODES_PCAP)
     assert len(kept) == 7
     assert {(message["source"], message["destination"], message["type"]) for message in kept} == {
         ("127.0.0.1:7280", "127.0.0.3:7280", "SynAck")
@@ -162,14 +165,16 @@ def test_a_status_is_chosen_in_any_case() -> None:
 
 def test_key_node_and_status_are_of_one_row() -> None:
     ack = [NodeOp(node_id="a"), KeyValueOp(key="k"), NodeOp(node_id="b"), KeyValueOp(key="k", status="Delete")]
-    capture = pcap(IP(src="10.0.0.1") / UDP(sport=7280, dport=7280) / Raw(bytes(Chitchat() / ChitchatAck(delta=ack))))
+    capture = pcap_bytes(
+        [bytes(IP(src="10.0.0.1") / UDP(sport=7280, dport=7280) / Raw(bytes(Chitchat() / ChitchatAck(delta=ack))))]
+    )
     for node, status, count in (("b", "Delete", 1), ("a", "Set", 1), ("a", "Delete", 0), ("b", "Set", 0)):
         done = run("read", "--key", "k", "--node", node, "--status", status, "-", stdin=capture)
         assert (done.returncode, done.stdout.count("Ack")) == (0, count)
 
 
 def test_the_rows_of_a_key_stand_below_their_message() -> None:
-    lines = lines_of("--key", "key-1", "--node", "node-0", "-c", "1", THREE)
+    lines = lines_of("--key", "key-1", "--node", "node-0", "-c", "1", THREE_NODES_PCAP)
     assert len(lines) == 2
     assert lines[1] == '        node-0  key-1 = "shard{"a":1}hééqueue="  version 2  Set'
 
@@ -178,15 +183,19 @@ def test_rows_are_one_for_each_operation_that_is_meant() -> None:
     names = "frame,delta.key,delta.version"
     rows = [line.split("\t") for line in lines_of("--rows", "--fields", names, "--status", "Delete", RESETS)]
     assert rows == [[str(frame), row["key"], str(row["version"])] for frame, row in operations(RESETS, "Delete")]
-    nodes = lines_of("--rows", "--fields", "digest.node_id", "--node", "node-1", THREE)
+    nodes = lines_of("--rows", "--fields", "digest.node_id", "--node", "node-1", THREE_NODES_PCAP)
     assert set(nodes) == {"node-1"}
-    assert len(nodes) == sum(entry["node_id"] == "node-1" for one in messages(THREE) for entry in one.get("digest", ()))
+    assert len(nodes) == sum(
+        entry["node_id"] == "node-1" for one in messages(THREE_NODES_PCAP) for entry in one.get("digest", ())
+    )
 
 
 def test_joined_values_can_be_taken_apart() -> None:
     values = ["plain", "a,b", 'a "quoted" one', '"', "", ","]
     delta = [NodeOp(node_id="n"), *(KeyValueOp(key=f"k{place}", value=value) for place, value in enumerate(values))]
-    capture = pcap(IP(src="10.0.0.1") / UDP(sport=7280, dport=7280) / Raw(bytes(Chitchat() / ChitchatAck(delta=delta))))
+    capture = pcap_bytes(
+        [bytes(IP(src="10.0.0.1") / UDP(sport=7280, dport=7280) / Raw(bytes(Chitchat() / ChitchatAck(delta=delta))))]
+    )
     line = run("read", "--fields", "delta.value", "-", stdin=capture).stdout.rstrip("\n")
     assert next(csv.reader([line])) == values
     one = run("read", "--rows", "--fields", "type,delta.value", "-", stdin=capture).stdout
@@ -195,19 +204,12 @@ def test_joined_values_can_be_taken_apart() -> None:
 
 @pytest.mark.parametrize("fields", [[], ["--fields", "time"], ["--fields", "delta.key,digest.node_id"]])
 def test_rows_want_one_list(fields: list[str]) -> None:
-    done = run("read", "--rows", *fields, THREE)
+    done = run("read", "--rows", *fields, THREE_NODES_PCAP)
     assert (done.returncode, done.stdout) == (2, "")
     assert "fields from exactly one list" in done.stderr
 
 
 # --- written as they were ---
-
-
-def pcap(*packets: Packet, linktype: int = 101) -> bytes:
-    """A capture of packets, a millisecond after each other."""
-    head = struct.pack("<IHHiIII", 0xA1B23C4D, 2, 4, 0, 0, 262144, linktype)
-    frames = enumerate(map(bytes, packets))
-    return head + b"".join(struct.pack("<IIII", 9, at * 1000 + 7, len(one), len(one)) + one for at, one in frames)
 
 
 def tunnelled() -> list[Packet]:
@@ -225,8 +227,9 @@ def test_the_frames_of_what_passes_are_written_as_they_were(tmp_path: Path) -> N
     wanted, other = tunnelled(), ethernet() / IP(src="10.0.0.9") / UDP(sport=7280, dport=7280) / Raw(SYN)
     noise = ethernet() / IP(src="10.0.0.8") / UDP(sport=5353, dport=53) / Raw(b"no gossip")
     mixed = [packet for one in wanted for packet in (one, other, noise)]
-    (tmp_path / "ethernet.pcap").write_bytes(pcap(*mixed, linktype=1))
-    (tmp_path / "raw.pcap").write_bytes(pcap(inner_ipv4(), inner_ipv4() / Raw(b"x")))
+    timing = {"nanoseconds": True, "seconds": 9, "fraction": 7, "step": 1000}
+    (tmp_path / "ethernet.pcap").write_bytes(pcap_bytes(map(bytes, mixed), ETHERNET, **timing))
+    (tmp_path / "raw.pcap").write_bytes(pcap_bytes([bytes(inner_ipv4()), bytes(inner_ipv4() / Raw(b"x"))], **timing))
     out = tmp_path / "out.pcapng"
     both = (tmp_path / "ethernet.pcap", tmp_path / "raw.pcap")
     assert len(lines_of("--as-given", "--from", "10.244.*", "-w", out, *both)) == 3
@@ -247,8 +250,7 @@ def test_the_frames_of_what_passes_are_written_as_they_were(tmp_path: Path) -> N
 
 def test_a_frame_that_was_cut_stays_cut(tmp_path: Path) -> None:
     whole = bytes(inner_ipv4())
-    head = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 50, 101)
-    cut = head + struct.pack("<IIII", 9, 7, 50, len(whole)) + whole[:50]
+    cut = pcap_header(snap_length=50) + pcap_record(whole[:50], seconds=9, fraction=7, original_length=len(whole))
     out = tmp_path / "out.pcapng"
     run("read", "-w", out, "-", stdin=cut)
     with CaptureFile(out) as read:
@@ -269,15 +271,15 @@ def test_kept_frames_of_fragments_are_bounded() -> None:
 
 def test_what_is_read_is_not_written_over(tmp_path: Path) -> None:
     capture = tmp_path / "capture.pcap"
-    capture.write_bytes(THREE.read_bytes())
+    capture.write_bytes(THREE_NODES_PCAP.read_bytes())
     done = run("read", "-w", capture, tmp_path)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (1, "", 1)
     assert "choose a different output file" in done.stderr
-    assert capture.read_bytes() == THREE.read_bytes()
+    assert capture.read_bytes() == THREE_NODES_PCAP.read_bytes()
 
 
 def test_a_capture_of_all_is_the_capture(tmp_path: Path) -> None:
     out = tmp_path / "out.pcapng"
-    assert "564 messages written" in run("read", "-w", out, THREE).stderr
-    with CaptureFile(out) as written, CaptureFile(io.BytesIO(THREE.read_bytes())) as given:
+    assert "564 messages written" in run("read", "-w", out, THREE_NODES_PCAP).stderr
+    with CaptureFile(out) as written, CaptureFile(io.BytesIO(THREE_NODES_PCAP.read_bytes())) as given:
         assert list(written) == list(given)

@@ -17,11 +17,9 @@ from scapy_chitchat.replay import replay_captures
 from scapy_chitchat.replay import summary as outcome
 from scapy_chitchat.replay.guards import NAMES_ELSEWHERE
 from scapy_chitchat.replay.tally import Tally
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.replaying import mock_node
 from tests.support.systems import needs_linux
-
-THREE = str(PCAPS / "v0-three-nodes.pcap")
 
 
 def said(tally: Tally, *, to_node: bool = True) -> str:
@@ -65,7 +63,7 @@ def test_a_node_that_does_not_tell_all_cannot_be_verified(
     monkeypatch.setattr("scapy_chitchat.replay.runs.probe", lambda *_, **__: told)
     monkeypatch.setattr("scapy_chitchat.replay.runs.RecordingChannel.differences", lambda *_: [])
     with mock_node("prod") as (node, _):
-        result = replay_captures(THREE, node, asap=True)
+        result = replay_captures(str(THREE_NODES_PCAP), node, asap=True)
     assert (len(result.failures), result.verified) == (code, complete)
 
 
@@ -89,7 +87,7 @@ def test_what_was_written_is_told_beside_the_json(
 ) -> None:
     where = replay.DestinationOptions(write=str(tmp_path / "a.pcap"))
     code = replay.replay(
-        [THREE],
+        [str(THREE_NODES_PCAP)],
         where,
         replay.FilterOptions(),
         replay.TimingOptions(),

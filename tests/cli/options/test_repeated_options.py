@@ -10,12 +10,11 @@ import pytest
 
 from scapy_chitchat.cli.declarations import is_repeatable
 from scapy_chitchat.cli.options.shared import FILTERS
-from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.options import ALL_OPTIONS, CommandOption
 from tools.surface.commands import answering
 
-THREE = str(PCAPS / "v0-three-nodes.pcap")
 FILTER_USES = [
     use
     for use in ALL_OPTIONS
@@ -36,7 +35,7 @@ def test_every_filter_can_be_repeated() -> None:
 @pytest.fixture(scope="module")
 def short(tmp_path_factory: pytest.TempPathFactory) -> str:
     path = str(tmp_path_factory.mktemp("short") / "short.pcapng")
-    run("read", "-c", "120", "-w", path, THREE)
+    run("read", "-c", "120", "-w", path, THREE_NODES_PCAP)
     return path
 
 
@@ -55,7 +54,7 @@ def test_the_first_value_of_a_filter_is_not_dropped(use: CommandOption, short: s
         "follow": ["*", short],
         "report": ["-o", "-", short],
         "replay": ["-w", tmp_path / "out", short],
-        "diagnose": [PCAPS / "story.pcap.gz", "--json"],
+        "diagnose": [STORY_PCAP, "--json"],
     }.get(use.command, [short])
 
     def result(*values: str) -> object:
@@ -70,15 +69,18 @@ def test_the_first_value_of_a_filter_is_not_dropped(use: CommandOption, short: s
 
 def test_two_values_select_what_either_selects() -> None:
     first, second, both = (
-        set(run("read", *words, THREE).stdout.splitlines())
+        set(run("read", *words, THREE_NODES_PCAP).stdout.splitlines())
         for words in (["--from=node-0"], ["--from=node-1"], ["--from=node-0", "--from=node-1"])
     )
     assert first < both == first | second
 
 
 def test_elsewhere_the_last_value_wins() -> None:
-    assert run("read", "-c", "5", "-c", "2", THREE).stdout.count("\n") == 2
+    assert run("read", "-c", "5", "-c", "2", THREE_NODES_PCAP).stdout.count("\n") == 2
 
 
 def test_an_empty_value_filters_nothing() -> None:
-    assert run("read", "--key", "", "--cluster-id", "", "-c", "1", THREE).stdout == run("read", "-c", "1", THREE).stdout
+    assert (
+        run("read", "--key", "", "--cluster-id", "", "-c", "1", THREE_NODES_PCAP).stdout
+        == run("read", "-c", "1", THREE_NODES_PCAP).stdout
+    )

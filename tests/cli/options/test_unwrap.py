@@ -9,10 +9,9 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.cli.options.unwrap import Unwrapper
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 
-CAPTURE = str(PCAPS / "v0-three-nodes.pcap")
 MODULE = """
 def unchanged(data): return data
 def shorter(data): return data[1:]
@@ -31,8 +30,8 @@ def _module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_messages_are_what_the_function_returns() -> None:
-    assert run("read", CAPTURE, "--unwrap", "opening:unchanged").stdout == run("read", CAPTURE).stdout
-    assert run("read", CAPTURE, "--unwrap", "opening:nothing").stdout == ""
+    assert run("read", THREE_NODES_PCAP, "--unwrap", "opening:unchanged").stdout == run("read", THREE_NODES_PCAP).stdout
+    assert run("read", THREE_NODES_PCAP, "--unwrap", "opening:nothing").stdout == ""
 
 
 @pytest.mark.parametrize(
@@ -48,17 +47,17 @@ def test_messages_are_what_the_function_returns() -> None:
 )
 @pytest.mark.parametrize("command", [("read",), ("read", "--jobs", "2"), ("state",)], ids=" ".join)
 def test_what_is_wrong_with_the_function_is_one_line(command: tuple[str, ...], name: str, says: str) -> None:
-    done = run(*command, CAPTURE, "--unwrap", name)
+    done = run(*command, THREE_NODES_PCAP, "--unwrap", name)
     assert (done.returncode, done.stdout) == (1, "")
     assert done.stderr.startswith(f"scapy-chitchat: --unwrap {name}: {says}")
     assert done.stderr.count("\n") == 1
 
 
 def test_only_one_way_to_find_the_message_can_be_named() -> None:
-    done = run("read", CAPTURE, "--unwrap", "opening:unchanged", "--skip-bytes", "1")
+    done = run("read", THREE_NODES_PCAP, "--unwrap", "opening:unchanged", "--skip-bytes", "1")
     assert done.returncode == 2
     assert "choose one of --skip-bytes and --unwrap" in done.stderr
-    assert "'opening' is not in the form MODULE:FUNCTION" in run("read", CAPTURE, "--unwrap", "opening").stderr
+    assert "'opening' is not in the form MODULE:FUNCTION" in run("read", THREE_NODES_PCAP, "--unwrap", "opening").stderr
 
 
 def test_other_processes_import_the_function_again() -> None:

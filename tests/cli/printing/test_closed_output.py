@@ -12,19 +12,18 @@ import pytest
 
 from scapy_chitchat.cli import COMMANDS, main
 from scapy_chitchat.util.output_files import write_whole
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.folders import file_size_limit
 from tests.support.systems import needs_unix
 
-THREE = str(PCAPS / "v0-three-nodes.pcap")
 PRINTING = [
-    ["read", "--json", THREE],
-    ["read", "-v", THREE],
-    ["state", THREE],
-    ["state", "--json", THREE],
-    ["timeline", "--json", THREE],
-    ["follow", "*", "--json", THREE],
-    ["report", "-o", "-", THREE],
+    ["read", "--json", str(THREE_NODES_PCAP)],
+    ["read", "-v", str(THREE_NODES_PCAP)],
+    ["state", str(THREE_NODES_PCAP)],
+    ["state", "--json", str(THREE_NODES_PCAP)],
+    ["timeline", "--json", str(THREE_NODES_PCAP)],
+    ["follow", "*", "--json", str(THREE_NODES_PCAP)],
+    ["report", "-o", "-", str(THREE_NODES_PCAP)],
     ["wireshark", "generate", "-o", "-"],
     ["--version"],
     ["-h"],
@@ -71,7 +70,7 @@ def test_what_an_unbuffered_output_did_not_take_is_no_success(
     raw = (tmp_path / "state.json").open("wb", buffering=0)
     monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(raw, write_through=True))  # type: ignore[type-var]
     with file_size_limit():
-        code = code_of(["state", "--json", THREE], monkeypatch)
+        code = code_of(["state", "--json", str(THREE_NODES_PCAP)], monkeypatch)
     assert code == 1
     assert capfd.readouterr().err == "scapy-chitchat: standard output: File too large\n"
 

@@ -16,16 +16,14 @@ import pytest
 
 from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.util.workers import Worker, WorkerDied, Workers
-from tests.support import PCAPS, ROOT
+from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP, UNUSUAL_CAPTURES
 from tests.support.commands import COMMAND, run
 from tests.support.rotated import split_capture
 
 pytestmark = pytest.mark.long
 
-STORY = PCAPS / "story.pcap.gz"
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
-THREE = PCAPS / "v0-three-nodes.pcap"
-FAULTS = ROOT / "tests" / "capture" / "faults"
 
 OPTIONS = [
     ["--json"],
@@ -57,13 +55,13 @@ def small_batches(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.usefixtures("small_batches")
 @pytest.mark.parametrize("options", OPTIONS, ids=" ".join)
 def test_several_jobs_print_what_one_prints(options: list[str]) -> None:
-    assert run("read", "--jobs", 3, *options, THREE, MIXED) == run("read", *options, THREE, MIXED)
+    assert run("read", "--jobs", 3, *options, THREE_NODES_PCAP, MIXED) == run("read", *options, THREE_NODES_PCAP, MIXED)
 
 
 @pytest.mark.usefixtures("small_batches")
 def test_files_that_end_badly_are_told_in_their_place() -> None:
-    found = run("read", "--jobs", 2, "--json", FAULTS, THREE)
-    assert found == run("read", "--json", FAULTS, THREE)
+    found = run("read", "--jobs", 2, "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP)
+    assert found == run("read", "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP)
     assert found.returncode == 1
 
 
@@ -87,7 +85,7 @@ def test_frames_are_written_as_by_one(tmp_path: Path, options: list[str]) -> Non
 
 @pytest.mark.parametrize("wrong", ["0", "-1", "many", "1.5", "99999"])
 def test_a_number_of_jobs_that_makes_no_sense(wrong: str) -> None:
-    done = run("read", "--jobs", wrong, THREE)
+    done = run("read", "--jobs", wrong, THREE_NODES_PCAP)
     assert done.returncode == 2
     assert "not a number from 1 to" in done.stderr
 
@@ -101,7 +99,7 @@ READ = [*COMMAND, "read", "--json", "--jobs", "2"]
 def reading(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
     """Two jobs at work on a capture of many seconds, in the middle of it; nobody reads what they print any more."""
     large = tmp_path / "large.pcap"
-    data = THREE.read_bytes()
+    data = THREE_NODES_PCAP.read_bytes()
     large.write_bytes(data[:24] + data[24:] * 400)
     with subprocess.Popen([*READ, large], stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
         assert process.stdout

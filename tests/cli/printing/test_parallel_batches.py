@@ -9,15 +9,13 @@ from scapy_chitchat.cli.options.shared import ReadOptions
 from scapy_chitchat.cli.printing.message_output import Output
 from scapy_chitchat.cli.printing.parallel import _batches, _OutputBuffer
 from scapy_chitchat.cli.reading.captures import Sources
-from tests.support import PCAPS
-
-THREE = str(PCAPS / "v0-three-nodes.pcap")
+from tests.support.captures import THREE_NODES_PCAP
 
 
 def test_a_small_capture_is_one_batch() -> None:
     options = ReadOptions()
     output = Output(options)
-    sources = Sources([THREE], output.counters, as_given=False, silent=True)
+    sources = Sources([str(THREE_NODES_PCAP)], output.counters, as_given=False, silent=True)
     (batch,) = _batches(sources, output, options, [])
     assert len(batch.datagrams) > 10
 

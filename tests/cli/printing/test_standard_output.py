@@ -10,11 +10,9 @@ import subprocess
 import pytest
 
 from scapy_chitchat import read_messages
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND
 from tests.support.systems import needs_unix, unix_module
-
-THREE = PCAPS / "v0-three-nodes.pcap"
 
 
 @pytest.mark.parametrize(
@@ -22,21 +20,27 @@ THREE = PCAPS / "v0-three-nodes.pcap"
     [("read", "-"), ("replay", "-"), pytest.param("read", "/dev/stdout", marks=needs_unix("/dev/stdout"))],
 )
 def test_a_capture_goes_to_standard_output(command: str, path: str) -> None:
-    done = subprocess.run([*COMMAND, command, "-w", path, str(THREE)], capture_output=True, check=True)
+    done = subprocess.run([*COMMAND, command, "-w", path, str(THREE_NODES_PCAP)], capture_output=True, check=True)
     written = [message.data for message in read_messages(io.BytesIO(done.stdout))]
-    assert written == [message.data for message in read_messages(THREE)]
+    assert written == [message.data for message in read_messages(THREE_NODES_PCAP)]
     assert b"SynAck" in done.stderr
 
 
 def test_standard_error_does_not_mix_with_a_capture() -> None:
-    done = subprocess.run([*COMMAND, "read", "-w", "-", THREE], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    done = subprocess.run(
+        [*COMMAND, "read", "-w", "-", THREE_NODES_PCAP], stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+    )
     assert (done.returncode, done.stdout.count(b"\n")) == (2, 1)
 
 
 def test_a_terminal_gets_no_capture() -> None:
     ours, theirs = unix_module("pty").openpty()
     done = subprocess.run(
-        [*COMMAND, "read", "-w", "-", str(THREE)], stdout=theirs, stderr=subprocess.PIPE, text=True, check=False
+        [*COMMAND, "read", "-w", "-", str(THREE_NODES_PCAP)],
+        stdout=theirs,
+        stderr=subprocess.PIPE,
+        text=True,
+        check=False,
     )
     os.close(theirs)
     os.close(ours)

@@ -9,20 +9,18 @@ from pathlib import Path
 from scapy_chitchat.capture import Counters
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.reading.captures import Sources
-from tests.support import PCAPS
-
-THREE = str(PCAPS / "v0-three-nodes.pcap")
+from tests.support.captures import THREE_NODES_PCAP
 
 
 def test_the_progress_ends_with_the_size_of_the_files() -> None:
-    sources = Sources([THREE], Counters(), as_given=False, silent=True)
+    sources = Sources([str(THREE_NODES_PCAP)], Counters(), as_given=False, silent=True)
     assert sum(1 for _ in sources.frames()) > 10
-    assert sources._bytes_read == os.path.getsize(THREE)
+    assert sources._bytes_read == os.path.getsize(str(THREE_NODES_PCAP))
 
 
 def test_the_progress_is_shown_every_thousand_frames(tmp_path: Path) -> None:
     reached: list[int] = []
-    frames = list(Sources([THREE], Counters(), as_given=False, silent=True).frames())
+    frames = list(Sources([str(THREE_NODES_PCAP)], Counters(), as_given=False, silent=True).frames())
     with CaptureWriter(str(tmp_path / "a.pcap"), 1) as written:
         for number in range(2100):
             written.frame(frames[number % len(frames)])
@@ -34,7 +32,10 @@ def test_the_progress_is_shown_every_thousand_frames(tmp_path: Path) -> None:
 
 
 def test_standard_input_is_no_file() -> None:
-    assert [Sources([path], Counters(), as_given=False, silent=True).has_pipes is False for path in (THREE, "-")] == [
+    assert [
+        Sources([path], Counters(), as_given=False, silent=True).has_pipes is False
+        for path in (str(THREE_NODES_PCAP), "-")
+    ] == [
         True,
         False,
     ]

@@ -26,7 +26,8 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE
 from scapy_chitchat.cli.declarations import Option, parameters_of
 from scapy_chitchat.net.packets import Endpoints, ip_packets
-from tests.support import PCAPS, commands
+from tests.support import commands
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.peers import eventually
 from tests.support.replaying import mock_node
 
@@ -56,7 +57,7 @@ MORE = {
 }
 """What commands need besides captures."""
 
-MESSAGES = [captured.data for captured in read_messages(PCAPS / "v0-three-nodes.pcap")][:12]
+MESSAGES = [captured.data for captured in read_messages(THREE_NODES_PCAP)][:12]
 START = 1_800_000_000 * 10**9
 
 

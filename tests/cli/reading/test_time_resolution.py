@@ -1,26 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A pcapng file may have times that are finer than nanoseconds."""
 
-import struct
-
 import pytest
 from scapy.utils import rdpcap
 
-from tests.support.capture_files import pcapng_block
+from tests.support.capture_files import RAW_IP, interface_block, packet_block, section_block
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import json_output_of
 
-RAW_IP, IF_TSRESOL = 101, 9
+IF_TSRESOL = 9
 
 
 def with_decimals(folder, decimals):
-    blocks = [
-        pcapng_block("<", 0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)),
-        pcapng_block("<", 1, struct.pack("<HHIHHII", RAW_IP, 0, 0, IF_TSRESOL, 1, decimals, 0)),
-    ]
+    blocks = [section_block(), interface_block(options=[(IF_TSRESOL, bytes([decimals]))], linktype=RAW_IP)]
     for milliseconds, packet in enumerate(rdpcap(str(THREE_NODES_PCAP), 30), 1000):
         data, ticks = bytes(packet["IP"]), milliseconds * 10 ** (decimals - 3)
-        blocks.append(pcapng_block("<", 6, struct.pack("<5I", 0, *divmod(ticks, 2**32), len(data), len(data)) + data))
+        blocks.append(packet_block(data=data, ticks=ticks))
     (path := folder / f"{decimals}.pcapng").write_bytes(b"".join(blocks))
     return path
 

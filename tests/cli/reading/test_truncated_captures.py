@@ -9,10 +9,10 @@ from scapy.utils import RawPcapReader, RawPcapWriter
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.formatting.times import Clock
-from tests.support import PCAPS
+from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import run
 
-CAPTURES = (PCAPS / "v0-three-nodes.pcap", PCAPS / "v1-five-nodes.pcap")
+CAPTURES = (THREE_NODES_PCAP, FIVE_NODES_PCAP)
 BLAME = re.compile(r"\b(None|UNSET|undefined)\b|refused|invalid|could not be decoded")
 COMMANDS = (
     "read",

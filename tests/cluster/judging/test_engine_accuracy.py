@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from scapy_chitchat import read_messages
-from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP
 from tests.support.judging.engine_adapter import EngineAdapter, captures_with_truth
 from tests.support.judging.score import Judge, Score
 from tests.support.judging.traffic import CAPTURE_VARIANTS, Messages
@@ -21,7 +21,6 @@ from tools.cluster_mutations import runs
 pytestmark = pytest.mark.long  # the engine before the judge, on whole captures
 
 CAPTURES = [capture for capture, _ in captures_with_truth(())]
-STORY = PCAPS / "story.pcap.gz"
 
 
 @cache
@@ -47,7 +46,7 @@ def test_a_whole_capture_shows_all_but_what_cannot_be_known(capture: Path) -> No
 
 @pytest.mark.parametrize("variant", [name for name in CAPTURE_VARIANTS if name != "whole"])
 def test_nothing_certain_is_false_where_messages_are_missing(variant: str) -> None:
-    score = judged(STORY, variant)
+    score = judged(STORY_PCAP, variant)
     assert not score.false, score.examples
     assert score.certain > 0
 
@@ -66,13 +65,13 @@ class Careless(EngineAdapter):
 
 
 def test_the_reservations_are_needed() -> None:
-    messages, truth = material(STORY)
+    messages, truth = material(STORY_PCAP)
     some = CAPTURE_VARIANTS["30 % missing"](messages)
     assert Judge(Careless(truth), truth, some, messages).run().false > 0
 
 
 def test_mutated_messages_are_borne() -> None:
-    outcome = runs([material(STORY)], 1, range(1, 60))
+    outcome = runs([material(STORY_PCAP)], 1, range(1, 60))
     assert not outcome.wrong
     assert outcome.losses > 1
     assert outcome.certain > 100

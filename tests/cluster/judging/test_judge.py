@@ -10,13 +10,12 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
-from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP
 from tests.support.judging.score import UNEXPLAINED, Judge, Score
 from tests.support.judging.traffic import CAPTURE_VARIANTS, Messages
 from tests.support.truth import NodeRun, Truth, View, read_truth, truth_file_of
 
 State = dict[str, Any]
-CAPTURE = PCAPS / "story.pcap.gz"
 SURE = {"value": "", "status": "Set", "certain": True}
 
 
@@ -64,14 +63,14 @@ def a_contradiction(state: State) -> None:
 
 @pytest.fixture(scope="module")
 def truth() -> Truth:
-    path = truth_file_of(CAPTURE)
+    path = truth_file_of(STORY_PCAP)
     assert path
     return read_truth(path)
 
 
 @pytest.fixture(scope="module")
 def messages() -> Messages:
-    return list(read_messages(CAPTURE))
+    return list(read_messages(STORY_PCAP))
 
 
 def judged(truth: Truth, messages: Messages, spoil: Callable[[State], None] = lambda state: None) -> Score:

@@ -9,7 +9,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Datagram
-from tests.support import PCAPS
+from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.judging.mutate import MUTATIONS, drop_messages, mutate_messages
 from tests.support.judging.traffic import Messages
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.long  # hundreds of mutated captures
 
 @pytest.fixture(scope="module")
 def messages() -> Messages:
-    return list(read_messages(PCAPS / "v1-five-nodes.pcap"))
+    return list(read_messages(FIVE_NODES_PCAP))
 
 
 def datagrams(messages: Messages) -> list[Datagram]:

@@ -6,7 +6,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster
-from tests.support import PCAPS
+from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.scripted_messages import A, B, C, ScriptedEngine, engine_after_handshake
 
 HOST = "127.0.0.2:7280"
@@ -40,7 +40,7 @@ WAYS = {
 @pytest.mark.parametrize("way", WAYS)
 def test_what_a_capture_of_a_healthy_cluster_lacks_is_said_and_accuses_nobody(way: str) -> None:
     holds, captured, text = WAYS[way]
-    messages = [each for place, each in enumerate(read_messages(PCAPS / "v1-five-nodes.pcap")) if holds(place, each)]
+    messages = [each for place, each in enumerate(read_messages(FIVE_NODES_PCAP)) if holds(place, each)]
     cluster = Cluster()
     kinds = {event.event for event in cluster.events(messages)}
     assert not kinds & {"unanswered", "not-read", "contradiction", "silent", "dead", "restarted"}

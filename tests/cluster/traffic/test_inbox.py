@@ -11,7 +11,7 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.cluster.traffic.inbox import MAX_BYTES, Inbox
 from scapy_chitchat.records.classes import Syn
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.scripted_messages import (
     A,
     B,
@@ -159,7 +159,7 @@ def test_times_of_messages_and_events_can_be_compared() -> None:
 
 def test_messages_of_an_unknown_type_accuse_nobody() -> None:
     """A later chitchat may send them: its nodes read them, and earlier ones do not."""
-    messages = list(read_messages(PCAPS / "v0-three-nodes.pcap"))
+    messages = list(read_messages(THREE_NODES_PCAP))
     later = []
     for number, message in enumerate(messages):
         later.append(message)

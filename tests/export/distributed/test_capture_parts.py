@@ -14,10 +14,10 @@ from scapy_chitchat.capture.files.reader import first_time
 from scapy_chitchat.export.distributed.capture_parts import CapturePart, CapturePlace, Captures
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.rotated import split_capture
 
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
-THREE = PCAPS / "v0-three-nodes.pcap"
 
 
 class InParts(NamedTuple):
@@ -78,7 +78,7 @@ def test_rings_that_were_captured_side_by_side(tmp_path: Path) -> None:
 
 def test_what_is_wrong_with_a_file_is_told_and_the_next_one_read(tmp_path: Path) -> None:
     cut = tmp_path / "cut.pcap"
-    cut.write_bytes(THREE.read_bytes()[:50_000])
+    cut.write_bytes(THREE_NODES_PCAP.read_bytes()[:50_000])
     messages, sizes, end = in_parts([cut, tmp_path / "missing.pcap", MIXED])
     assert end.troubles == [
         f"{cut}: the capture is cut off after frame {sizes[0]}",

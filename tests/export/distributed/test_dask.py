@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP
 from tests.support.distributed import EXPORT_COMMAND, DaskCluster, wait_until
 from tests.support.exports import read_tables
 from tests.support.rotated import split_capture
@@ -35,7 +36,7 @@ def test_a_worker_that_is_killed_costs_nothing_but_time(tmp_path: Path, dask: Da
 
 @pytest.mark.long
 def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path, dask: DaskCluster) -> None:
-    files = split_capture(PCAPS / "story.pcap.gz", tmp_path / "ring", 8)
+    files = split_capture(STORY_PCAP, tmp_path / "ring", 8)
     shared = tmp_path / "shared"
     command = [*EXPORT_COMMAND, *files, "-o", shared, "--scheduler"]
     with subprocess.Popen([*command, dask.address], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
@@ -54,7 +55,7 @@ def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path
 
 @pytest.mark.long
 def test_without_workers_or_scheduler_it_says_so(tmp_path: Path) -> None:
-    command = [*EXPORT_COMMAND, "--scheduler", "tcp://127.0.0.1:9", PCAPS / "story.pcap.gz", "-o", tmp_path / "tables"]
+    command = [*EXPORT_COMMAND, "--scheduler", "tcp://127.0.0.1:9", STORY_PCAP, "-o", tmp_path / "tables"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 1
     assert done.stderr.startswith("scapy-chitchat: tcp://127.0.0.1:9: could not reach a Dask scheduler")

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import pytest
 
-from tests.support import PCAPS
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.distributed import EXPORT_COMMAND, wait_until
 from tests.support.exports import read_tables
 from tests.support.rotated import split_capture
@@ -53,7 +53,7 @@ def s3(monkeypatch):
 @pytest.fixture
 def expected(s3, tmp_path):
     """The rows of a local export of the captures in the bucket."""
-    files = split_capture(PCAPS / "story.pcap.gz", tmp_path / "ring", 8)
+    files = split_capture(STORY_PCAP, tmp_path / "ring", 8)
     for file in files:
         s3.put_file(str(file), f"captures/monday/{file.stem}.pcap.gz")
     subprocess.run([*EXPORT_COMMAND, *files, "-o", tmp_path / "plain"], check=True, capture_output=True)
@@ -73,7 +73,7 @@ def test_the_object_of_a_folder_and_subfolders_are_no_files(s3):
     for bucket, key in (("captures", "in/"), ("tables", "new/")):
         s3.call_s3("put_object", Bucket=bucket, Key=key)
     for key in ("in/a.pcap", "in/old/a.pcap"):
-        s3.put_file(str(PCAPS / "v0-three-nodes.pcap"), f"captures/{key}")
+        s3.put_file(str(THREE_NODES_PCAP), f"captures/{key}")
     done = subprocess.run(
         [*EXPORT_COMMAND, "s3://captures/in/", "-o", "s3://tables/new"], capture_output=True, text=True
     )
@@ -111,7 +111,7 @@ def test_without_a_scheduler_and_continued(s3, expected, tmp_path):
 
 @pytest.mark.parametrize("options", [[], ["--scheduler", "local", "--jobs", "1"]])
 def test_a_failure_of_the_store_names_the_url_and_the_cause(s3, options):
-    command = [*EXPORT_COMMAND, *options, PCAPS / "v0-three-nodes.pcap", "-o", "s3://missing/monday"]
+    command = [*EXPORT_COMMAND, *options, THREE_NODES_PCAP, "-o", "s3://missing/monday"]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 1
     assert done.stderr.startswith("scapy-chitchat: s3://missing/monday")

@@ -22,7 +22,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from scapy_chitchat.replay.rewrite import canonical_address
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.fuzzing import CONTEXT
 
@@ -108,7 +108,7 @@ def test_a_message_is_cut_at_every_byte() -> None:
 
 
 def test_captured_messages_are_changed() -> None:
-    captured = tuple(message.data for message in islice(read_messages(PCAPS / "v0-three-nodes.pcap"), 20))
+    captured = tuple(message.data for message in islice(read_messages(THREE_NODES_PCAP), 20))
     mutated = [case("mutation", 1, number, Context("prod", captured=captured)).messages[0] for number in range(100)]
     assert sum(b"node-0\x3e" in data or b"node-1" in data or b"prod" in data for data in mutated) > 40
 

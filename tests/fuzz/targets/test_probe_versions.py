@@ -3,19 +3,16 @@
 
 from __future__ import annotations
 
-import pytest
-
 from scapy_chitchat.fuzz import STRATEGIES
 from scapy_chitchat.fuzz.strategies.draw import Draw
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.udp import Line
 from scapy_chitchat.node.requests import ask, syn
-from tests.support.peers import eventually, peer_skip_reason, running_nodes
+from tests.support.peers import eventually, running_nodes
+from tests.support.programs import needs_peer
 
-NO_PEER = peer_skip_reason()
 
-
-@pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
+@needs_peer
 def test_a_full_node_that_leaves_v0_unanswered_is_not_taken_for_dead() -> None:
     node = {"version": "0.13", "protocol": 1, "node_id": "n", "interval": 60_000, "cluster_id": "c"}
     with running_nodes(node) as nodes:

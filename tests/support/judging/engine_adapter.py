@@ -12,7 +12,7 @@ import msgspec
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.records.identity import id_of
-from tests.support import PCAPS, ROOT
+from tests.support import PCAPS
 from tests.support.truth import FAILURE_DETECTOR, NodeRun, Truth, truth_file_of
 
 NOT_TOLD = {"initial_interval": 0.1}
@@ -59,7 +59,7 @@ class EngineAdapter:
 def captures_with_truth(folders: Iterable[Path]) -> Iterator[tuple[Path, Path]]:
     """Captures of messages with a magic number, and the truth beside each."""
     seen: set[str] = set()
-    for folder in (PCAPS, ROOT.parent / "shared" / "captures", *folders):
+    for folder in (PCAPS, *folders):
         for capture in sorted(folder.glob("*.pcap*")):
             name, truth = capture.name.partition(".pcap")[0], truth_file_of(capture)
             if truth and name not in seen and not name.startswith("old-"):

@@ -16,7 +16,8 @@ from typing import NamedTuple
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.application import run
-from tests.support import PCAPS, ROOT
+from tests.support import ROOT
+from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.trust.capture_methods import Recording
 from tests.support.trust.claims import (
     ROUNDS,
@@ -64,7 +65,7 @@ def load(path, neighbour=()):
 @cache
 def load_recording(name):
     """A recording of those beside this file."""
-    return load(CAPTURES / f"{name}.pcap.gz", frames_of(PCAPS / "v1-five-nodes.pcap"))
+    return load(CAPTURES / f"{name}.pcap.gz", frames_of(FIVE_NODES_PCAP))
 
 
 def host(address):

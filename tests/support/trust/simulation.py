@@ -11,12 +11,12 @@ from collections import defaultdict
 from itertools import groupby
 from typing import NamedTuple
 
+from tests.support.capture_files import RAW_IPV4, pcap_header
 from tests.support.peers import peer_program
 from tests.support.trust.stories import EPOCH, WARM_UP
 
 _HEAD = struct.Struct(">II4s4sI")
 _IP_AND_UDP = struct.Struct(">BBHHHBBH4s4sHHHH")
-_PCAP_OF_IPV4 = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 65535, 228)
 PORT = 7280
 
 
@@ -87,7 +87,7 @@ def address_of(packed):
 def write_simulated_capture(path, captured, clock=0.0, snap_length=65535):
     """Write times and datagrams as a capture whose clock is so many seconds ahead. Return the path."""
     with open(path, "wb") as file:
-        file.write(_PCAP_OF_IPV4)
+        file.write(pcap_header(RAW_IPV4, snap_length=65535))
         for time, (_, _, source, destination, payload) in captured:
             size = _IP_AND_UDP.size + len(payload)
             kept = min(size, snap_length)

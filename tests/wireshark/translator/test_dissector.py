@@ -51,11 +51,12 @@ from scapy_chitchat.wireshark.generic import NoDissectorError, dissector_of, try
 from scapy_chitchat.wireshark.translator.dissector import Ports, StockDissector, bound_ports
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 from tests.support import ROOT
+from tests.support.capture_files import write_datagrams
 from tests.support.commands import COMMAND, run
 from tests.support.field_comparison import field_differences, field_types, scapy_fields, tshark_fields
 from tests.support.programs import skip_unless_installed
 from tests.support.toy_protocol import PORT, toy_protocol
-from tests.support.tsharks import Tshark, every_tshark, write_datagrams
+from tests.support.tsharks import Tshark, every_tshark
 
 pytestmark = pytest.mark.long
 
