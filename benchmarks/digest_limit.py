@@ -35,7 +35,8 @@ from scapy_chitchat.records.classes import Message, NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import decode
 from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-from tests.support.peers import TIMEOUT, RunningNodes, running_nodes
+from tests.support.peers import RunningNodes, running_nodes
+from tests.support.waiting import TIMEOUT
 
 VERSIONS = ("0.9", "0.10", "0.11", "0.12", "0.13")
 CLUSTER = "test"

@@ -45,9 +45,10 @@ from prometheus_client.parser import text_string_to_metric_families
 from scapy_chitchat import read_messages
 from tests.support import ROOT
 from tests.support.decompression_bombs import dense_ack
-from tests.support.peers import eventually, free_port
+from tests.support.peers import free_port
 from tests.support.sniffing import SNIFF_COMMAND, has_packet_socket
 from tests.support.synthetic_cluster import FANOUT, PORT, SyntheticCluster, interleaved_rounds
+from tests.support.waiting import poll
 
 CAPTURE = ROOT / "pcaps" / "v0-gc-resets.pcap.gz"
 HOSTILE_RATE = 50
@@ -137,7 +138,7 @@ class Watcher:
         pinned = ["taskset", "-c", str(core), *command] if core is not None and shutil.which("taskset") else command
         self.output = output.open("wb")
         self.process = subprocess.Popen(pinned, stdout=self.output, stderr=subprocess.PIPE)
-        if not eventually(lambda: has_packet_socket(self.process)):
+        if not poll(lambda: has_packet_socket(self.process)):
             sys.exit(f"{command[0]} does not capture: {self.stop()[0]}")
 
     def stop(self) -> tuple[str, float]:

@@ -24,8 +24,9 @@ from typing import Any
 
 from scapy_chitchat import read_messages
 from tests.support.namespaces import namespace
-from tests.support.peers import TIMEOUT, NoPeer, RunningNodes, running_nodes
+from tests.support.peers import NoPeer, RunningNodes, running_nodes
 from tests.support.sniffing import running_sniff, running_tcpdump
+from tests.support.waiting import TIMEOUT
 
 NODES = 5
 PORT = 7280

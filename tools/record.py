@@ -31,8 +31,9 @@ import msgspec
 
 from scapy_chitchat import read_messages
 from tests.support.namespaces import TUNNEL, VETH, NoNamespaces, add_tunnel, linked_namespaces, namespace
-from tests.support.peers import TIMEOUT, NoPeer
+from tests.support.peers import NoPeer
 from tests.support.sniffing import running_tcpdump
+from tests.support.waiting import TIMEOUT
 from tools.recording.recorder import Recorder
 from tools.recording.scenario import Scenario, host_of
 from tools.recording.scenarios import JUDGED, SCENARIOS, STORIES

@@ -15,7 +15,7 @@ from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.replay import Choice, Messages
 from tests.support.commands import run
 from tests.support.programs import needs_peer
-from tests.support.scripted_messages import ScriptedEngine, ScriptedNode
+from tests.support.scripted_messages import Entry, ScriptedEngine, ScriptedNode
 from tests.support.trust.simulation import Simulation, address_of, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP
 
@@ -155,7 +155,7 @@ class Script(ScriptedEngine):
 
 
 def beats(*heartbeats):
-    return {who: (heartbeat, 0, 0) for who, heartbeat in heartbeats}
+    return {who: Entry(heartbeat=heartbeat) for who, heartbeat in heartbeats}
 
 
 @pytest.mark.parametrize(("cluster_id", "refuser"), [("c", None), ("other", "old")])

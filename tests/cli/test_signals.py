@@ -15,7 +15,7 @@ import pytest
 
 from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import COMMAND, PROGRAM
-from tests.support.peers import TIMEOUT
+from tests.support.waiting import TIMEOUT
 
 pytestmark = pytest.mark.long
 

@@ -27,10 +27,10 @@ from tests.support.commands import COMMAND, PROGRAM, run
 from tests.support.fuzzing import sample_finding
 from tests.support.options import ALL_OPTIONS
 from tests.support.packets import SYN
-from tests.support.peers import TIMEOUT, eventually
 from tests.support.replaying import write_syns_at
 from tests.support.sniffing import send_udp
 from tests.support.systems import IS_ROOT, needs_linux, needs_root, needs_unix, unix_module
+from tests.support.waiting import TIMEOUT, wait_until
 from tools.reference.exit_codes import OWN
 
 pytestmark = needs_unix("terminals and FIFOs")
@@ -325,7 +325,7 @@ def test_sniff_saves_up_to_its_limit_or_says_that_it_ends(limit: str, start: Sta
         send_udp(port, SYN)
         return process.poll() is not None
 
-    assert eventually(has_ended, TIMEOUT)
+    wait_until(has_ended)
     code, said = end_of(process)
     assert (code, "the capture in out ends here" in said) == (0, not limit)
     assert count_of(tmp_path / "out") >= (20 if limit else 1)

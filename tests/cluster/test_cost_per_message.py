@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.support.scripted_messages import A, B, ScriptedEngine, ScriptedNode, kv
+from tests.support.scripted_messages import A, B, Entry, ScriptedEngine, ScriptedNode, Section, kv
 
 FEW, MANY = 100, 400
 
@@ -34,19 +34,23 @@ def restarts(engine: ScriptedEngine, number: int) -> None:
     """A node starts once more: it tells a node of its key, which tells another."""
     node = ScriptedNode(3, number)
     engine.wait(500)
-    engine.syn(node, A, {node: (2, 0, 1)})
-    engine.syn_ack(A, node, {A: (4 * number, 0, 0), node: (2, 0, 0), B: (4 * number, 0, 0)})
-    engine.ack(node, A, (node, 0, 0, [kv("k", 1, f"v{number}")]))
-    engine.syn(A, B, {A: (4 * number + 2, 0, 0), node: (2, 0, 1), B: (4 * number, 0, 0)})
+    engine.syn(node, A, {node: Entry(heartbeat=2, max_version=1)})
+    engine.syn_ack(A, node, {A: Entry(heartbeat=4 * number), node: Entry(heartbeat=2), B: Entry(heartbeat=4 * number)})
+    engine.ack(node, A, Section(node, [kv("k", version=1, value=f"v{number}")]))
+    engine.syn(
+        A,
+        B,
+        {A: Entry(heartbeat=4 * number + 2), node: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=4 * number)},
+    )
 
 
 def appears(engine: ScriptedEngine, number: int) -> None:
     """Another cluster of two nodes gossips."""
     one, two = ScriptedNode(2 * number), ScriptedNode(2 * number + 1)
-    engine.syn(one, two, {one: (2, 0, 1)}, f"cluster {number}")
-    engine.syn_ack(two, one, {one: (2, 0, 0), two: (3, 0, 0)})
-    engine.ack(one, two, (one, 0, 0, [kv("k", 1)]))
-    engine.syn(two, one, {one: (4, 0, 1), two: (5, 0, 0)}, f"cluster {number}")
+    engine.syn(one, two, {one: Entry(heartbeat=2, max_version=1)}, f"cluster {number}")
+    engine.syn_ack(two, one, {one: Entry(heartbeat=2), two: Entry(heartbeat=3)})
+    engine.ack(one, two, Section(one, [kv("k", version=1)]))
+    engine.syn(two, one, {one: Entry(heartbeat=4, max_version=1), two: Entry(heartbeat=5)}, f"cluster {number}")
 
 
 @pytest.mark.parametrize("happens", [restarts, appears])

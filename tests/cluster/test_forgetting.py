@@ -11,7 +11,18 @@ import pytest
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.decoding import Sections
-from tests.support.scripted_messages import START, A, B, C, ScriptedEngine, ScriptedNode, engine_after_handshake, kv
+from tests.support.scripted_messages import (
+    START,
+    A,
+    B,
+    C,
+    Entry,
+    ScriptedEngine,
+    ScriptedNode,
+    Section,
+    engine_after_handshake,
+    kv,
+)
 
 HOUR = 3600 * 10**9
 
@@ -37,12 +48,25 @@ def life(engine: ScriptedEngine, generation: int) -> None:
     """Three nodes are started, tell of a key each, and hear of it."""
     one, two, three = (ScriptedNode(number, generation) for number in (1, 2, 3))
     for mine, other in ((one, two), (two, three), (three, one)):
-        engine.syn(mine, other, {mine: (2, 0, 1)})
-        engine.syn_ack(other, mine, {mine: (2, 0, 0), other: (3, 0, 1)}, (other, 0, 0, [kv("of", 1)]))
-        engine.ack(mine, other, (mine, 0, 0, [kv("key", 1)]))
+        engine.syn(mine, other, {mine: Entry(heartbeat=2, max_version=1)})
+        engine.syn_ack(
+            other,
+            mine,
+            {mine: Entry(heartbeat=2), other: Entry(heartbeat=3, max_version=1)},
+            Section(other, [kv("of", version=1)]),
+        )
+        engine.ack(mine, other, Section(mine, [kv("key", version=1)]))
     for heartbeat in range(5, 9):
         engine.wait(1000)
-        engine.syn(one, two, {one: (heartbeat, 0, 1), two: (heartbeat, 0, 1), three: (heartbeat, 0, 1)})
+        engine.syn(
+            one,
+            two,
+            {
+                one: Entry(heartbeat=heartbeat, max_version=1),
+                two: Entry(heartbeat=heartbeat, max_version=1),
+                three: Entry(heartbeat=heartbeat, max_version=1),
+            },
+        )
 
 
 @pytest.mark.parametrize("forgets", [True, False])
@@ -63,11 +87,11 @@ def test_nodes_that_come_and_go_leave_nothing_behind(forgets: bool) -> None:
 def test_what_is_gone_is_in_no_state_and_joins_anew() -> None:
     engine = engine_after_handshake()
     engine.wait(2 * 3600 * 1000)
-    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
     engine.cluster.forget(engine.now - HOUR)
     assert runs(engine.cluster) == [("n3", 1)]
     assert engine.event_kinds().count("joined") == 3
-    engine.syn(A, C, {A: (9000, 0, 1)})
+    engine.syn(A, C, {A: Entry(heartbeat=9000, max_version=1)})
     assert engine.event_kinds().count("joined") == 4
     assert ("n1", 1) in runs(engine.cluster)
 
@@ -75,7 +99,7 @@ def test_what_is_gone_is_in_no_state_and_joins_anew() -> None:
 def test_who_is_named_is_not_forgotten_though_silent() -> None:
     engine = engine_after_handshake()
     engine.wait(2 * 3600 * 1000)
-    engine.syn(A, C, {A: (7200, 0, 1), B: (3, 0, 0)})
+    engine.syn(A, C, {A: Entry(heartbeat=7200, max_version=1), B: Entry(heartbeat=3)})
     engine.cluster.forget(engine.now - HOUR)
     assert runs(engine.cluster) == [("n1", 1), ("n2", 1)]
     assert engine.keys(A, A) == {"k": ("v", 1, True)}
@@ -84,12 +108,12 @@ def test_who_is_named_is_not_forgotten_though_silent() -> None:
 def test_what_waits_to_be_read_does_not_bring_it_back() -> None:
     engine = engine_after_handshake()
     engine.wait(2 * 3600 * 1000)
-    said = {A: (7200, 0, 1), C: (2, 0, 0)}
-    engine.syn(A, C, {**said, B: (3, 0, 0)})
-    engine.syn(A, C, said | {A: (7201, 0, 1)})
+    said = {A: Entry(heartbeat=7200, max_version=1), C: Entry(heartbeat=2)}
+    engine.syn(A, C, {**said, B: Entry(heartbeat=3)})
+    engine.syn(A, C, said | {A: Entry(heartbeat=7201, max_version=1)})
     engine.cluster.forget(engine.now - HOUR)
     assert ("n2", 1) not in runs(engine.cluster)
-    engine.syn_ack(C, A, {C: (5, 0, 0), A: (7201, 0, 0)})
+    engine.syn_ack(C, A, {C: Entry(heartbeat=5), A: Entry(heartbeat=7201)})
     assert "n2" not in {each.node_id for state in engine.cluster.at() for o in state.observers for each in o.replicas}
 
 
@@ -102,13 +126,13 @@ def test_nothing_is_forgotten_too_early() -> None:
 
 def test_a_dead_node_that_others_still_name_keeps_no_replicas() -> None:
     engine = engine_after_handshake()
-    engine.syn(A, B, {A: (5, 0, 1), B: (3, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=5, max_version=1), B: Entry(heartbeat=3)})
     engine.wait(110_000)
-    engine.syn(A, C, {A: (115, 0, 1), B: (3, 0, 0)})
+    engine.syn(A, C, {A: Entry(heartbeat=115, max_version=1), B: Entry(heartbeat=3)})
     engine.cluster.forget(engine.now - HOUR)
     assert [each.node_id for each in engine.cluster.at()[0].observers] == ["n1", "n2"]
     engine.wait(20_000)
-    engine.syn(A, C, {A: (135, 0, 1), B: (3, 0, 0)})
+    engine.syn(A, C, {A: Entry(heartbeat=135, max_version=1), B: Entry(heartbeat=3)})
     engine.cluster.forget(engine.now - HOUR)
     (state,) = engine.cluster.at()
     assert [each.node_id for each in state.observers] == ["n1"]
@@ -126,7 +150,7 @@ def test_an_address_where_nothing_arrived_is_forgotten_too() -> None:
 def test_the_addresses_of_forgotten_runs_are_forgotten() -> None:
     engine = engine_after_handshake()
     engine.wait(2 * 3600 * 1000)
-    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
     engine.cluster.forget(engine.now - SECOND)
     assert len(engine.cluster._peers) == 1
 
@@ -135,16 +159,16 @@ def test_the_addresses_of_forgotten_runs_are_forgotten() -> None:
 def test_what_a_node_knew_is_freed_after_two_minutes(milliseconds: int, observers: list[str]) -> None:
     engine = engine_after_handshake()
     engine.wait(milliseconds)
-    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
     engine.cluster.forget(0)
     assert [each.node_id for each in engine.cluster.at()[0].observers] == observers
 
 
 def test_requests_without_an_answer_are_forgotten_after_two_minutes() -> None:
     engine = engine_after_handshake()
-    engine.syn(A, B, {A: (9, 0, 1)})
+    engine.syn(A, B, {A: Entry(heartbeat=9, max_version=1)})
     engine.wait(121_000)
-    engine.syn(C, A, {C: (2, 0, 0)})
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
     engine.cluster.forget(0)
     assert [len(each.open_requests) for each in engine.cluster._peers._pairs.values() if each.open_requests] == [1]
 
@@ -152,6 +176,6 @@ def test_requests_without_an_answer_are_forgotten_after_two_minutes() -> None:
 def test_who_was_heard_at_that_very_time_still_names_others() -> None:
     engine = engine_after_handshake()
     engine.wait(1000)
-    engine.syn(A, B, {A: (7, 0, 1), B: (3, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=3)})
     engine.cluster.forget(engine.now)
     assert {name for name, _ in engine.cluster.runs()["c"]} == {"n1", "n2"}

@@ -17,14 +17,24 @@ from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.scripted_messages import A, B, C, ScriptedEngine, ScriptedNode, engine_after_handshake, kv
+from tests.support.scripted_messages import (
+    A,
+    B,
+    C,
+    Entry,
+    ScriptedEngine,
+    ScriptedNode,
+    Section,
+    engine_after_handshake,
+    kv,
+)
 
 
 def test_a_run_that_speaks_again_has_its_name_back() -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=0)
-    engine.syn(again, B, {again: (2, 0, 0)})
-    engine.syn(A, B, {A: (8, 0, 1), B: (3, 0, 0)})
+    engine.syn(again, B, {again: Entry(heartbeat=2)})
+    engine.syn(A, B, {A: Entry(heartbeat=8, max_version=1), B: Entry(heartbeat=3)})
     current = {
         node.generation_id for node in engine.cluster.at()[0].nodes if (node.node_id, node.run) == ("n1", "current")
     }
@@ -59,7 +69,7 @@ def test_a_guess_is_the_median_as_round_as_can_be() -> None:
 def test_five_statements_from_elsewhere_show_a_loopback_address(statements: int, events: int) -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 2 + statements):
-        engine.syn(A, B, {A: (heartbeat, 0, 0)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
     assert len(engine.events_of("odd-address")) == events
 
 
@@ -81,9 +91,9 @@ def test_nobody_is_patient_for_a_whole_window_of_heartbeats() -> None:
 
 def test_a_node_that_spoke_once_and_began_again() -> None:
     engine = ScriptedEngine()
-    engine.syn(A, B, {A: (50, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=50)})
     engine.wait(11_000)
-    engine.syn(A, B, {A: (2, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=2)})
     assert len(engine.events_of("restarted")) == 1
 
 
@@ -98,7 +108,7 @@ def test_a_state_can_be_asked_for_at_a_later_time() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         engine.wait(1000)
-        engine.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
+        engine.syn(B, A, {A: Entry(heartbeat=10 + turn, max_version=1), B: Entry(heartbeat=10 + 2 * turn)})
     engine.cluster.finish()
     now, later = (engine.cluster.at(time)[0].observers[1].replicas[0].phi for time in (None, engine.now + 2 * SECOND))
     assert now is not None
@@ -119,27 +129,27 @@ def test_a_node_that_was_not_dead_shows_no_grace_period() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         engine.wait(1000)
-        engine.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
-    engine.syn(B, A, {B: (18, 0, 0)})
+        engine.syn(B, A, {A: Entry(heartbeat=10 + turn, max_version=1), B: Entry(heartbeat=10 + 2 * turn)})
+    engine.syn(B, A, {B: Entry(heartbeat=18)})
     assert [event.event for event in engine.events if event.event in ("alive", "dropped")] == ["alive", "dropped"]
     assert engine.cluster.estimates()[0].dead_grace is None
 
 
 def test_who_claims_too_much_is_named_once() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 7), B: (5, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=7), B: Entry(heartbeat=5)})
     for heartbeat in (20, 30, 40):
         engine.wait(11_000)
-        engine.syn(A, B, {A: (heartbeat, 0, 6), B: (3, 0, 0)})
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat, max_version=6), B: Entry(heartbeat=3)})
     assert len(engine.events_of("contradiction")) == 1
 
 
 def test_a_node_that_answers_first_has_read_all_that_its_heartbeat_allows() -> None:
     engine = ScriptedEngine()
-    engine.syn(C, B, {C: (2, 0, 6)})
-    engine.ack(C, B, (C, 0, 5, [kv("k", 6)]))
-    engine.syn(A, B, {A: (2, 0, 0)})
-    engine.syn_ack(B, A, {A: (2, 0, 0), B: (4, 0, 0), C: (2, 0, 0)})
+    engine.syn(C, B, {C: Entry(heartbeat=2, max_version=6)})
+    engine.ack(C, B, Section(C, [kv("k", version=6)], from_version=5))
+    engine.syn(A, B, {A: Entry(heartbeat=2)})
+    engine.syn_ack(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=4), C: Entry(heartbeat=2)})
     assert [(event.node_id, event.observer and event.observer.node_id) for event in engine.events_of("gap")] == [
         ("n3", "n2")
     ]
@@ -162,7 +172,7 @@ def test_old_versions_are_looked_for_when_there_are_twice_as_many(monkeypatch: p
     monkeypatch.setattr(KeyValues, "tidy", counted)
     engine = engine_after_handshake()
     for version in range(2, 140):
-        engine.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
+        engine.ack(A, B, Section(A, [kv("k", version=version)], from_version=version - 1))
     assert sizes == [129]
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.diagnosis import Diagnosis
-from tests.support.scripted_messages import MS, START, ScriptedEngine, ScriptedNode
+from tests.support.scripted_messages import MS, START, Entry, ScriptedEngine, ScriptedNode
 
 LENGTH = 90
 
@@ -51,7 +51,7 @@ class Capture(ScriptedEngine):
     def digest_of(self, pod, second):
         self.heartbeats[self.who(pod)] += 1
         known = [self.who(other) for other in self.pods if other.cluster_id == pod.cluster_id and other.start <= second]
-        return {who: (self.heartbeats[who], 0, 0) for who in known}
+        return {who: Entry(heartbeat=self.heartbeats[who]) for who in known}
 
     def gossip(self, pod, running, second):
         self.network = self.networks.get(pod.cluster_id, "")

@@ -16,7 +16,7 @@ from scapy_chitchat.diagnosis.episode import is_likely_to_recur
 from scapy_chitchat.diagnosis.finders import behind, splits
 from tests.support.diagnosing import cluster_facts
 from tests.support.histories import diagnose_lifetimes, lifetime, problem_summaries, restarted_lifetimes
-from tests.support.scripted_messages import A, B, ScriptedEngine
+from tests.support.scripted_messages import A, B, Entry, ScriptedEngine
 
 
 def test_the_kind_of_an_outage_is_what_was_proven():
@@ -193,7 +193,7 @@ def test_how_often_a_node_changes_its_keys_is_known_after_ten_seconds(seconds, c
     engine = ScriptedEngine(Settings(interval=1.0))
     for second in range(1, seconds + 1):
         engine.wait(1000)
-        engine.syn(A, B, {A: (2 * second, 0, 150 * second), B: (2 * second, 0, 0)})
+        engine.syn(A, B, {A: Entry(heartbeat=2 * second, max_version=150 * second), B: Entry(heartbeat=2 * second)})
     assert engine.cluster.reach()["c"].changes == {"n1": changes}
 
 

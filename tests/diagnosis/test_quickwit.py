@@ -10,7 +10,7 @@ from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
 from tests.support.diagnosing import METASTORE, GossipingCluster, diagnose_capture
-from tests.support.scripted_messages import START, A, B, C, ScriptedNode, kv
+from tests.support.scripted_messages import START, A, B, C, ScriptedNode, Section, kv
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_a_few_nodes_whose_other_seeds_never_answer_are_alone(
 def test_a_fatal_message_is_named_if_the_node_falls_silent_with_it(lives_on: int, is_named: bool) -> None:
     gossip = GossipingCluster(A, B, C)
     gossip.run(10)
-    gossip.ack(A, C, (B, 0, 0, [kv("", 1), kv("é", 2)]))
+    gossip.ack(A, C, Section(B, [kv("", version=1), kv("é", version=2)]))
     gossip.run(lives_on)
     gossip.live.remove(C)
     gossip.run(20)

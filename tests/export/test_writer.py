@@ -16,7 +16,7 @@ from scapy_chitchat.export.formats import FORMATS
 from scapy_chitchat.export.writer import _File
 from scapy_chitchat.records.classes import Ack
 from tests.support.scripted_gossip import ScriptedGossip
-from tests.support.scripted_messages import A, B, ScriptedEngine, delta_records, kv
+from tests.support.scripted_messages import A, B, ScriptedEngine, Section, delta_records, kv
 
 
 def test_a_file_without_rows_is_never_there(tmp_path: Path) -> None:
@@ -52,6 +52,6 @@ def test_long_texts_make_a_batch_full(monkeypatch: pytest.MonkeyPatch) -> None:
     for length, full in ((300, False), (600, True)):
         gathered = columns.Columns()
         engine = ScriptedEngine()
-        ack = Ack(delta=delta_records([(A, 0, 0, [kv("k", 1, "v" * length)])]))
+        ack = Ack(delta=delta_records([Section(A, [kv("k", version=1, value="v" * length)])]))
         gathered.add(1, engine.next_message(ack, A.address, B.address), "c")
         assert gathered.is_full is full

@@ -17,7 +17,8 @@ from itertools import takewhile
 from scapy.all import IP, UDP, AsyncSniffer, L3RawSocket, conf, sr, sr1
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, findings, read_messages
-from tests.support.peers import TIMEOUT, eventually, running_nodes
+from tests.support.peers import running_nodes
+from tests.support.waiting import TIMEOUT, wait_until_equal
 
 LAST = bytes(Chitchat() / ChitchatSyn(cluster_id="the end"))
 FULL = bytes(Chitchat() / ChitchatSyn(cluster_id="c" * 65_499))
@@ -67,10 +68,9 @@ def main(mtu, bufsize=None):
             own.bind(("127.0.0.1", 7299))
             with running_nodes(*map(node, range(3))) as nodes:
                 for name in nodes.address:
-                    assert eventually(
-                        lambda name=name: (
-                            sum(each["max_version"] for each in nodes.members_known_to(name).values()) == 360
-                        )
+                    wait_until_equal(
+                        lambda name=name: sum(each["max_version"] for each in nodes.members_known_to(name).values()),
+                        360,
                     )
                 result = ask(7299)
             own.sendto(FULL, own.getsockname())

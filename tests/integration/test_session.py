@@ -25,8 +25,9 @@ from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.udp import udp_socket
 from tests.support import PCAPS
 from tests.support.packets import LARGE_SYN
-from tests.support.peers import TIMEOUT, eventually, free_port
+from tests.support.peers import free_port
 from tests.support.systems import needs_root
+from tests.support.waiting import TIMEOUT, wait_until_contains
 
 TOKEN_RING = 6
 SMALL = bytes(Chitchat() / ChitchatSyn(cluster_id="c"))
@@ -150,7 +151,7 @@ def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> Non
         sender.bind(("127.0.0.1", port))
         for data in sent:
             sender.sendto(data, ("127.0.0.1", port))
-    assert eventually(lambda: sent[-1] in seen)
+    wait_until_contains(lambda: seen, sent[-1])
     sniffer.stop()
     assert seen == sent
 

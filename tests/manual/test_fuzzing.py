@@ -14,8 +14,8 @@ from scapy_chitchat.fuzz.findings.known import Known
 from tests.manual.reader import commands, lacking
 from tests.support import ROOT
 from tests.support.namespaces import namespace
-from tests.support.peers import eventually
 from tests.support.programs import needs_programs
+from tests.support.waiting import wait_until
 
 PAGE = (ROOT / "docs" / "fuzzing.md").read_text("utf-8")
 KNOWN_LINES = re.findall(r"(?m)^\| `(src/[^`]+)` \|", PAGE)
@@ -99,7 +99,7 @@ def test_the_debugger_stops_at_the_panic(shell):
     debugger = example("rust-gdb")[0].removeprefix("rust-")  # the wrapper only adds printers for Rust's types
     with log.open("w") as file, shell.start(debugger, stdin=subprocess.PIPE, stdout=file) as gdb:
         try:
-            assert eventually(lambda: ":7290" in shell.run("ss -Hlun")[1]), log.read_text()
+            wait_until(lambda: ":7290" in shell.run("ss -Hlun")[1], evidence=lambda: log.read_text())
             command, shown = example("fuzz reproduce --to")
             code, printed = shell.run(command.replace("*-job-runner.rs-79", "[0-9]*") + " --timeout 2")
             assert (code, lacking(shown, printed)) == (1, []), printed

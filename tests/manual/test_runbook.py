@@ -12,7 +12,8 @@ from scapy_chitchat.records.codec import encode
 from tests.support import PCAPS, ROOT
 from tests.support.captures import STORY_PCAP
 from tests.support.commands import run
-from tests.support.peers import eventually, running_nodes
+from tests.support.peers import running_nodes
+from tests.support.waiting import wait_until, wait_until_contains
 
 PAGE = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
 COMMANDS = dict(re.findall(r"(?m)^\| ([^|`]+) \| `([^`]+)` \|", PAGE.partition("## Runbook")[2].partition("\n## ")[0]))
@@ -69,7 +70,7 @@ def test_probe_shows_who_was_not_ready_before_and_that_the_metastore_is_silent()
         with running_nodes(
             {"version": "0.11", "node_id": "metastore", "keys": {"readiness": "READY"}, "seeds": [address]}
         ):
-            assert eventually(lambda: nodes.members_known_to("searcher").get("metastore", {}).get("key_values"))
+            wait_until(lambda: nodes.members_known_to("searcher").get("metastore", {}).get("key_values"))
         printed = probed(NOT_READY, address).stdout
     assert re.search(r"searcher +readiness +NOT_READY", printed)
     assert re.search(r"metastore .* silent", printed)
@@ -89,6 +90,6 @@ def test_probe_shows_that_a_running_process_has_stopped_gossiping(tmp_path):
             for name in "ab":  # together, the two entries are too large
                 entry = NodeDigest(name * 33_000, 1, ours, 1, 0, 0)
                 udp.sendto(encode(Syn(cluster_id="test", digest=[entry])), (host, int(port)))
-            assert eventually(lambda: "mtu >= 100" in log.read_text())
-        assert eventually(lambda: "nothing is listening" in probed(STOPPED, address).stderr)
+            wait_until_contains(log.read_text, "mtu >= 100")
+        wait_until_contains(lambda: probed(STOPPED, address).stderr, "nothing is listening")
         assert nodes.process.poll() is None

@@ -22,7 +22,7 @@ from tests.support.alerts import (
     to_time_series,
 )
 from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PCAP
-from tests.support.scripted_messages import A, B, ScriptedEngine, ScriptedNode
+from tests.support.scripted_messages import A, B, Entry, ScriptedEngine, ScriptedNode, Section
 from tests.support.trust.capture_methods import CAPTURE_METHODS, with_random_loss
 from tests.support.trust.recorded import load_recording, write_frames
 
@@ -178,12 +178,14 @@ def quickwit(ends, not_ready=()):
     first, *others = nodes = [ScriptedNode(number, name=name) for number, name in enumerate(names, 1)]
     engine = Sent()
     for second in range(75):
-        said = {node: (20 * min(second, ends.get(node.name, second)) + 20, 0, 1) for node in nodes}
+        said = {
+            node: Entry(heartbeat=20 * min(second, ends.get(node.name, second)) + 20, max_version=1) for node in nodes
+        }
         for other in others:
             if second == 0:
                 readiness = "NOT_READY" if other.name in not_ready else "READY"
-                engine.syn(first, other, {**said, other: (20, 0, 0)})
-                engine.syn_ack(other, first, said, (other, 0, 0, [("readiness", readiness, 1, "Set")]))
+                engine.syn(first, other, {**said, other: Entry(heartbeat=20)})
+                engine.syn_ack(other, first, said, Section(other, [("readiness", readiness, 1, "Set")]))
                 engine.ack(first, other)
                 continue
             engine.syn(first, other, said)
@@ -243,15 +245,15 @@ def test_faults_that_no_capture_shows(fired, tmp_path):
     away, engine = ScriptedNode(3, advertised="0.0.0.0:7280"), Sent()
     for beat in range(2, 12):
         for one, other in ((A, B), (B, A), (away, A)):
-            engine.syn(one, other, dict.fromkeys((A, B, away), (beat, 0, 1)))
-            engine.syn_ack(other, one, dict.fromkeys((A, B, away), (beat, 0, 1)))
+            engine.syn(one, other, dict.fromkeys((A, B, away), Entry(heartbeat=beat, max_version=1)))
+            engine.syn_ack(other, one, dict.fromkeys((A, B, away), Entry(heartbeat=beat, max_version=1)))
         engine.wait(1000)
     assert "ChitchatBadAddress" in fired(engine.messages)
     fast = Sent()
     for beat in range(10, 50):
-        said = {A: (beat, 0, 10 * beat), B: (beat, 0, 1)}
+        said = {A: Entry(heartbeat=beat, max_version=10 * beat), B: Entry(heartbeat=beat, max_version=1)}
         fast.syn(A, B, said)
-        fast.syn_ack(B, A, {**said, A: (beat, 0, 10 * beat - 80)})
+        fast.syn_ack(B, A, {**said, A: Entry(heartbeat=beat, max_version=10 * beat - 80)})
         fast.ack(A, B)
         fast.wait(1000)
     assert fired(fast.messages) == {"ChitchatBehind"}
@@ -259,7 +261,7 @@ def test_faults_that_no_capture_shows(fired, tmp_path):
     assert "ChitchatRefused" in fired(garbage + engine.messages[9:])
     many = Sent()
     for number in range(100):
-        many.syn(A, B, {A: (number + 2, 0, 1)}, cluster_id=f"c{number % 20}")
+        many.syn(A, B, {A: Entry(heartbeat=number + 2, max_version=1)}, cluster_id=f"c{number % 20}")
         many.wait(100)
     assert "ChitchatExporterFlooded" in fired(many.messages)
     healthy = to_time_series(scrape_capture(read_messages(FIVE_NODES_PCAP)), minutes=25)

@@ -23,7 +23,7 @@ from scapy_chitchat.metrics.tally import MOST_CLUSTERS, OTHER, ClusterLabels, Ta
 from tests.support import PCAPS
 from tests.support.alerts import scrape_capture
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
-from tests.support.scripted_messages import A, B, C, Digest, ScriptedEngine, ScriptedNode
+from tests.support.scripted_messages import A, B, C, Digest, Entry, ScriptedEngine, ScriptedNode
 
 CAPTURES = sorted(PCAPS.glob("*.pcap*"))
 
@@ -167,8 +167,24 @@ def _plausible(state: ClusterState, nodes: list[NodeFigures]) -> bool:
 def test_versions_behind_are_those_that_the_observer_lacks() -> None:
     engine = Counting()
     for beat in range(2, 6):
-        engine.syn(A, B, {A: (beat, 0, 9), B: (1, 0, 4), C: (1, 0, 1)})
-        engine.syn(B, A, {A: (beat, 0, 2), B: (beat, 0, 4), C: (1, 0, 3)})
+        engine.syn(
+            A,
+            B,
+            {
+                A: Entry(heartbeat=beat, max_version=9),
+                B: Entry(heartbeat=1, max_version=4),
+                C: Entry(heartbeat=1, max_version=1),
+            },
+        )
+        engine.syn(
+            B,
+            A,
+            {
+                A: Entry(heartbeat=beat, max_version=2),
+                B: Entry(heartbeat=beat, max_version=4),
+                C: Entry(heartbeat=1, max_version=3),
+            },
+        )
         engine.wait(1000)
     text = text_of(engine.tally)
     behind = {
@@ -182,7 +198,9 @@ def test_versions_behind_are_those_that_the_observer_lacks() -> None:
 def test_a_member_that_died_is_counted_as_dead_and_silence_makes_no_observer() -> None:
     engine = Counting()
     for beat in range(2, 40):
-        said: Digest = {A: (beat, 0, 0), B: (beat, 0, 0)} | ({C: (beat, 0, 0)} if beat < 10 else {C: (9, 0, 0)})
+        said: Digest = {A: Entry(heartbeat=beat), B: Entry(heartbeat=beat)} | (
+            {C: Entry(heartbeat=beat)} if beat < 10 else {C: Entry(heartbeat=9)}
+        )
         engine.syn(A, B, said)
         engine.syn(B, A, said)
         engine.wait(1000)
@@ -253,7 +271,7 @@ HOSTILE = '<script>alert(1)</script>]]>\x1b[31m\u202e\u2066"\\\n{a="b"}\x00\x7f\
 def test_strings_off_the_wire_are_text_and_nothing_else() -> None:
     engine = Counting()
     for beat in range(2, 8):
-        said = {ScriptedNode(n, name=f"{n}{HOSTILE}"): (beat, 0, beat) for n in (1, 2)}
+        said = {ScriptedNode(n, name=f"{n}{HOSTILE}"): Entry(heartbeat=beat, max_version=beat) for n in (1, 2)}
         one, two = said
         engine.syn(one, two, said, cluster_id=HOSTILE)
         engine.syn(two, one, said, cluster_id=HOSTILE)
@@ -276,8 +294,8 @@ def test_labels_are_short() -> None:
 def test_clusters_beyond_the_most_share_a_label() -> None:
     engine = Counting()
     for number in range(MOST_CLUSTERS + 5):
-        engine.syn(A, B, {A: (number + 2, 0, 1)}, cluster_id=f"c{number}")
-        engine.syn_ack(B, A, {B: (number + 2, 0, 1)})
+        engine.syn(A, B, {A: Entry(heartbeat=number + 2, max_version=1)}, cluster_id=f"c{number}")
+        engine.syn_ack(B, A, {B: Entry(heartbeat=number + 2, max_version=1)})
     text = text_of(engine.tally)
     clusters = {each.labels["cluster"] for each in samples(text) if "cluster" in each.labels}
     assert clusters == {*(f"c{number}" for number in range(MOST_CLUSTERS)), OTHER}
@@ -295,7 +313,13 @@ def test_nodes_beyond_the_most_are_left_out_and_counted(monkeypatch: pytest.Monk
     monkeypatch.setattr(made, "MOST_NODES", 10)
     engine = Counting()
     engine.syn(
-        A, B, {ScriptedNode(1 + n % 200, generation=1, name=f"node-{n}"): (2, 0, 1) for n in range(13)} | {A: (2, 0, 0)}
+        A,
+        B,
+        {
+            ScriptedNode(1 + n % 200, generation=1, name=f"node-{n}"): Entry(heartbeat=2, max_version=1)
+            for n in range(13)
+        }
+        | {A: Entry(heartbeat=2)},
     )
     text = text_of(engine.tally)
     named = {each.labels["node_id"] for each in samples(text) if each.name == "chitchat_node_versions_behind"}
@@ -313,7 +337,7 @@ def test_too_much_is_forgotten_and_said(monkeypatch: pytest.MonkeyPatch, bound: 
     most = 0
     for number in range(2000):
         invented = ScriptedNode(1 + number % 250, name=f"invented-{number}")
-        engine.syn(invented, B, {invented: (2, 0, 1), A: (2, 0, 0)})
+        engine.syn(invented, B, {invented: Entry(heartbeat=2, max_version=1), A: Entry(heartbeat=2)})
         most = max(most, engine.tally.cluster.known(), engine.tally.cluster.held())
     assert most < 700
     text = text_of(engine.tally)
@@ -330,7 +354,7 @@ def test_days_of_restarts_end_in_the_same_memory(monkeypatch: pytest.MonkeyPatch
         runs = [ScriptedNode(number, generation) for number in range(1, 6)]
         for beat in range(2, 62):
             sender, to = runs[beat % 5], runs[(beat + 1) % 5]
-            engine.syn(sender, to, dict.fromkeys(runs, (beat, 0, generation)))
+            engine.syn(sender, to, dict.fromkeys(runs, Entry(heartbeat=beat, max_version=generation)))
             engine.wait(60_000)
         sizes.append(engine.tally.cluster.held())
         problems.append(len(pickle.dumps(engine.tally.diagnosis._events)))

@@ -19,7 +19,7 @@ from scapy_chitchat.metrics import server as module
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.server import Server
 from scapy_chitchat.metrics.tally import Tally
-from tests.support.peers import TIMEOUT
+from tests.support.waiting import TIMEOUT
 
 
 @pytest.fixture

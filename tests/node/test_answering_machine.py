@@ -24,9 +24,10 @@ from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, KeyValueOp, No
 from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
 from scapy_chitchat.records import classes
-from tests.support.peers import TIMEOUT, eventually, free_port, running_nodes
+from tests.support.peers import free_port, running_nodes
 from tests.support.systems import IS_WINE, needs_root
 from tests.support.typed_messages import expect_type
+from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
 
 def ghosts(address: str = "127.0.0.1:7280", size: int = 1) -> dict[str, Any]:
@@ -48,7 +49,7 @@ def ghosts(address: str = "127.0.0.1:7280", size: int = 1) -> dict[str, Any]:
 @contextmanager
 def answering(machine: ChitchatNode_am) -> Iterator[None]:
     sniffer = machine.bg()
-    assert eventually(lambda: getattr(sniffer, "stop_cb", None) is not None)
+    wait_until(lambda: getattr(sniffer, "stop_cb", None) is not None)
     try:
         yield
     finally:
@@ -60,7 +61,7 @@ def lists_the_ghosts(address: str, **node: Any) -> None:
     listen = f"{address.rpartition(':')[0]}:0"
     with running_nodes({"version": "0.13", "node_id": "real", "listen": listen, "seeds": [address], **node}) as nodes:
         expected = {"real", "ghost-0", "ghost-1", "ghost-2"}
-        assert eventually(lambda: {each["node_id"] for each in nodes.ask("real", "state")["live"]} == expected)
+        wait_until_equal(lambda: {each["node_id"] for each in nodes.ask("real", "state")["live"]}, expected)
         known = nodes.members_known_to("real")
         assert [each["value"] for each in known["ghost-2"]["key_values"]][1] == "2"
         assert known["ghost-1"]["generation_id"] == 7

@@ -31,9 +31,10 @@ from scapy_chitchat.node.members import KeyValue, Member, Membership
 from scapy_chitchat.node.probe import BadClusterError, NoAnswerError, NotChitchatError, ProbeError, probe
 from scapy_chitchat.records import classes
 from tests.support.commands import run as command
-from tests.support.peers import TIMEOUT, RunningNodes, eventually, free_port, running_nodes
+from tests.support.peers import RunningNodes, free_port, running_nodes
 from tests.support.systems import IS_WINE
 from tests.support.typed_messages import decode_as
+from tests.support.waiting import TIMEOUT, wait_until, wait_until_contains, wait_until_equal
 
 # --- probe ---
 
@@ -80,7 +81,7 @@ def test_a_probe_leaves_a_cluster_as_it_was() -> None:
         {"version": "0.10", "node_id": "two", "keys": keys, "interval": 60_000},
     ) as nodes:
         assert nodes.ask("one", "gossip", peer=nodes.address["two"])["ok"]
-        assert eventually(lambda: know_each_other_and_are_quiet(nodes))
+        wait_until(lambda: know_each_other_and_are_quiet(nodes))
         before = views(nodes)
         for name in ("one", "two"):
             assert {each.node_id for each in probe(nodes.address[name], "test").cluster.members} == {"one", "two"}
@@ -326,14 +327,14 @@ def test_a_real_node_holds_the_keys_of_a_syn_ack_and_an_ack_of_ours(version: str
     ):
         host, _, port = nodes.address["real"].rpartition(":")
         sender.sendto(bytes(first), (host, int(port)))
-        assert eventually(lambda: "ours" in nodes.members_known_to("real"))
+        wait_until_contains(lambda: nodes.members_known_to("real"), "ours")
         assert held(nodes) == [
             ("color", "green", 1, "Set"),
             ("gone", "", 2, "Delete"),
             ("größe", "日本" * 9000, 3, "DeleteAfterTtl"),
         ]
         sender.sendto(bytes(second), (host, int(port)))
-        assert eventually(lambda: nodes.members_known_to("real")["ours"]["max_version"] == 4)
+        wait_until_equal(lambda: nodes.members_known_to("real")["ours"]["max_version"], 4)
         assert held(nodes)[0] == ("color", "blue", 4, "Set")
         assert nodes.ask("real", "state")["panics"] == 0
 

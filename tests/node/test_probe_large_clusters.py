@@ -17,8 +17,9 @@ from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, No
 from scapy_chitchat.node.probe import Answer, NoAnswerError, probe
 from scapy_chitchat.node.probe_answers import ToldMember
 from tests.support.commands import run
-from tests.support.peers import RunningNodes, eventually, free_port, running_nodes
+from tests.support.peers import RunningNodes, free_port, running_nodes
 from tests.support.programs import needs_peer
+from tests.support.waiting import wait_until, wait_until_at_least, wait_until_equal
 
 pytestmark = [
     needs_peer,
@@ -94,7 +95,7 @@ def test_all_members_are_told(version: str, protocol: int) -> None:
     members = [{**plain, "node_id": name, "keys": keys(400, 10 * number)} for number, name in enumerate(names, 1)]
     members[0]["listen"] = f"127.0.0.1:{port}"
     with running_nodes(*members) as nodes:
-        assert eventually(lambda: all(holds_all(nodes, name) for name in names), 90)
+        wait_until(lambda: all(holds_all(nodes, name) for name in names), timeout=90)
         answer = probe(nodes.address[names[0]], "test", version=protocol, timeout=5)
         assert answer.is_complete
         assert as_told(answer.members) == as_held(nodes, names[0])
@@ -112,10 +113,10 @@ def test_what_was_deleted_and_collected_is_told_as_the_node_has_it(version: str,
         for number in (3, 77, 200):
             nodes.ask("n", "delete", key=f"key-{number}")
         nodes.ask("n", "set_with_ttl", key="passing", value="v")
-        assert eventually(lambda: nodes.members_known_to("n")["n"]["last_gc_version"] >= 303)
+        wait_until_at_least(lambda: nodes.members_known_to("n")["n"]["last_gc_version"], 303)
         nodes.ask("n", "set_with_ttl", key="again", value="v")
         answer = probe(nodes.address["n"], "test", version=protocol, timeout=5)
-        assert eventually(
+        wait_until(
             lambda: (
                 nodes.members_known_to("n")["n"]["last_gc_version"] == nodes.members_known_to("n")["n"]["max_version"]
             )
@@ -132,7 +133,7 @@ def test_what_fits_no_datagram_is_said_and_hides_no_other_member(version: str, p
     node = {"version": version, "protocol": protocol, "node_id": "full", "keys": large, "interval": QUIET}
     with running_nodes(node) as nodes:
         fill(nodes.address["full"], protocol, members=3, values=90)
-        assert eventually(lambda: len(nodes.members_known_to("full").get("crowd-0000", {}).get("key_values", [])) == 90)
+        wait_until_equal(lambda: len(nodes.members_known_to("full").get("crowd-0000", {}).get("key_values", [])), 90)
         target = nodes.address["full"]
         answer = probe(target, "test", version=protocol, timeout=5)
         held = as_held(nodes, "full")
@@ -180,9 +181,7 @@ def filled(version: str, protocol: int, members: int) -> Iterator[RunningNodes]:
     node = {"version": version, "protocol": protocol, "node_id": "full", "interval": QUIET}
     with running_nodes(node) as nodes:
         fill(nodes.address["full"], protocol, members=members, values=100)
-        assert eventually(
-            lambda: len(nodes.members_known_to("full").get("crowd-0000", {}).get("key_values", [])) == 100
-        )
+        wait_until_equal(lambda: len(nodes.members_known_to("full").get("crowd-0000", {}).get("key_values", [])), 100)
         yield nodes
 
 
@@ -221,9 +220,7 @@ def test_asking_on_leaves_a_cluster_as_it_was(version: str, protocol: int) -> No
     ) as nodes:
         for _ in range(4):
             assert nodes.ask("one", "gossip", peer=nodes.address["two"])["ok"]
-        assert eventually(
-            lambda: set(nodes.members_known_to("one")) == set(nodes.members_known_to("two")) == {"one", "two"}
-        )
+        wait_until(lambda: set(nodes.members_known_to("one")) == set(nodes.members_known_to("two")) == {"one", "two"})
         before = settled(nodes)
         asked = [
             probe(nodes.address[name], "test", version=protocol, timeout=5, watch=0.05).answers
@@ -251,7 +248,7 @@ def settled(nodes: RunningNodes) -> list[dict[str, Any]]:
         del last[0]
         return bool(last[0] == last[1] == last[2])
 
-    assert eventually(is_at_rest)
+    wait_until(is_at_rest)
     return last[0]  # type: ignore[no-any-return]
 
 
@@ -263,7 +260,7 @@ def test_a_probe_keeps_no_dead_member_alive_and_brings_none_back(version: str, p
     asked = {**plain, "node_id": "asked", "listen": f"127.0.0.1:{port}", "keys": keys(300, 300)}
     with running_nodes(asked) as nodes:
         with running_nodes({**plain, "node_id": "mortal", "keys": {"k": "v"}}):
-            assert eventually(lambda: has_lived(nodes, "mortal"))
+            wait_until(lambda: has_lived(nodes, "mortal"))
         # its last messages may still wait in the socket, and this answer comes after them
         probe(nodes.address["asked"], "test", version=protocol, timeout=2)
         heartbeat = nodes.members_known_to("asked")["mortal"]["heartbeat"]
@@ -278,7 +275,7 @@ def test_a_probe_keeps_no_dead_member_alive_and_brings_none_back(version: str, p
                 states.extend(each.state or "" for each in answer.members if each.node_id == "mortal")
                 return condition()
 
-            assert eventually(holds)
+            wait_until(holds)
 
         until(lambda: "mortal" in listed(nodes, "dead"))
         assert nodes.members_known_to("asked")["mortal"]["heartbeat"] == heartbeat
@@ -309,11 +306,11 @@ def test_who_is_alive_who_is_silent_and_who_a_ghost() -> None:
             {**seeds, "node_id": "restarted", "generation": 1, "keys": {"run": "first"}},
             {**seeds, "node_id": "gone", "generation": 1},
         ):
-            assert eventually(lambda: has_lived(nodes, "restarted") and has_lived(nodes, "gone"))
+            wait_until(lambda: has_lived(nodes, "restarted") and has_lived(nodes, "gone"))
         with running_nodes({**seeds, "node_id": "restarted", "generation": 2, "keys": {"run": "second"}}):
-            assert eventually(lambda: len(nodes.ask("asked", "state")["live"]) == 2)
+            wait_until_equal(lambda: len(nodes.ask("asked", "state")["live"]), 2)
             target = nodes.address["asked"]
-            answer = eventually(lambda: seen_alive(probe(target, "test", watch=0.5)))
+            answer = wait_until(lambda: seen_alive(probe(target, "test", watch=0.5)))
             shown = run("probe", target, "--cluster", "test")
             told = run("probe", target, "--cluster", "test", "--json", "--node", "rest*", "--key", "r?n")
             assert probe(target, "test").members[0].state is None

@@ -15,8 +15,9 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import NodeDigest, Syn
 from tests.support.lab import socket_in_namespace
 from tests.support.namespaces import namespace
-from tests.support.peers import eventually, running_nodes
+from tests.support.peers import running_nodes
 from tests.support.replaying import MEMBER_ID, REPLAY_COMMAND, ack_with_keys
+from tests.support.waiting import wait_until_equal
 
 
 @pytest.mark.long
@@ -45,4 +46,4 @@ def test_a_node_gets_the_messages_of_its_own_cluster_only(ip: str, tmp_path: Pat
         assert (refused.returncode, "cluster" in refused.stderr) == (1, True), refused.stderr
         delivered = replay("test")
         assert delivered.returncode == 0, delivered.stderr
-        assert eventually(lambda: nodes.members_known_to("n").get("a", {}).get("max_version") == 1)
+        wait_until_equal(lambda: nodes.members_known_to("n").get("a", {}).get("max_version"), 1)

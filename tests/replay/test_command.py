@@ -19,9 +19,9 @@ from scapy_chitchat.net.packets import Endpoints, ip_packets
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
 from tests.support.namespaces import NoNamespaces, check_namespaces
-from tests.support.peers import TIMEOUT
 from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, THREE_NODES_CLUSTER_ID, UdpReceiver
 from tests.support.systems import IS_ROOT, needs_unix
+from tests.support.waiting import TIMEOUT
 
 # --- into a file, and onto an interface ---
 

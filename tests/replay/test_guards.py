@@ -17,8 +17,8 @@ from scapy_chitchat.replay import Messages, Pace, ToNode, play
 from scapy_chitchat.replay.tally import kind_of
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.peers import eventually
 from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_CLUSTER_ID, FreshNode, UdpReceiver, mock_node
+from tests.support.waiting import wait_until
 
 CAPTURED = list(read_messages(THREE_NODES_PCAP))
 
@@ -126,4 +126,4 @@ def test_whole_packets_give_a_listening_node_nothing_of_another_cluster(node: Fr
         assert run("replay", "--as-captured", "-i", "lo", "--asap", path).returncode == 1
         assert node.stored_keys() == {}
         assert run("replay", "--as-captured", "-i", "lo", "--asap", "--cluster-id", "laptop", path).returncode == 0
-        assert eventually(node.stored_keys)
+        wait_until(node.stored_keys)

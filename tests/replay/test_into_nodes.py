@@ -26,8 +26,9 @@ from scapy_chitchat.replay.verify import RecordingChannel
 from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.peers import TIMEOUT, eventually, receive_queue_bytes
+from tests.support.peers import receive_queue_bytes
 from tests.support.replaying import LOOPBACK_ENDPOINTS, FreshNode, keys_in_capture
+from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
 
 class AtTheNodesPace(ToNode):
@@ -39,7 +40,7 @@ class AtTheNodesPace(ToNode):
         self._node = node
 
     def send(self, message: Outgoing) -> None:
-        assert eventually(lambda: receive_queue_bytes(self._node.address) == 0), "the node takes nothing any more"
+        wait_until_equal(lambda: receive_queue_bytes(self._node.address), 0)
         super().send(message)
 
 
@@ -56,8 +57,7 @@ def replayed(node: FreshNode, capture: Path, **changes: Any) -> Tally:
 def test_a_fresh_node_holds_what_the_capture_carried(node: FreshNode, name: str) -> None:
     replayed(node, PCAPS / name, version=0 if node.version == "0.10" else None)
     expected = keys_in_capture(PCAPS / name)
-    eventually(lambda: node.stored_keys() == expected)
-    assert node.stored_keys() == expected
+    wait_until_equal(node.stored_keys, expected)
 
 
 def test_a_node_holds_renamed_members_under_their_new_names(node: FreshNode) -> None:
@@ -65,8 +65,7 @@ def test_a_node_holds_renamed_members_under_their_new_names(node: FreshNode) -> 
     replayed(node, THREE_NODES_PCAP, new_generation=True, nodes={"node-0": "indexer"}, addresses=addresses)
     expected = keys_in_capture(THREE_NODES_PCAP)
     expected["indexer", "127.1.0.1:7280"] = expected.pop(("node-0", "127.0.0.1:7280"))
-    eventually(lambda: node.stored_keys() == expected)
-    assert node.stored_keys() == expected
+    wait_until_equal(node.stored_keys, expected)
 
 
 def test_a_capture_from_the_middle_is_taken_when_gaps_are_filled(node: FreshNode, tmp_path: Path) -> None:
@@ -86,7 +85,7 @@ def test_a_capture_from_the_middle_is_taken_when_gaps_are_filled(node: FreshNode
         return all(values.items() <= held[identity].items() for identity, values in expected.items())
 
     replayed(node, late, fill_gaps=True)
-    assert eventually(holds_all)
+    wait_until(holds_all)
 
 
 @pytest.mark.long

@@ -31,7 +31,6 @@ from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 from tests.support.capture_files import pcap_header, pcap_record
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.peers import TIMEOUT, eventually
 from tests.support.replaying import (
     LOOPBACK_ENDPOINTS,
     REPLAY_COMMAND,
@@ -41,6 +40,7 @@ from tests.support.replaying import (
     write_syns_at,
 )
 from tests.support.systems import needs_linux
+from tests.support.waiting import TIMEOUT, wait_until_at_least, wait_until_equal
 
 
 def sent_to(udp_receiver: UdpReceiver, messages: Messages, tally: Tally | None = None) -> list[bytes]:
@@ -170,7 +170,7 @@ def test_a_slow_node_gets_all_unless_it_is_flooded(
     udp_receiver, taken, takes = slow
     done = run("replay", "--to", udp_receiver.endpoint, "--asap", "--loop", "3", THREE_NODES_PCAP)
     assert "dropped" not in done.stdout + done.stderr
-    assert eventually(lambda: len(without_requests(taken)) == 3 * 564)
+    wait_until_equal(lambda: len(without_requests(taken)), 3 * 564)
     taken.clear()
     takes.clear()
     flood = "--asap", "--no-window", "--loop", "3"
@@ -191,7 +191,7 @@ def test_a_slow_node_gets_all_unless_it_is_flooded(
     assert f"the kernel dropped {lost[1]} datagrams" in done.stderr
     takes.set()
     expected = 3 * 188 - int(lost[1].replace(",", ""))
-    assert eventually(lambda: len(without_requests(taken)) >= expected)
+    wait_until_at_least(lambda: len(without_requests(taken)), expected)
     assert len(without_requests(taken)) == expected
 
 

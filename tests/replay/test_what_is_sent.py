@@ -20,8 +20,9 @@ from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, 
 from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.peers import eventually, running_nodes
+from tests.support.peers import running_nodes
 from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, FreshNode, mock_node
+from tests.support.waiting import wait_until_contains
 
 QUICKWIT = PCAPS / "quickwit-healthy.pcap.gz"
 HOME = ["--cluster-id", "laptop", "--to-loopback", "--asap", "--until", "+2"]
@@ -81,5 +82,5 @@ def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_pa
             exchange(out, "own", "friend", here)
             exchange(out, "foreign", "stranger", here)
         assert run("replay", "--to", address, "--asap", path).returncode == 1
-        assert eventually(lambda: "friend" in nodes.members_known_to("large"))
+        wait_until_contains(lambda: nodes.members_known_to("large"), "friend")
         assert "stranger" not in nodes.members_known_to("large")

@@ -25,7 +25,7 @@ from scapy_chitchat.report.liveness import Liveness
 from scapy_chitchat.report.texts import count_rows, finding_rows
 from scapy_chitchat.report.traffic import Traffic, figures_of
 from tests.support.scripted_gossip import A, B, ScriptedGossip
-from tests.support.scripted_messages import ScriptedEngine, delta_records, kv
+from tests.support.scripted_messages import ScriptedEngine, Section, delta_records, kv
 
 SECOND = 10**9
 CLOCK = Clock("start", 0)
@@ -103,7 +103,7 @@ def test_what_a_flood_of_names_leaves_is_bounded(monkeypatch: pytest.MonkeyPatch
 @pytest.mark.parametrize(("key", "codes"), [("k", []), ("é", ["non-ascii-key"])])
 def test_what_a_section_shows_is_a_finding(key: str, codes: list[str]) -> None:
     engine = ScriptedEngine()
-    ack = Ack(delta=delta_records([(A, 0, 0, [kv(key, 1)])]))
+    ack = Ack(delta=delta_records([Section(A, [kv(key, version=1)])]))
     said = figures_of(engine.next_message(ack, A.address, B.address))
     assert [each.code for each in said.findings] == codes
     assert said.key_sizes == [(key, len(key.encode()) + 1)]

@@ -21,7 +21,7 @@ from tests.support.scripted_gossip import (
     sorted_by_time,
     split_address,
 )
-from tests.support.scripted_messages import ScriptedNode, digest_records
+from tests.support.scripted_messages import Entry, ScriptedNode, digest_records
 
 
 def test_a_tag_that_only_one_direction_has_makes_no_other_nodes():
@@ -131,7 +131,7 @@ def test_of_two_runs_at_one_address_the_younger_speaks_until_the_other_one_rises
     endpoint, again = Endpoint(NetworkPlace("127.0.0.1", 7280, "")), ScriptedNode(1, generation=2)
     peers = []
     for heartbeat in (7, 8):
-        said = digest_records({A: (heartbeat, 0, 0), again: (3, 0, 0)})
+        said = digest_records({A: Entry(heartbeat=heartbeat), again: Entry(heartbeat=3)})
         read = outline(encode(Syn(cluster_id="c", digest=said)), 1 << 20).digest
         assert read is not None
         peers.append(endpoint.entry_as_sender((0, 1), read))

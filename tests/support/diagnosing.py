@@ -13,7 +13,7 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
-from tests.support.scripted_messages import ScriptedEngine, ScriptedNode, kv
+from tests.support.scripted_messages import Entry, ScriptedEngine, ScriptedNode, Section, kv
 
 
 @cache
@@ -44,7 +44,10 @@ class GossipingCluster(ScriptedEngine):
         self.versions = dict.fromkeys(self.heartbeats, 0)
 
     def digest(self):
-        return {who: (heartbeat, 0, self.versions[who]) for who, heartbeat in self.heartbeats.items()}
+        return {
+            who: Entry(heartbeat=heartbeat, max_version=self.versions[who])
+            for who, heartbeat in self.heartbeats.items()
+        }
 
     def run(self, seconds: int, each_round: Callable[[], None] = lambda: None) -> None:
         for _ in range(seconds):
@@ -61,7 +64,7 @@ class GossipingCluster(ScriptedEngine):
         self.versions[who] += 1
         version = self.versions[who]
         peer = next(each for each in self.live if each != who)
-        self.ack(who, peer, (who, 0, version - 1, [kv(key, version, value)]))
+        self.ack(who, peer, Section(who, [kv(key, version=version, value=value)], from_version=version - 1))
 
     def problems(self) -> list[Problem]:
         diagnosis = Diagnosis(self.cluster)

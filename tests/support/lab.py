@@ -17,8 +17,8 @@ from tempfile import TemporaryDirectory, TemporaryFile
 from scapy_chitchat import read_messages
 from tests.support.commands import COMMAND
 from tests.support.namespaces import namespace
-from tests.support.peers import TIMEOUT, eventually
 from tests.support.systems import unix_module
+from tests.support.waiting import TIMEOUT, poll
 
 
 def socket_in_namespace(command_prefix: Sequence[str], *arguments: int) -> socket.socket:
@@ -44,8 +44,10 @@ class RunningCommand:
         """Standard output and standard error so far. For ``watch``, all that it has drawn."""
         return os.pread(self._output.fileno(), 1 << 26, 0).decode(errors="replace")
 
-    def wait_for_output(self, text: str) -> bool:
-        return bool(eventually(lambda: text in self.output or self.process.poll() is not None)) and text in self.output
+    def wait_for_output(self, text: str) -> None:
+        """Wait until the command has printed this. If it exits or times out first, fail with its output."""
+        poll(lambda: text in self.output or self.process.poll() is not None)
+        assert text in self.output, f"{text!r} is missing (exit code {self.process.poll()}):\n{self.output[-3000:]}"
 
     def stop(self, signal_number: signal.Signals = signal.SIGTERM) -> int:
         self.process.send_signal(signal_number)
@@ -124,7 +126,7 @@ class Lab:
         self._stack.callback(lambda: (process.kill(), process.wait()))
         started = RunningCommand(process, output)
         if wait:
-            assert started.wait_for_output("? for help" if command == "watch" else "listening on"), started.output
+            started.wait_for_output("? for help" if command == "watch" else "listening on")
         return started
 
     def processes(self) -> list[int]:

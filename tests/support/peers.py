@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import itertools
 import json
 import os
 import random
@@ -12,18 +11,16 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 from tests.support import ROOT
+from tests.support.waiting import TIMEOUT
 
 PEER_FOLDER = ROOT / "tests" / "peer"
-TIMEOUT = 60
-"""Seconds after which something that must happen is taken not to happen."""
 
 
 class NoPeer(Exception):
@@ -172,22 +169,11 @@ def free_port(host: str = "127.0.0.1") -> int:
     raise AssertionError("all ports are in use")
 
 
-def eventually(check: Callable[[], Any], seconds: float = TIMEOUT) -> Any:
-    """What ``check`` gives as soon as it is true; its last value when that takes too long."""
-    deadline = time.monotonic() + seconds
-    for pause in itertools.chain((0.01, 0.02, 0.05), itertools.repeat(0.1)):
-        value = check()
-        if value or time.monotonic() > deadline:
-            return value
-        time.sleep(pause)
-    return None
-
-
 def receive_queue_bytes(address: str) -> int:
     """The bytes that wait in the UDP socket at an IPv4 address with a port, as Linux counts them. On this machine."""
     host, _, port = address.rpartition(":")
     place = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{int(port):04X}"
-    for line in Path("/proc/net/udp").read_text("utf-8").splitlines()[1:]:
+    for line in Path("/proc/thread-self/net/udp").read_text("utf-8").splitlines()[1:]:
         _, local, _, _, queues, *_ = line.split()
         if local == place:
             return int(queues.partition(":")[2], 16)

@@ -8,7 +8,7 @@ from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.records.classes import Ack, BadCluster, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.sightings import Sightings
-from tests.support.scripted_messages import MS, START, ScriptedNode, digest_records
+from tests.support.scripted_messages import MS, START, Entry, ScriptedNode, digest_records
 
 A, B, C = ScriptedNode(1), ScriptedNode(2), ScriptedNode(3)
 
@@ -28,7 +28,9 @@ class ScriptedGossip:
 
     def _says(self, who):
         self.known[who][who] = self.heartbeats[who]
-        return digest_records({each: (heartbeat, 0, 1) for each, heartbeat in self.known[who].items()})
+        return digest_records(
+            {each: Entry(heartbeat=heartbeat, max_version=1) for each, heartbeat in self.known[who].items()}
+        )
 
     def _send(self, sender, receiver, record):
         self.now += MS // 10

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Any, NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.cluster import Cluster, Event, ReplicaState, Settings
@@ -51,10 +51,31 @@ class ScriptedNode:
 A, B, C = ScriptedNode(1), ScriptedNode(2), ScriptedNode(3)
 KeyValue = tuple[str, str, int, str]
 """Key, value, version, status."""
-Digest = dict[ScriptedNode, tuple[int, int, int]]
-"""A digest: heartbeat, last_gc_version, max_version of each."""
-Section = tuple[ScriptedNode, int, int, Sequence[KeyValue] | int]
-"""Subject, last_gc_version, from_version_excluded, and key-values, or the version of a SetMaxVersion."""
+
+
+class Entry(NamedTuple):
+    """What a digest says about one node. Always use keywords: ``Entry(heartbeat=8, max_version=1)``."""
+
+    heartbeat: int
+    last_gc_version: int = 0
+    max_version: int = 0
+
+
+Digest = dict[ScriptedNode, Entry]
+
+
+@dataclass
+class Section:
+    """The part of a delta that is about one node."""
+
+    node: ScriptedNode
+    key_values: Sequence[KeyValue] = ()
+    _: KW_ONLY
+    from_version: int = 0
+    """The section has the changes after this version. On the wire, it's called from_version_excluded."""
+    last_gc_version: int = 0
+    set_max_version: int | None = None
+    """If this is given, the section ends with a SetMaxVersion operation."""
 
 
 @dataclass
@@ -153,16 +174,15 @@ def digest_records(digest: Digest) -> tuple[NodeDigest, ...]:
 def delta_records(sections: Sequence[Section]) -> tuple[DeltaItem, ...]:
     """The operations of a delta."""
     ops: list[DeltaItem] = []
-    for who, gc, start, contents in sections:
-        ops.append(NodeOp(*who.identity(), gc, start))
-        if isinstance(contents, int):
-            ops.append(SetMaxVersionOp(contents))
-        else:
-            ops += [KeyValueOp(*each) for each in contents]
+    for section in sections:
+        ops.append(NodeOp(*section.node.identity(), section.last_gc_version, section.from_version))
+        ops += [KeyValueOp(*key_value) for key_value in section.key_values]
+        if section.set_max_version is not None:
+            ops.append(SetMaxVersionOp(section.set_max_version))
     return tuple(ops)
 
 
-def kv(key: str, version: int, value: str = "v", status: str = "Set") -> KeyValue:
+def kv(key: str, *, version: int, value: str = "v", status: str = "Set") -> KeyValue:
     """A key-value."""
     return key, value, version, status
 
@@ -170,9 +190,9 @@ def kv(key: str, version: int, value: str = "v", status: str = "Set") -> KeyValu
 def engine_after_handshake(settings: Settings | None = None) -> ScriptedEngine:
     """Two nodes just started that know each other: A at heartbeat 4, with key k at version 1; B at 3 and empty."""
     engine = ScriptedEngine(settings)
-    engine.syn(A, B, {A: (2, 0, 1)})
-    engine.syn_ack(B, A, {A: (2, 0, 0), B: (3, 0, 0)})
-    engine.ack(A, B, (A, 0, 0, [kv("k", 1)]))
+    engine.syn(A, B, {A: Entry(heartbeat=2, max_version=1)})
+    engine.syn_ack(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=3)})
+    engine.ack(A, B, Section(A, [kv("k", version=1)]))
     return engine
 
 

@@ -20,7 +20,7 @@ from scapy_chitchat import (
     NodeOp,
 )
 from tests.support.commands import COMMAND, PROGRAM
-from tests.support.peers import TIMEOUT, eventually
+from tests.support.waiting import TIMEOUT, poll, wait_until
 
 LARGE_ACK = bytes(
     Chitchat(version=1) / ChitchatAck(delta=[NodeOp(node_id="b"), KeyValueOp(key="k", value="v" * 50_000)])
@@ -81,8 +81,8 @@ def running_sniff(
     command = [*command_prefix, sys.executable, "-c", program, "sniff", "--seconds", str(4 * TIMEOUT), *arguments]
     process = subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE, text=text)
     try:
-        assert eventually(lambda: has_packet_socket(process) or process.poll() is not None)
-        eventually(lambda: process.poll() is not None or handles_signals(process), 5)  # its output may be blocked
+        wait_until(lambda: has_packet_socket(process) or process.poll() is not None)
+        poll(lambda: process.poll() is not None or handles_signals(process), timeout=5)  # its output may be blocked
         yield process
     finally:
         if process.poll() is None:
@@ -98,7 +98,7 @@ def running_tcpdump(
     command = ["tcpdump", "-i", interface, "-n", "-U", "-B", str(mebibytes << 10), "-s", "0", "-w", str(path), "udp"]
     process = subprocess.Popen([*command_prefix, *command], stderr=subprocess.PIPE, text=True)
     try:
-        assert eventually(lambda: has_packet_socket(process) or process.poll() is not None)
+        wait_until(lambda: has_packet_socket(process) or process.poll() is not None)
         yield process
     finally:
         process.send_signal(signal.SIGINT)

@@ -43,7 +43,8 @@ async def wait_in_app(pilot: Pilot[None], holds: Callable[[], bool]) -> None:
         await pilot.pause(0.05)
         if holds():
             return
-    raise AssertionError("it did not come about")
+    screen = screenshot_text(pilot.app.export_screenshot())
+    raise AssertionError(f"the condition never became true, and the screen shows:\n{screen}")
 
 
 async def pause_at(pilot: Pilot[None], seconds: float) -> None:

@@ -11,8 +11,8 @@ import pytest
 
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND
-from tests.support.peers import TIMEOUT, eventually
 from tests.support.systems import unix_module
+from tests.support.waiting import wait_until
 
 SETS = (b"\x1b[?1049", b"\x1b[?1000", b"\x1b[?1003")
 """The alternate screen, and the modes of the mouse: on with h behind it, off with l."""
@@ -34,12 +34,12 @@ def test_watch_leaves_the_terminal_as_it_was(way: str) -> None:
             shown += os.read(terminal, 1 << 16)
         if way == "closed":
             os.close(terminal)
-            assert eventually(ended)
+            wait_until(ended)
             return
         os.kill(process, signal.Signals[way])
         while chunk := _read(terminal):
             shown += chunk
-        assert eventually(ended, TIMEOUT)
+        wait_until(ended)
     except BaseException:
         os.kill(process, signal.SIGKILL)
         raise

@@ -25,7 +25,7 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import NodeDigest, Syn
 from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
-from tests.support.peers import TIMEOUT, eventually
+from tests.support.waiting import TIMEOUT, wait_until
 from tests.support.watching import pause_at, running_watch, table_widget
 
 NODE = "127.0.0.1:17280"
@@ -203,7 +203,7 @@ def test_watch_draws_in_the_console_and_ends_on_a_key() -> None:
         process = started("watch three.pcap", stdin=keyboard, stdout=screen)
         try:
             # Wine's console shows escape sequences as text, so the next test looks at the contents
-            assert eventually(lambda: "48;5;" in shown() or process.poll() is not None)
+            wait_until(lambda: "48;5;" in shown() or process.poll() is not None)
             assert process.poll() is None, process.stderr.read().decode()
             key_down = b"\1\0\0\0" b"\1\0\0\0" b"\1\0" b"Q\0" b"\0\0" b"q\0" b"\0\0\0\0"  # an INPUT_RECORD  # fmt: skip
             kernel.WriteConsoleInputW(

@@ -14,9 +14,9 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage, Counters
 from tests.support.namespaces import TUNNEL, NoNamespaces
-from tests.support.peers import TIMEOUT
 from tests.support.programs import needs_peer
 from tests.support.sniffing import running_sniff, running_tcpdump
+from tests.support.waiting import TIMEOUT
 from tools.record import OUTER, beside, network, record, settled
 from tools.recording.recorder import Recorder
 from tools.recording.scenarios import TUNNELLED

@@ -20,10 +20,11 @@ from scapy_chitchat.wire.stream import block_bytes
 from tests.support.commands import PROGRAM
 from tests.support.legacy_zstd import legacy_frame
 from tests.support.packets import SYN
-from tests.support.peers import TIMEOUT, eventually, running_nodes
+from tests.support.peers import running_nodes
 from tests.support.programs import needs_peer
 from tests.support.sniffing import LARGE_ACK
 from tests.support.systems import needs_linux, needs_root, unix_module
+from tests.support.waiting import TIMEOUT, poll, wait_until
 
 pytestmark = [needs_root, needs_linux("packet sockets")]
 
@@ -86,7 +87,7 @@ class LiveRun:
         return self._output.decode(errors="replace")
 
     def wait_for(self, text):
-        eventually(lambda: text in self.output or self._process.poll() is not None)
+        poll(lambda: text in self.output or self._process.poll() is not None)
         assert text in self.output
 
     def send_messages(self):
@@ -98,7 +99,7 @@ class LiveRun:
 
     def finish(self):
         """Wait for the command to exit. Return its exit code, and the modules that it imported after dropping root."""
-        eventually(lambda: self.output and self._process.poll() is not None)
+        poll(lambda: self.output and self._process.poll() is not None)
         return self._process.wait(TIMEOUT), self._late_imports.read_text().split()
 
 
@@ -132,7 +133,7 @@ def test_metrics_with_a_probe_import_nothing_after_dropping_root(start):
         run = start(f"sniff --metrics 127.0.0.1:0 --per-node --probe {nodes.address['real']}")
         run.wait_for("/metrics")
         # The probe only makes progress when a message arrives.
-        assert eventually(lambda: run.send_messages() or "sent the keys" in run.output), run.output
+        wait_until(lambda: run.send_messages() or "sent the keys" in run.output, evidence=lambda: run.output)
     url = run.output.partition("metrics at ")[2].split()[0]
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=TIMEOUT) as response:
         assert b"chitchat_messages_total" in response.read()

@@ -18,8 +18,8 @@ from tests.support.commands import COMMAND
 from tests.support.encapsulations import ETHERNET_TUNNELS
 from tests.support.lab import Lab
 from tests.support.packets import syn_bytes
-from tests.support.peers import TIMEOUT, eventually
 from tests.support.programs import needs_programs
+from tests.support.waiting import TIMEOUT, wait_until_equal
 
 
 def with_each_program(test):
@@ -39,9 +39,9 @@ def test_the_program_is_never_left_running(lab: Lab, way: str, end: str) -> None
     assert pid_of(lab, way)
     subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
     lab.send(syn_bytes("live"))
-    assert running.wait_for_output("cluster=live")
+    running.wait_for_output("cluster=live")
     running.stop(signal.Signals[end])
-    assert eventually(lambda: not lab.processes())
+    wait_until_equal(lab.processes, [])
     subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
 
 
@@ -62,7 +62,8 @@ def test_its_count_of_drops_is_passed_on(lab: Lab, way: str) -> None:
     os.kill(program := pid_of(lab, way), signal.SIGSTOP)
     lab.send(*[syn_bytes("c" * 1400)] * 50_000)
     os.kill(program, signal.SIGCONT)
-    assert way == "dumpcap" or running.wait_for_output("so far, the kernel")
+    if way != "dumpcap":
+        running.wait_for_output("so far, the kernel")
     running.stop(signal.SIGINT)
     dropped = int(re.findall(r"dropped ([\d,]+) frames", running.output)[-1].replace(",", ""))
     assert (

@@ -25,9 +25,9 @@ from tests.support.decompression_bombs import dense_ack
 from tests.support.lab import Lab
 from tests.support.options import ALL_OPTIONS
 from tests.support.packets import syn_bytes
-from tests.support.peers import TIMEOUT, eventually
 from tests.support.programs import needs_programs
 from tests.support.sniffing import SNIFF_COMMAND
+from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
 CAPTURING = [
     use.command for use in ALL_OPTIONS if use.option == ["-i"] and use.command != "replay"
@@ -57,12 +57,12 @@ def test_a_link_that_comes_back_is_captured_again_and_one_that_is_removed_ends_i
     running = lab.start(command, "-i e1")
     lab.send(syn_bytes("before"))
     lab.ip("link set e1 down")
-    assert running.wait_for_output("e1 is down")
+    running.wait_for_output("e1 is down")
     lab.ip("link set e1 up")
-    assert running.wait_for_output("e1 is up again")
+    running.wait_for_output("e1 is up again")
     lab.send(syn_bytes("after"))
     lab.ip("link del e1")
-    assert running.wait_for_output("e1: the interface was removed")
+    running.wait_for_output("e1: the interface was removed")
     assert (running.stop() if command == "watch" else running.process.wait(TIMEOUT)) == 1
     assert lab.saved_cluster_ids() == ["before", "after"]
 
@@ -94,7 +94,7 @@ def test_a_lost_fragment_of_gossip_is_told_while_it_runs(lab: Lab, command: str)
     lab.send_frames(
         *(Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / each for each in pieces[0] + pieces[1][1:])
     )
-    assert running.wait_for_output("1 datagram skipped: fragments are missing")
+    running.wait_for_output("1 datagram skipped: fragments are missing")
     assert running.process.poll() is None
 
 
@@ -104,7 +104,7 @@ def test_drops_are_told_while_it_runs_and_recorded_in_the_file(lab: Lab, command
     sent = 2 * int(Path("/proc/sys/net/core/rmem_max").read_text("utf-8")) // 1000 + 100
     with running.suspended():
         lab.send(*[syn_bytes("c" * 1000)] * sent)
-    assert running.wait_for_output("the kernel dropped")
+    running.wait_for_output("the kernel dropped")
     assert running.process.poll() is None
     running.stop()
     dropped = int(re.findall(r"the kernel dropped ([\d,]+)", running.output)[-1].replace(",", ""))
@@ -153,9 +153,9 @@ def test_signals_print_the_counts_and_flush(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1")
     lab.send(syn_bytes("one"), syn_bytes("two"))
     running.process.send_signal(signal.SIGUSR2)
-    assert eventually(lambda: lab.saved_cluster_ids() == ["one", "two"])
+    wait_until_equal(lab.saved_cluster_ids, ["one", "two"])
     running.process.send_signal(signal.SIGUSR1)
-    assert running.wait_for_output("2 frames captured, 2 messages, 0 frames dropped")
+    running.wait_for_output("2 frames captured, 2 messages, 0 frames dropped")
     assert running.process.poll() is None
 
 
@@ -173,7 +173,7 @@ def test_sigterm_ends_it_while_nobody_reads_its_text_and_all_is_saved(lab: Lab, 
     with open(reading, "rb"), open(writing, "wb") as pipe:
         streams = {"stderr": pipe} if command == "watch" else {"stdout": pipe, "stderr": pipe}
         running = lab.start(command, "-i e1", wait=False, **streams)
-        assert eventually(lambda: lab.file.exists() and lab.file.stat().st_size)
+        wait_until(lambda: lab.file.exists() and lab.file.stat().st_size)
         time.sleep(1)
         with subprocess.Popen(["head", "-c", "1000000", "/dev/zero"], stdout=pipe) as filling:
             lab.send(*[syn_bytes("c")] * 300)
@@ -208,7 +208,7 @@ def test_root_of_a_user_namespace_captures_in_its_own_network(lab: Lab, command:
     with CaptureFile(lab.file) as frames:
         assert list(frames) == []
     refused = lab.start(command, "-i e1", wrapper=["unshare", "-r"], wait=False)
-    assert refused.wait_for_output("user namespace")
+    refused.wait_for_output("user namespace")
 
 
 def test_root_without_the_capability_is_told_so(lab: Lab, command: str) -> None:
@@ -231,7 +231,7 @@ def test_a_message_that_grows_a_lot_is_read_beside_bombs(lab: Lab, command: str)
     keys = [KeyValueOp(f"task:{number}", '{"a": 1}' * 220, number, "Set") for number in range(1, 300)]
     lab.send(*map(dense_ack, range(20)), link=2)
     lab.send(encode(Ack(delta=(NodeOp("n", 1, "10.9.1.2:7280", 0, 0), *keys))))
-    assert running.wait_for_output("20 messages not read")
+    running.wait_for_output("20 messages not read")
     running.stop()
     assert "21 messages not read" not in running.output
 

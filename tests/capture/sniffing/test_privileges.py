@@ -25,10 +25,11 @@ from scapy_chitchat.capture.sniffing import privileges
 from scapy_chitchat.wire.protocol import BlockType
 from tests.support.legacy_zstd import legacy_frame
 from tests.support.packets import SYN
-from tests.support.peers import TIMEOUT, free_port
+from tests.support.peers import free_port
 from tests.support.programs import needs_programs
 from tests.support.sniffing import LARGE_ACK, SNIFF_COMMAND, read_lines, running_sniff, send_udp
 from tests.support.systems import IS_ROOT, needs_root, unix_module
+from tests.support.waiting import TIMEOUT
 
 pytestmark = pytest.mark.long
 

@@ -17,7 +17,8 @@ from tests.support.alerts import ALERTS_FILE, PROMTOOL, needs_promtool
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.lab import Lab
-from tests.support.peers import eventually, running_nodes
+from tests.support.peers import running_nodes
+from tests.support.waiting import wait_until, wait_until_contains, wait_until_equal
 
 pytestmark = pytest.mark.long
 PROBE = "--probe 127.0.0.1:7280"
@@ -34,7 +35,7 @@ def nodes(lab: Lab, peer):
     ]
     with running_nodes(*configs, command_prefix=lab.host) as started:
         for name in states:
-            assert eventually(lambda: sum(each["max_version"] for each in started.members_known_to(name).values()) == 3)  # noqa: B023
+            wait_until_equal(lambda: sum(each["max_version"] for each in started.members_known_to(name).values()), 3)  # noqa: B023
         yield started
 
 
@@ -52,7 +53,7 @@ def test_only_a_probe_tells_what_was_set_before(lab: Lab, nodes) -> None:
 
 def test_watch_shows_it(lab: Lab, nodes) -> None:
     view = lab.start("watch", f"-i lo {PROBE}")
-    assert eventually(lambda: "have been NOT_READY" in view.output, 60)
+    wait_until_contains(lambda: view.output, "have been NOT_READY")
     view.stop()
 
 
@@ -94,19 +95,19 @@ def test_prometheus_notices_that_the_exporter_is_gone_and_keeps_the_page(lab: La
         command = [*lab.host, PROMTOOL, "query", "instant", "-o", "json", "http://127.0.0.1:9090", expression]
         return [each["metric"] for each in json.loads(subprocess.run(command, capture_output=True).stdout or "[]")]
 
-    def firing(expected: set[str]) -> bool:
-        return eventually(lambda: {each["alertname"] for each in query('ALERTS{alertstate="firing"}')} == expected, 90)
+    def wait_for_alerts(expected: set[str]) -> None:
+        wait_until_equal(lambda: {each["alertname"] for each in query('ALERTS{alertstate="firing"}')}, expected, 90)
 
     exporter = lab.start("sniff", f"-i lo --metrics 9117 {PROBE}")
     server = [*lab.host, Path(which(PROMTOOL)).with_name("prometheus"), "--web.listen-address=127.0.0.1:9090"]
     with ExitStack() as stack:
         server += ["--config.file=prometheus.yml", "--storage.tsdb.path=data"]
         stack.callback(stack.enter_context(subprocess.Popen(server, cwd=tmp_path, stderr=subprocess.DEVNULL)).kill)
-        assert firing({"ChitchatNotReady"})
+        wait_for_alerts({"ChitchatNotReady"})
         (alert,) = query("ALERTS")
         assert (alert["cluster"], alert["exported_cluster"]) == ("eu-west", "prod")
         exporter.stop(signal.SIGKILL)
-        assert firing({"ChitchatNotReady", "ChitchatExporterGone"})
+        wait_for_alerts({"ChitchatNotReady", "ChitchatExporterGone"})
         lab.start("sniff", f"-i lo --metrics 9117 {PROBE}")
-        assert eventually(lambda: query('chitchat_problems{kind="not-ready"} > 0'), 90)
-        assert firing({"ChitchatNotReady"})
+        wait_until(lambda: query('chitchat_problems{kind="not-ready"} > 0'), timeout=90)
+        wait_for_alerts({"ChitchatNotReady"})

@@ -32,7 +32,7 @@ from tests.support.commands import PROGRAM
 from tests.support.decompression_bombs import dense_ack
 from tests.support.namespaces import linked_namespaces, send_frames
 from tests.support.packets import SYN
-from tests.support.peers import TIMEOUT, eventually, free_port
+from tests.support.peers import free_port
 from tests.support.programs import needs_peer, needs_programs
 from tests.support.sniffing import (
     LARGE_ACK,
@@ -44,6 +44,7 @@ from tests.support.sniffing import (
     send_udp,
 )
 from tests.support.systems import needs_root
+from tests.support.waiting import TIMEOUT, wait_until, wait_until_at_least
 from tools import live
 
 pytestmark = pytest.mark.long
@@ -178,7 +179,7 @@ def test_a_reader_that_has_seen_enough_is_no_error() -> None:
             send_udp(port, SYN)
             return process.poll() is not None
 
-        assert eventually(ended)
+        wait_until(ended)
         assert process.returncode == 0
         assert process.stderr
         assert LISTENING_LINE.fullmatch(process.stderr.read())
@@ -316,7 +317,7 @@ def test_vlan_tags_are_kept_as_tcpdump_keeps_them(tmp_path: Path) -> None:
     ):
         send_frames(here, sent)
         process.communicate(timeout=TIMEOUT)
-        assert eventually(lambda: theirs.stat().st_size >= sum(map(len, sent)))
+        wait_until_at_least(lambda: theirs.stat().st_size, sum(map(len, sent)))
     with CaptureFile(ours) as read, CaptureFile(theirs) as expected:
         frames = [frame.data for frame in read if frame.data[12:14] != b"\x86\xdd"]  # not the kernel's own, by IPv6
         assert frames == [frame.data for frame in expected] == sent
@@ -367,4 +368,4 @@ def test_a_logger_that_ends_does_not_end_the_capture(lab) -> None:
     running.process.send_signal(signal.SIGUSR1)
     time.sleep(1)
     lab.send(SYN)
-    assert running.wait_for_output("cluster=c")
+    running.wait_for_output("cluster=c")

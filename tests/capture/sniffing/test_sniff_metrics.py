@@ -17,10 +17,11 @@ from prometheus_client.parser import text_string_to_metric_families
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
 from tests.support.commands import PROGRAM, run
 from tests.support.packets import SYN
-from tests.support.peers import TIMEOUT, eventually, free_port, running_nodes
+from tests.support.peers import free_port, running_nodes
 from tests.support.programs import needs_peer
 from tests.support.sniffing import LISTENING_LINE, running_sniff, send_udp
 from tests.support.systems import needs_root
+from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
 pytestmark = pytest.mark.long
 
@@ -62,9 +63,9 @@ def test_messages_are_counted_and_not_shown(user: str) -> None:
     port, served = free_port(), free_port()
     arguments = ["-i", "lo", "--port", str(port), "--metrics", str(served), "--user", user]
     with running_sniff(*arguments, "--per-node") as process:
-        assert eventually(lambda: syns(served) == 0)
+        wait_until_equal(lambda: syns(served), 0)
         send_udp(port, SYN, SYN, b"not gossip")
-        assert eventually(lambda: syns(served) == 2)
+        wait_until_equal(lambda: syns(served), 2)
         now = scraped(served)
         assert now["chitchat_messages_total", "unreadable"] == 1
         assert now["chitchat_bytes_total", "Syn"] == 2 * len(SYN)
@@ -81,7 +82,7 @@ def test_filters_and_lines_are_for_what_is_shown() -> None:
     arguments = ["-i", "lo", "--port", str(port), "--metrics", f"127.0.0.1:{served}", "--fields", "type"]
     with running_sniff(*arguments, "--type", "Ack") as process:
         send_udp(port, SYN, bytes.fromhex("53b00002") + bytes(20), SYN)
-        assert eventually(lambda: syns(served) == 2)
+        wait_until_equal(lambda: syns(served), 2)
         process.send_signal(signal.SIGINT)
         out, _ = process.communicate(timeout=TIMEOUT)
     assert out.split() == ["Ack"]
@@ -92,7 +93,7 @@ def test_an_address_that_others_reach_is_said() -> None:
     port, served = free_port(), free_port()
     with running_sniff("-i", "lo", "--port", str(port), "--metrics", f"0.0.0.0:{served}") as process:
         send_udp(port, SYN)
-        assert eventually(lambda: syns(served) == 1)
+        wait_until_equal(lambda: syns(served), 1)
         process.send_signal(signal.SIGINT)
         _, said = process.communicate(timeout=TIMEOUT)
     assert (
@@ -109,7 +110,7 @@ def test_more_clusters_than_labels_are_said_once() -> None:
             bytes(Chitchat() / ChitchatSyn(cluster_id=f"c{n}", digest=[NodeDigest(node_id="a")])) for n in range(20)
         ]
         send_udp(port, *messages)
-        assert eventually(lambda: syns(served) == 20)
+        wait_until_equal(lambda: syns(served), 20)
         assert syns(served) == 20
         process.send_signal(signal.SIGINT)
         _, said = process.communicate(timeout=TIMEOUT)
@@ -181,11 +182,11 @@ def test_a_real_cluster_is_counted_and_a_node_that_ends_is_missed() -> None:
 
     with running_sniff("-i", "lo", *wanted, "--metrics", str(served)), running_nodes(*nodes[:4]) as lasting:
         with running_nodes(nodes[4]):
-            assert eventually(lambda: members("alive") == 5)
+            wait_until_equal(lambda: members("alive"), 5)
             lasting.ask("n0", "set", key="k", value="v")
-            assert eventually(lambda: scraped(served)["chitchat_propagation_seconds_count", ""] > 0)
-            assert eventually(lambda: scraped(served)["chitchat_versions_behind", ""] == 0)
-        assert eventually(lambda: members("dead") == 1)
+            wait_until(lambda: scraped(served)["chitchat_propagation_seconds_count", ""] > 0)
+            wait_until_equal(lambda: scraped(served)["chitchat_versions_behind", ""], 0)
+        wait_until_equal(lambda: members("dead"), 1)
         assert members("alive") == 4
         assert scraped(served)["chitchat_deaths_total", ""] > 0
         assert scraped(served)["chitchat_predicted_ratio", ""] > 0.99

@@ -20,8 +20,8 @@ from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.encapsulations import ETHERNET_TUNNELS, ethernet, inner_ipv4
 from tests.support.namespaces import linked_namespaces, send_frames
 from tests.support.packets import SYN
-from tests.support.peers import TIMEOUT
 from tests.support.sniffing import read_lines, running_sniff
+from tests.support.waiting import TIMEOUT
 
 
 @contextmanager

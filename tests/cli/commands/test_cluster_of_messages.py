@@ -17,7 +17,7 @@ from scapy_chitchat.report.collector import Collector
 from tests.support.capture_files import write_payloads
 from tests.support.commands import run
 from tests.support.exports import read_table
-from tests.support.scripted_messages import ScriptedNode, digest_records
+from tests.support.scripted_messages import Entry, ScriptedNode, digest_records
 
 A, B, C = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 
@@ -28,7 +28,11 @@ def neighbours(path: Path) -> Path:
     for heartbeat in (1, 2, 3):
         a, b, c = (
             digest_records(
-                {ScriptedNode(1, name=f"node-{address[-1]}", advertised=f"{address}:7280"): (heartbeat, 0, 1)}
+                {
+                    ScriptedNode(1, name=f"node-{address[-1]}", advertised=f"{address}:7280"): Entry(
+                        heartbeat=heartbeat, max_version=1
+                    )
+                }
             )
             for address in (A, B, C)
         )

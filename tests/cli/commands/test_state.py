@@ -10,13 +10,13 @@ import pytest
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowed
-from tests.support.scripted_messages import ScriptedNode, engine_after_handshake
+from tests.support.scripted_messages import Entry, ScriptedNode, engine_after_handshake
 
 
 def test_the_wide_state_marks_earlier_runs(capsys: pytest.CaptureFixture[str]) -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=0)
-    engine.syn(again, ScriptedNode(2), {again: (2, 0, 0)})
+    engine.syn(again, ScriptedNode(2), {again: Entry(heartbeat=2)})
     (state,) = engine.cluster.at()
     StateTables(state, state, None, StateOptions(wide=True), Clock("start", engine.now)).print_cluster()
     rows = [line for line in capsys.readouterr().out.splitlines() if line.split()[:1] in (["n1"], ["n2"])]

@@ -21,7 +21,9 @@ from tests.support.scripted_messages import (
     A,
     B,
     C,
+    Entry,
     ScriptedNode,
+    Section,
     delta_records,
     digest_records,
     engine_after_handshake,
@@ -32,10 +34,15 @@ from tests.support.scripted_messages import (
 def behind() -> ClusterState:
     """Two nodes of three have the newest version of the third."""
     engine = engine_after_handshake()
-    engine.syn(C, A, {C: (2, 0, 0)})
-    engine.syn_ack(A, C, {A: (6, 0, 2), B: (3, 0, 0), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1), kv("l", 2, "", "Delete")]))
-    engine.syn(C, B, {A: (6, 0, 2), B: (3, 0, 0), C: (4, 0, 0)})
-    engine.syn(B, A, {A: (6, 0, 1), B: (7, 0, 0), C: (4, 0, 0)})
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
+    engine.syn_ack(
+        A,
+        C,
+        {A: Entry(heartbeat=6, max_version=2), B: Entry(heartbeat=3), C: Entry(heartbeat=2)},
+        Section(A, [kv("k", version=1), kv("l", version=2, value="", status="Delete")]),
+    )
+    engine.syn(C, B, {A: Entry(heartbeat=6, max_version=2), B: Entry(heartbeat=3), C: Entry(heartbeat=4)})
+    engine.syn(B, A, {A: Entry(heartbeat=6, max_version=1), B: Entry(heartbeat=7), C: Entry(heartbeat=4)})
     (state,) = engine.cluster.at()
     return state
 
@@ -109,17 +116,24 @@ def test_brackets_in_a_name_are_no_pattern(tmp_path: Path, options: tuple[str, .
     first = ScriptedNode(1, name="node[1]", advertised="10.0.0.1:7280")
     second = ScriptedNode(1, name="node1", advertised="10.0.0.2:7280")
     messages = (
-        Syn(cluster_id="c", digest=digest_records({first: (4, 0, 1)})),
+        Syn(cluster_id="c", digest=digest_records({first: Entry(heartbeat=4, max_version=1)})),
         SynAck(
-            digest=digest_records({first: (4, 0, 0), second: (3, 0, 1)}),
-            delta=delta_records([(second, 0, 0, [kv("key1", 1)])]),
+            digest=digest_records({first: Entry(heartbeat=4), second: Entry(heartbeat=3, max_version=1)}),
+            delta=delta_records([Section(second, [kv("key1", version=1)])]),
         ),
-        Ack(delta=delta_records([(first, 0, 0, [kv("key[1]", 1)])])),
+        Ack(delta=delta_records([Section(first, [kv("key[1]", version=1)])])),
     )
     ends = ("10.0.0.1", "10.0.0.2")
     sent = [(encode(message), *(ends[::-1] if message.type == "SynAck" else ends)) for message in messages]
     for beat in range(10, 16):  # each hears the other until it considers that one alive
-        syn = encode(Syn(cluster_id="c", digest=digest_records({first: (beat, 0, 1), second: (beat, 0, 1)})))
+        syn = encode(
+            Syn(
+                cluster_id="c",
+                digest=digest_records(
+                    {first: Entry(heartbeat=beat, max_version=1), second: Entry(heartbeat=beat, max_version=1)}
+                ),
+            )
+        )
         sent += [(syn, *ends), (syn, *ends[::-1])]
     capture = write_payloads(tmp_path / "names.pcap", sent)
     word = "key" if options[-1] in ("--key", "--not-key", "follow") else "node"

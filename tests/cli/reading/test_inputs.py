@@ -28,8 +28,8 @@ from scapy_chitchat.cli.declarations import Option, parameters_of
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from tests.support import commands
 from tests.support.captures import THREE_NODES_PCAP
-from tests.support.peers import eventually
 from tests.support.replaying import mock_node
+from tests.support.waiting import wait_until
 
 
 def reading_commands(package=COMMANDS_PACKAGE, names=COMMANDS, before=()) -> Iterator[tuple[str, str]]:
@@ -160,7 +160,7 @@ class Screen:
 
     def run(self) -> None:
         self.watcher.start()
-        assert eventually(lambda: self.watcher.at_end)
+        wait_until(lambda: self.watcher.at_end)
 
 
 def messages_taken(

@@ -7,24 +7,39 @@ import os
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.cluster import Cluster, Settings
 from tests.support import PCAPS
-from tests.support.scripted_messages import A, B, C, ScriptedEngine, ScriptedNode, engine_after_handshake, kv
+from tests.support.scripted_messages import (
+    A,
+    B,
+    C,
+    Entry,
+    ScriptedEngine,
+    ScriptedNode,
+    Section,
+    engine_after_handshake,
+    kv,
+)
 
 
 def test_empty_sections_again_and_again_are_stuck() -> None:
     engine = engine_after_handshake()
     for turn in range(3):
         assert engine.events_of("stuck") == []
-        engine.syn(B, A, {A: (2, 0, 1), B: (5 + turn, 0, 0)})
-        engine.syn_ack(A, B, {A: (4 + turn, 0, 9), B: (5 + turn, 0, 0)}, (A, 0, 1, []))
+        engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5 + turn)})
+        engine.syn_ack(
+            A,
+            B,
+            {A: Entry(heartbeat=4 + turn, max_version=9), B: Entry(heartbeat=5 + turn)},
+            Section(A, from_version=1),
+        )
     (stuck,) = engine.events_of("stuck")
     assert (stuck.node_id, stuck.behind) == ("n1", 8)
 
 
 def test_no_answer_in_time_is_said_once() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, C, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn(B, C, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.wait(5000)
-    engine.syn(B, A, {A: (2, 0, 1), B: (6, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=6)})
     (waited,) = engine.events_of("unanswered")
     assert (waited.node_id, waited.to, waited.type) == ("n2", C.address, "Syn")
 
@@ -32,7 +47,7 @@ def test_no_answer_in_time_is_said_once() -> None:
 def test_odd_addresses() -> None:
     engine = ScriptedEngine()
     nowhere, portless = ScriptedNode(4, advertised="0.0.0.0:7280"), ScriptedNode(5, advertised="10.0.0.1:0")
-    engine.syn(A, B, {A: (2, 0, 0), nowhere: (1, 0, 0), portless: (1, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=2), nowhere: Entry(heartbeat=1), portless: Entry(heartbeat=1)})
     assert {event.node_id: event.why for event in engine.events_of("odd-address")} == {
         "n4": "an unspecified address",
         "n5": "port 0",
@@ -42,7 +57,7 @@ def test_odd_addresses() -> None:
 def test_loopback_seen_from_another_host() -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 8):
-        engine.syn(A, B, {A: (heartbeat, 0, 0)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
     (odd,) = engine.events_of("odd-address")
     assert odd.why == "a loopback address; it sends from 10.0.0.7:7280"
 
@@ -50,15 +65,15 @@ def test_loopback_seen_from_another_host() -> None:
 def test_on_one_host_a_loopback_address_can_be_reached() -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 8):
-        engine.syn(A, B, {A: (heartbeat, 0, 0)}, source="10.0.0.7:7280")
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat)}, source="10.0.0.7:7280")
     assert engine.event_kinds() == ["joined"]
 
 
 def test_loopback_behind_address_translation_is_reached() -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 20, 2):
-        engine.syn(A, B, {A: (heartbeat, 0, 0)}, source="10.0.0.7:7280")
-        engine.syn(A, B, {A: (heartbeat + 1, 0, 0)})
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat)}, source="10.0.0.7:7280")
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat + 1)})
     assert not engine.events_of("odd-address")
 
 
@@ -66,53 +81,62 @@ def test_behind_address_translation_the_peer_is_the_entry_that_rises() -> None:
     engine = engine_after_handshake()
     mover = ScriptedNode(7, advertised="10.0.0.7:7280")
     for turn in range(3):
-        said = {A: (4, 0, 1), B: (4, 0, 0), mover: (10 + turn, 0, 3)}
+        said = {
+            A: Entry(heartbeat=4, max_version=1),
+            B: Entry(heartbeat=4),
+            mover: Entry(heartbeat=10 + turn, max_version=3),
+        }
         engine.syn(mover, A, said, source="192.0.2.1:4000")
     assert engine.replica(mover, A).max_version == 1
 
 
 def test_a_datagram_that_is_late_contradicts_nothing() -> None:
     engine = engine_after_handshake()
-    engine.syn(A, B, {A: (50, 0, 9), B: (3, 0, 0)})
-    engine.syn(B, A, {A: (60, 0, 9), B: (5, 0, 0)})
-    engine.syn(A, B, {A: (55, 0, 9), B: (3, 0, 0)})
-    engine.syn(A, B, {A: (45, 0, 8), B: (3, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=50, max_version=9), B: Entry(heartbeat=3)})
+    engine.syn(B, A, {A: Entry(heartbeat=60, max_version=9), B: Entry(heartbeat=5)})
+    engine.syn(A, B, {A: Entry(heartbeat=55, max_version=9), B: Entry(heartbeat=3)})
+    engine.syn(A, B, {A: Entry(heartbeat=45, max_version=8), B: Entry(heartbeat=3)})
     assert engine.events_of("contradiction") == engine.events_of("restarted") == []
 
 
 def test_an_owner_that_goes_back_contradicts_itself() -> None:
     engine = engine_after_handshake()
-    engine.syn(A, B, {A: (50, 0, 9), B: (3, 0, 0)})
-    engine.syn(A, C, {A: (50, 0, 8), B: (3, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=50, max_version=9), B: Entry(heartbeat=3)})
+    engine.syn(A, C, {A: Entry(heartbeat=50, max_version=8), B: Entry(heartbeat=3)})
     assert engine.events_of("contradiction") == [], "of the same round, and overtaken"
-    engine.syn(A, B, {A: (60, 0, 7), B: (3, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=60, max_version=7), B: Entry(heartbeat=3)})
     (going_back,) = engine.events_of("contradiction")
     assert going_back.what == "its max_version was 8 (frame 5), now 7"
 
 
 def test_nobody_knows_more_of_a_run_than_itself_for_long() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 7), B: (5, 0, 0)})
-    engine.syn(A, B, {A: (5, 0, 6), B: (3, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=7), B: Entry(heartbeat=5)})
+    engine.syn(A, B, {A: Entry(heartbeat=5, max_version=6), B: Entry(heartbeat=3)})
     assert engine.events_of("contradiction") == [], "it may have written and sent version 7 after it made this digest"
     engine.wait(11_000)
-    engine.syn(A, B, {A: (20, 0, 6), B: (3, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=20, max_version=6), B: Entry(heartbeat=3)})
     (ahead,) = engine.events_of("contradiction")
     assert ahead.what == "another node had its version 7 (frame 4), but it is only at 6"
 
 
 def _crowd(count: int) -> dict[ScriptedNode, tuple[int, int, int]]:
-    return {ScriptedNode(9, name=f"{number:0>200}"): (5, 0, 0) for number in range(count)}
+    return {ScriptedNode(9, name=f"{number:0>200}"): Entry(heartbeat=5) for number in range(count)}
 
 
 def test_a_syn_acks_digest_is_measured_without_its_delta() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    engine.syn_ack(A, B, {A: (4, 0, 9), B: (5, 0, 0)}, (A, 0, 1, [kv("l", 9, os.urandom(31_000).hex())]))
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn_ack(
+        A,
+        B,
+        {A: Entry(heartbeat=4, max_version=9), B: Entry(heartbeat=5)},
+        Section(A, [kv("l", version=9, value=os.urandom(31_000).hex())], from_version=1),
+    )
     assert engine.events_of("digest-near-limit") == []
     for turn in range(2):
-        engine.syn_ack(A, B, {A: (5 + turn, 0, 9), B: (5, 0, 0)} | _crowd(250))
-        engine.syn(A, B, {A: (7 + turn, 0, 9), B: (5, 0, 0)} | _crowd(250))
+        engine.syn_ack(A, B, {A: Entry(heartbeat=5 + turn, max_version=9), B: Entry(heartbeat=5)} | _crowd(250))
+        engine.syn(A, B, {A: Entry(heartbeat=7 + turn, max_version=9), B: Entry(heartbeat=5)} | _crowd(250))
     (near,) = engine.events_of("digest-near-limit")
     assert (near.node_id, near.entries) == ("n1", 252)
 
@@ -120,19 +144,26 @@ def test_a_syn_acks_digest_is_measured_without_its_delta() -> None:
 def test_an_answer_that_fits_no_datagram_is_never_sent() -> None:
     for size, oversized in ((100, 0), (40_000, 1)):
         engine = engine_after_handshake()
-        engine.syn(C, A, {C: (2, 0, 0)})
-        engine.syn_ack(A, C, {A: (3, 0, 2), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1), kv("l", 2, "v" * size)]))
-        engine.syn(A, C, {A: (4, 0, 3), C: (2, 0, 0)})
-        engine.ack(A, B, (A, 0, 2, [kv("m", 3, "v" * size)]))
-        engine.syn(B, A, {B: (5, 0, 0)})
-        engine.syn(A, C, {A: (6, 0, 3), B: (5, 0, 0), C: (2, 0, 0)})  # a round, and the Syn read
+        engine.syn(C, A, {C: Entry(heartbeat=2)})
+        engine.syn_ack(
+            A,
+            C,
+            {A: Entry(heartbeat=3, max_version=2), C: Entry(heartbeat=2)},
+            Section(A, [kv("k", version=1), kv("l", version=2, value="v" * size)]),
+        )
+        engine.syn(A, C, {A: Entry(heartbeat=4, max_version=3), C: Entry(heartbeat=2)})
+        engine.ack(A, B, Section(A, [kv("m", version=3, value="v" * size)], from_version=2))
+        engine.syn(B, A, {B: Entry(heartbeat=5)})
+        engine.syn(
+            A, C, {A: Entry(heartbeat=6, max_version=3), B: Entry(heartbeat=5), C: Entry(heartbeat=2)}
+        )  # a round, and the Syn read
         assert [event.to for event in engine.events_of("oversized-answer")] == [B.address] * oversized
 
 
 def test_equal_syn_acks_prove_doubled_frames() -> None:
     engine = engine_after_handshake()
     for _ in range(2):
-        engine.syn_ack(A, B, {A: (5, 0, 1), B: (3, 0, 0)})
+        engine.syn_ack(A, B, {A: Entry(heartbeat=5, max_version=1), B: Entry(heartbeat=3)})
     for _ in range(2):
         engine.ack(B, A)
     assert engine.cluster.estimates()[0].doubled == 2
@@ -150,10 +181,10 @@ def test_equal_acks_alone_prove_nothing() -> None:
 def test_a_datagram_that_the_network_doubled_is_read_twice() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
-        engine.syn_ack(A, B, {A: (5 + turn, 0, 1), B: (3, 0, 0)})
+        engine.syn_ack(A, B, {A: Entry(heartbeat=5 + turn, max_version=1), B: Entry(heartbeat=3)})
         engine.wait(1100)
     for _ in range(2):
-        engine.syn_ack(A, B, {A: (9, 0, 1), B: (3, 0, 0)})
+        engine.syn_ack(A, B, {A: Entry(heartbeat=9, max_version=1), B: Entry(heartbeat=3)})
     assert engine.cluster.estimates()[0].doubled == 0
 
 
@@ -161,19 +192,29 @@ def test_a_capture_before_and_behind_a_slow_link_has_copies() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         for _ in range(2):
-            engine.syn_ack(A, B, {A: (5 + turn, 0, 1), B: (3, 0, 0)})
+            engine.syn_ack(A, B, {A: Entry(heartbeat=5 + turn, max_version=1), B: Entry(heartbeat=3)})
             engine.wait(150)
     assert engine.cluster.estimates()[0].doubled == 4
 
 
 def test_a_followed_key_shows_its_way_and_who_is_behind() -> None:
     engine = engine_after_handshake(Settings(follow=("k*", "n1")))
-    engine.syn(C, B, {C: (2, 0, 0)})
-    engine.syn_ack(B, C, {A: (2, 0, 1), B: (5, 0, 0), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1)]))
-    engine.syn(C, A, {A: (2, 0, 0), B: (5, 0, 0), C: (3, 0, 0)})
-    engine.syn_ack(A, C, {A: (4, 0, 2), B: (5, 0, 0), C: (3, 0, 0)}, (A, 0, 0, [kv("k", 1), kv("kk", 2)]))
+    engine.syn(C, B, {C: Entry(heartbeat=2)})
+    engine.syn_ack(
+        B,
+        C,
+        {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5), C: Entry(heartbeat=2)},
+        Section(A, [kv("k", version=1)]),
+    )
+    engine.syn(C, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=5), C: Entry(heartbeat=3)})
+    engine.syn_ack(
+        A,
+        C,
+        {A: Entry(heartbeat=4, max_version=2), B: Entry(heartbeat=5), C: Entry(heartbeat=3)},
+        Section(A, [kv("k", version=1), kv("kk", version=2)]),
+    )
     engine.ack(C, A)
-    engine.syn(C, B, {A: (4, 0, 2), B: (5, 0, 0), C: (5, 0, 0)})
+    engine.syn(C, B, {A: Entry(heartbeat=4, max_version=2), B: Entry(heartbeat=5), C: Entry(heartbeat=5)})
     first, second = engine.cluster.followed()
     assert (first.key, first.version, [rung.observer.node_id for rung in first.rungs]) == ("k", 1, ["n2"])
     assert second.key == "kk"

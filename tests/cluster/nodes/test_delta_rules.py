@@ -9,7 +9,7 @@ from scapy_chitchat.cluster.nodes.delta_rules import RULES, identify_version, ou
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.scripted_messages import A, B, KeyValue, engine_after_handshake, kv
+from tests.support.scripted_messages import A, B, Entry, KeyValue, Section, engine_after_handshake, kv
 
 _ID = ChitchatId("n", 1, "127.0.0.1:7280")
 
@@ -21,22 +21,28 @@ def section(gc: int, start: int, reached: int, *key_values: KeyValue) -> ReadSec
 @pytest.mark.parametrize(
     ("rules", "numbers", "told", "kind", "after"),
     [
-        ("0.10.1", (7, 0, 5), section(0, 5, 6, kv("k", 6)), "apply", (7, 0, 6)),
-        ("0.10.1", (7, 0, 5), section(0, 6, 7, kv("k", 7)), "gap", (7, 0, 5)),
-        ("0.10.1", (7, 0, 5), section(0, 3, 5, kv("k", 5)), "old", (7, 0, 5)),
-        ("0.10.1", (7, 0, 5), section(6, 0, 8, kv("k", 8)), "reset", (0, 6, 8)),
-        ("0.10.1", (7, 0, 5), section(6, 5, 8, kv("k", 8)), "inapplicable", (7, 0, 5)),
-        ("0.10.1", (7, 0, 5), section(5, 5, 8, kv("k", 8)), "apply", (7, 0, 8)),
+        ("0.10.1", (7, 0, 5), section(0, 5, 6, kv("k", version=6)), "apply", (7, 0, 6)),
+        ("0.10.1", (7, 0, 5), section(0, 6, 7, kv("k", version=7)), "gap", (7, 0, 5)),
+        ("0.10.1", (7, 0, 5), section(0, 3, 5, kv("k", version=5)), "old", (7, 0, 5)),
+        ("0.10.1", (7, 0, 5), section(6, 0, 8, kv("k", version=8)), "reset", (0, 6, 8)),
+        ("0.10.1", (7, 0, 5), section(6, 5, 8, kv("k", version=8)), "inapplicable", (7, 0, 5)),
+        ("0.10.1", (7, 0, 5), section(5, 5, 8, kv("k", version=8)), "apply", (7, 0, 8)),
         ("0.10.1", (7, 0, 5), section(5, 5, 8), "apply", (7, 0, 8)),
-        ("0.10.1", (7, 9, 5), section(9, 5, 8, kv("k", 8)), "apply", (7, 9, 8)),
+        ("0.10.1", (7, 9, 5), section(9, 5, 8, kv("k", version=8)), "apply", (7, 9, 8)),
         ("0.10.1", (7, 0, 5), section(6, 0, 0), "reset", (0, 6, 0)),
-        ("0.10.0", (7, 0, 5), section(5, 0, 8, kv("k", 8)), "reset", (0, 5, 8)),
-        ("0.10.0", (7, 0, 5), section(5, 5, 8, kv("k", 8)), "inapplicable", (7, 0, 5)),
-        ("0.9", (7, 0, 5), section(5, 5, 8, kv("k", 8)), "reset", (0, 5, 8)),
+        ("0.10.0", (7, 0, 5), section(5, 0, 8, kv("k", version=8)), "reset", (0, 5, 8)),
+        ("0.10.0", (7, 0, 5), section(5, 5, 8, kv("k", version=8)), "inapplicable", (7, 0, 5)),
+        ("0.9", (7, 0, 5), section(5, 5, 8, kv("k", version=8)), "reset", (0, 5, 8)),
         ("0.9", (7, 0, 5), section(4, 5, 8), "old", (7, 0, 5)),
         ("0.9", (7, 0, 5), section(6, 0, 8), "reset", (0, 6, 8)),
         ("0.9", (7, 0, 5), section(6, 0, 0), "old", (7, 0, 5)),
-        ("0.9", (7, 0, 5), section(9, 0, 9, kv("k", 8), kv("l", 9, "", "Delete")), "reset", (0, 9, 8)),
+        (
+            "0.9",
+            (7, 0, 5),
+            section(9, 0, 9, kv("k", version=8), kv("l", version=9, value="", status="Delete")),
+            "reset",
+            (0, 9, 8),
+        ),
     ],
 )
 def test_outcomes(rules: str, numbers: tuple[int, int, int], told: ReadSection, kind: str, after: object) -> None:
@@ -45,10 +51,17 @@ def test_outcomes(rules: str, numbers: tuple[int, int, int], told: ReadSection, 
 
 def test_a_reset_that_only_0_9_makes_tells_the_rules() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    engine.syn_ack(A, B, {A: (4, 1, 2), B: (5, 0, 0)}, (A, 1, 1, [kv("l", 2)]))
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn_ack(
+        A,
+        B,
+        {A: Entry(heartbeat=4, last_gc_version=1, max_version=2), B: Entry(heartbeat=5)},
+        Section(A, [kv("l", version=2)], from_version=1, last_gc_version=1),
+    )
     engine.ack(B, A)
-    engine.syn(B, A, {A: (0, 1, 2), B: (7, 0, 0)})  # the heartbeat of a reset
+    engine.syn(
+        B, A, {A: Entry(heartbeat=0, last_gc_version=1, max_version=2), B: Entry(heartbeat=7)}
+    )  # the heartbeat of a reset
     nodes = {node.node_id: node for node in engine.cluster.at()[0].nodes}
     assert nodes["n2"].rules == "0.9"
     assert engine.keys(B, A) == {"l": ("v", 2, True)}, "what was below the section's start is lost for good"
@@ -56,10 +69,15 @@ def test_a_reset_that_only_0_9_makes_tells_the_rules() -> None:
 
 def test_a_set_max_version_that_is_taken_rules_0_9_out() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    engine.syn_ack(A, B, {A: (4, 0, 4), B: (5, 0, 0)}, (A, 0, 1, 4))
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn_ack(
+        A,
+        B,
+        {A: Entry(heartbeat=4, max_version=4), B: Entry(heartbeat=5)},
+        Section(A, from_version=1, set_max_version=4),
+    )
     engine.ack(B, A)
-    engine.syn(B, A, {A: (4, 0, 4), B: (7, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=4, max_version=4), B: Entry(heartbeat=7)})
     assert engine.cluster.at()[0].predicted == 1
     nodes = {node.node_id: node for node in engine.cluster.at()[0].nodes}
     assert nodes["n2"].rules is None, "0.10.0 and 0.10.1 do the same here"
@@ -82,33 +100,53 @@ def test_versions_that_no_section_tells_apart_are_shown_by_the_oldest() -> None:
 
 def test_the_option_takes_the_place_of_guessing() -> None:
     engine = engine_after_handshake(Settings(rules="0.9"))
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    engine.syn_ack(A, B, {A: (4, 0, 4), B: (5, 0, 0)}, (A, 0, 1, 4))
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn_ack(
+        A,
+        B,
+        {A: Entry(heartbeat=4, max_version=4), B: Entry(heartbeat=5)},
+        Section(A, from_version=1, set_max_version=4),
+    )
     engine.ack(B, A)
-    engine.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=7)})
     assert engine.cluster.at()[0].predicted == 1
 
 
 def test_a_gap_and_an_inapplicable_section_are_said() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    engine.syn_ack(A, B, {A: (4, 0, 9), B: (5, 0, 0)}, (A, 0, 8, [kv("l", 9)]))
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn_ack(
+        A,
+        B,
+        {A: Entry(heartbeat=4, max_version=9), B: Entry(heartbeat=5)},
+        Section(A, [kv("l", version=9)], from_version=8),
+    )
     engine.ack(B, A)
-    engine.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=7)})
     (gap,) = engine.events_of("gap")
     assert (gap.node_id, gap.observer and gap.observer.node_id, gap.from_version_excluded) == ("n1", "n2", 8)
-    engine.syn_ack(A, B, {A: (6, 6, 9), B: (7, 0, 0)}, (A, 6, 1, [kv("l", 9)]))
+    engine.syn_ack(
+        A,
+        B,
+        {A: Entry(heartbeat=6, last_gc_version=6, max_version=9), B: Entry(heartbeat=7)},
+        Section(A, [kv("l", version=9)], from_version=1, last_gc_version=6),
+    )
     engine.ack(B, A)
-    engine.syn(B, A, {A: (6, 0, 1), B: (9, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=6, max_version=1), B: Entry(heartbeat=9)})
     assert len(engine.events_of("inapplicable")) == 1
     assert engine.cluster.at()[0].predicted == 1
 
 
 def test_only_a_replica_that_held_something_counts_as_reset() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
-    engine.syn_ack(A, B, {A: (4, 3, 4), B: (5, 0, 0)}, (A, 3, 0, [kv("l", 4)]))
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn_ack(
+        A,
+        B,
+        {A: Entry(heartbeat=4, last_gc_version=3, max_version=4), B: Entry(heartbeat=5)},
+        Section(A, [kv("l", version=4)], last_gc_version=3),
+    )
     engine.ack(B, A)
-    engine.syn(B, A, {A: (0, 3, 4), B: (7, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=0, last_gc_version=3, max_version=4), B: Entry(heartbeat=7)})
     assert len(engine.events_of("reset")) == 1
     assert engine.keys(B, A) == {"l": ("v", 4, True)}

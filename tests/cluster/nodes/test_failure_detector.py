@@ -8,7 +8,7 @@ from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.timing import roundest
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
-from tests.support.scripted_messages import A, B, ScriptedNode, engine_after_handshake
+from tests.support.scripted_messages import A, B, Entry, ScriptedNode, engine_after_handshake
 
 _DETECTOR = DetectorSettings.of(Settings())
 
@@ -49,7 +49,7 @@ def test_a_heartbeat_that_rose_unseen_was_heard() -> None:
     for turn in range(3):
         assert engine.replica(B, A).alive is not True
         engine.wait(1000)
-        engine.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
+        engine.syn(B, A, {A: Entry(heartbeat=10 + turn, max_version=1), B: Entry(heartbeat=10 + 2 * turn)})
     engine.cluster.finish()
     assert engine.replica(B, A).alive is True
 
@@ -60,11 +60,13 @@ def test_a_heartbeat_that_did_not_rise_was_never_heard() -> None:
         engine = engine_after_handshake()
         for turn in range(3):
             engine.wait(1000)
-            engine.syn(B, A, {A: (10 + turn, 0, 1), B: (10 + 2 * turn, 0, 0)})
+            engine.syn(B, A, {A: Entry(heartbeat=10 + turn, max_version=1), B: Entry(heartbeat=10 + 2 * turn)})
         engine.wait(1000)
-        engine.syn(A, B, {A: (30, 0, 1), B: (14, 0, 0)})
+        engine.syn(A, B, {A: Entry(heartbeat=30, max_version=1), B: Entry(heartbeat=14)})
         engine.wait(5000)
-        engine.syn(B, A, {A: (stated, 0, 1), B: (16, 0, 0)})  # a round, and one message read: was it that Syn?
+        engine.syn(
+            B, A, {A: Entry(heartbeat=stated, max_version=1), B: Entry(heartbeat=16)}
+        )  # a round, and one message read: was it that Syn?
         phis.append(engine.replica(B, A).phi)
     unheard, heard = phis
     assert unheard is not None
@@ -110,9 +112,9 @@ def test_a_subject_is_alive_after_the_round_that_judges_it() -> None:
     for turn in range(4):
         engine.wait(1000)
         heartbeat += 2
-        engine.syn(A, B, {A: (heartbeat, 0, 1), B: (3 + 2 * turn, 0, 0)})
-        engine.syn_ack(B, A, {A: (heartbeat, 0, 1), B: (5 + 2 * turn, 0, 0)})
-        engine.syn(B, ScriptedNode(9), {A: (heartbeat, 0, 1), B: (6 + 2 * turn, 0, 0)})
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat, max_version=1), B: Entry(heartbeat=3 + 2 * turn)})
+        engine.syn_ack(B, A, {A: Entry(heartbeat=heartbeat, max_version=1), B: Entry(heartbeat=5 + 2 * turn)})
+        engine.syn(B, ScriptedNode(9), {A: Entry(heartbeat=heartbeat, max_version=1), B: Entry(heartbeat=6 + 2 * turn)})
     alive = [event for event in engine.events_of("alive") if event.node_id == "n1"]
     assert [event.observer and event.observer.node_id for event in alive] == ["n2"]
     assert engine.replica(B, A).alive is True

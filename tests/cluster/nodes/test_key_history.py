@@ -7,7 +7,18 @@ from scapy_chitchat.cluster.nodes.version_ranges import MAX_RANGES, add_range, s
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.scripted_messages import A, B, C, KeyValue, ScriptedEngine, ScriptedNode, engine_after_handshake, kv
+from tests.support.scripted_messages import (
+    A,
+    B,
+    C,
+    Entry,
+    KeyValue,
+    ScriptedEngine,
+    ScriptedNode,
+    Section,
+    engine_after_handshake,
+    kv,
+)
 
 
 def history(*told: tuple[int, int, int, list[KeyValue], int]) -> History:
@@ -28,14 +39,14 @@ def held(made: History, gc: int, stands_at: int, extra: Gaps | None = None) -> d
 
 
 def test_a_replica_between_two_versions_holds_the_older() -> None:
-    made = history((0, 0, 1, [kv("k", 1)], 1), (0, 1, 5, [kv("k", 5)], 5))
+    made = history((0, 0, 1, [kv("k", version=1)], 1), (0, 1, 5, [kv("k", version=5)], 5))
     assert held(made, 0, 4) == {"k": (1, True)}
     assert held(made, 0, 5) == {"k": (5, True)}
     assert held(made, 0, 0) == {}
 
 
 def test_a_tombstone_replaces_its_value_and_goes_when_it_is_collected() -> None:
-    made = history((0, 0, 1, [kv("k", 1)], 1), (0, 1, 2, [kv("k", 2, "", "Delete")], 2))
+    made = history((0, 0, 1, [kv("k", version=1)], 1), (0, 1, 2, [kv("k", version=2, value="", status="Delete")], 2))
     assert held(made, 0, 2) == {"k": (2, True)}
     assert held(made, 2, 2) == {}
     made.tidy([(2, 2)])
@@ -43,42 +54,48 @@ def test_a_tombstone_replaces_its_value_and_goes_when_it_is_collected() -> None:
 
 
 def test_what_a_section_should_have_listed_and_did_not_is_gone() -> None:
-    made = history((0, 0, 2, [kv("k", 1), kv("l", 2)], 2), (5, 0, 6, [kv("l", 2), kv("m", 6)], 6))
+    made = history(
+        (0, 0, 2, [kv("k", version=1), kv("l", version=2)], 2), (5, 0, 6, [kv("l", version=2), kv("m", version=6)], 6)
+    )
     assert held(made, 5, 6) == {"l": (2, True), "m": (6, True)}
     assert held(made, 0, 2) == {"k": (1, True), "l": (2, True)}
 
 
 def test_a_section_cut_short_leaves_out_what_its_sender_had_replaced() -> None:
-    made = history((0, 0, 1, [kv("k", 1)], 1), (0, 1, 9, [kv("k", 9)], 9), (4, 0, 3, [kv("l", 3)], 9))
+    made = history(
+        (0, 0, 1, [kv("k", version=1)], 1), (0, 1, 9, [kv("k", version=9)], 9), (4, 0, 3, [kv("l", version=3)], 9)
+    )
     cut = Gaps(cuts=(Cut(0, 9),))
     assert held(made, 4, 3, cut) == {"l": (3, True)}
     assert held(made, 0, 3) == {"k": (1, True), "l": (3, True)}
 
 
 def test_nothing_is_certain_where_nobody_knows_where_the_sender_stood() -> None:
-    made = history((0, 0, 1, [kv("k", 1)], 1))
+    made = history((0, 0, 1, [kv("k", version=1)], 1))
     assert held(made, 9, 1, Gaps(cuts=(Cut(0, NEVER),))) == {"k": (1, False)}
 
 
 def test_unknown_versions_above_make_uncertain_unless_a_sender_above_them_listed_it() -> None:
-    made = history((0, 0, 1, [kv("k", 1)], 1))
+    made = history((0, 0, 1, [kv("k", version=1)], 1))
     assert held(made, 0, 7, Gaps(unknown=((3, 7),))) == {"k": (1, False)}
-    made.add(ReadSection(ChitchatId(*A.identity()), 8, 0, [KeyValueOp(*kv("k", 1))], 1), 9, 2)
+    made.add(ReadSection(ChitchatId(*A.identity()), 8, 0, [KeyValueOp(*kv("k", version=1))], 1), 9, 2)
     assert held(made, 0, 7, Gaps(unknown=((3, 7),))) == {"k": (1, True)}
 
 
 def test_two_contents_of_a_version_are_never_certain() -> None:
-    made = history((0, 0, 1, [kv("k", 1, "a")], 1), (0, 0, 1, [kv("k", 1, "b")], 1))
+    made = history((0, 0, 1, [kv("k", version=1, value="a")], 1), (0, 0, 1, [kv("k", version=1, value="b")], 1))
     assert held(made, 0, 1) == {"k": (1, False)}
 
 
 def test_versions_below_a_collection_may_hide_a_tombstone() -> None:
-    made = history((0, 0, 1, [kv("k", 1)], 1), (4, 2, 6, [kv("m", 6)], 6))
+    made = history((0, 0, 1, [kv("k", version=1)], 1), (4, 2, 6, [kv("m", version=6)], 6))
     assert made.unknown(((1, 6),), 6) == ((1, 4),), "only what is above the sender's last_gc_version is told"
 
 
 def test_tidying_keeps_what_some_replica_holds() -> None:
-    made = history((0, 0, 1, [kv("k", 1)], 1), (0, 1, 2, [kv("k", 2)], 2), (0, 2, 3, [kv("k", 3)], 3))
+    made = history(
+        (0, 0, 1, [kv("k", version=1)], 1), (0, 1, 2, [kv("k", version=2)], 2), (0, 2, 3, [kv("k", version=3)], 3)
+    )
     made.tidy([(1, 0), (3, 0)])
     assert sorted(made.versions) == [1, 3]
     assert held(made, 0, 1) == {"k": (1, True)}
@@ -96,14 +113,14 @@ def test_ranges_are_bounded_and_joined_to_the_unknown_side() -> None:
 
 def test_memory_does_not_grow_with_the_versions_of_a_key() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     heard = 5
     for version in range(2, 1000):
         heartbeat = 3 + 2 * (version - 1)
-        engine.syn(A, B, {A: (heartbeat, 0, version), B: (heard, 0, 0)})
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat, max_version=version), B: Entry(heartbeat=heard)})
         heard += 1
-        engine.syn_ack(B, A, {A: (heartbeat, 0, version - 1), B: (heard, 0, 0)})
-        engine.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
+        engine.syn_ack(B, A, {A: Entry(heartbeat=heartbeat, max_version=version - 1), B: Entry(heartbeat=heard)})
+        engine.ack(A, B, Section(A, [kv("k", version=version)], from_version=version - 1))
         heard += 1
     (tracker,) = engine.cluster._trackers.values()
     (made,) = tracker.key_values.histories.values()
@@ -113,14 +130,21 @@ def test_memory_does_not_grow_with_the_versions_of_a_key() -> None:
 
 def test_a_constant_generation_is_contested_and_never_certain() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.wait(20_000)
-    engine.syn(A, B, {A: (40, 0, 1), B: (5, 0, 0)})
-    engine.syn(A, B, {A: (2, 0, 1)})  # it began again, as the same run: no datagram is 20 s late
+    engine.syn(A, B, {A: Entry(heartbeat=40, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn(
+        A, B, {A: Entry(heartbeat=2, max_version=1)}
+    )  # it began again, as the same run: no datagram is 20 s late
     assert [event.earlier_generation_id for event in engine.events_of("restarted")] == [1]
     assert engine.keys(B, A) == {"k": ("v", 1, False)}
-    engine.syn(C, A, {C: (2, 0, 0)})
-    engine.syn_ack(A, C, {A: (3, 0, 1), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1, "another")]))
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
+    engine.syn_ack(
+        A,
+        C,
+        {A: Entry(heartbeat=3, max_version=1), C: Entry(heartbeat=2)},
+        Section(A, [kv("k", version=1, value="another")]),
+    )
     (contested,) = engine.events_of("contested")
     assert (contested.key, contested.version) == ("k", 1)
     assert engine.events_of("contradiction") == []
@@ -129,23 +153,23 @@ def test_a_constant_generation_is_contested_and_never_certain() -> None:
 def test_a_low_heartbeat_is_a_late_datagram_until_the_node_goes_on_from_there() -> None:
     engine = engine_after_handshake()
     engine.wait(3000)
-    engine.syn(A, B, {A: (40, 0, 1), B: (5, 0, 0)})
-    engine.syn(A, B, {A: (5, 0, 1)})
-    engine.syn(A, B, {A: (42, 0, 1), B: (5, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=40, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn(A, B, {A: Entry(heartbeat=5, max_version=1)})
+    engine.syn(A, B, {A: Entry(heartbeat=42, max_version=1), B: Entry(heartbeat=5)})
     engine.wait(3000)
-    engine.syn(A, B, {A: (6, 0, 1)})
+    engine.syn(A, B, {A: Entry(heartbeat=6, max_version=1)})
     assert engine.events_of("restarted") == [], "it went on from its high heartbeat"
     engine.wait(1100)
-    engine.syn(A, B, {A: (9, 0, 1)})
+    engine.syn(A, B, {A: Entry(heartbeat=9, max_version=1)})
     assert [event.earlier_generation_id for event in engine.events_of("restarted")] == [1]
     assert engine.events_of("contradiction") == []
 
 
 def test_two_clusters_do_not_mix() -> None:
     engine = ScriptedEngine()
-    engine.syn(A, B, {A: (2, 0, 1)}, "one")
-    engine.syn(C, B, {C: (2, 0, 1)}, "two")
-    engine.syn_ack(B, A, {A: (2, 0, 0), B: (2, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=2, max_version=1)}, "one")
+    engine.syn(C, B, {C: Entry(heartbeat=2, max_version=1)}, "two")
+    engine.syn_ack(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=2)})
     engine.bad_cluster(B, C)
     (refused,) = engine.events_of("bad-cluster")
     assert (refused.cluster_id, refused.node_id, refused.other_cluster) == ("two", "n3", "one")
@@ -155,9 +179,9 @@ def test_two_clusters_do_not_mix() -> None:
 
 def test_a_refusal_from_behind_a_translated_address_is_an_answer() -> None:
     engine, service = ScriptedEngine(), ScriptedNode(99)
-    engine.syn(B, A, {B: (2, 0, 1)}, "one")
+    engine.syn(B, A, {B: Entry(heartbeat=2, max_version=1)}, "one")
     for heartbeat in range(2, 22, 2):  # one for the round, one for the answer that it read
-        engine.syn(C, service, {C: (heartbeat, 0, 1)}, "two")
+        engine.syn(C, service, {C: Entry(heartbeat=heartbeat, max_version=1)}, "two")
         engine.bad_cluster(B, C)
         engine.wait(1000)
     assert engine.events_of("unanswered") == []

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from tests.support.scripted_messages import A, B, C, ScriptedEngine, ScriptedNode, engine_after_handshake
+from tests.support.scripted_messages import A, B, C, Entry, ScriptedEngine, ScriptedNode, engine_after_handshake
 
 
 def runs(engine: ScriptedEngine) -> dict[tuple[str, int], str]:
@@ -18,14 +18,14 @@ def gossip(engine: ScriptedEngine, seconds: int, *peers: ScriptedNode, since: in
     for second in range(seconds):
         engine.wait(1000)
         for peer in peers:
-            engine.syn(peer, C, dict.fromkeys(peers, (since + 2 * second, 0, 0)))
+            engine.syn(peer, C, dict.fromkeys(peers, Entry(heartbeat=since + 2 * second)))
 
 
 @pytest.mark.parametrize("generation", [5, 0])
 def test_a_run_that_speaks_where_another_spoke_is_a_restart(generation: int) -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=generation)
-    engine.syn(again, B, {again: (2, 0, 0)})
+    engine.syn(again, B, {again: Entry(heartbeat=2)})
     (restarted,) = engine.events_of("restarted")
     assert (restarted.generation_id, restarted.earlier_generation_id) == (generation, 1)
     assert runs(engine) == {("n1", 1): "earlier", ("n1", generation): "current", ("n2", 1): "current"}
@@ -35,9 +35,9 @@ def test_a_run_that_speaks_where_another_spoke_is_a_restart(generation: int) -> 
 def test_a_restarted_node_stays_the_peer_when_it_hears_of_its_earlier_run() -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=0)
-    engine.syn(again, B, {again: (2, 0, 0)})
-    engine.syn(again, B, {again: (6, 0, 0), A: (4, 0, 1), B: (3, 0, 0)})
-    engine.syn(again, B, {again: (8, 0, 0), A: (4, 0, 1), B: (3, 0, 0)})
+    engine.syn(again, B, {again: Entry(heartbeat=2)})
+    engine.syn(again, B, {again: Entry(heartbeat=6), A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
+    engine.syn(again, B, {again: Entry(heartbeat=8), A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
     assert runs(engine)["n1", 0] == "current"
     assert len(engine.events_of("restarted")) == 1
 
@@ -45,28 +45,30 @@ def test_a_restarted_node_stays_the_peer_when_it_hears_of_its_earlier_run() -> N
 def test_a_restarted_node_may_know_a_higher_heartbeat_of_its_earlier_run_than_the_capture() -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=5)
-    engine.syn(again, B, {again: (4, 0, 0), A: (40, 0, 0), B: (9, 0, 0)})
-    engine.syn(again, B, {again: (6, 0, 0), A: (40, 0, 1), B: (11, 0, 0)})
+    engine.syn(again, B, {again: Entry(heartbeat=4), A: Entry(heartbeat=40), B: Entry(heartbeat=9)})
+    engine.syn(again, B, {again: Entry(heartbeat=6), A: Entry(heartbeat=40, max_version=1), B: Entry(heartbeat=11)})
     assert engine.events_of("contradiction") == []
     assert runs(engine)["n1", 5] == "current"
 
 
 def test_a_capture_without_digests_does_not_show_that_a_run_ended() -> None:
     engine = ScriptedEngine(Settings(interval=1.0))
-    engine.syn(A, B, {A: (2, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=2)})
     for _ in range(20):
         engine.wait(1000)
         engine.ack(A, B)
-    engine.syn(ScriptedNode(7, name="n1", generation=2), B, {ScriptedNode(7, name="n1", generation=2): (2, 0, 0)})
+    engine.syn(
+        ScriptedNode(7, name="n1", generation=2), B, {ScriptedNode(7, name="n1", generation=2): Entry(heartbeat=2)}
+    )
     assert engine.event_kinds() == ["joined", "joined"]
 
 
 def test_a_seed_that_restarts_answers_first() -> None:
     engine = engine_after_handshake()
-    engine.syn(A, B, {A: (9, 0, 1), B: (3, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=9, max_version=1), B: Entry(heartbeat=3)})
     again = ScriptedNode(1, generation=0)
-    engine.syn(B, A, {A: (9, 0, 1), B: (6, 0, 0)})
-    engine.syn_ack(again, B, {again: (2, 0, 0), A: (9, 0, 1), B: (6, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=9, max_version=1), B: Entry(heartbeat=6)})
+    engine.syn_ack(again, B, {again: Entry(heartbeat=2), A: Entry(heartbeat=9, max_version=1), B: Entry(heartbeat=6)})
     assert [event.generation_id for event in engine.events_of("restarted")] == [0]
 
 
@@ -117,11 +119,11 @@ def test_a_silence_needs_a_capture_that_would_have_shown_a_sign_of_life() -> Non
         for second in range(10):
             engine.wait(1000)
             beat = 2 + second * (2 + missing)
-            engine.syn(B, A, {A: (beat, 0, 0), B: (2 + second, 0, 0)})
-            engine.syn_ack(A, B, {A: (beat + 1, 0, 0), B: (2 + second, 0, 0)})
-            engine.syn(A, C, {A: (beat + 2, 0, 0), B: (2 + second, 0, 0)})
+            engine.syn(B, A, {A: Entry(heartbeat=beat), B: Entry(heartbeat=2 + second)})
+            engine.syn_ack(A, B, {A: Entry(heartbeat=beat + 1), B: Entry(heartbeat=2 + second)})
+            engine.syn(A, C, {A: Entry(heartbeat=beat + 2), B: Entry(heartbeat=2 + second)})
         for second in range(30):
             engine.wait(1000)
-            engine.syn(B, C, {A: (beat + 2, 0, 0), B: (30 + second, 0, 0)})
+            engine.syn(B, C, {A: Entry(heartbeat=beat + 2), B: Entry(heartbeat=30 + second)})
         assert [event.node_id for event in engine.events_of("dead")] == ["n1"]
         assert [event.node_id for event in engine.events_of("silent")] == silences

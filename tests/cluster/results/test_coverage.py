@@ -7,7 +7,7 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster
 from tests.support.captures import FIVE_NODES_PCAP
-from tests.support.scripted_messages import A, B, C, ScriptedEngine, engine_after_handshake
+from tests.support.scripted_messages import A, B, C, Entry, ScriptedEngine, engine_after_handshake
 
 HOST = "127.0.0.2:7280"
 
@@ -50,10 +50,10 @@ def test_what_a_capture_of_a_healthy_cluster_lacks_is_said_and_accuses_nobody(wa
 
 def test_pairs_have_their_share_and_their_response_time() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.wait(120)
-    engine.syn_ack(A, B, {A: (6, 0, 1), B: (5, 0, 0)})
-    engine.syn_ack(A, B, {A: (8, 0, 1), B: (4, 0, 0)})  # its Syn is missing
+    engine.syn_ack(A, B, {A: Entry(heartbeat=6, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn_ack(A, B, {A: Entry(heartbeat=8, max_version=1), B: Entry(heartbeat=4)})  # its Syn is missing
     (coverage,) = engine.cluster.coverage()
     pairs = {(each.source, each.destination): each for each in coverage.pairs}
     there, back = pairs["n2", "n1"], pairs["n1", "n2"]
@@ -65,9 +65,11 @@ def test_pairs_have_their_share_and_their_response_time() -> None:
 def test_without_an_answer_the_heartbeat_decides_whether_one_came() -> None:
     for read, unanswered in ((0, 1), (1, 0)):
         engine = engine_after_handshake()
-        engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+        engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
         engine.wait(5000)
-        engine.syn(B, A, {A: (2, 0, 1), B: (6 + read, 0, 0)})  # a round, and perhaps a message that is not captured
+        engine.syn(
+            B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=6 + read)}
+        )  # a round, and perhaps a message that is not captured
         assert len(engine.events_of("unanswered")) == unanswered
 
 
@@ -75,9 +77,9 @@ def test_without_time_stamps_nobody_is_dead_or_alive() -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 40):
         engine.now = 0
-        engine.syn(A, B, {A: (heartbeat, 0, 0), B: (heartbeat, 0, 0)})
+        engine.syn(A, B, {A: Entry(heartbeat=heartbeat), B: Entry(heartbeat=heartbeat)})
         engine.now = 0
-        engine.syn(B, A, {A: (heartbeat, 0, 0), B: (heartbeat, 0, 0)})
+        engine.syn(B, A, {A: Entry(heartbeat=heartbeat), B: Entry(heartbeat=heartbeat)})
     engine.cluster.finish()
     assert engine.replica(A, B).alive is None
     assert engine.events_of("dead") == []
@@ -89,22 +91,24 @@ def test_an_observer_that_is_silent_judges_nobody() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         engine.wait(1000)
-        engine.syn(A, B, {A: (6 + turn, 0, 1), B: (9 + turn, 0, 0)})
-        engine.syn(B, A, {A: (6 + turn, 0, 1), B: (9 + turn, 0, 0)})
+        engine.syn(A, B, {A: Entry(heartbeat=6 + turn, max_version=1), B: Entry(heartbeat=9 + turn)})
+        engine.syn(B, A, {A: Entry(heartbeat=6 + turn, max_version=1), B: Entry(heartbeat=9 + turn)})
     assert engine.replica(B, A).alive is True
     assert engine.replica(B, A).phi is not None
     engine.wait(20_000)
-    engine.syn(A, B, {A: (30, 0, 1), B: (12, 0, 0)})
+    engine.syn(A, B, {A: Entry(heartbeat=30, max_version=1), B: Entry(heartbeat=12)})
     assert (engine.replica(B, A).alive, engine.replica(B, A).phi) == (None, None)
 
 
 def test_an_answer_that_may_belong_to_a_message_that_is_not_captured_is_not_measured() -> None:
     engine = ScriptedEngine()
-    engine.syn(B, C, {B: (10, 0, 1)})
-    engine.syn(A, B, {A: (10, 0, 1), B: (10, 0, 1)})
-    engine.syn_ack(B, A, {A: (10, 0, 1), B: (11, 0, 1)})
+    engine.syn(B, C, {B: Entry(heartbeat=10, max_version=1)})
+    engine.syn(A, B, {A: Entry(heartbeat=10, max_version=1), B: Entry(heartbeat=10, max_version=1)})
+    engine.syn_ack(B, A, {A: Entry(heartbeat=10, max_version=1), B: Entry(heartbeat=11, max_version=1)})
     engine.wait(300)
-    engine.syn(B, C, {A: (10, 0, 1), B: (13, 0, 1)})  # one round, and the Ack, which the capture lacks
+    engine.syn(
+        B, C, {A: Entry(heartbeat=10, max_version=1), B: Entry(heartbeat=13, max_version=1)}
+    )  # one round, and the Ack, which the capture lacks
     engine.wait(200)
     engine.ack(A, B)  # to a SynAck that the capture lacks, too
     (coverage,) = engine.cluster.coverage()

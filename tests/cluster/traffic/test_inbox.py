@@ -16,7 +16,9 @@ from tests.support.scripted_messages import (
     A,
     B,
     C,
+    Entry,
     ScriptedEngine,
+    Section,
     delivered_message,
     digest_records,
     engine_after_handshake,
@@ -28,7 +30,7 @@ def test_what_was_delivered_is_presumed_until_the_heartbeat_proves_it() -> None:
     engine = engine_after_handshake()
     assert engine.replica(B, A).max_version == 1
     assert engine.replica(B, A).presumed
-    engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})  # the Ack, and a round
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})  # the Ack, and a round
     assert engine.replica(B, A).max_version == 1
     assert not engine.replica(B, A).presumed
     assert engine.keys(B, A) == {"k": ("v", 1, True)}
@@ -37,28 +39,30 @@ def test_what_was_delivered_is_presumed_until_the_heartbeat_proves_it() -> None:
 
 def test_a_node_that_only_an_unread_digest_names_is_presumed() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (4, 0, 1), B: (4, 0, 0), C: (9, 0, 0)})
+    engine.syn(B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=4), C: Entry(heartbeat=9)})
     assert (engine.replica(A, C).heartbeat, engine.replica(A, C).presumed) == (9, True)
-    engine.syn_ack(A, B, {A: (6, 0, 1), B: (4, 0, 0), C: (9, 0, 0)})
+    engine.syn_ack(A, B, {A: Entry(heartbeat=6, max_version=1), B: Entry(heartbeat=4), C: Entry(heartbeat=9)})
     assert not engine.replica(A, C).presumed
 
 
 def test_a_statement_wins_over_what_was_presumed() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 0), B: (4, 0, 0)})  # a round only: the Ack was not read
+    engine.syn(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=4)})  # a round only: the Ack was not read
     assert engine.replica(B, A).max_version == 0
     assert engine.keys(B, A) == {}
 
 
 def test_a_message_that_others_overtook_long_ago_is_lost() -> None:
     engine = engine_after_handshake()
-    engine.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    engine.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # one read: the Syn, so not the Ack before it
+    engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
+    engine.syn_ack(
+        B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=4)}, Section(B, set_max_version=0)
+    )  # one read: the Syn, so not the Ack before it
     assert engine.events_of("not-read") == [], "it may be on its way"
     engine.wait(1100)
-    engine.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})  # a round
-    engine.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
-    engine.syn_ack(B, A, {A: (7, 0, 0), B: (6, 0, 0)}, (B, 0, 0, 0))  # the Syn read
+    engine.syn(B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=5)})  # a round
+    engine.syn(A, B, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=4)})
+    engine.syn_ack(B, A, {A: Entry(heartbeat=7), B: Entry(heartbeat=6)}, Section(B, set_max_version=0))  # the Syn read
     (lost,) = engine.events_of("not-read")
     assert (lost.node_id, lost.type, lost.source) == ("n2", "Ack", A.address)
     assert engine.replica(B, A).max_version == 0
@@ -66,27 +70,35 @@ def test_a_message_that_others_overtook_long_ago_is_lost() -> None:
 
 def test_a_datagram_that_others_overtook_is_read_later() -> None:
     engine = engine_after_handshake()
-    engine.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    engine.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # the Syn was read, and not the Ack before it
+    engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
+    engine.syn_ack(
+        B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=4)}, Section(B, set_max_version=0)
+    )  # the Syn was read, and not the Ack before it
     engine.wait(1100)
-    engine.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})  # a round
-    engine.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
-    engine.syn_ack(B, A, {A: (7, 0, 1), B: (7, 0, 0)}, (B, 0, 0, 0))  # the Syn, and the Ack
+    engine.syn(B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=5)})  # a round
+    engine.syn(A, B, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=4)})
+    engine.syn_ack(
+        B, A, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=7)}, Section(B, set_max_version=0)
+    )  # the Syn, and the Ack
     assert engine.events_of("not-read") == engine.events_of("not-captured") == []
 
 
 def test_an_overtaken_request_without_an_answer_does_not_count_as_read() -> None:
     engine = engine_after_handshake()
-    engine.syn(C, B, {C: (2, 0, 0)})
-    engine.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    engine.syn_ack(B, A, {A: (4, 0, 1), B: (5, 0, 0)}, (B, 0, 0, 0))  # the Ack and the Syn of A, not that of C
-    engine.syn(B, A, {A: (4, 0, 1), B: (7, 0, 0)})  # a round, and a message that comes later in the capture
+    engine.syn(C, B, {C: Entry(heartbeat=2)})
+    engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
+    engine.syn_ack(
+        B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=5)}, Section(B, set_max_version=0)
+    )  # the Ack and the Syn of A, not that of C
+    engine.syn(
+        B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=7)}
+    )  # a round, and a message that comes later in the capture
     assert [each.count for each in engine.events_of("not-captured")] == [1]
 
 
 def test_what_was_read_and_not_captured_is_counted() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 1), B: (8, 0, 0)})  # the Ack, a round, and three more
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=8)})  # the Ack, a round, and three more
     (missing,) = engine.events_of("not-captured")
     assert (missing.node_id, missing.count) == ("n2", 3)
     assert engine.cluster.estimates()[0].not_captured == 3
@@ -95,26 +107,28 @@ def test_what_was_read_and_not_captured_is_counted() -> None:
 def test_rounds_without_a_syn_are_no_messages() -> None:
     for seconds, missing in ((5, 0), (3, 2)):
         engine = engine_after_handshake(Settings(interval=1.0))
-        engine.syn(B, A, {A: (2, 0, 1), B: (5, 0, 0)})
+        engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
         engine.wait(seconds * 1000)
-        engine.syn(B, A, {A: (2, 0, 1), B: (10, 0, 0)})  # five rounds
+        engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=10)})  # five rounds
         assert engine.cluster.estimates()[0].not_captured == missing
 
 
 def test_equal_syns_of_one_round_are_one_round() -> None:
     engine = engine_after_handshake()
     for to in (A, C, A):
-        engine.syn(B, to, {A: (2, 0, 1), B: (5, 0, 0)})
+        engine.syn(B, to, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     assert engine.events_of("not-captured") == []
-    engine.syn_ack(A, B, {A: (4, 0, 1), B: (5, 0, 0)})
-    engine.syn_ack(A, B, {A: (5, 0, 1), B: (5, 0, 0)})
+    engine.syn_ack(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=5)})
+    engine.syn_ack(A, B, {A: Entry(heartbeat=5, max_version=1), B: Entry(heartbeat=5)})
     assert engine.events_of("not-captured") == []
     assert engine.events_of("not-read") == []
 
 
 def test_what_came_unseen_is_unknown_and_never_certain() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 9), B: (5, 0, 0)})  # B has versions 2 to 9 from somewhere
+    engine.syn(
+        B, A, {A: Entry(heartbeat=2, max_version=9), B: Entry(heartbeat=5)}
+    )  # B has versions 2 to 9 from somewhere
     replica = engine.replica(B, A)
     assert (replica.max_version, replica.unknown_versions) == (9, [(1, 9)])
     assert engine.keys(B, A) == {"k": ("v", 1, False)}
@@ -123,17 +137,22 @@ def test_what_came_unseen_is_unknown_and_never_certain() -> None:
 
 def test_others_sections_make_unknown_versions_known() -> None:
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: (2, 0, 9), B: (5, 0, 0)})
-    engine.syn(C, A, {C: (2, 0, 0)})
-    engine.syn_ack(A, C, {A: (5, 0, 9), B: (5, 0, 0), C: (2, 0, 0)}, (A, 0, 0, [kv("k", 1), kv("l", 9)]))
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=9), B: Entry(heartbeat=5)})
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
+    engine.syn_ack(
+        A,
+        C,
+        {A: Entry(heartbeat=5, max_version=9), B: Entry(heartbeat=5), C: Entry(heartbeat=2)},
+        Section(A, [kv("k", version=1), kv("l", version=9)]),
+    )
     assert engine.replica(B, A).unknown_versions == []
     assert engine.keys(B, A) == {"k": ("v", 1, True), "l": ("v", 9, True)}
 
 
 def test_a_node_that_is_not_yet_stated_takes_nothing() -> None:
     engine = ScriptedEngine()
-    engine.ack(A, B, (A, 0, 5, [kv("k", 6)]))
-    engine.syn(B, A, {A: (900, 0, 6), B: (800, 0, 3)})
+    engine.ack(A, B, Section(A, [kv("k", version=6)], from_version=5))
+    engine.syn(B, A, {A: Entry(heartbeat=900, max_version=6), B: Entry(heartbeat=800, max_version=3)})
     replica = engine.replica(B, A)
     assert (replica.max_version, replica.unknown_versions) == (6, [(0, 5)])
     assert engine.keys(B, A) == {"k": ("v", 6, True)}, "the contents of the Ack before the first Syn are not lost"
@@ -143,14 +162,16 @@ def test_a_node_that_is_not_yet_stated_takes_nothing() -> None:
 def test_versions_are_never_counted_through() -> None:
     engine = engine_after_handshake()
     most = 2**64 - 1
-    engine.syn(B, A, {A: (2, 0, most), B: (5, 0, most)})
-    engine.ack(B, A, (B, most - 1, 0, [kv("x", most)]))
+    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=most), B: Entry(heartbeat=5, max_version=most)})
+    engine.ack(B, A, Section(B, [kv("x", version=most)], last_gc_version=most - 1))
     assert engine.replica(B, A).unknown_versions == [(1, most)]
 
 
 def test_times_of_messages_and_events_can_be_compared() -> None:
     engine = ScriptedEngine()
-    message = engine.next_message(Syn(cluster_id="c", digest=digest_records({A: (2, 0, 0)})), A.address, B.address)
+    message = engine.next_message(
+        Syn(cluster_id="c", digest=digest_records({A: Entry(heartbeat=2)})), A.address, B.address
+    )
     engine.feed_captured(message)
     (joined,) = engine.events_of("joined")
     assert message.nanoseconds == joined.time == engine.now
@@ -173,12 +194,14 @@ def test_messages_of_an_unknown_type_accuse_nobody() -> None:
 
 def test_messages_that_were_never_read_are_counted() -> None:
     engine = engine_after_handshake()
-    engine.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    engine.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # one read: the Syn, so not the Ack before it
+    engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
+    engine.syn_ack(
+        B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=4)}, Section(B, set_max_version=0)
+    )  # one read: the Syn, so not the Ack before it
     engine.wait(1100)
-    engine.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})
-    engine.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
-    engine.syn_ack(B, A, {A: (7, 0, 0), B: (6, 0, 0)}, (B, 0, 0, 0))
+    engine.syn(B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=5)})
+    engine.syn(A, B, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=4)})
+    engine.syn_ack(B, A, {A: Entry(heartbeat=7), B: Entry(heartbeat=6)}, Section(B, set_max_version=0))
     assert engine.cluster.estimates()[0].not_read == len(engine.events_of("not-read")) == 1
 
 

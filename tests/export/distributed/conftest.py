@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.distributed import DASK_COMMAND, DaskCluster, wait_until
+from tests.support.distributed import DASK_COMMAND, DaskCluster
+from tests.support.waiting import wait_until, wait_until_at_least
 
 
 @pytest.fixture
@@ -24,7 +25,7 @@ def dask(tmp_path: Path) -> Iterator[DaskCluster]:
         for _ in range(2):
             command = [*DASK_COMMAND, "worker", *shared, "--nthreads", "1", "--no-nanny"]
             started.append(subprocess.Popen(command, stdout=log, stderr=log))
-        wait_until(lambda: (tmp_path / "dask.log").read_text("utf-8").count("Registered to") >= 2)
+        wait_until_at_least(lambda: (tmp_path / "dask.log").read_text("utf-8").count("Registered to"), 2)
         address = next(
             word for word in (tmp_path / "dask.log").read_text("utf-8").split() if word.startswith("tcp://127.0.0.1")
         )

@@ -10,9 +10,10 @@ import pytest
 
 from tests.support import PCAPS
 from tests.support.captures import STORY_PCAP
-from tests.support.distributed import EXPORT_COMMAND, DaskCluster, wait_until
+from tests.support.distributed import EXPORT_COMMAND, DaskCluster
 from tests.support.exports import read_tables
 from tests.support.rotated import split_capture
+from tests.support.waiting import wait_until_at_least
 
 
 @pytest.mark.long
@@ -23,7 +24,7 @@ def test_a_worker_that_is_killed_costs_nothing_but_time(tmp_path: Path, dask: Da
     subprocess.run([*EXPORT_COMMAND, *files, "-o", plain], check=True, capture_output=True)
     command = [*EXPORT_COMMAND, "--scheduler", dask.address, *files, "-o", shared]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        wait_until(lambda: len(list(shared.glob("_parts/rows-*"))) >= 3)
+        wait_until_at_least(lambda: len(list(shared.glob("_parts/rows-*"))), 3)
         dask.workers[0].kill()
         left = len(list(shared.glob("_parts/rows-*")))
         _, told = export.communicate(timeout=240)
@@ -40,7 +41,7 @@ def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path
     shared = tmp_path / "shared"
     command = [*EXPORT_COMMAND, *files, "-o", shared, "--scheduler"]
     with subprocess.Popen([*command, dask.address], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        wait_until(lambda: len(list(shared.glob("_parts/rows-*"))) >= 2)
+        wait_until_at_least(lambda: len(list(shared.glob("_parts/rows-*"))), 2)
         dask.scheduler.kill()
         _, told = export.communicate(timeout=240)
     assert export.returncode == 1

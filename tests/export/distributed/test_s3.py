@@ -12,9 +12,10 @@ from contextlib import suppress
 import pytest
 
 from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
-from tests.support.distributed import EXPORT_COMMAND, wait_until
+from tests.support.distributed import EXPORT_COMMAND
 from tests.support.exports import read_tables
 from tests.support.rotated import split_capture
+from tests.support.waiting import wait_until, wait_until_at_least
 
 pytestmark = pytest.mark.long
 CAPTURES, TABLES = "s3://captures/monday/*.pcap.gz", "s3://tables/monday"
@@ -88,7 +89,7 @@ def parts_done(s3):
 def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, dask, tmp_path):
     command = [*EXPORT_COMMAND, "--scheduler", dask.address, CAPTURES, "-o", TABLES]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        wait_until(lambda: parts_done(s3) >= 2, 200)
+        wait_until_at_least(lambda: parts_done(s3), 2, timeout=200)
         dask.workers[0].kill()
         assert export.poll() is None
         _, told = export.communicate(timeout=240)
@@ -99,7 +100,7 @@ def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, da
 def test_without_a_scheduler_and_continued(s3, expected, tmp_path):
     command = [*EXPORT_COMMAND, CAPTURES, "-o", TABLES]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=tmp_path) as export:
-        wait_until(lambda: parts_done(s3) >= 1, 200)
+        wait_until_at_least(lambda: parts_done(s3), 1, timeout=200)
         export.send_signal(signal.SIGINT)
         assert "run the same command again" in export.communicate(timeout=240)[1]
     subprocess.run(command, check=True, capture_output=True, cwd=tmp_path)

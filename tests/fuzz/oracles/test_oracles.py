@@ -45,7 +45,8 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.protocol import MAX_U64, BlockType
 from tests.support import ROOT
-from tests.support.peers import TIMEOUT, free_port
+from tests.support.peers import free_port
+from tests.support.waiting import TIMEOUT
 
 STRANGER = ChitchatId("nobody", 1, "127.66.0.1:9")
 

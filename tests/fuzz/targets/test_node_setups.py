@@ -16,8 +16,9 @@ from scapy_chitchat.records.classes import Ack
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import run
 from tests.support.fuzzing import StubTarget, sample_finding
-from tests.support.peers import eventually, free_port, running_nodes
+from tests.support.peers import free_port, running_nodes
 from tests.support.systems import needs_linux, needs_spawn
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -46,7 +47,7 @@ def test_a_wrapper_cleans_up_and_leaves_no_process(command, tmp_path):
         helper = Path("/proc", (tmp_path / "pid").read_text("utf-8").strip(), "cmdline")
         assert helper.read_bytes()
     assert (tmp_path / "clean").exists()
-    assert eventually(lambda: not helper.exists() or not helper.read_bytes())
+    wait_until(lambda: not helper.exists() or not helper.read_bytes())
 
 
 def test_a_node_that_advertises_another_address_is_recognized(command):
@@ -63,7 +64,7 @@ def test_a_silence_of_the_crate_is_told_from_a_hang(command):
     with target_of(command.replace("0.13", "0.11"), cluster_id="c", patience=0.5) as target:
         target.start()
         target.send([encode(syn_ack(part, ())) for part in (crowd[:300], crowd[300:])])
-        assert eventually(lambda: (failure := target.failure()) and Known("crate").has(failure.group))
+        wait_until(lambda: (failure := target.failure()) and Known("crate").has(failure.group))
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,9 @@ from scapy_chitchat.fuzz.strategies.draw import Draw
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.udp import Line
 from scapy_chitchat.node.requests import ask, syn
-from tests.support.peers import eventually, running_nodes
+from tests.support.peers import running_nodes
 from tests.support.programs import needs_peer
+from tests.support.waiting import wait_until_at_least
 
 
 @needs_peer
@@ -21,8 +22,8 @@ def test_a_full_node_that_leaves_v0_unanswered_is_not_taken_for_dead() -> None:
         try:
             target.start()
             target.send(STRATEGIES["room"].make(Draw(1, target.context), 0))
-            assert eventually(
-                lambda: sum(len(node_state["key_values"]) for node_state in nodes.members_known_to("n").values()) >= 60
+            wait_until_at_least(
+                lambda: sum(len(node_state["key_values"]) for node_state in nodes.members_known_to("n").values()), 60
             )
             with Line((host, int(port))) as line:
                 assert ask(line, syn(1, "c"), 10, lambda data, _: data)

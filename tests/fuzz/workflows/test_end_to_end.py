@@ -33,8 +33,9 @@ from scapy_chitchat.records.classes import Ack, BadCluster
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import run
 from tests.support.fuzzing import CONTEXT, FAKE_NODE_SCRIPT, FUZZ_COMMAND, sample_finding
-from tests.support.peers import TIMEOUT, free_port
+from tests.support.peers import free_port
 from tests.support.systems import needs_spawn
+from tests.support.waiting import TIMEOUT
 
 # --- what is found ---
 
