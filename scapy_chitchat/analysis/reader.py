@@ -114,15 +114,18 @@ class EngineReader:
 
     def warnings(self) -> list[str]:
         """Return a line for each thing that could not be read, or may have been misunderstood."""
-        return list(filter(None, (self.period.note(), *notes(self._source.captures.counters), self.unknown())))
+        return list(filter(None, (self.period.note(), *notes(self._source.captures.counters), *self.unknown())))
 
-    def unknown(self) -> str:
-        """Return a line about the messages that have an unknown type or version; empty if there are none."""
-        count = self._unknown_headers + unknown_headers_to(self._source.captures.counters, self._gossip_ports)
-        if not count:
-            return ""
-        messages = counted(count, "message")
-        return f"{messages} had an unknown type or protocol version: check whether some nodes run a newer chitchat"
+    def unknown(self) -> list[str]:
+        """Return lines that count the messages with an unknown type or version."""
+        reason = "an unknown type or protocol version: check whether some nodes run a newer chitchat"
+        lines = []
+        if self._unknown_headers:
+            lines.append(f"{counted(self._unknown_headers, 'message')} had {reason}")
+        # On other ports than the usual ones, they never reach us. Like all skipped datagrams, they include duplicates.
+        if skipped := unknown_headers_to(self._source.captures.counters, self._gossip_ports):
+            lines.append(f"{counted(skipped, 'datagram')} in the captures had {reason}")
+        return lines
 
     def why_no_messages(self) -> str:
         """Explain why there are no messages in the period."""

@@ -4,19 +4,20 @@
 The rest of the package keeps a clock, a multiplicity and more for each capture, and takes identical datagrams in two
 captures for copies. If every rotated file counted as a capture, the results would depend on where the files were cut.
 
-A file *continues* an earlier one if their names suggest it, and it begins where that one ends. Messages arrive merged
-by time, so we only find out that the earlier file has ended by seeing nothing more from it. Until then, the messages
-wait in a queue.
+A file *continues* an earlier one if their names suggest it, it begins where that one ends, and nothing shows that it is
+from another host. Messages arrive merged by time, so we only find out that the earlier file has ended by seeing nothing
+more from it. Until then, the messages wait in a queue.
 """
 
 from __future__ import annotations
 
+import os
 from collections import deque
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.capture.files.series import MAX_GAP, likeness, ring_of, series_of
+from scapy_chitchat.capture import CapturedMessage, Datagram
+from scapy_chitchat.capture.files.series import is_named_as_next, likeness, ring_of, series_of
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.outlines import heartbeats, outline
 from scapy_chitchat.sightings.endpoints import SYN, SYN_ACK
@@ -25,12 +26,37 @@ from scapy_chitchat.wire.headers import stated_type
 
 MAX_OVERLAP = 100 * MILLISECOND
 """Frames aren't always written in the order of their timestamps, so consecutive files may overlap by this much."""
-LOOK_AHEAD = 3 * SECOND
-"""A file that is silent for this long has ended. That is several gossip rounds."""
+MAX_GAP = 3 * SECOND
+"""The longest silence at a cut, unless the names prove rotation. It may really be the offset between two clocks."""
+LOOK_AHEAD = 12 * SECOND
+"""A file that is silent for this long has ended. That is more than a round, even if the cluster gossips slowly."""
 MAX_QUEUED = 2000
 """Limits memory use: in a busy capture, this many messages without one from a file also show that it has ended."""
-_MAX_REORDERED_HEARTBEATS = 3
-"""A heartbeat may go back by this much at the cut because a few frames are out of order."""
+_MIN_MESSAGES_FOR_HOST = 12
+"""If this many messages all involve one node, they were captured on its host. Fewer could be a single gossip round."""
+
+_NodeAddress = tuple[str, int]
+
+
+@dataclass
+class _Viewpoint:
+    """Where some messages were captured, as far as their addresses show."""
+
+    count: int = 0
+    common_nodes: frozenset[_NodeAddress] = frozenset()
+    """The nodes that sent or received every one of the messages."""
+
+    def add(self, datagram: Datagram) -> None:
+        if self.count and not self.common_nodes:
+            return
+        nodes = frozenset({(datagram.source, datagram.source_port), (datagram.destination, datagram.destination_port)})
+        self.common_nodes = self.common_nodes & nodes if self.count else nodes
+        self.count += 1
+
+    def excludes(self, other: _Viewpoint) -> bool:
+        """Return True if this is one node's host, and the other messages can't have been captured there."""
+        is_one_host = bool(self.common_nodes) and self.count >= _MIN_MESSAGES_FOR_HOST
+        return is_one_host and self.common_nodes.isdisjoint(other.common_nodes)
 
 
 @dataclass
@@ -39,10 +65,13 @@ class _BegunFile:
 
     name: str
     ring: str
+    series: tuple[str, str]
     capture: int
     """The index of the first file of its rotation, which stands for all of them."""
     first_time: int
     last_time: int
+    viewpoint: _Viewpoint
+    """It covers the earlier files of the rotation too."""
     last_with_digest: CapturedMessage | None = None
     successor: int | None = None
     """The index of the file that continues this one."""
@@ -52,7 +81,7 @@ class RotatedFiles:
     """Works out which capture each message belongs to. ``names``: the names of the files, if they are known."""
 
     def __init__(self, names: Sequence[str]) -> None:
-        self._names = names
+        self._names = [os.fspath(name) for name in names]
         self._files: dict[int, _BegunFile] = {}
         self._open_ends: dict[int, _BegunFile] = {}
         """The files that have a name and no successor."""
@@ -61,9 +90,12 @@ class RotatedFiles:
         """For each file with a message in the queue, the latest timestamp that it has had."""
         self._candidates: list[int] = []
         """The files that the first message in the queue may continue, likeliest first."""
-        self._awaited = {ring_of(name): series_of(name) for name in names}
+        self._awaited = {ring_of(name): series_of(name) for name in self._names}
         """The rings that haven't begun and don't seem to continue any that has, each with its series."""
         self._rotating_series: set[tuple[str, str]] = set()
+        self._last_time = 0
+        self._is_merged_by_time = True
+        """False once a file has begun in the past, as with ``--as-given``. We can't tell what continues what then."""
 
     @property
     def expects_another_capture(self) -> bool:
@@ -103,7 +135,8 @@ class RotatedFiles:
     def _pass_on(self, message: CapturedMessage) -> tuple[int, CapturedMessage]:
         datagram = message.datagram
         file = self._files[datagram.capture]
-        file.last_time = datagram.nanoseconds
+        file.last_time = self._last_time = datagram.nanoseconds
+        file.viewpoint.add(datagram)
         if stated_type(datagram.data) in (SYN, SYN_ACK):
             file.last_with_digest = message
         if file.successor is not None and file.last_time > self._files[file.successor].first_time + MAX_OVERLAP:
@@ -129,30 +162,35 @@ class RotatedFiles:
 
     def _possible_predecessors(self, first: CapturedMessage) -> list[int]:
         name = self._name_of(first)
-        if not name:
+        start = first.datagram.nanoseconds
+        if start < self._last_time - MAX_OVERLAP:
+            self._is_merged_by_time = False
+        if not name or not self._is_merged_by_time:
             return []
-        ring, start = ring_of(name), first.datagram.nanoseconds
+        ring, series = ring_of(name), series_of(name)
         found = {}
         for index, file in self._open_ends.items():
             gap = start - file.last_time
-            is_close = gap <= MAX_GAP * SECOND or file.ring == ring
-            if is_close and gap >= -MAX_OVERLAP and (score := likeness(file.name, name)):
-                found[index] = score
+            if gap < -MAX_OVERLAP or (file.ring != ring and file.series != series):
+                continue
+            if gap <= MAX_GAP or is_named_as_next(file.name, name):
+                found[index] = likeness(file.name, name)
         return sorted(found, key=found.__getitem__, reverse=True)
 
     def _begin_file(self, first: CapturedMessage) -> None:
         index, time, name = first.datagram.capture, first.datagram.nanoseconds, self._name_of(first)
-        file = _BegunFile(name, ring_of(name), capture=index, first_time=time, last_time=time)
+        file = _BegunFile(name, ring_of(name), series_of(name), index, time, time, _Viewpoint())
         for candidate in self._candidates:
             earlier = self._files[candidate]
-            if self._has_likelier_successor(earlier, file) or self._repeats_traffic(earlier, index):
+            if self._has_likelier_successor(earlier, file) or self._is_from_another_host(earlier, file, index):
                 continue
             earlier.successor = index
             earlier.last_with_digest = None
             del self._open_ends[candidate]
             file.capture = earlier.capture
+            file.viewpoint = replace(earlier.viewpoint)
             if earlier.ring != file.ring:
-                self._stop_awaiting(series_of(name))
+                self._stop_awaiting(file.series)
             break
         self._candidates = []
         self._files[index] = file
@@ -173,20 +211,31 @@ class RotatedFiles:
         others = {self._name_of(message) for message in self._queue if message.datagram.capture not in self._files}
         return max(likeness(earlier.name, other) for other in others) > likeness(earlier.name, new.name)
 
+    def _is_from_another_host(self, earlier: _BegunFile, new: _BegunFile, index: int) -> bool:
+        if self._repeats_traffic(earlier, index):
+            return True
+        if is_named_as_next(earlier.name, new.name):
+            return False  # a second node may simply have started on the host
+        viewpoint = _Viewpoint()
+        for message in self._queue:
+            if message.datagram.capture == index:
+                viewpoint.add(message.datagram)
+        return earlier.viewpoint.excludes(viewpoint)
+
     def _repeats_traffic(self, earlier: _BegunFile, index: int) -> bool:
         """Return True if the heartbeats in a new file are older than those at the end of ``earlier``.
 
         In that case it's from another host, and only seems to begin later because that host's clock is ahead.
         """
         before = _heartbeats_in(earlier.last_with_digest)
-        # The last digest in the queue is safe from reordering at the cut. It may be in a later file of the series.
-        for message in reversed(self._queue):
-            other = message.datagram.capture
-            if other == index or (other not in self._files and likeness(earlier.name, self._name_of(message))):
+        # The very first messages may be out of order, or be copies of those before the cut.
+        start = self._queue[0].datagram.nanoseconds + MAX_OVERLAP
+        for message in self._queue:
+            if message.datagram.capture == index and message.datagram.nanoseconds > start:
                 after = _heartbeats_in(message)
                 changes = [after[generation] - before[generation] for generation in before.keys() & after.keys()]
                 if changes:
-                    return max(changes) <= 0 and min(changes) < -_MAX_REORDERED_HEARTBEATS
+                    return max(changes) <= 0 and min(changes) < 0
         return False
 
     def _name_of(self, message: CapturedMessage) -> str:

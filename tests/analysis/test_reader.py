@@ -37,7 +37,7 @@ def half_upgraded(path, header, port):
 
 
 def unknown_counts(text):
-    return re.findall(r"(\d+) messages? had an unknown type", text)
+    return re.findall(r"(\d+) (?:messages|datagrams in the captures) had an unknown type", text)
 
 
 @pytest.mark.parametrize("port", [7280, 4711], ids=["usual port", "other port"])

@@ -178,7 +178,8 @@ def between(start, end):
         pytest.param("part2.pcap", (2, 9), 1, id="overlaps the first"),
         pytest.param("other.pcap", (5, 9), 1, id="unrelated name"),
         pytest.param("part2.pcap", (18, 22), 1, id="long gap"),
-        pytest.param("part1.pcap1", (18, 22), 0, id="long gap within a ring"),
+        pytest.param("part1.pcap1", (18, 22), 0, id="long gap before the next file of a ring"),
+        pytest.param("part1.pcap10", (18, 22), 1, id="long gap before a later file of a ring"),
     ],
 )
 def test_file_continues_another_only_if_name_and_times_fit(tmp_path, second_name, second_period, expected_capture):
@@ -192,5 +193,30 @@ def test_host_whose_clock_is_ahead_by_the_length_of_the_capture_is_not_a_continu
 
 
 def test_file_that_was_only_silent_is_separated_from_its_supposed_continuation(tmp_path):
-    files = {"host1.pcap": between(0, 5) + between(12, 20), "host2.pcap": between(6, 20)}
+    files = {"host1.pcap": between(0, 3) + between(18, 22), "host2.pcap": between(4, 22)}
     assert captures_of(tmp_path, files) == {"host1.pcap": [0], "host2.pcap": [0, 1]}
+
+
+def test_files_named_by_time_are_joined_across_a_long_silence(tmp_path):
+    files = {"gossip-120000.pcap": between(0, 5), "gossip-120100.pcap": between(18, 22)}
+    assert list(captures_of(tmp_path, files).values()) == [[0], [0]]
+
+
+def test_host_that_starts_capturing_when_another_stops_is_not_a_continuation(tmp_path):
+    first_host, second_host, _ = three_hosts(PCAPS / "v0-three-nodes.pcap")
+    handover = first_host[len(first_host) // 2].time
+    files = {
+        "host1.pcap": [frame for frame in first_host if frame.time < handover],
+        "host2.pcap": [frame for frame in second_host if frame.time >= handover],
+    }
+    assert captures_of(tmp_path, files) == {"host1.pcap": [0], "host2.pcap": [1]}
+
+
+def test_files_are_not_joined_once_they_turn_out_not_to_be_merged_by_time(tmp_path):
+    periods = {"a.pcap1": (0, 4), "a.pcap10": (14, 18), "a.pcap2": (4, 8)}
+    for name, period in periods.items():
+        write(tmp_path / name, between(*period))
+    paths = [tmp_path / name for name in periods]
+    rotation = RotatedFiles(paths)
+    assigned = [pair for message in read_messages(paths, as_given=True) for pair in rotation.take(message)]
+    assert {capture for capture, _ in assigned + rotation.finish()} == {0, 1, 2}

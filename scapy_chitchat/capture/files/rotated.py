@@ -10,9 +10,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from scapy_chitchat.capture.files.reader import CaptureFile, first_time
-from scapy_chitchat.capture.files.series import MAX_GAP, series_of
+from scapy_chitchat.capture.files.series import series_of
 from scapy_chitchat.capture.files.sources import CaptureError
 
+_MAX_GAP = 10
+"""The longest gap between consecutive rotated files, in seconds. After a longer one, we check earlier files too."""
 _RECENT = 60
 """A file that was modified within this many seconds may still be growing."""
 
@@ -56,7 +58,7 @@ def _ended_before(start: float, files: list[str], first: dict[str, float], *, is
     for index in reversed(range(candidates)):
         end = last_time(files[index])
         has_successor = index + 1 < len(files)
-        if has_successor and 0 <= first[files[index + 1]] - end <= MAX_GAP:
+        if has_successor and 0 <= first[files[index + 1]] - end <= _MAX_GAP:
             ended.update(files[: index + 1])  # they are rotated, so the earlier ones have ended too
             break
         if end < start:

@@ -11,15 +11,13 @@ from __future__ import annotations
 import os
 import re
 
-MAX_GAP = 10
-"""The longest gap between consecutive rotated files, in seconds."""
-
 _COMPRESSED = re.compile(r"\.(gz|xz|zst|lz4|bz2)$")
 """With ``tcpdump -z``, all but the newest file are compressed."""
 _TIME_OF_DAY = r"(?<![0-9])(?<![0-9][-_:.])[0-2][0-9](?:[-_:.][0-5][0-9]){2}(?![-_:.]?[0-9])"
 _COUNTER = re.compile(rf"(?:[0-9]{{4}}|{_TIME_OF_DAY}).*|[0-9]+(?!.*[0-9])")
 """The part of a name that changes between files: everything from a long number or a time on, or the last number."""
-_RING_FILE = re.compile(r"(.*\.(?:pcapng|pcap|cap))[0-9]*")
+_RING_FILE = re.compile(r"(.*\.(?:pcapng|pcap|cap))([0-9]*)")
+_TIMESTAMP = re.compile(rf"[0-9]{{4,}}|{_TIME_OF_DAY}")
 _NUMBER = re.compile("[0-9]+")
 
 
@@ -38,6 +36,15 @@ def ring_of(file: str) -> str:
     path = _COMPRESSED.sub("", file)
     numbered = _RING_FILE.fullmatch(path)
     return numbered[1] if numbered else path
+
+
+def is_named_as_next(earlier: str, later: str) -> bool:
+    """Return True if only a program that rotates files would have given two files these names, in this order."""
+    earlier, later = _COMPRESSED.sub("", earlier), _COMPRESSED.sub("", later)
+    earlier_in_ring, later_in_ring = _RING_FILE.fullmatch(earlier), _RING_FILE.fullmatch(later)
+    if earlier_in_ring and later_in_ring and earlier_in_ring[1] == later_in_ring[1]:
+        return int(later_in_ring[2] or 0) in (int(earlier_in_ring[2] or 0) + 1, 0)  # with -W, it wraps around
+    return earlier < later and _TIMESTAMP.sub("", earlier) == _TIMESTAMP.sub("", later)
 
 
 def likeness(file: str, other: str) -> tuple[bool, ...]:

@@ -409,18 +409,27 @@ def _list_folder(folder: str) -> Listing:
 
 def _why_skipped(path: str) -> str:
     """Return why a file in a folder can't be read as a capture, or "" if it can."""
+    source: Source = path
     if is_remote(path):
-        # Opening thousands of remote files just to list them would be slow, and a passing network error would drop
-        # a capture. So we trust their names, and report any error when the file is read.
+        # Opening thousands of remote files just to list them would be slow, so we trust the usual names.
         if is_named_like_a_capture(path):
             return ""
+        try:
+            source = _start_of_remote_file(path)
+        except OSError:
+            return ""  # a network error must not drop a capture, so leave it to be reported when the file is read
     elif is_pipe(path):
         return "pipes and devices are only read if you name them"
     try:
-        Feed(path).close()
+        Feed(source).close()
     except CaptureError as error:
-        return str(error).removeprefix(f"{path}: ")
+        return str(error).removeprefix(f"{name_of(source)}: ")
     return ""
+
+
+def _start_of_remote_file(url: str) -> IO[bytes]:
+    """Download enough of a file to see whether it is a capture. Raises OSError."""
+    return io.BytesIO(RemoteFile(url).read(MAX_TEXT + CHUNK))
 
 
 def is_capture(path: str) -> bool:

@@ -243,12 +243,10 @@ def _stderr_line_count(outcome: _ReadOutcome) -> int:
     Keep this in step with ``_finish``. It's an estimate: the notices about the period and about Ctrl-C aren't counted,
     and nor is the reason why a capture can't be judged.
     """
-    count = len([*notes(outcome.counters), *outcome.remarks]) + outcome.skipped_lines
+    count = len([*notes(outcome.counters), *outcome.reader.unknown(), *outcome.remarks]) + outcome.skipped_lines
     if outcome.failed:  # the error has already been printed
         count += 1
     if outcome.reader.undecoded():
-        count += 1
-    if outcome.reader.unknown():
         count += 1
     return count
 

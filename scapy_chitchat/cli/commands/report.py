@@ -131,7 +131,7 @@ def _page(
         first=reader.first_time,
         last=reader.last_time,
         notes=[
-            *filter(None, [part.shortfall(options.zone), reader.unknown()]),
+            *filter(None, [part.shortfall(options.zone), *reader.unknown()]),
             *notes(source.captures.counters),
             *about_files,
         ],

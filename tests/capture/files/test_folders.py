@@ -108,3 +108,12 @@ def test_report_names_a_skipped_file_without_its_folder(folder, tmp_path):
     page = (tmp_path / "page.html").read_text("utf-8")
     assert page.count("skipped b.pcap") == 1
     assert page.count(str(folder)) == 0
+
+
+def test_remote_file_that_cannot_be_downloaded_is_an_error_rather_than_skipped(folder, monkeypatch):
+    def unavailable(url):
+        raise OSError("503 Service Unavailable")
+
+    (folder / "b.dump").write_bytes(b"whatever")
+    monkeypatch.setattr("scapy_chitchat.capture.files.sources.RemoteFile", unavailable)
+    assert names(expand([f"file://{folder.as_posix()}/"])) == ["a.pcap", "b.dump"]
