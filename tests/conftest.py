@@ -13,7 +13,8 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,8 @@ from tests.support.captures import capture_id, capture_paths, is_quick_capture
 from tests.support.loopback_only import confine_to_loopback
 from tests.support.namespaces import NOT_IN_KERNEL, NoNamespaces, check_namespaces
 from tests.support.peers import NoPeer, peer_program
+from tests.support.private_network import enter_private_network
+from tests.support.udp import UdpReceiver
 
 NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL)
 """How the reason of a skip names the processor, or the kernel, as what is missing."""
@@ -51,7 +54,7 @@ def capture(request: pytest.FixtureRequest) -> Path:
 
 @pytest.fixture
 def namespaces() -> None:
-    """Leave to make network namespaces."""
+    """Skip the test unless it can use the helpers in tests/support/namespaces.py, which need root and ``ip``."""
     try:
         check_namespaces()
     except NoNamespaces as missing:
@@ -65,18 +68,51 @@ def verdicts() -> list[dict[str, Any]]:
         return [json.loads(line) for line in lines]
 
 
-@pytest.fixture(autouse=True)
-def _loopback_only(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keep every test from sending to another machine. Tests with namespaces have networks of their own."""
-    if "namespaces" not in request.fixturenames:
-        confine_to_loopback(monkeypatch)
+@pytest.fixture
+def private_network() -> Iterator[None]:
+    """Run the test, its function-scoped fixtures and whatever they start in an empty network namespace."""
+    yield from _private_network_or_skip()
+
+
+@pytest.fixture(scope="module")
+def module_private_network() -> Iterator[None]:
+    """Like ``private_network``, for a module-scoped fixture. The rest of the module's tests run inside it."""
+    yield from _private_network_or_skip()
+
+
+def _private_network_or_skip() -> Iterator[None]:
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(enter_private_network())
+        except NoNamespaces as missing:
+            pytest.skip(str(missing))
+        yield
 
 
 @pytest.fixture(autouse=True)
-def _quick_timers(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The real nodes of the tests have no slow timers, so the fuzzer need not wait for any."""
-    if "peer" in request.fixturenames:
-        monkeypatch.setattr("scapy_chitchat.fuzz.oracles.delayed_failures.SLOWEST", 1.0)
+def _isolation(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Keep every test's datagrams away from other machines, and from port 7280 on this one."""
+    if "private_network" in request.fixturenames:
+        request.getfixturevalue("private_network")  # before any other fixture can open a socket outside it
+    if "namespaces" in request.fixturenames:  # the test builds its own networks, with addresses other than loopback
+        yield
+        return
+    blocked_in_threads = confine_to_loopback(monkeypatch)
+    yield
+    assert blocked_in_threads == []
+
+
+@pytest.fixture
+def udp_receiver() -> Iterator[UdpReceiver]:
+    """A bound socket on a free port of 127.0.0.1, for the test to send to."""
+    with UdpReceiver() as receiver:
+        yield receiver
+
+
+@pytest.fixture
+def short_fuzzer_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the fuzzer wait at most 1 s for a delayed failure, instead of 10.5 s. Our real nodes have no slow timers."""
+    monkeypatch.setattr("scapy_chitchat.fuzz.oracles.delayed_failures.SLOWEST", 1.0)
 
 
 @pytest.fixture(scope="session")

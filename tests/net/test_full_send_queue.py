@@ -15,7 +15,8 @@ from scapy_chitchat import probe, read_messages, replay_captures
 from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.net import udp
 from tests.support.captures import THREE_NODES_PCAP
-from tests.support.replaying import THREE_NODES_CLUSTER_ID, UdpReceiver, mock_node
+from tests.support.replaying import THREE_NODES_CLUSTER_ID, mock_node
+from tests.support.udp import UdpReceiver
 
 QUEUE_FULL = OSError(errno.ENOBUFS, "No buffer space available")
 

@@ -25,7 +25,7 @@ from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
 from scapy_chitchat.records import classes
 from tests.support.peers import free_port, running_nodes
-from tests.support.systems import IS_WINE, needs_root
+from tests.support.systems import IS_WINE
 from tests.support.typed_messages import expect_type
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
@@ -81,8 +81,7 @@ def test_a_real_node_lists_made_up_members_without_root(version: str, protocol: 
             lists_the_ghosts(address, version=version, protocol=protocol)
 
 
-@pytest.mark.usefixtures("peer")
-@needs_root
+@pytest.mark.usefixtures("peer", "private_network")
 @pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
 def test_a_real_node_lists_made_up_members_past_the_kernel(host: str) -> None:
     address = f"{host}:{free_port(host.strip('[]'))}"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A sink and a real node for each test of replay that wants one."""
+"""A fresh real node to replay into."""
 
 from __future__ import annotations
 
@@ -8,18 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.replaying import FreshNode, UdpReceiver
-
-
-@pytest.fixture
-def udp_receiver() -> Iterator[UdpReceiver]:
-    udp_receiver = UdpReceiver()
-    yield udp_receiver
-    udp_receiver.socket.close()
+from tests.support.replaying import FreshNode
 
 
 @pytest.fixture(params=["0.10", "0.13"])
-def node(peer: Path, request: pytest.FixtureRequest) -> Iterator[FreshNode]:
+def node(peer: Path, private_network: None, request: pytest.FixtureRequest) -> Iterator[FreshNode]:
+    """The node gossips with the members that a replay tells it about, so it needs a private network."""
     node = FreshNode(peer, request.param)
     yield node
     node.close()

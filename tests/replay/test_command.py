@@ -19,8 +19,9 @@ from scapy_chitchat.net.packets import Endpoints, ip_packets
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
 from tests.support.namespaces import NoNamespaces, check_namespaces
-from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, THREE_NODES_CLUSTER_ID, UdpReceiver
-from tests.support.systems import IS_ROOT, needs_unix
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, THREE_NODES_CLUSTER_ID
+from tests.support.systems import needs_unix
+from tests.support.udp import UdpReceiver
 from tests.support.waiting import TIMEOUT
 
 # --- into a file, and onto an interface ---
@@ -89,14 +90,11 @@ def test_fragments_are_put_together_again(tmp_path: Path) -> None:
         assert [captured.data for captured in read_messages(path)] == [data]
 
 
-@pytest.mark.skipif(not IS_ROOT or not hasattr(socket, "AF_PACKET"), reason="whole packets need root on Linux")
+@pytest.mark.usefixtures("private_network")
 @pytest.mark.long
 def test_whole_packets_reach_who_listens() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as listening:
-        try:
-            listening.bind(("127.0.0.3", 7280))
-        except OSError:
-            pytest.skip("something else listens at 127.0.0.3:7280")
+        listening.bind(("127.0.0.3", 7280))
         listening.settimeout(TIMEOUT)
         done = run(
             "replay",

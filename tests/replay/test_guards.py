@@ -17,7 +17,8 @@ from scapy_chitchat.replay import Messages, Pace, ToNode, play
 from scapy_chitchat.replay.tally import kind_of
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_CLUSTER_ID, FreshNode, UdpReceiver, mock_node
+from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_CLUSTER_ID, FreshNode, mock_node
+from tests.support.udp import UdpReceiver
 from tests.support.waiting import wait_until
 
 CAPTURED = list(read_messages(THREE_NODES_PCAP))

@@ -16,7 +16,8 @@ from scapy_chitchat.replay import Messages, Pace, ToNode, play
 from scapy_chitchat.replay.summary import failures_of
 from tests.support.commands import run
 from tests.support.peers import free_port, running_nodes
-from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, UdpReceiver, mock_node
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, mock_node
+from tests.support.udp import UdpReceiver
 from tests.support.waiting import TIMEOUT
 
 SYN = encode(Syn(cluster_id="test"))

@@ -17,7 +17,8 @@ from scapy_chitchat.replay.rewrite import parse_mapping
 from tests.support import commands
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, UdpReceiver, write_syns_at
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, write_syns_at
+from tests.support.udp import UdpReceiver
 from tests.support.waiting import TIMEOUT
 
 

@@ -31,15 +31,9 @@ from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 from tests.support.capture_files import pcap_header, pcap_record
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.replaying import (
-    LOOPBACK_ENDPOINTS,
-    REPLAY_COMMAND,
-    THREE_NODES_CLUSTER_ID,
-    UdpReceiver,
-    mock_node,
-    write_syns_at,
-)
+from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, THREE_NODES_CLUSTER_ID, mock_node, write_syns_at
 from tests.support.systems import needs_linux
+from tests.support.udp import UdpReceiver
 from tests.support.waiting import TIMEOUT, wait_until_at_least, wait_until_equal
 
 

@@ -15,7 +15,6 @@ import signal
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from functools import cache
 from multiprocessing import get_context
 from multiprocessing.context import BaseContext
 from pathlib import Path
@@ -25,6 +24,7 @@ from unittest.mock import patch
 
 from scapy_chitchat.cli import main
 from scapy_chitchat.util import workers
+from tests.support.private_network import is_in_private_network
 
 PROGRAM = "from scapy_chitchat.cli import main; main()"
 """The command line as a script, for a test that puts code in front of it."""
@@ -63,7 +63,7 @@ def run(
             files[2],
         ]
         stack.enter_context(_process_as_before())
-        stack.enter_context(patch.object(workers, "get_context", lambda _: _ready_workers()))
+        stack.enter_context(patch.object(workers, "get_context", lambda _: worker_context()))
         if env is not None:
             stack.enter_context(patch.dict(os.environ, env, clear=True))
         stack.enter_context(patch.object(sys, "argv", ["scapy-chitchat", *map(str, arguments)]))
@@ -94,10 +94,13 @@ def error_of(*arguments: object) -> str:
     return done.stderr.removeprefix("scapy-chitchat: ").strip()
 
 
-@cache
-def _ready_workers() -> BaseContext:
-    """Return what starts workers as copies of a process that has imported what they need."""
-    if sys.platform == "win32":
+def worker_context() -> BaseContext:
+    """Return the multiprocessing context with which ``run`` starts workers.
+
+    Forking them from a server that has already imported everything is quickest. But the server outlives the test, and
+    stays in the network namespace where it started, so tests with a private network can't use it.
+    """
+    if sys.platform == "win32" or is_in_private_network():
         return get_context("spawn")
     context = get_context("forkserver")
     context.set_forkserver_preload(["scapy_chitchat.cli.printing.parallel", "scapy_chitchat.export.parallel"])

@@ -28,26 +28,6 @@ MEMBER_ID = "a", 1, "127.0.0.9:7280"
 REPLAY_COMMAND = [*COMMAND, "replay"]
 
 
-class UdpReceiver:
-    """A socket that takes datagrams."""
-
-    def __init__(self) -> None:
-        self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4 * 1024 * 1024)
-        self.socket.bind(("127.0.0.1", 0))
-        self.address = self.socket.getsockname()
-        self.endpoint = f"127.0.0.1:{self.address[1]}"
-
-    def received(self) -> list[bytes]:
-        found = []
-        self.socket.settimeout(0.2)
-        while True:
-            try:
-                found.append(self.socket.recv(65536))
-            except TimeoutError:
-                return found
-
-
 def apply_message(members: list[Member], message: Message) -> None:
     """Change the members as a node would (docs/protocol.md, "Applying changes")."""
     known = {id_of(member): member for member in members}

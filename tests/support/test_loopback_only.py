@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import socket
+from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import Mock
 
 import pytest
@@ -12,6 +13,7 @@ from scapy_chitchat.net import targets
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.loopback_only import confine_to_loopback
+from tests.support.systems import needs_root
 
 REMOTE = "192.0.2.1"
 
@@ -44,8 +46,32 @@ def test_a_broken_guard_sends_nothing(command, sent, monkeypatch, tmp_path) -> N
 @pytest.mark.parametrize("host", ["127.0.0.9", "::1", "::ffff:127.0.0.1", "localhost"])
 def test_loopback_is_allowed(host: str, sent: Mock) -> None:
     with socket.socket(type=socket.SOCK_DGRAM) as sock:
-        sock.sendto(b"x", (host, 7280))
+        sock.sendto(b"x", (host, 7281))
     sent.assert_called_once()
+
+
+@pytest.mark.parametrize("host", ["127.0.0.9", "::1", "localhost"])
+def test_gossip_port_is_blocked_outside_a_private_network(host: str, sent: Mock) -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as sock, pytest.raises(pytest.fail.Exception, match="port 7280"):
+        sock.sendto(b"x", (host, 7280))
+    sent.assert_not_called()
+
+
+@needs_root
+def test_raw_packet_is_blocked_outside_a_private_network(sent: Mock) -> None:
+    raw = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
+    with raw, pytest.raises(pytest.fail.Exception, match="raw packet"):
+        raw.sendto(b"x", ("127.0.0.1", 0))
+    sent.assert_not_called()
+
+
+def test_send_blocked_in_another_thread_is_recorded(sent: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
+    blocked = confine_to_loopback(monkeypatch)
+    with socket.socket(type=socket.SOCK_DGRAM) as sock, ThreadPoolExecutor(1) as thread:
+        thread.submit(sock.sendto, b"x", ("127.0.0.1", 7280))
+    (violation,) = blocked
+    assert "port 7280" in violation
+    sent.assert_not_called()
 
 
 def test_every_test_is_confined_without_asking() -> None:

@@ -48,6 +48,8 @@ from tests.support import ROOT
 from tests.support.peers import free_port
 from tests.support.waiting import TIMEOUT
 
+pytestmark = pytest.mark.usefixtures("short_fuzzer_waits")
+
 STRANGER = ChitchatId("nobody", 1, "127.66.0.1:9")
 
 

@@ -13,6 +13,8 @@ from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support.commands import run
 from tests.support.peers import free_port
 
+pytestmark = pytest.mark.usefixtures("short_fuzzer_waits")
+
 NO_SLOTS = r'a member joins with the key "slots" = "\D.*"'
 
 linux_only = pytest.mark.skipif(sys.platform != "linux", reason="costs are measured only on Linux")

@@ -163,6 +163,7 @@ def fuzz(peer, folder, name, *options):
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["job-runner", "cache-node"])
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_the_planted_bugs_are_found_with_their_keys(peer, tmp_path, name):
     done = fuzz(peer, tmp_path, name, "--strategy", "keys", "-c", 400)
     findings = json.loads(done.stdout)["findings"]
@@ -176,6 +177,7 @@ def test_the_planted_bugs_are_found_with_their_keys(peer, tmp_path, name):
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_minimize_finds_the_member_of_an_unfinished_finding(peer, tmp_path):
     (first, *_) = json.loads(fuzz(peer, tmp_path, "job-runner", "--seconds", 0.001).stdout)["findings"]
     assert first["unfinished"]
@@ -186,6 +188,7 @@ def test_minimize_finds_the_member_of_an_unfinished_finding(peer, tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_sarif_points_into_the_repository(peer, tmp_path, monkeypatch):
     monkeypatch.chdir(PEER_FOLDER.parent.parent)
     fuzz(peer, tmp_path, "job-runner", "-c", 100, "--stop-on-first", "--sarif", tmp_path / "a.sarif")
@@ -198,6 +201,7 @@ def test_sarif_points_into_the_repository(peer, tmp_path, monkeypatch):
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(1, 11))
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_the_plain_node_passes_once_the_crate_is_known(peer, tmp_path, seed):
     command = f"{peer} node --version 0.13 --node-id n --cluster-id c --listen {{listen}} --key a=1 --interval 50"
     with NodeUnderTest(command, findings=tmp_path) as node:

@@ -39,6 +39,7 @@ def test_a_slow_start_names_its_limit_and_the_log():
 
 
 @needs_linux("/proc")
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_a_wrapper_cleans_up_and_leaves_no_process(command, tmp_path):
     script = f'trap "touch {tmp_path}/clean; exit" TERM\n(setsid sleep 100 & echo $! >{tmp_path}/pid)\n"$@" <&0 &\nwait'
     (tmp_path / "wrapper.sh").write_text(script)
@@ -50,6 +51,7 @@ def test_a_wrapper_cleans_up_and_leaves_no_process(command, tmp_path):
     wait_until(lambda: not helper.exists() or not helper.read_bytes())
 
 
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_a_node_that_advertises_another_address_is_recognized(command):
     with target_of(f"{command} --advertise 127.0.0.7:7946") as target:
         target.start()
@@ -59,6 +61,7 @@ def test_a_node_that_advertises_another_address_is_recognized(command):
         assert target.prober._own_ids() == [target.context.receiver]
 
 
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_a_silence_of_the_crate_is_told_from_a_hang(command):
     crowd = [entry(ChitchatId(f"{index:0100}", 1, "127.66.0.1:9")) for index in range(600)]
     with target_of(command.replace("0.13", "0.11"), cluster_id="c", patience=0.5) as target:
@@ -75,6 +78,7 @@ def test_a_silence_of_the_crate_is_told_from_a_hang(command):
         (catalogue.SPREADS_HEARTBEAT, True, "needs several nodes"),
     ],
 )
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure, is_spawned, why):
     finding = sample_finding((encode(Ack()),))
     finding.group, finding.kind = (failure.group, failure.kind) if failure else (finding.group, "panic")
@@ -85,6 +89,7 @@ def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure
     assert (done.returncode, why in done.stderr, "passed" in done.stdout) == (3, True, False)
 
 
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
     for name, group in (("01", catalogue.MADE_UP), ("02", catalogue.OWN_VERSION), ("03", catalogue.MADE_UP)):
         finding = sample_finding((encode(syn_ack([entry(ChitchatId("forged", 1, "127.66.0.1:9"))], ())),))

@@ -6,12 +6,16 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
+import pytest
+
 from scapy_chitchat.fuzz import Campaign, Plan, Report, Target
 from scapy_chitchat.fuzz.oracles import all_oracles
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_round
 from scapy_chitchat.fuzz.workflows.reproduction import try_again
 from tests.support.fuzzing import sample_finding
 from tests.support.peers import free_port
+
+pytestmark = pytest.mark.usefixtures("short_fuzzer_waits")
 
 
 def node(kind: type[Target], peer: Path, **options) -> Target:

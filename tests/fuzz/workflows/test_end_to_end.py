@@ -288,6 +288,7 @@ def test_a_node_that_cannot_start_is_said() -> None:
         Process("/no/such/program")
 
 
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_a_cluster_id_may_be_empty(peer: Path) -> None:
     port = free_port()
     command = f"{peer} node --version 0.13 --node-id own --listen 127.0.0.1:{port} --cluster-id="
@@ -314,6 +315,7 @@ def spawn_command(peer: Path, version: str, port: int) -> str:
 
 @pytest.mark.long
 @pytest.mark.parametrize("version", ["0.10", "0.13"])
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_a_real_node_is_stopped_and_the_case_reproduces(peer: Path, tmp_path: Path, version: str) -> None:
     port = free_port()
     to = f"127.0.0.1:{port}"
@@ -369,6 +371,7 @@ def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_pat
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("short_fuzzer_waits")
 def test_a_node_without_spawn_is_only_watched(peer: Path, tmp_path: Path) -> None:
     port = free_port()
     process = Process(spawn_command(peer, "0.13", port))

@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Moves the running test into an empty network namespace. Tests use this through the ``private_network`` fixture.
+
+A network namespace belongs to a thread. The sockets, threads and processes that the thread creates inherit it, and
+those that already exist stay where they were. Unlike namespaces.py, this starts no processes, so it's cheap.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import socket
+import struct
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from tests.support.namespaces import NoNamespaces
+
+_CURRENT_NAMESPACE = "/proc/thread-self/ns/net"
+_CLONE_NEWNET = 0x40000000
+_SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
+
+_private_inodes: set[int] = set()
+"""The namespaces that ``enter_private_network`` is using right now."""
+
+
+def is_in_private_network() -> bool:
+    """Return whether the calling thread is in a namespace that ``enter_private_network`` created."""
+    return bool(_private_inodes) and os.stat(_CURRENT_NAMESPACE).st_ino in _private_inodes
+
+
+@contextmanager
+def enter_private_network() -> Iterator[None]:
+    """Run the block in a new namespace that only has loopback. Raises NoNamespaces if that isn't possible.
+
+    If the thread is already in one, it stays there, so that it can still reach what an outer fixture has started.
+    """
+    if is_in_private_network():
+        yield
+        return
+    if sys.platform != "linux":
+        raise NoNamespaces("only Linux has network namespaces")
+    libc = ctypes.CDLL(None, use_errno=True)  # os.unshare and os.setns need Python 3.12
+    with open(_CURRENT_NAMESPACE) as original:
+        # Entering the namespace that we're already in proves that we will be allowed to come back.
+        if libc.setns(original.fileno(), _CLONE_NEWNET) or libc.unshare(_CLONE_NEWNET):
+            raise NoNamespaces(f"creating a network namespace needs root: {os.strerror(ctypes.get_errno())}")
+        inode = os.stat(_CURRENT_NAMESPACE).st_ino
+        _private_inodes.add(inode)
+        try:
+            _bring_loopback_up()
+            yield
+        finally:
+            _private_inodes.remove(inode)
+            if libc.setns(original.fileno(), _CLONE_NEWNET):
+                raise OSError(ctypes.get_errno(), "could not return to the original network namespace")
+
+
+def _bring_loopback_up() -> None:
+    import fcntl  # Windows doesn't have it
+
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
+        fcntl.ioctl(control, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))  # struct ifreq
