@@ -147,7 +147,7 @@ class Script(ScriptedEngine):
         self.names = []
         self.snap_length = 65535
 
-    def take(self, message):
+    def feed_captured(self, message):
         datagram = message.datagram
         missing = max(0, len(datagram.data) - self.snap_length)
         truncated = CapturedMessage(datagram._replace(data=datagram.data[: self.snap_length], cut=missing))

@@ -66,7 +66,7 @@ class Capture(ScriptedEngine):
         self.syn_ack(self.who(peer), who, self.digest_of(peer, second))
         self.ack(who, self.who(peer))
 
-    def take(self, message):
+    def feed_captured(self, message):
         message.datagram = message.datagram._replace(network=self.network)
         for event in self.cluster.feed(message):
             self.diagnosis.see(event)

@@ -168,7 +168,7 @@ class Sent(ScriptedEngine):
     def __post_init__(self):
         self.messages = []
 
-    def take(self, message):
+    def feed_captured(self, message):
         self.messages.append(message)
 
 

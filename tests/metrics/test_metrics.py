@@ -34,7 +34,7 @@ class Counting(ScriptedEngine):
     def __post_init__(self) -> None:
         self.tally = Tally()
 
-    def take(self, message: CapturedMessage) -> None:
+    def feed_captured(self, message: CapturedMessage) -> None:
         self.tally.take(message)
 
 

@@ -20,7 +20,7 @@ from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.util.file_formats import Format
 from tests.released import unfinished
 from tests.support.commands import error_of, run
-from tests.support.distributed import InlineExecutor, run_plan
+from tests.support.distributed import InlineExecutor, export_work, run_plan
 from tests.support.exports import read_tables
 from tests.support.released import NEWER_FORMAT_ERROR, RELEASED_FOLDER
 
@@ -56,9 +56,9 @@ def test_an_unfinished_export_is_continued(copied: Path) -> None:
     work = unfinished.work("interrupted")
     with pytest.raises(KeyboardInterrupt):
         run_plan(work, InlineExecutor(5))
-    done = InlineExecutor()
-    run_plan(work, done)
-    assert "walk 0" not in done.done
+    executor = InlineExecutor()
+    run_plan(work, executor)
+    assert "walk 0" not in executor.completed_steps
     assert without_frames(copied / "interrupted") == without_frames(copied / "expected")
 
 
@@ -80,16 +80,16 @@ def test_tables_of_messages_survive_an_update(copied: Path, monkeypatch: pytest.
     monkeypatch.setattr(plan, "source_hash", lambda: "of another version")
     rows = {path: path.stat().st_mtime_ns for path in copied.glob("by-an-earlier-version/messages/*/*/*")}
     assert rows
-    done = InlineExecutor()
-    run_plan(work, done)
-    assert {"walk 0", "export_events 0"} < set(done.done)
-    assert "export_messages 0" not in done.done
+    executor = InlineExecutor()
+    run_plan(work, executor)
+    assert {"walk 0", "export_events 0"} < set(executor.completed_steps)
+    assert "export_messages 0" not in executor.completed_steps
     assert {path: path.stat().st_mtime_ns for path in rows} == rows
     assert without_frames(copied / "by-an-earlier-version") == without_frames(copied / "expected")
 
 
 def test_an_unfinished_export_of_other_captures_is_not_started_over(copied: Path) -> None:
-    work = unfinished.work_of(unfinished.CAPTURES[:2], "../unfinished")
+    work = export_work(unfinished.CAPTURES[:2], "../unfinished")
     with pytest.raises(plan.NotOurs, match="with different captures"):
         ExportPlan(work)
     assert list((copied / "unfinished" / "events").rglob("*.parquet"))

@@ -120,7 +120,7 @@ def test_nobody_knows_more_of_a_run_than_itself_for_long() -> None:
     assert ahead.what == "another node had its version 7 (frame 4), but it is only at 6"
 
 
-def _crowd(count: int) -> dict[ScriptedNode, tuple[int, int, int]]:
+def _crowd(count: int) -> dict[ScriptedNode, Entry]:
     return {ScriptedNode(9, name=f"{number:0>200}"): Entry(heartbeat=5) for number in range(count)}
 
 
