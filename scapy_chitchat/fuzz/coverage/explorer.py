@@ -33,7 +33,7 @@ class Explorer:
         self.ordinary_lines: dict[str, Lines] = {}
         """The lines that the target reaches with ordinary messages."""
         self._target = target
-        target.environment = coverage.environment
+        target.launcher.coverage_environment = coverage.environment
 
     def prepare(self, start: Callable[[], None]) -> int:
         """Measure which lines ordinary messages reach. Then drop the cases of the corpus that reach nothing more.

@@ -233,13 +233,13 @@ def _start_settings(target: Target, startup: Startup, *, backtraces: bool) -> It
     """Apply these settings during the block only, because the target is shared with the campaign and other trials."""
     previous_backtraces = target.backtraces
     previous_startup = target.startup
-    target.backtraces = backtraces
-    target.startup = startup
+    target.launcher.backtraces = backtraces
+    target.starter.startup = startup
     try:
         yield
     finally:
-        target.backtraces = previous_backtraces
-        target.startup = previous_startup
+        target.launcher.backtraces = previous_backtraces
+        target.starter.startup = previous_startup
 
 
 def require_reproduced(finding: CampaignFinding) -> None:

@@ -55,7 +55,7 @@ class Witness:
         for key in KEYS:
             self.write(key)
         others = tuple(member for member in target.context.members if member.node_id != NODE_ID)
-        target.context = replace(target.context, members=(*others, self._id))
+        target.prober.context = replace(target.context, members=(*others, self._id))
         self._is_known = self._introduce(target)
 
     def write(self, key: str) -> None:

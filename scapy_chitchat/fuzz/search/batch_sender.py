@@ -139,14 +139,13 @@ class BatchSender:
     @property
     def _can_restart(self) -> bool:
         """Whether we have a command for starting the node. Without one, we can only wait for it to come back."""
-        return bool(self._target.launcher.command)
+        return bool(self._target.command)
 
     # --- choosing the next batch ---
 
     def queue(self, cases: int) -> BatchQueue:
         """Return a queue that generates the given number of cases. Close it after use."""
-        prober = self._target.prober
-        maker_arguments = (self._plan.seed, prober.context.captured, prober.allow_remote)
+        maker_arguments = (self._plan.seed, self._target.context.captured, self._target.allow_remote)
         return BatchQueue(maker_arguments, self._choose, self._context_for, divide_cases(cases, list(self._weights)))
 
     def _choose(self, names: Sequence[str]) -> tuple[str, int]:
@@ -165,11 +164,11 @@ class BatchSender:
 
     def _context_for(self, strategy: str) -> Context:
         """Return the target's IDs. A strategy that ``learns`` also gets the target's digest and the corpus."""
-        prober = self._target.prober
-        context = replace(prober.context, captured=())  # the BatchMaker already has the capture
+        target = self._target
+        context = replace(target.context, captured=())  # the BatchMaker already has the capture
         if not STRATEGIES[strategy].learns:
             return context
-        return replace(context, held=tuple(prober.view.generations.values()), corpus=tuple(self._corpus.cases))
+        return replace(context, held=tuple(target.view.generations.values()), corpus=tuple(self._corpus.cases))
 
     def _adapt_to_speed(self, batch: CaseBatch, seconds: float, pauses: float, failure: Failure | None) -> None:
         """Adjust a strategy's batch size and weight after a batch that took ``seconds``, not counting ``pauses``."""
@@ -198,7 +197,7 @@ class BatchSender:
 
     def send(self, batch: CaseBatch) -> None:
         """Send a batch, and deal with any failure. Unless time is up, there is a working node afterwards."""
-        batch = batch.addressed_to(self._target.prober.context)  # the node may have been restarted in the meantime
+        batch = batch.addressed_to(self._target.context)  # the node may have been restarted in the meantime
         failure = self._send_and_probe(batch)
 
         judging_started = time.monotonic()
@@ -273,9 +272,8 @@ class BatchSender:
     def _can_afford_restart(self) -> bool:
         if self._plan.cases is not None:
             return True  # with a fixed number of cases, a restart doesn't displace any
-        starter = self._target.starter
-        uptime = starter.age - starter.ready_age
-        return starter.start_seconds <= max(FREE_START, uptime)
+        uptime = self._target.age - self._target.ready_age
+        return self._target.start_seconds <= max(FREE_START, uptime)
 
     def _restart_unless_time_is_up(self) -> None:
         """Start a fresh node, unless it wouldn't get any more cases."""
@@ -291,7 +289,7 @@ class BatchSender:
         self._progress.failures += 1
         earlier = self._findings.for_failure(failure)
         if earlier is None or self._needs_better_case(earlier):
-            self._add_finding(failure, batch, self._target.prober.context)
+            self._add_finding(failure, batch, self._target.context)
         else:
             earlier.seen += 1
             self._penalize(batch, CRATE_BUG_PENALTY if earlier.of_crate else MILD_PENALTY)
@@ -327,7 +325,7 @@ class BatchSender:
         """Return True if the oracles should still look for failures in this group."""
         if group == RESTARTED.group:
             return True
-        if self._target.launcher.check:
+        if self._target.check:
             return True  # we need to know about any damage that could make the user's check fail
         if self._findings.in_group(group):
             return False
@@ -337,18 +335,18 @@ class BatchSender:
         """Record the oracles' verdicts after a batch, and replace the node if it is no longer fit for testing."""
         target = self._target
         # Reducing a case restarts the node, so take note of these first.
-        starts_before = target.starter.starts
+        starts_before = target.starts
         lifetime = target.lived
-        context = target.prober.context
+        context = target.context
         for verdict in verdicts:
             self._record_verdict(verdict, batch, context, lifetime)
 
         # If the protocol allows all of this, leave it to the user's check to say whether the application copes.
-        is_up_to_check = target.launcher.check and all(verdict.by_design for verdict in verdicts)
+        is_up_to_check = target.check and all(verdict.by_design for verdict in verdicts)
         if not is_up_to_check:
             self._is_damaged = True
 
-        was_used_for_replays = target.starter.starts > starts_before
+        was_used_for_replays = target.starts > starts_before
         if was_used_for_replays or (self._is_damaged and self._can_afford_restart()):
             self._restart_unless_time_is_up()
 

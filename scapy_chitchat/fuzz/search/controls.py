@@ -151,7 +151,7 @@ class Controls:
             return
 
         # If the failure needed a node with some uptime, have the Starter wait that long whenever it starts a node.
-        self._target.starter.startup.least_age = explained.startup.least_age
+        self._target.startup.least_age = explained.startup.least_age
         fatal_key = self._blame_single_key(failed_control, explained)
         if fatal_key is None:
             self._stop_before(failed_control)
@@ -187,9 +187,8 @@ class Controls:
         The time that it has already survived counts. If we need 12 s and it has been idle for 10, we watch for 2 more.
         """
         trial = Trial(self._target, finding)
-        starter = self._target.starter
-        age_when_testable = max(starter.ready_age, finding.startup.least_age)
-        idle_seconds = starter.age - age_when_testable
+        age_when_testable = max(self._target.ready_age, finding.startup.least_age)
+        idle_seconds = self._target.age - age_when_testable
         return trial.fails_alone(max(seconds - idle_seconds, QUICK_WAIT), use_running_node=True)
 
     def _blame_plain_members(self, failed_control: FailedTest) -> CampaignFinding | None:
@@ -236,7 +235,7 @@ class Controls:
 
         if not fails(one_key_members):
             return None  # no key is enough on its own
-        culprit = first_culprit(one_key_members, fails, failed_control.seconds, self._target.starter.start_seconds)
+        culprit = first_culprit(one_key_members, fails, failed_control.seconds, self._target.start_seconds)
         if not self._save_if_reproducible(self._tester.make_finding(latest_failure, [culprit])):
             return None
         self._tester.record_culprits(group, [culprit])

@@ -82,8 +82,8 @@ class Findings:
             strategy=strategy,
             seed=self.plan.seed,
             first_case=first_case,
-            to=target.launcher.address_text,
-            spawn=target.launcher.command,
+            to=target.address_text,
+            spawn=target.command,
             cluster_id=context.cluster_id,
             receiver=context.receiver,
             members=context.members,
@@ -95,9 +95,9 @@ class Findings:
             by_design=failure.by_design,
             known=accepts_failure(self.plan.known, failure, subject=""),
             path=failure.path,
-            check=target.launcher.check,
+            check=target.check,
             release=failure.release,
-            timeout=0.0 if target.prober.patience == PATIENCE else target.prober.patience,
+            timeout=0.0 if target.patience == PATIENCE else target.patience,
         )
 
     # --- looking findings up ---
@@ -250,7 +250,7 @@ class Findings:
 
     def _time_budget(self, *, is_minor: bool) -> float:
         """Return the most seconds for reducing and confirming a finding. It is infinite if the run has no deadline."""
-        if not self._target.launcher.command:
+        if not self._target.command:
             return math.inf
         remaining = self.end - self.progress.seconds
         if is_minor:
@@ -261,7 +261,7 @@ class Findings:
         share = remaining * NEW_FINDING_SHARE
         if len(self.progress.by_strategy) < len(self.plan.strategies or STRATEGIES):
             return share  # some strategies are still waiting to send their first case
-        minimum = max(MIN_FINDING_SECONDS, MIN_FINDING_STARTS * self._target.starter.start_seconds)
+        minimum = max(MIN_FINDING_SECONDS, MIN_FINDING_STARTS * self._target.start_seconds)
         return min(remaining, max(share, minimum))
 
     @contextmanager

@@ -57,18 +57,18 @@ class KeyLearner:
         self._repeats = 0
         latest_captured = {op.key: op for op in keys_in(captured)}
         self._captured = list(latest_captured.values())
-        self._initial_members = [member for member in target.prober.view.generations if not _is_fake(member)]
+        self._initial_members = [member for member in target.view.generations if not _is_fake(member)]
         self._original_keys = target.prober.own_keys()
         """The node's keys with the IDs that they had when we first saw them. ``real`` uses the same IDs."""
-        self._startup_watch = StartupWatch(target.starter.startup, self._original_keys)
+        self._startup_watch = StartupWatch(target.startup, self._original_keys)
 
     def begin(self, *, is_start_quick: bool) -> None:
         """Learn the first keys. If the node was slow to start, watch it a little longer before members influence it."""
         target = self._target
         watch = self._startup_watch
-        if target.launcher.check and not is_start_quick:
-            watch.longest = target.starter.ready_age + min(target.starter.start_seconds, MAX_SETTLING_SECONDS)
-            while target.starter.age < watch.longest:
+        if target.check and not is_start_quick:
+            watch.longest = target.ready_age + min(target.start_seconds, MAX_SETTLING_SECONDS)
+            while target.age < watch.longest:
                 if await_failure(target, _PROBE_INTERVAL):
                     break
                 self.learn()
@@ -82,10 +82,9 @@ class KeyLearner:
 
     def learn(self) -> bool:
         """Learn the keys that real members have set by now. Return True if tests have to be repeated for late keys."""
-        starter = self._target.starter
         current_keys = self._target.prober.own_keys()
-        self.oldest_age = max(self.oldest_age, starter.age)
-        has_late_keys = self._startup_watch.see(current_keys, starter.age)
+        self.oldest_age = max(self.oldest_age, self._target.age)
+        has_late_keys = self._startup_watch.see(current_keys, self._target.age)
 
         to_original = translator(current_keys, self._original_keys)
         node_keys = {to_original(key): to_original(value) for key, value in current_keys.items()}
@@ -108,11 +107,11 @@ class KeyLearner:
 
     def _keys_of_other_members(self) -> list[KeyValueOp]:
         """Return the keys of the real members that the node knows, other than itself."""
-        prober = self._target.prober
+        target = self._target
         ops: list[KeyValueOp] = []
-        for member in (*prober.context.members, *self._initial_members):
-            if member != prober.context.receiver and not _is_fake(member):
-                ops += prober.view.keys(member).values()
+        for member in (*target.context.members, *self._initial_members):
+            if member != target.context.receiver and not _is_fake(member):
+                ops += target.view.keys(member).values()
         return ops
 
     def adapt_to_node(

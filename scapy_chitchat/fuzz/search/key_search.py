@@ -116,7 +116,7 @@ class KeySearch:
         """
         self._target = target
         self._findings = findings
-        self._can_restart = bool(target.launcher.command)
+        self._can_restart = bool(target.command)
         self.is_patient = is_patient
 
         # Running tests.
@@ -158,7 +158,7 @@ class KeySearch:
                 were_tests_limited = self._controls.lift_limits()
             if has_late_keys or were_tests_limited:
                 self.schedule.repeat()
-        node = self._target.prober.context.receiver
+        node = self._target.context.receiver
         self.schedule.add([*deviations, *life_deviations(node, self.real.values)])
 
     # --- the tasks on offer; each method returns None if there is no such work ---
@@ -313,7 +313,7 @@ class KeySearch:
     def _seconds_per_test(self, failure: OpenFailure) -> float:
         """Estimate how long it takes to reproduce a failure once, including the restart."""
         test = failure.failed.test
-        measured = self._target.starter.start_seconds + failure.failed.seconds
+        measured = self._target.start_seconds + failure.failed.seconds
         estimated = self.player.estimate_seconds(test.last_step, test.wait)
         return max(MIN_TEST_SECONDS, min(measured, estimated))
 

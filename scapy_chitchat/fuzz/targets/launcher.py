@@ -16,6 +16,7 @@ from scapy_chitchat.fuzz.process import (
     run_check,
 )
 from scapy_chitchat.fuzz.targets.port import RELEASE_SECONDS, NodePort
+from scapy_chitchat.fuzz.targets.settings import Part, Setting
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.udp import Address
 
@@ -26,18 +27,28 @@ CHECK_AGAIN = 0.1
 """Seconds to wait before repeating a failed check."""
 
 
-class Launcher:
+class Launcher(Part):
     """Owns the process of the node at ``address``. An empty ``command`` means that the user started the node."""
+
+    command = Setting[str]()
+    name = Setting[str]()
+    environment = Setting[Mapping[str, str]]()
+    start_timeout = Setting[float]()
+    check = Setting[str]()
+    backtraces = Setting[bool]()
 
     def __init__(self, address: Address, command: str, name: str, meanwhile: Callable[[], None] = lambda: None) -> None:
         """``meanwhile``: called repeatedly while the check runs."""
+        super().__init__()
         self._meanwhile = meanwhile
         self.address = address
         self.command = command
         self.name = name
         """The value of ``{node_id}`` in the command."""
-        self.environment: Mapping[str, str] = {}
+        self.environment = {}
         """Additional environment variables for the process."""
+        self.coverage_environment: Mapping[str, str] = {}
+        """The variables that measuring coverage needs. They are separate, because ``environment`` may be overridden."""
         self.start_timeout = START_SECONDS
         """The time limit for a node's first answer, in seconds."""
         self.check = ""
@@ -63,7 +74,8 @@ class Launcher:
             require_startable(self.command)
             self._port.require_free()
             command = fill_placeholders(self.command, self.address_text, self.name, seed)
-            self.process = Process(command, {**self._backtrace_settings(), **self.environment})
+            environment = {**self._backtrace_settings(), **self.environment, **self.coverage_environment}
+            self.process = Process(command, environment)
 
     def _backtrace_settings(self) -> dict[str, str]:
         """Return the environment variables for backtraces. Without RUST_BACKTRACE, human-panic would hide panics."""

@@ -21,6 +21,7 @@ from itertools import cycle
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.strategies.draw import DEFAULT_RECEIVER, Context
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
+from scapy_chitchat.fuzz.targets.settings import Part, Setting
 from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.fuzz.targets.view import View
 from scapy_chitchat.net.addresses import join_address
@@ -59,8 +60,13 @@ DEAD_STEPS = 5
 """The observer's first this many messages all have the same heartbeat, so that the node doesn't consider it live."""
 
 
-class Prober:
+class Prober(Part):
     """Asks the node behind ``sockets`` who it is and what it holds."""
+
+    patience = Setting[float]()
+    allow_remote = Setting[bool]()
+    probe_digest = Setting[Sequence[NodeDigest]]()
+    context = Setting[Context]()
 
     def __init__(
         self,
@@ -72,6 +78,7 @@ class Prober:
         allow_remote: bool = False,
     ) -> None:
         """``cluster_id``: None to learn it. ``has_crashed``: returns True if waiting for an answer is useless."""
+        super().__init__()
         self._sockets = sockets
         self._address_text = join_address(*sockets.address[:2])
         self._has_crashed = has_crashed
@@ -83,7 +90,7 @@ class Prober:
         """Seconds without an answer that are a failure."""
         self.allow_remote = allow_remote
         """True to accept a node that knows members on other machines, and would gossip our cases to them."""
-        self.probe_digest: Sequence[NodeDigest] = ()
+        self.probe_digest = ()
         """The digest to send in probes. The node leaves out the keys that it lists, which keeps answers small."""
         if cluster_id is None:
             cluster_id = Context().cluster_id  # a first guess

@@ -16,6 +16,7 @@ from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.targets.launcher import CHECK_AGAIN, Launcher
 from scapy_chitchat.fuzz.targets.prober import ASK_AGAIN, Prober
 from scapy_chitchat.fuzz.targets.readiness import Startup
+from scapy_chitchat.fuzz.targets.settings import Part, Setting
 from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.net.queues import sockets_at
 from scapy_chitchat.records.classes import NodeDigest
@@ -28,10 +29,14 @@ KEYS_ASK = 0.05
 """Seconds between probes to a node whose application is starting."""
 
 
-class Starter:
+class Starter(Part):
     """Takes a node through the steps of a start, and measures how long they take."""
 
+    startup = Setting[Startup]()
+    while_starting = Setting[Callable[[], None]]()
+
     def __init__(self, launcher: Launcher, sockets: TargetSockets, prober: Prober) -> None:
+        super().__init__()
         self._launcher = launcher
         self._sockets = sockets
         self._prober = prober
@@ -40,7 +45,7 @@ class Starter:
         """What ``await_application`` waits for."""
         self.ready_age = 0.0
         """The node's ``age`` when it became ready."""
-        self.while_starting: Callable[[], None] = lambda: None
+        self.while_starting = lambda: None
         """Called repeatedly while a node starts, to show progress."""
         self.starts = 0
         self.start_seconds = 0.0

@@ -83,7 +83,7 @@ class Campaign:
             check_type("each item in captured", message, (bytes, bytearray), "bytes")
         check_type("corpus", corpus, Corpus | None, "a Corpus")
         self.target = target
-        target.backtraces = False  # a finding is tried again, this time with a backtrace
+        target.launcher.backtraces = False  # a finding is tried again, this time with a backtrace
         self.plan = plan
         self.folder = Path(folder)
         self.progress: CampaignProgress = CampaignProgress()
@@ -158,7 +158,7 @@ class Campaign:
         """Start the target, and prepare everything that depends on it."""
         target = self.target
         self.progress.doing = "starting the node"
-        target.while_starting = self._watch
+        target.starter.while_starting = self._watch
         # The application mustn't see the oracles' witness, so we turn them on with a restart after its tests. If we
         # can't restart the node, they have to be on from the beginning.
         restarts_after_keys = KEYS in self._strategies and bool(target.command)
@@ -170,7 +170,7 @@ class Campaign:
         captured = self._captured
         if not target.allow_remote:
             captured = on_loopback(captured, str(target.address[0]))
-        target.context = with_captured(target.context, captured)
+        target.prober.context = with_captured(target.context, captured)
         if self._explorer:
             restart = partial(self._start, with_oracles=KEYS not in self._strategies)
             self.progress.kept_back += self._explorer.prepare(restart)
