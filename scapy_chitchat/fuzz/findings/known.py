@@ -71,8 +71,7 @@ class Known:
         if symptom.startswith(_MESSAGE) and self._has_panic_message(group, symptom):
             return True
         # The cause isn't given, so it could be the one that a pattern ends with. ``accepts`` tells causes apart.
-        titles = [match["title"] for match in map(_WITH_SUBJECT.fullmatch, self.patterns) if match]
-        return any(_matches_group(group, pattern) for pattern in (*self.patterns, *titles))
+        return any(_matches_group(group, pattern) or _pasted_subject(group, pattern) for pattern in self.patterns)
 
     def _has_panic_message(self, group: str, symptom: str) -> bool:
         patterns = [pattern for pattern in self.patterns if _MESSAGE in pattern]
@@ -118,16 +117,29 @@ def _for_subject(known: Known, group: str, subject: str | None) -> Known:
         return known  # otherwise, a listed bug would fail every run that ends before its cause is found
 
     def is_about_another_cause(pattern: str) -> bool:
-        match = _WITH_SUBJECT.fullmatch(pattern)
-        if not match or not _matches_group(group, match["title"]):
+        listed_subject = _pasted_subject(group, pattern)
+        if listed_subject is None:
             return False
         if _matches_group(group, pattern):
             return False  # the parentheses are part of the reason that the node logged
-        return not (_matches(subject, match["subject"]) or match["subject"] in _spellings(subject))
+        return listed_subject not in _spellings(subject)
 
     relevant = copy(known)
     relevant.patterns = tuple(pattern for pattern in known.patterns if not is_about_another_cause(pattern))
     return relevant
+
+
+def _pasted_subject(group: str, pattern: str) -> str | None:
+    """Return the subject at the end of a pattern, if the rest of it is exactly the title of ``group``.
+
+    Wildcards don't apply here. A pattern such as ``* (key "role")`` is meant for a reason that the node logs, and would
+    otherwise accept every finding whose cause is unknown.
+    """
+    match = _WITH_SUBJECT.fullmatch(pattern)
+    if not match:
+        return None
+    titles = _spellings(title_of(group)) | _spellings(title_of(without_reason(group)))
+    return match["subject"] if match["title"] in titles else None
 
 
 def _matches_group(group: str, pattern: str) -> bool:

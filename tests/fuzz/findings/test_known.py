@@ -96,3 +96,14 @@ def test_a_run_only_fails_for_the_keys_that_are_not_listed(listed: list[str], tm
     assert outcomes == [(titles[key], key not in listed) for key in ("role", "zone")]
     assert report.unmet == [titles[key] for key in listed if key == "url"]
     assert sorted(map(str, tmp_path.iterdir())) == sorted(finding.folder for finding in report.findings)
+
+
+@pytest.mark.parametrize("pattern", ['* (key "role")', "no * (key *)", 'The node * (key "role")'])
+def test_a_wildcard_before_a_key_does_not_match_a_finding_without_that_text(pattern: str) -> None:
+    known = Known.of(pattern)
+    assert not known.has(HANG)
+    assert known.unmet([HANG]) == [pattern]
+    explained = caused_by(Deviation("role"))
+    for finding in (explained, replace(explained, subject="", unfinished=True)):
+        assert not accepts(known, finding), finding.title
+        assert unmet_by(known, [finding]) == [pattern]
