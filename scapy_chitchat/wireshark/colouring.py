@@ -18,7 +18,10 @@ from typing import TypeAlias
 from scapy_chitchat.wireshark.filters import COLOURS
 
 COLORFILTERS = "colorfilters"
+"""The name of the file with the colouring rules in Wireshark 4."""
+
 COLORING_RULES = "coloring_rules.jsonc"
+"""The name of the file with the colouring rules in Wireshark 5."""
 
 _JsonRule: TypeAlias = dict[str, object]
 """A rule in ``coloring_rules.jsonc``. Its only key is the rule's name, which maps to its filter and colours."""
