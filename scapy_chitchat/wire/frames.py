@@ -80,7 +80,9 @@ def wrong_lengths(frame: Packet, payload: Packet, size: int) -> list[WrongLength
         return []
     if not all(layer.raw_packet_cache for layer in headers):
         # Layers that were edited or made by hand may have lists of values, random values or no MAC address.
-        draw = next(iter(frame))
+        draw = next(iter(frame), None)
+        if draw is None:
+            return []  # a field has an empty list of values, so there is no frame to send
         prevent_address_resolution(draw)
         headers = list(draw.iterpayloads())[: len(headers)]
     padding = len(payload.build_padding())

@@ -154,3 +154,10 @@ def test_copy_copy_of_an_edited_frame_has_its_own_message():
     frame.cluster_id = "edited"
     copy.copy(frame).cluster_id = "copy"
     assert frame.cluster_id == "edited"
+
+
+@pytest.mark.parametrize(("layer", "field"), [(Ether, "src"), (IP, "ttl"), (IP, "len"), (UDP, "dport")])
+def test_findings_ignores_a_header_field_with_an_empty_list_of_values(layer, field):
+    frame = Ether(bytes(LINK / V4 / UDP(sport=7280, dport=7280) / SYN))
+    frame[layer].setfieldval(field, [])
+    assert findings(frame) == []

@@ -165,6 +165,14 @@ def test_emptying_a_list_whose_blocks_were_made_by_hand_raises():
         bytes(ack)
 
 
+@pytest.mark.parametrize("blocks", [[], [Block(type=0)], [Block(type=1, data=b"not zstd")], RawVal(b"junk")])
+def test_emptying_a_list_whose_blocks_hold_no_items_sends_the_blocks(blocks):
+    ack = ChitchatAck(delta_blocks=blocks)
+    expected = bytes(ack)
+    ack.delta = []
+    assert bytes(ack) == expected
+
+
 @pytest.mark.parametrize("name", ["digest", "digest_blocks", "delta", "delta_blocks"])
 @pytest.mark.parametrize("data", [ACK[:2] + b"\x09" + ACK[3:], ACK[:3] + b"\x09" + ACK[4:]], ids=["version", "type"])
 def test_setting_a_list_of_a_body_that_was_not_dissected_raises(data, name):
