@@ -3,29 +3,65 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Sequence
+from enum import Enum, auto
+from typing import Any, NamedTuple
 
-from scapy_chitchat.records.classes import DeltaItem
-from scapy_chitchat.records.errors import Fields
+from scapy_chitchat.records.codec import DecodeError, out_of_sequence
+from scapy_chitchat.records.errors import Fields, read_item
 from scapy_chitchat.records.generated import VALUES, read_delta, read_digest
+from scapy_chitchat.wire.errors import ERRORS_OF_MISSING_BYTES
 from scapy_chitchat.wire.headers import HEADER_SIZE, HEADERS, VERSION_AT
 from scapy_chitchat.wire.items import PARSE_ERRORS, StuckError
 from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType
-from scapy_chitchat.wire.stream import UnpackerMissing, UnpackError, decompress_block, nodes_may_disagree
+from scapy_chitchat.wire.stream import DISPUTED_ERROR, UnpackerMissing, UnpackError, decompress_block
 
-_MAX_OPERATION_SIZE = 2 * 65535 + 14
-"""The size of a KeyValue operation with the longest possible key and value."""
+_ORDER_ERRORS_OF_ALL_RELEASES = frozenset({"no-node", "duplicate-node"})
+"""The finding codes for a misplaced operation that every release rejects. chitchat 0.9 accepts ``version-order``."""
 
 
-class RawBlock(NamedTuple):
+class Outcome(Enum):
+    """What we found out about a compressed digest or delta."""
+
+    READ = auto()
+    """We have seen every item in it."""
+    UNKNOWN = auto()
+    """A node might read items in it that we can't."""
+    DISPUTED = auto()
+    """Our libzstd rejects one of its blocks, but other releases may accept it."""
+    INVALID = auto()
+    """Every node drops the message because of it."""
+
+
+class Skimmed(NamedTuple):
+    """The result of skimming a compressed digest or delta."""
+
+    outcome: Outcome
+    items: Sequence[Any] = ()
+    """If the outcome is READ, every item that a node could find. Repeated ones may be left out."""
+
+
+class _RawBlock(NamedTuple):
     """A block of a digest or delta, as it is on the wire."""
 
     kind: int
     data: bytes
 
 
-def raw_streams(data: bytes) -> dict[str, list[RawBlock]] | None:
+def skim_streams(data: bytes) -> dict[str, Skimmed] | None:
+    """Skim a message's compressed lists, and return the results by name. Return None if every node drops it."""
+    streams = _raw_streams(data)
+    if streams is None:
+        return None
+    skimmed = {}
+    for name, blocks in streams.items():
+        skimmed[name] = _skim(name, blocks, data[VERSION_AT])
+        if skimmed[name].outcome is Outcome.INVALID:
+            return None
+    return skimmed
+
+
+def _raw_streams(data: bytes) -> dict[str, list[_RawBlock]] | None:
     """Return the blocks of a message's compressed lists, by the name of the list, without decompressing them.
 
     Return None if the message is invalid whatever the blocks contain, for example because it is truncated.
@@ -47,49 +83,86 @@ def raw_streams(data: bytes) -> dict[str, list[RawBlock]] | None:
     return streams
 
 
-def _read_raw_blocks(fields: Fields) -> list[RawBlock]:
+def _read_raw_blocks(fields: Fields) -> list[_RawBlock]:
     blocks = []
     while (kind := BlockType(fields.number("type", 1))) != BlockType.NoMoreBlocks:
         size = fields.number("len", 2)
-        blocks.append(RawBlock(kind, fields.take("data", size)))
+        blocks.append(_RawBlock(kind, fields.take("data", size)))
     return blocks
 
 
-def distinct_operations(blocks: Sequence[RawBlock], protocol: int) -> set[DeltaItem] | None:
-    """Return every operation that a node could find in a delta's blocks, or None if we can't tell.
+def _skim(name: str, blocks: Sequence[_RawBlock], protocol: int) -> Skimmed:
+    """Read as much as possible of the digest or delta ``name``."""
+    outcome = _check_blocks(blocks)
+    if outcome is Outcome.INVALID:
+        return Skimmed(outcome)
+    try:
+        items, is_complete = _leading_items(name, blocks, protocol)
+    except DecodeError:
+        return Skimmed(Outcome.INVALID)
+    if name == "delta" and (misplaced := out_of_sequence(items)):
+        _, code, _ = misplaced
+        if code in _ORDER_ERRORS_OF_ALL_RELEASES:
+            return Skimmed(Outcome.INVALID)
+    return Skimmed(Outcome.READ, items) if is_complete else Skimmed(outcome)
 
-    The set is empty if a node would drop the delta because of an invalid block or operation. The order of the
-    operations isn't checked, because releases disagree about it.
+
+def _check_blocks(blocks: Iterable[_RawBlock]) -> Outcome:
+    """Return INVALID or DISPUTED if any block is, and otherwise UNKNOWN. One bad block is enough, wherever it is."""
+    outcome = Outcome.UNKNOWN
+    for block in set(blocks):
+        try:
+            _content(block)
+        except UnpackerMissing:
+            continue
+        except UnpackError as error:
+            if DISPUTED_ERROR not in str(error):
+                return Outcome.INVALID
+            outcome = Outcome.DISPUTED
+    return outcome
+
+
+def _leading_items(name: str, blocks: Iterable[_RawBlock], protocol: int) -> tuple[list[Any], bool]:
+    """Return the items up to the first block that we can't read, and whether those are all. Raises DecodeError.
 
     This is fast even for a decompression bomb, because a block that repeats is only read once.
     """
-    operations: set[DeltaItem] = set()
-    pending = b""  # the start of an operation that continues in the next block
-    pending_after: dict[tuple[bytes, RawBlock], bytes] = {}
+    items: list[Any] = []
+    pending = b""  # the start of an item that continues in the next block
+    pending_after: dict[tuple[bytes, _RawBlock], bytes] = {}
     budget = STREAM_LIMIT
     for block in blocks:
         step = pending, block
         if step not in pending_after:
             try:
-                chunk = pending + (decompress_block(block.data) if block.kind == BlockType.Compressed else block.data)
-            except UnpackerMissing:
-                return None
-            except UnpackError as error:
-                return None if nodes_may_disagree(error) else set()
+                chunk = pending + _content(block)
+            except UnpackError:
+                return items, False
             budget -= len(chunk)
             if budget < 0:
-                return None
-            complete, pending_after[step] = _complete_operations(chunk, protocol)
-            operations.update(complete)
+                return items, False
+            complete, pending_after[step] = _complete_items(name, chunk, protocol)
+            items += complete
         pending = pending_after[step]
-        if len(pending) > _MAX_OPERATION_SIZE:  # so the operation is invalid, rather than incomplete
-            return set()
-    return set() if pending else operations
+    if pending:
+        read_item(Fields(pending), name, protocol)  # raises, because the rest of the item never came
+    return items, True
 
 
-def _complete_operations(chunk: bytes, protocol: int) -> tuple[list[DeltaItem], bytes]:
-    """Return the operations at the start of ``chunk``, and the bytes from the first incomplete or invalid one."""
+def _complete_items(name: str, chunk: bytes, protocol: int) -> tuple[list[Any], bytes]:
+    """Return the items in ``chunk``, and the bytes of an incomplete one at its end. Raises DecodeError."""
+    reader = read_digest if name == "digest" else read_delta
     try:
-        return read_delta(chunk, 0, None, protocol)[0], b""
+        return list(reader(chunk, 0, None, protocol)[0]), b""
     except StuckError as stuck:
-        return stuck.items, chunk[stuck.pos :]
+        items, rest = stuck.items, chunk[stuck.pos :]
+    try:
+        read_item(Fields(rest), name, protocol)
+    except DecodeError as error:
+        if error.code not in ERRORS_OF_MISSING_BYTES:
+            raise
+    return items, rest
+
+
+def _content(block: _RawBlock) -> bytes:
+    return decompress_block(block.data) if block.kind == BlockType.Compressed else block.data

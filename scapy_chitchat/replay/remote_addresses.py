@@ -22,8 +22,8 @@ from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
 from scapy_chitchat.records.sections import delta_of, digest_of
-from scapy_chitchat.records.skimming import RawBlock, distinct_operations, raw_streams
-from scapy_chitchat.wire.stream import DISPUTED_ERROR
+from scapy_chitchat.records.skimming import Outcome, Skimmed, skim_streams
+from scapy_chitchat.wire.stream import DISPUTED_ERROR, has_libzstd_of_nodes
 
 LARGEST_DECODED = 1024 * 1024
 """We don't decode more bytes than this, because a hostile message would take us longer than it takes the node."""
@@ -90,13 +90,15 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     streams = unchecked_streams(data, error)
     if not streams:
         return False
+    if has_libzstd_of_nodes() and any(stream.outcome is Outcome.DISPUTED for stream in streams.values()):
+        return False
     has_read_digest = "digest" in decoded and error.stream != "digest"
     if "digest" in streams and not has_read_digest:
         return True
 
     # The fuzzer makes deltas huge or corrupt on purpose, so look closer rather than holding all of those back.
-    operations = distinct_operations(streams["delta"], decoded["version"])
-    if operations is None:
+    outcome, operations = streams["delta"]
+    if outcome is not Outcome.READ:
         return True
     nodes = (id_of(op) for op in operations if type(op) is NodeOp)
     return any_remote(nodes, reader_address) or _has_remote_value(operations)
@@ -113,13 +115,13 @@ def has_remote_address_before(error: DecodeError, reader_address: str = "") -> b
     return not all(stays_here(address, reader_address) for address in addresses)
 
 
-def unchecked_streams(data: bytes, error: DecodeError) -> dict[str, list[RawBlock]]:
+def unchecked_streams(data: bytes, error: DecodeError) -> dict[str, Skimmed]:
     """Return the compressed lists of a message, by name, if a node might read past the point where we gave up.
 
-    The result is empty if there is nothing after ``error`` that could make a node contact anyone.
+    The result is empty if every node drops the message, or nothing after ``error`` could make it contact anyone.
     """
     is_own_limit = CODES[error.code].severity != "error"
     is_disputed = error.code == "bad-zstd" and DISPUTED_ERROR in error.reason
     if not (is_own_limit or is_disputed):
         return {}
-    return raw_streams(data) or {}
+    return skim_streams(data) or {}

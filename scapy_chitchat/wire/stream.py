@@ -74,24 +74,30 @@ DISPUTED_ERROR = "Data corruption detected"
 _NODES_LIBZSTD = (1, 5, 7)
 
 
-def nodes_may_disagree(error: UnpackError) -> bool:
-    """Return True if a node may accept a block that we rejected, because our libzstd is a different release."""
-    return zstd.ZSTD_VERSION != _NODES_LIBZSTD and DISPUTED_ERROR in str(error)
+def has_libzstd_of_nodes() -> bool:
+    """Return True if our libzstd is the same release as that of nodes, so that they reject whatever we do."""
+    return bool(zstd.ZSTD_VERSION == _NODES_LIBZSTD)
 
 
 def _decompress_frame_by_frame(data: bytes) -> bytes:
     """Decompress a block that may have legacy frames, which nodes can read but the libzstd of zstandard can't."""
     contexts = _contexts
     output = b""
+    unreadable: UnpackerMissing | None = None
     for frame, legacy in _split_frames(data):
         room = MAX_BLOCK_OUTPUT - len(output)
         if legacy:
-            output += _decompress_legacy(frame, legacy, room)
+            try:
+                output += _decompress_legacy(legacy, room)
+            except UnpackerMissing as error:
+                unreadable = unreadable or error  # keep going, because a later frame may show that the block is invalid
             continue
         size = _read(contexts.reader, contexts.output, room, frame, len(frame))
         if size > room:
             raise _unpack_error(size)
         output += contexts.view[:size]
+    if unreadable:
+        raise unreadable
     return output
 
 
@@ -112,11 +118,11 @@ def _split_frames(data: bytes) -> list[tuple[bytes, LegacyFrame | None]]:
     return frames
 
 
-def _decompress_legacy(frame: bytes, layout: LegacyFrame, room: int) -> bytes:
-    """Decompress a legacy frame into at most ``room`` bytes with the optional cramjam. Raises UnpackerMissing."""
-    what = f"this is a legacy zstd frame (version 0.{layout.version})"
+def _decompress_legacy(frame: LegacyFrame, room: int) -> bytes:
+    """Decompress a legacy frame into at most ``room`` bytes with the optional cramjam. Raises UnpackError."""
+    what = f"this is a legacy zstd frame (version 0.{frame.version})"
     unsupported = UnpackerMissing(f"{what} that scapy-chitchat cannot decompress, although a node might")
-    if not layout.is_streamable:
+    if frame.version not in legacy_zstd.STREAMING_HEADERS:
         raise unsupported
     try:
         import cramjam
@@ -125,10 +131,14 @@ def _decompress_legacy(frame: bytes, layout: LegacyFrame, room: int) -> bytes:
 
     output = bytearray(room)
     try:
-        size = cramjam.zstd.decompress_into(frame, output)
-    except cramjam.DecompressionError:
-        # This doesn't prove that the frame is damaged. Unlike a node, cramjam enforces window sizes and checksums.
-        raise unsupported from None
+        size = cramjam.zstd.decompress_into(frame.for_streaming(), output)
+    except cramjam.DecompressionError as error:
+        # If cramjam is linked to a libzstd without this format, it fails even for an empty frame.
+        try:
+            cramjam.zstd.decompress(frame._replace(blocks=()).for_streaming())
+        except cramjam.DecompressionError:
+            raise unsupported from None
+        raise UnpackError(str(error)) from None
     return bytes(output[:size])
 
 

@@ -90,7 +90,7 @@ def long_key(size):
     return bytes(KeyValueOp(key="long", value="x" * size, version=2))
 
 
-REJECTED_BY_CRAMJAM = [
+NOT_STREAMABLE = [
     # a block that is larger than the window
     ack(frame_of_version(5, section(REMOTE) + long_key(5000))),
     # a wrong checksum
@@ -111,6 +111,9 @@ HIDDEN_IN_BOMBS = [
     ack(compress(section(LOCAL)), *PADDING, frame_of_version(1, section(REMOTE, "other"))),
 ]
 
+UNREADABLE = frame_of_version(1, section(REMOTE))
+CORRUPT = bytes.fromhex("28b52ffd 0000 070000")
+
 DROPPED = [
     ack(b"not zstd"),
     ack(b"not zstd " + frame_of_version(7, section(REMOTE))),
@@ -121,7 +124,25 @@ DROPPED = [
     ack(LEGACY_HEADERS[6] + b"\x80\0\1\0" + raw_block(section(REMOTE)[1:]) + END_BLOCK),  # only 0.7 can repeat a byte
     ack(frame_of_version(1, section(REMOTE)))[:-1],  # no closing block
     syn_with_blocks(frame_of_version(1, entry(REMOTE)))[:-1],  # a truncated cluster ID
+    # something invalid next to a frame that we can't read
+    ack(UNREADABLE, b"not zstd"),
+    ack(UNREADABLE + zstandard.ZstdCompressor(write_checksum=True).compress(b"wrong checksum")[:-4] + bytes(4)),
+    ack(compress(b"\x09"), UNREADABLE),  # an unknown operation
+    ack(compress(bytes(NodeOp(node_id=b"\xff"))), UNREADABLE),
+    ack(compress(bytes(SetMaxVersionOp())), UNREADABLE),  # no Node operation before it
+    ack(compress(section(LOCAL) * 2), UNREADABLE),
+    syn_with_blocks(compress(bytes(100)), frame_of_version(1, entry(REMOTE))),  # an invalid IP version
+    b"\x53\xb0\1\1" + blocks(frame_of_version(1, entry(REMOTE))) + blocks(b"not zstd"),
+    b"\x53\xb0\1\1" + blocks(frame_of_version(1, entry(REMOTE))) + blocks(compress(section(LOCAL)[:-1])),
+    # a dictionary, and a window that is too large
+    *(ack(b"\x27\xb5\x2f\xfd" + header + raw_block(section(REMOTE)) + END_BLOCK) for header in (b"\1\0\7", b"\0\x89")),
 ]
+
+OUT_OF_ORDER = ack(compress(section(LOCAL, "other") + bytes(SetMaxVersionOp(max_version=7)) + long_key(1)), UNREADABLE)
+"""Only chitchat 0.9 accepts this one."""
+
+CORRUPT_LEGACY = [ack(LEGACY_HEADERS[version] + b"\0\0\x08" + b"\x55" * 8 + END_BLOCK) for version in (5, 6, 7)]
+"""Every node drops these too, but it takes cramjam to find that out."""
 
 
 @pytest.mark.usefixtures("legacy_extra")
@@ -130,8 +151,9 @@ def test_remote_address_in_a_legacy_frame_is_held_back(let_through, version):
     assert let_through([*hidden_in_legacy_frames(version)]) == {"replay": [], "fuzzer": []}
 
 
-def test_legacy_frame_that_only_cramjam_rejects_is_held_back(let_through):
-    assert let_through(REJECTED_BY_CRAMJAM) == {"replay": [], "fuzzer": []}
+@pytest.mark.usefixtures("legacy_extra")
+def test_remote_address_in_a_frame_that_cannot_be_streamed_is_held_back(let_through):
+    assert let_through(NOT_STREAMABLE) == {"replay": [], "fuzzer": []}
 
 
 def test_remote_address_in_a_decompression_bomb_is_held_back(let_through):
@@ -147,8 +169,8 @@ def test_fuzzer_sends_a_full_datagram_of_harmless_bombs():
     assert not names_elsewhere(ack(compress(section(LOCAL)), *PADDING[:1] * 2000))
 
 
-def test_fuzzer_only_sends_a_corrupt_delta_if_it_has_the_libzstd_of_nodes(monkeypatch):
-    corrupt = ack(bytes.fromhex("28b52ffd 0000 070000"))
+@pytest.mark.parametrize("corrupt", [ack(CORRUPT), ack(UNREADABLE, CORRUPT)])
+def test_fuzzer_only_sends_a_corrupt_delta_if_it_has_the_libzstd_of_nodes(monkeypatch, corrupt):
     monkeypatch.setattr(stream.zstd, "ZSTD_VERSION", (1, 5, 7))
     assert not names_elsewhere(corrupt)
     monkeypatch.setattr(stream.zstd, "ZSTD_VERSION", (1, 6, 0))
@@ -160,17 +182,23 @@ def test_messages_that_every_node_drops_are_let_through(let_through):
     assert let_through(DROPPED) == {"replay": DROPPED, "fuzzer": DROPPED}
 
 
+def test_message_that_only_some_releases_drop_is_held_back(let_through):
+    assert let_through([OUT_OF_ORDER]) == {"replay": [], "fuzzer": []}
+
+
+def test_corrupt_legacy_frames_are_let_through(let_through):
+    assert let_through(CORRUPT_LEGACY) == {"replay": CORRUPT_LEGACY, "fuzzer": CORRUPT_LEGACY}
+
+
 def test_harmless_legacy_frames_that_cramjam_reads_are_let_through(let_through):
     harmless = [ack(SKIPPABLE + frame_of_version(version, section(LOCAL)) + compress(b"")) for version in (4, 5, 6, 7)]
     assert let_through(harmless) == {"replay": harmless, "fuzzer": harmless}
 
 
-@pytest.mark.parametrize(
-    "data", [*(ack(frame_of_version(old, section(LOCAL))) for old in (1, 2, 3)), *REJECTED_BY_CRAMJAM]
-)
-def test_legacy_frame_that_we_cannot_read_is_not_called_corrupt(data):
+@pytest.mark.parametrize("version", [1, 2, 3])
+def test_legacy_frame_that_we_cannot_read_is_not_called_corrupt(version):
     with pytest.raises(DecodeError) as raised:
-        decode(data)
+        decode(ack(frame_of_version(version, section(LOCAL))))
     assert raised.value.code == "stream-limit"
 
 
@@ -194,8 +222,9 @@ def remote_addresses_read(messages):
 @needs_peer
 def test_real_nodes_agree_with_the_examples():
     hidden = [data for version in LEGACY_HEADERS for data in hidden_in_legacy_frames(version)]
-    hidden += [*REJECTED_BY_CRAMJAM, *HIDDEN_IN_BOMBS]
-    assert remote_addresses_read(hidden + DROPPED) == {data: {REMOTE} for data in hidden} | dict.fromkeys(DROPPED)
+    hidden += [*NOT_STREAMABLE, *HIDDEN_IN_BOMBS, OUT_OF_ORDER]
+    dropped = [*DROPPED, *CORRUPT_LEGACY, ack(UNREADABLE, CORRUPT)]
+    assert remote_addresses_read(hidden + dropped) == {data: {REMOTE} for data in hidden} | dict.fromkeys(dropped)
 
 
 def mutated_message(rng):
@@ -203,12 +232,14 @@ def mutated_message(rng):
     message, make_items = rng.choice([(ack, section), (syn_ack, section), (syn_with_blocks, entry)])
     items = make_items(rng.choice([REMOTE, LOCAL]))
     cuts = sorted(rng.sample(range(1, len(items)), rng.randrange(3)))
-    frames = b""
+    frames = [b""]
     for start, end in zip([0, *cuts], [*cuts, len(items)], strict=True):
         version = rng.choice([None, *LEGACY_HEADERS])
-        frames += frame_of_version(version, items[start:end]) if version else compress(items[start:end])
-        frames += rng.choice([b"", b"", SKIPPABLE])
-    data = bytearray(message(frames))
+        frames[-1] += frame_of_version(version, items[start:end]) if version else compress(items[start:end])
+        frames[-1] += rng.choice([b"", b"", SKIPPABLE])
+        if rng.random() < 0.5:
+            frames.append(b"")  # start a new block
+    data = bytearray(message(*frames))
     for _ in range(rng.randrange(3)):
         data[rng.randrange(len(data))] = rng.choice([0, 1, 4, 0x20, 0x40, 0x80, 0xC0, rng.randrange(256)])
     return bytes(data)
