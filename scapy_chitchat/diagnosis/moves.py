@@ -10,7 +10,11 @@ nothing. We only conclude that the node has *moved* if both of these are true:
    Syns, which happens when a node gets a new cluster_id but keeps its seeds.
 
 When a rollout changes the cluster_id of every node, the last ones may find no old node to contact. So once one node has
-moved, the timing is enough for the others, unless the two clusters have run nodes of the same name side by side.
+moved, the timing is enough for the others.
+
+If the two clusters have run nodes of the same name side by side, they are separate installations, and we need more.
+A namesake may have been given a free address by chance, and it then rejects the Syns that were meant for the previous
+owner. So only the seeds count, and they have to lead to the old cluster for each node.
 """
 
 from __future__ import annotations
@@ -43,16 +47,16 @@ class Moves:
         if not possible:
             return []
 
+        if self._use_at_once(attrgetter("node_id")):
+            return [outage for outage in possible if any(map(self._is_linked_by_seeds, successors[outage]))]
+
         has_same_addresses = self._use_at_once(attrgetter("address"))  # as separate virtual networks may
-        proven = []
         for outage in possible:
             addresses = {successor.address for successor in successors[outage]}
             has_kept_address = outage.member.address in addresses and not has_same_addresses
             if has_kept_address or any(map(self._has_met_old_cluster, successors[outage])):
-                proven.append(outage)
-        if proven and not self._use_at_once(attrgetter("node_id")):
-            return possible
-        return proven
+                return possible
+        return []
 
     def _successors(self, outage: Outage, namesakes: Sequence[Lifetime]) -> list[Lifetime]:
         """Return the generations in the new cluster that could be the missing node, going by their timing alone."""
@@ -81,9 +85,20 @@ class Moves:
 
     def _has_met_old_cluster(self, namesake: Lifetime) -> bool:
         """Return whether the old cluster has rejected a Syn from a generation in the new one, or the reverse."""
-        generation = namesake.node_id, namesake.generation_id
-        if any(rejection.refuser == generation for rejection in self._old.events.rejections):
+        return self._has_rejected_old_cluster(namesake) or self._was_rejected_by_old_cluster(namesake)
+
+    def _is_linked_by_seeds(self, namesake: Lifetime) -> bool:
+        """Return whether a generation in the new cluster has met the old one, and not just by reusing an address."""
+        if self._was_rejected_by_old_cluster(namesake):
             return True
+        return self._has_rejected_old_cluster(namesake) and not self._was_old_address(namesake.address)
+
+    def _has_rejected_old_cluster(self, namesake: Lifetime) -> bool:
+        generation = namesake.node_id, namesake.generation_id
+        return any(rejection.refuser == generation for rejection in self._old.events.rejections)
+
+    def _was_rejected_by_old_cluster(self, namesake: Lifetime) -> bool:
+        generation = namesake.node_id, namesake.generation_id
         return any(
             self._is_old_cluster(rejection.cluster_id, rejection.address)
             for rejection in self._new.events.rejections
@@ -93,6 +108,9 @@ class Moves:
     def _is_old_cluster(self, cluster_id: str | None, address: str) -> bool:
         if cluster_id is not None:
             return cluster_id == self._old.reach.cluster_id
+        return self._was_old_address(address)
+
+    def _was_old_address(self, address: str) -> bool:
         return any(member.address == address for member in self._old.reach.past.members)
 
     def _use_at_once(self, key: Callable[[Lifetime], str]) -> bool:

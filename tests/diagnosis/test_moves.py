@@ -106,6 +106,21 @@ def test_namesake_that_restarts_at_the_dead_nodes_address_has_not_moved():
     assert in_prod([*PROD, Pod("prod", "db-1", 2, end=20), *TEST, *namesakes]) == [("dead", ["db-1"])]
 
 
+@pytest.mark.parametrize("host", [2, 4], ids=["its own address", "another dead node's address"])
+def test_second_installation_that_reuses_an_address_is_not_a_move(host):
+    # Nodes keep sending Syns to dead members, and whoever has the address now rejects them.
+    survivors = [Pod("prod", "db-0", 1, foreign_seeds=[host]), Pod("prod", "db-2", 3)]
+    dead = [Pod("prod", "db-1", 2, end=20), Pod("prod", "db-3", 4, end=20)]
+    test = [Pod("test", "db-0", 11, 30), Pod("test", "db-2", 13, 30), Pod("test", "db-1", host, 30)]
+    assert in_prod([*survivors, *dead, *test]) == [("dead", ["db-1", "db-3"])]
+
+
+@pytest.mark.parametrize("host", [2, 12], ids=["same address", "new address"])
+def test_move_to_a_second_installation_is_recognized_by_the_seeds(host):
+    moved = Pod("test", "db-1", host, 23, foreign_seeds=[1])
+    assert in_prod([*PROD, Pod("prod", "db-1", 2, end=20), *TEST, moved]) == [("other-cluster", ["db-1"])]
+
+
 def test_another_nodes_wrong_seed_does_not_make_a_namesake_a_move():
     test = [Pod("test", "db-0", 11, foreign_seeds=[1]), Pod("test", "db-1", 12, 30)]
     assert in_prod([*PROD, Pod("prod", "db-1", 2, end=20), *test]) == [("dead", ["db-1"])]
