@@ -68,7 +68,17 @@ class _Generation:
     is_ruled_out: bool = False
     """Whether something else has been seen at its address. If so, only its own digest can make it the owner again."""
     shares_address: bool = False
-    """Whether it takes turns with another generation to send from the address, as when two networks both use it."""
+    """Whether it takes turns with another generation to send from the address, as when two networks both use it.
+
+    One that merely replaced the other can look the same, if the messages come from hosts whose clocks differ."""
+    has_peers: bool = False
+    """Whether it has sent a complete digest with nodes at other addresses, so it has heard what the cluster knows."""
+    known_rivals: frozenset[_Generation] = frozenset()
+    """The generations at its address that its own digests have listed, if there were any besides itself."""
+
+    def came_before(self, other: _Generation) -> bool:
+        """Return True if ``other`` took over the address afterwards. Nodes that run together hear of each other."""
+        return self.has_peers and other not in self.known_rivals and self in other.known_rivals
 
 
 @dataclass(slots=True, eq=False)
@@ -238,6 +248,10 @@ def _note_own_digest(address: _Address, entries: Sequence[_Entry], clues: Clues)
         address.vacate()
         return
     address.hand_to(sender)
+    if len(entries) > 1:
+        sender.known_rivals = sender.known_rivals.union(generation for _, generation in entries)
+    if not sender.has_peers and not clues.is_partial:
+        sender.has_peers = len(clues.members) > len(entries)
     if clues.cluster_id is not None:
         sender.cluster_id = clues.cluster_id
 
@@ -252,6 +266,9 @@ def _likeliest_sender(address: _Address, entries: Sequence[_Entry], heartbeats: 
             strongest, candidates = evidence, [generation]
         elif evidence == strongest:
             candidates.append(generation)
+    # Unless a heartbeat is entirely new, we may have gone back in time, which makes old heartbeats seem to increase.
+    if strongest < 2 and (successor := _successor([generation for _, generation in entries])):
+        return successor
     if len(candidates) == 1:
         return candidates[0]
 
@@ -323,8 +340,18 @@ def _addressee(owner: _Generation, index: _Index) -> _Generation | None:
     listed = [generation for _, generation in index.by_address.get(address, ()) if generation.shares_address]
     if len(listed) == 1:
         return listed[0]  # the sender only knows the one in its own cluster
+    if successor := _successor(listed):
+        return successor
     is_duplicate_ip = len(listed) > 1 and address.digests_in_a_row < _LONGEST_TURN
     return None if is_duplicate_ip else owner
+
+
+def _successor(generations: Sequence[_Generation]) -> _Generation | None:
+    """Return the generation that took over an address from all the others, or None if there isn't one."""
+    for generation in generations:
+        if all(other.came_before(generation) for other in generations if other is not generation):
+            return generation
+    return None
 
 
 def _newest(generations: Sequence[_Generation]) -> _Generation | None:

@@ -98,6 +98,26 @@ def test_two_clusters_with_the_same_addresses_are_told_apart(tmp_path):
         assert len(wrong) <= 6, wrong
 
 
+@needs_peer
+@pytest.mark.parametrize("skew", [-30.4, -5.4, 5.4, 30.4, 1000])
+def test_new_owner_gets_its_messages_if_captures_overlap_the_change_out_of_order(tmp_path, skew):
+    """Two hosts' clocks differ. With the largest skew, one file follows the other, as with ``--as-given``."""
+    pods = [*SEEDS, ("a", X, 0.5, 55), ("b", X, 57.3, END)]
+    captured = simulate(pods)
+    expected = frames_of("b", "destination", pods, captured)
+    seen = [
+        (time + offset, datagram, frame in expected)
+        for (_, host, _, _), offset in zip(SEEDS, (0, skew), strict=True)
+        for frame, (time, datagram) in enumerate(captured, start=1)
+        if host in (address_of(datagram.source), address_of(datagram.destination))
+    ]
+    seen.sort(key=lambda sighting: sighting[0])
+    path = write_simulated_capture(tmp_path / "merged.pcap", [(time, datagram) for time, datagram, _ in seen])
+    received = {frame for frame, (_, _, is_for_b) in enumerate(seen, start=1) if is_for_b}
+    wrong = selected("--to", "b", path) ^ received
+    assert len(wrong) <= 6, wrong
+
+
 @pytest.fixture(scope="module")
 def swap():
     return simulate(SEEDS + STORIES["swap"], GENERATION_IDS["counters"])
