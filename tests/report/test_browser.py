@@ -48,7 +48,7 @@ def hostile(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.mark.long
 @pytest.mark.parametrize(("width", "scheme"), [(1280, "light"), (390, "dark")])
-def test_every_section_is_drawn_and_nothing_is_fetched(
+def test_every_chart_is_drawn_without_errors_or_network_requests(
     browser: Browser, story: Path, width: int, scheme: Literal["light", "dark"]
 ) -> None:
     with open_page(browser, story, width, scheme) as shown:
@@ -62,7 +62,7 @@ def test_every_section_is_drawn_and_nothing_is_fetched(
 
 
 @pytest.mark.long
-def test_picking_a_node_and_hovering_work(browser: Browser, story: Path) -> None:
+def test_dropdowns_redraw_charts_and_hovering_shows_a_tooltip(browser: Browser, story: Path) -> None:
     with open_page(browser, story) as shown:
         page = shown.page
         legend = "[data-chart=phi] .legendtext"
@@ -96,7 +96,7 @@ def test_hostile_strings_are_shown_as_text(browser: Browser, hostile: Path) -> N
 
 
 @pytest.mark.long
-def test_what_would_run_or_fetch_is_forbidden(browser: Browser, story: Path) -> None:
+def test_content_security_policy_blocks_injected_scripts_and_fetch(browser: Browser, story: Path) -> None:
     with open_page(browser, story) as shown:
         page = shown.page
         page.evaluate(

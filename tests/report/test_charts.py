@@ -48,7 +48,7 @@ def test_traffic_is_counted_by_type_and_time() -> None:
     assert charts._digest(traffic.digests, CLOCK).entries == [3, None, None, 3]
 
 
-def test_the_figures_are_those_of_the_record(verdicts: list[dict[str, Any]]) -> None:
+def test_figures_of_agrees_with_the_decoded_message(verdicts: list[dict[str, Any]]) -> None:
     found = 0
     for each in verdicts[::5]:
         data = bytes.fromhex(each["hex"])
@@ -62,7 +62,7 @@ def test_the_figures_are_those_of_the_record(verdicts: list[dict[str, Any]]) -> 
     assert found > 10
 
 
-def test_findings_are_listed_without_a_cluster_too() -> None:
+def test_finding_rows_lists_an_undecodable_message_without_a_cluster() -> None:
     traffic, data = Traffic(0), bytes(20)
     message = CapturedMessage(Datagram(7, 1, 9, "1.2.3.4", 1, "1.2.3.5", 1, data, False))
     for _ in range(2):
@@ -72,11 +72,11 @@ def test_findings_are_listed_without_a_cluster_too() -> None:
     assert [each.receivers for each in traffic.findings.values()] == [{"1.2.3.5:1": 2}]
 
 
-def test_names_are_in_order_and_the_most_frequent_are_kept() -> None:
+def test_largest_keeps_the_most_frequent_names_in_alphabetical_order() -> None:
     assert _largest("abc", {"b": 6, "a": 2, "c": 1}, 2) == ["a", "b"]
 
 
-def test_a_death_between_two_samples_counts() -> None:
+def test_record_death_keeps_a_phi_that_the_samples_missed() -> None:
     observer, subject = (("a", 1, "1.2.3.4:1"), ("b", 1, "1.2.3.5:1"))
     liveness = Liveness(0, 8.0)
     liveness.add_sample(1, [Glance(observer, [(subject, True, 0.5)])])
@@ -86,7 +86,7 @@ def test_a_death_between_two_samples_counts() -> None:
     assert (sample.subjects[subject].phi, sample.phi_of) == (9.0, {(observer, subject): 9.0})
 
 
-def test_what_a_flood_of_names_leaves_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_collector_limits_the_number_of_clusters_and_keys(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(collect, "_MAX_LEFT_OUT", 5)
     collector = Collector(Cluster())
     for number in range(collect.MAX_CLUSTERS + 9):
@@ -101,7 +101,7 @@ def test_what_a_flood_of_names_leaves_is_bounded(monkeypatch: pytest.MonkeyPatch
 
 
 @pytest.mark.parametrize(("key", "codes"), [("k", []), ("é", ["non-ascii-key"])])
-def test_what_a_section_shows_is_a_finding(key: str, codes: list[str]) -> None:
+def test_figures_of_reports_key_sizes_and_findings_in_a_delta(key: str, codes: list[str]) -> None:
     engine = ScriptedEngine()
     ack = Ack(delta=delta_records([Section(A, [kv(key, version=1)])]))
     said = figures_of(engine.next_message(ack, A.address, B.address))
@@ -109,7 +109,7 @@ def test_what_a_section_shows_is_a_finding(key: str, codes: list[str]) -> None:
     assert said.key_sizes == [(key, len(key.encode()) + 1)]
 
 
-def test_a_run_has_a_stretch_for_each_verdict() -> None:
+def test_members_chart_starts_a_new_segment_when_the_verdict_changes() -> None:
     observers, subject = [ChitchatId(name, 1, "") for name in "ac"], ChitchatId("b", 1, "")
     liveness = Liveness(0, 8.0)
     for second, verdicts in enumerate([(True, True), (False, False), (True, False), (None, None)]):
@@ -126,7 +126,7 @@ def test_a_run_has_a_stretch_for_each_verdict() -> None:
     ]
 
 
-def test_a_long_capture_has_wider_bins_with_the_same_sums() -> None:
+def test_traffic_merges_bins_when_a_capture_outlasts_max_bins() -> None:
     gossip = ScriptedGossip()
     gossip.syn(A, B)
     traffic = Traffic(0)
@@ -136,7 +136,7 @@ def test_a_long_capture_has_wider_bins_with_the_same_sums() -> None:
     assert traffic.types.all() == [[2, 0, 0, 0, 0, 0], *[None] * (MAX_BINS // 2 - 1), [1, 0, 0, 0, 0, 0]]
 
 
-def test_resets_are_counted_while_there_is_room(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_collector_ignores_resets_of_new_nodes_once_its_counter_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(collect, "_MAX_COUNTED", 2)
     collector = Collector(Cluster())
     for name in ("a", "b", "b", "c", "b"):
@@ -144,7 +144,7 @@ def test_resets_are_counted_while_there_is_room(monkeypatch: pytest.MonkeyPatch)
     assert count_rows(collector.clusters["x"].resets) == [["b", "3"], ["a", "1"]]
 
 
-def test_a_chart_has_eighty_rows() -> None:
+def test_members_chart_is_limited_to_80_rows() -> None:
     names: Any = SimpleNamespace(number=lambda run: run.generation_id)
     nodes = [SimpleNamespace(**ChitchatId("n", number, "")._asdict(), first_seen=0) for number in range(82)]
     state: Any = SimpleNamespace(nodes=nodes, time=9)
@@ -152,7 +152,7 @@ def test_a_chart_has_eighty_rows() -> None:
     assert (shown.rows, shown.left_out) == (list(range(80)), 2)
 
 
-def test_phi_is_drawn_in_tenths_with_its_gaps() -> None:
+def test_phi_chart_uses_tenths_and_leaves_gaps_for_missing_samples() -> None:
     observers, subject = [ChitchatId(name, 1, "") for name in "ac"], ChitchatId("b", 1, "")
     liveness = Liveness(0, 8.0)
     for second, phis in ((0, (0.31, 1.26)), (2, (0.5, None))):
@@ -165,7 +165,7 @@ def test_phi_is_drawn_in_tenths_with_its_gaps() -> None:
     assert shown.threshold == 8.0
 
 
-def test_of_too_many_pairs_no_more_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_liveness_keeps_no_more_than_max_pairs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(report_liveness, "MAX_PAIRS", 3)
     observers, subject = [ChitchatId(name, 1, "") for name in "acde"], ChitchatId("b", 1, "")
     liveness = Liveness(0, 8.0)

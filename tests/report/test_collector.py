@@ -17,7 +17,7 @@ from scapy_chitchat.sightings import heartbeats, sent_messages
 from tests.support.scripted_gossip import ScriptedGossip
 
 
-def test_what_is_earlier_than_the_first_message_counts_with_it() -> None:
+def test_time_before_the_start_belongs_to_the_first_bin() -> None:
     bins: Bins[list[int]] = Bins(10 * FIRST_WIDTH, lambda: [0], lambda one, other: [one[0] + other[0]])
     for time in (10 * FIRST_WIDTH, 8 * FIRST_WIDTH, 11 * FIRST_WIDTH):
         bins.at(time)[0] += 1
@@ -25,14 +25,14 @@ def test_what_is_earlier_than_the_first_message_counts_with_it() -> None:
 
 
 @pytest.mark.parametrize("turned", [False, True])
-def test_of_two_moments_the_worse_is_shown(turned: bool) -> None:
+def test_worse_combines_the_fewest_alive_verdicts_with_the_highest_phi(turned: bool) -> None:
     moments = [SubjectLiveness(alive=3, judged=4, phi=1.0), SubjectLiveness(alive=4, judged=4, phi=6.0)]
     first, second = reversed(moments) if turned else moments
     worse = first.worse(second)
     assert (worse.alive, worse.judged, worse.phi) == (3, 4, 6.0)
 
 
-def test_each_message_is_outlined_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_collector_and_engine_outline_each_message_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
     decoded: Counter[bytes] = Counter()
     read = engine.outline
 

@@ -18,7 +18,7 @@ def played_to_second_14(*, can_rewind: bool = True) -> Playback:
     return playback
 
 
-def test_a_pause_does_not_count_as_played_time() -> None:
+def test_time_spent_paused_does_not_advance_the_position() -> None:
     playback = played_to_second_14()
     playback.play(False)
     assert not playback.advance_towards(20 * SECOND, clock=50)
@@ -27,7 +27,7 @@ def test_a_pause_does_not_count_as_played_time() -> None:
     assert playback.advance_towards(20 * SECOND, clock=103)
 
 
-def test_going_back_plays_from_the_start_without_waiting() -> None:
+def test_seeking_back_rewinds_and_skips_ahead_without_waiting() -> None:
     playback = played_to_second_14()
     playback.seek(12 * SECOND)
     assert playback.must_rewind
@@ -37,13 +37,13 @@ def test_going_back_plays_from_the_start_without_waiting() -> None:
     assert (playback.position, playback.is_seeking) == (12 * SECOND, False)
 
 
-def test_a_pipe_is_not_rewound() -> None:
+def test_seeking_back_in_a_pipe_does_not_rewind() -> None:
     playback = played_to_second_14(can_rewind=False)
     playback.seek(12 * SECOND)
     assert not playback.must_rewind
 
 
-def test_a_ring_buffer_keeps_both_limits() -> None:
+def test_ring_buffer_drops_the_oldest_items_at_either_limit() -> None:
     ring: RingBuffer[str] = RingBuffer(max_bytes=10, max_items=2)
     for item in "abc":
         ring.add(item, 1)
@@ -52,13 +52,13 @@ def test_a_ring_buffer_keeps_both_limits() -> None:
     assert ring.items() == ("d",)
 
 
-def test_a_request_is_served_once() -> None:
+def test_snapshot_request_is_only_served_once() -> None:
     requests = SnapshotRequests()
     requests.asked(with_steps=False)
     assert [requests.take(), requests.take()] == [True, False]
 
 
-def test_the_model_has_all_messages_at_the_end() -> None:
+def test_snapshot_at_the_end_of_a_capture_includes_every_message() -> None:
     messages = list(read_messages(THREE_NODES_PCAP))
     model = WatchModel(Settings(), ["capture"])
     for message in messages:

@@ -19,7 +19,7 @@ SETS = (b"\x1b[?1049", b"\x1b[?1000", b"\x1b[?1003")
 
 
 @pytest.mark.parametrize("way", ["SIGTERM", "SIGHUP", "closed"])
-def test_watch_leaves_the_terminal_as_it_was(way: str) -> None:
+def test_watch_restores_the_terminal_when_it_exits(way: str) -> None:
     process, terminal = unix_module("pty").fork()
     if process == 0:
         os.environ["TERM"] = "xterm"

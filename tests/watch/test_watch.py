@@ -61,7 +61,7 @@ def screen_text(pilot: Pilot[None]) -> str:
     return "\n".join(re.findall(r"<text[^>]*>([^<]*)</text>", svg)).replace("&#160;", " ")
 
 
-def driven(
+def run_script(
     script: Callable[[Pilot[None]], Awaitable[None]], path: Path = STORY_PCAP, size: tuple[int, int] = (110, 36)
 ) -> None:
     """Run a script of keys against the view."""
@@ -74,7 +74,7 @@ def driven(
 
 
 @pytest.mark.long
-def test_members_and_events_are_those_of_the_engine() -> None:
+def test_members_table_shows_the_versions_that_the_engine_knows() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 50)
         app = app_of(pilot)
@@ -90,13 +90,13 @@ def test_members_and_events_are_those_of_the_engine() -> None:
             strict=True,
         )
         assert Counter(versions) == Counter((node.node_id, str(node.max_version)) for node in state.nodes)
-        assert "restarted" in {event.event for event in happened(app)}
+        assert "restarted" in {event.event for event in events_in(app)}
 
-    driven(script)
+    run_script(script)
 
 
 @pytest.mark.long
-def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
+def test_overview_puts_current_problems_and_their_nodes_first() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 50)
         lines = screen_text(pilot).split("\n")
@@ -120,10 +120,10 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
         assert column(pilot, "members", COLUMNS["members"].index("state")).count("split") == 0, "it is over"
         assert "The cluster" not in screen_text(pilot)
 
-    driven(script, size=(80, 24))
+    run_script(script, size=(80, 24))
 
 
-def test_problems_without_room_are_counted() -> None:
+def test_first_lines_counts_the_problems_that_do_not_fit() -> None:
     (problem,) = [problem for problem in story_problems() if problem.kind == "split"]
     lacking, *lines, more = first_lines("It lacks something.", [problem] * 5, 80, 4, {}).plain.split("\n")
     assert (lacking, more) == ("It lacks something.", "4 more: press p to see all problems")
@@ -133,7 +133,7 @@ def test_problems_without_room_are_counted() -> None:
     assert first_lines("", [], 40, 4, {}).plain == ""
 
 
-def test_problems_that_are_older_than_the_capture_have_no_other_beginning() -> None:
+def test_problem_older_than_the_capture_is_shown_without_a_start_time() -> None:
     older = [msgspec.structs.replace(problem, from_start=True) for problem in story_problems() if problem.until is None]
     assert {row.plain[1] for row in problems(older, Clock(OPTIONS.zone, 0), {})} == {"since before the capture"}
 
@@ -147,7 +147,7 @@ def story_problems() -> list[Problem]:
 
 
 @pytest.mark.long
-def test_sorting_filtering_and_searching() -> None:
+def test_members_table_can_be_sorted_filtered_and_searched() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 50)
         as_they_come = column(pilot, "members", 0)
@@ -170,11 +170,11 @@ def test_sorting_filtering_and_searching() -> None:
         await pilot.press("slash", *"nowhere", "enter")
         assert "not found: nowhere" in screen_text(pilot)
 
-    driven(script)
+    run_script(script)
 
 
 @pytest.mark.long
-def test_a_nodes_keys_and_the_way_of_one() -> None:
+def test_enter_shows_a_nodes_keys_and_how_they_spread() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 50)
         await pilot.press("enter")
@@ -187,11 +187,11 @@ def test_a_nodes_keys_and_the_way_of_one() -> None:
         await pilot.press("escape")
         assert isinstance(pilot.app.screen, Overview)
 
-    driven(script)
+    run_script(script)
 
 
 @pytest.mark.long
-def test_the_ladder_of_two_nodes() -> None:
+def test_peer_screen_shows_an_arrow_for_each_message_between_two_nodes() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 10)
         await pilot.press("l")
@@ -214,10 +214,10 @@ def test_the_ladder_of_two_nodes() -> None:
             message.message and message.message.type in arrow for message, arrow in zip(told, arrows, strict=True)
         )
 
-    driven(script)
+    run_script(script)
 
 
-def happened(app: WatchApp) -> list[Event]:
+def events_in(app: WatchApp) -> list[Event]:
     """The events on the screen, each for itself."""
     return [event for entry in app.snapshot.events for event in entry.events]
 
@@ -228,22 +228,22 @@ def about(event: Event) -> tuple[object, ...]:
 
 
 @pytest.mark.long
-def test_going_back_gives_the_same_as_going_there_first() -> None:
+def test_seeking_back_restores_the_earlier_state_and_events() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 16)
-        before, before_that = app_of(pilot).snapshot, happened(app_of(pilot))
+        before, before_that = app_of(pilot).snapshot, events_in(app_of(pilot))
         await pause_at(pilot, 40)
         assert app_of(pilot).snapshot.messages > before.messages
         await pause_at(pilot, 16)
-        after, after_that = app_of(pilot).snapshot, happened(app_of(pilot))
+        after, after_that = app_of(pilot).snapshot, events_in(app_of(pilot))
         assert (after.states, after.messages) == (before.states, before.messages)
         assert Counter(map(about, after_that)) == Counter(map(about, before_that))
 
-    driven(script)
+    run_script(script)
 
 
 @pytest.mark.long
-def test_keys_go_back_forth_and_to_the_end() -> None:
+def test_seek_keys_move_the_playback_position() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 6)
         app = app_of(pilot)
@@ -256,11 +256,11 @@ def test_keys_go_back_forth_and_to_the_end() -> None:
         await wait_in_app(pilot, lambda: app.snapshot.ended)
         assert app.snapshot.messages == 6471
 
-    driven(script)
+    run_script(script)
 
 
 @pytest.mark.long
-def test_space_holds_the_playing() -> None:
+def test_space_pauses_and_resumes_the_playback() -> None:
     async def script(pilot: Pilot[None]) -> None:
         app = app_of(pilot)
         await wait_in_app(pilot, lambda: app.snapshot.messages > 0)
@@ -272,11 +272,11 @@ def test_space_holds_the_playing() -> None:
         await pilot.press("space")
         await wait_in_app(pilot, lambda: app.snapshot.now > held)
 
-    driven(script)
+    run_script(script)
 
 
 @pytest.mark.long
-def test_what_is_saved_is_what_was_seen(tmp_path: Path) -> None:
+def test_w_saves_the_frames_played_so_far(tmp_path: Path) -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 5)
         path = tmp_path / "s"
@@ -291,12 +291,12 @@ def test_what_is_saved_is_what_was_seen(tmp_path: Path) -> None:
         await pilot.press("w", *str(path), "enter")
         await wait_in_app(pilot, lambda: "the file already exists" in screen_text(pilot))
 
-    driven(script, size=(200, 36))
+    run_script(script, size=(200, 36))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("size", [(80, 24), (200, 60)])
-def test_fits_small_and_wide_terminals(size: tuple[int, int]) -> None:
+def test_overview_fits_small_and_wide_terminals(size: tuple[int, int]) -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 50)
         text = screen_text(pilot)
@@ -318,11 +318,11 @@ def test_fits_small_and_wide_terminals(size: tuple[int, int]) -> None:
         await pilot.press("q")
         assert isinstance(pilot.app.screen, Overview)
 
-    driven(script, size=size)
+    run_script(script, size=size)
 
 
 @pytest.mark.long
-def test_the_other_cluster_of_a_capture() -> None:
+def test_c_cycles_through_the_clusters() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 30)
         await pilot.press("c")
@@ -330,7 +330,7 @@ def test_the_other_cluster_of_a_capture() -> None:
         await pilot.press("c")
         assert "indexer-0" in column(pilot, "members", 0)
 
-    driven(script)
+    run_script(script)
 
 
 HOSTILE = (
@@ -363,7 +363,7 @@ def hostile_capture(path: Path) -> None:
 
 
 @pytest.mark.long
-def test_markup_escapes_and_bidi_marks_are_text(tmp_path: Path) -> None:
+def test_markup_and_control_characters_are_shown_as_plain_text(tmp_path: Path) -> None:
     hostile_capture(tmp_path / "hostile.pcapng")
 
     async def script(pilot: Pilot[None]) -> None:
@@ -387,11 +387,11 @@ def test_markup_escapes_and_bidi_marks_are_text(tmp_path: Path) -> None:
             assert said in shown[0]
             assert said in shown[-1] or said in "".join(column(pilot, "messages", 3)) or said in "".join(shown)
 
-    driven(script, path=tmp_path / "hostile.pcapng", size=(300, 40))
+    run_script(script, path=tmp_path / "hostile.pcapng", size=(300, 40))
 
 
 @pytest.mark.long
-def test_the_engine_never_waits_for_the_view() -> None:
+def test_engine_reads_to_the_end_even_if_the_view_hangs() -> None:
     """The view hangs, and the engine comes to the end of the capture all the same."""
     watcher = watcher_of(STORY_PCAP, speed=1e9)
     done = threading.Event()
@@ -426,7 +426,7 @@ class Interface(WatchedSource):
 
 
 @pytest.mark.long
-def test_live_space_holds_the_screen_and_not_the_engine() -> None:
+def test_pausing_a_live_view_freezes_the_screen_but_not_the_engine() -> None:
     """An interface as live.py gives it: frames, and None in quiet moments."""
     with CaptureFile(STORY_PCAP) as opened:
         frames = list(itertools.islice(opened, 400))
@@ -461,7 +461,7 @@ def test_live_space_holds_the_screen_and_not_the_engine() -> None:
     asyncio.run(run())
 
 
-def test_a_live_view_forgets_runs_that_are_long_gone() -> None:
+def test_live_view_forgets_nodes_that_left_over_an_hour_ago() -> None:
     with CaptureFile(THREE_NODES_PCAP) as one, CaptureFile(PCAPS / "v0-bad-cluster.pcap") as other:
         first, second = list(one), list(other)
     gap = (first[-1].time - second[0].time) // 10 ** second[0].decimals
@@ -480,7 +480,7 @@ def test_a_live_view_forgets_runs_that_are_long_gone() -> None:
 
 
 @pytest.mark.long
-def test_only_lines_that_changed_are_drawn() -> None:
+def test_unchanged_rows_are_not_redrawn() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await pause_at(pilot, 50)
         members = table_widget(pilot, "members")
@@ -489,11 +489,11 @@ def test_only_lines_that_changed_are_drawn() -> None:
             app_of(pilot).show()
         assert members.drawn == before
 
-    driven(script)
+    run_script(script)
 
 
 @pytest.mark.long
-def test_without_the_extra_one_line_says_how_to_get_it() -> None:
+def test_missing_watch_extra_is_reported_with_install_advice() -> None:
     script = (
         "import sys; sys.modules['textual'] = None; sys.argv = ['scapy-chitchat', 'watch', 'x.pcap'];"
         "from scapy_chitchat.cli import main; main()"
@@ -503,13 +503,13 @@ def test_without_the_extra_one_line_says_how_to_get_it() -> None:
     assert done.stderr.startswith("scapy-chitchat: watch needs textual, from the 'watch' extra: run ")
 
 
-def test_other_commands_do_not_import_it() -> None:
+def test_other_commands_do_not_import_textual() -> None:
     script = "import sys; from scapy_chitchat.cli.commands import sniff, timeline; print('textual' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", script], capture_output=True, text=True).stdout == "False\n"
 
 
 @pytest.mark.long
-def test_the_pictures_in_the_documentation_are_current() -> None:
+def test_watch_screenshots_in_the_docs_are_up_to_date() -> None:
     made = screens()
     assert {path.stem for path in PICTURES.glob("watch-*.svg")} == set(made)
     for name, svg in made.items():
