@@ -21,7 +21,7 @@ from tests.support.small_captures import ip_fragments
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-large-fragmented.pcap.gz"])
-def test_captures_of_several_hosts_are_read_by_the_times_of_their_frames(tmp_path: Path, name: str) -> None:
+def test_read_messages_merges_captures_by_time(tmp_path: Path, name: str) -> None:
     """A real capture, each frame in one of three files as if by chance, and in each file a ring's next behind half."""
     with CaptureFile(PCAPS / name) as opened:
         frames = list(opened)
@@ -40,7 +40,7 @@ def test_captures_of_several_hosts_are_read_by_the_times_of_their_frames(tmp_pat
     assert [(each.time_text, each.data) for each in read_messages(files, as_given=True)] != whole
 
 
-def test_of_files_that_follow_each_other_one_is_open_at_a_time(tmp_path: Path) -> None:
+def test_in_time_opens_consecutive_files_one_at_a_time(tmp_path: Path) -> None:
     for number in range(20):
         (tmp_path / f"{number:02}.pcap").write_bytes(timed_pcap_bytes([(number, b"a"), (number + 0.5, b"b")]))
     now: list[str] = []
@@ -57,7 +57,7 @@ def test_of_files_that_follow_each_other_one_is_open_at_a_time(tmp_path: Path) -
     assert (most, now) == (1, [])
 
 
-def test_a_datagram_that_begins_in_one_file_and_ends_in_the_next_is_whole(tmp_path: Path) -> None:
+def test_fragments_in_two_files_are_reassembled(tmp_path: Path) -> None:
     parts = ip_fragments()
     (tmp_path / "a.pcap").write_bytes(timed_pcap_bytes([(1.0, each) for each in parts[4:]]))
     (tmp_path / "b.pcap").write_bytes(timed_pcap_bytes([(0.0, each) for each in parts[:4]]))
@@ -72,6 +72,6 @@ def test_a_datagram_that_begins_in_one_file_and_ends_in_the_next_is_whole(tmp_pa
 
 
 @pytest.mark.parametrize(("name", "said"), [("", "no captures in this folder"), ("*.pcap", "no file matches")])
-def test_a_name_that_stands_for_nothing_is_refused(tmp_path: Path, name: str, said: str) -> None:
+def test_expand_raises_if_a_folder_or_pattern_has_no_captures(tmp_path: Path, name: str, said: str) -> None:
     with pytest.raises(CaptureError, match=said):
         expand([str(tmp_path / name)])

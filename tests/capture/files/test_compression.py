@@ -19,7 +19,7 @@ from tests.support.capture_files import timed_pcap_bytes
 from tests.support.encapsulations import IPV4_FRAME, IPV4_PACKET
 from tests.support.small_captures import read_capture_bytes
 
-PACKINGS: list[Callable[[bytes], bytes]] = [
+COMPRESSORS: list[Callable[[bytes], bytes]] = [
     gzip.compress,
     zstandard.compress,
     lzma.compress,
@@ -28,8 +28,8 @@ PACKINGS: list[Callable[[bytes], bytes]] = [
 ]
 
 
-@pytest.mark.parametrize("pack", PACKINGS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
-def test_packed_captures_are_known_by_their_content(pack: Callable[[bytes], bytes]) -> None:
+@pytest.mark.parametrize("pack", COMPRESSORS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
+def test_compressed_capture_is_recognized_without_a_file_name(pack: Callable[[bytes], bytes]) -> None:
     data = timed_pcap_bytes([(0, bytes(IPV4_FRAME))] * 5000, linktype=1)
     assert len(read_capture_bytes(pack(data))[0]) == 5000
     assert len(read_capture_bytes(pack(data[:1000]) + pack(data[1000:]))[0]) == 5000, "several streams are one"
@@ -38,8 +38,8 @@ def test_packed_captures_are_known_by_their_content(pack: Callable[[bytes], byte
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("pack", PACKINGS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
-def test_what_is_unpacked_is_bounded_by_what_is_asked_for(pack: Callable[[bytes], bytes]) -> None:
+@pytest.mark.parametrize("pack", COMPRESSORS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
+def test_decompression_bomb_is_read_in_bounded_memory(pack: Callable[[bytes], bytes]) -> None:
     bomb = pack(
         timed_pcap_bytes([(0, IPV4_PACKET)]) + struct.pack("<IIII", 0, 0, 120 << 20, 120 << 20) + bytes(100 << 20)
     )

@@ -32,7 +32,7 @@ def skipped_names(*arguments):
 
 
 @pytest.mark.parametrize("form", ["{}", "{}/*.*", "file://{}/"], ids=["folder", "pattern", "URL"])
-def test_capture_behind_a_banner_is_found_however_it_is_named(folder, form):
+def test_expand_finds_a_capture_with_a_banner_and_an_unusual_extension(folder, form):
     (folder / "b.out").write_bytes(b"Welcome\n\n" + THREE_NODES_PCAP.read_bytes())
     assert names(expand([form.format(folder.as_posix())])) == ["a.pcap", "b.out"]
 
@@ -91,7 +91,7 @@ def test_many_broken_captures_take_four_lines(folder):
     assert "47 other files" in lines[-1]
 
 
-def test_folder_without_captures_says_what_it_has_instead(tmp_path):
+def test_error_for_a_folder_without_captures_names_a_skipped_file(tmp_path):
     (tmp_path / "captures.zip").write_bytes(b"PK\3\4\0\0")
     with pytest.raises(CaptureError, match=r"no captures in this folder.*captures\.zip.*unpack"):
         expand([str(tmp_path)])

@@ -16,7 +16,7 @@ from tests.support.encapsulations import IPV4_FRAME
     ("kind", "counts"),
     [(9, True), (0x204, True), (0xBAD, True), (0x40000BAD, True), (4, False), (5, False), (10, False), (0x7777, False)],
 )
-def test_frames_are_numbered_as_wireshark_numbers_them(kind: int, counts: bool) -> None:
+def test_blocks_without_a_packet_take_frame_numbers_as_in_wireshark(kind: int, counts: bool) -> None:
     """Measured with tshark 4.0 and 4.4: some blocks that are no packets are frames to it."""
     packet = packet_block(data=bytes(IPV4_FRAME), ticks=1000)
     start = section_block() + interface_block()

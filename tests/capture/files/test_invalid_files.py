@@ -21,11 +21,15 @@ from tests.support import PCAPS
 from tests.support.capture_files import ETHERNET, pcap_bytes
 from tests.support.captures import UNUSUAL_CAPTURES
 
-SOUND = [*sorted(PCAPS.glob("*.pcap")), *sorted(UNUSUAL_CAPTURES.glob("*-le*.pcapng")), UNUSUAL_CAPTURES / "vlan.pcap"]
+VALID_CAPTURES = [
+    *sorted(PCAPS.glob("*.pcap")),
+    *sorted(UNUSUAL_CAPTURES.glob("*-le*.pcapng")),
+    UNUSUAL_CAPTURES / "vlan.pcap",
+]
 
 
-@pytest.mark.parametrize("path", SOUND, ids=lambda path: path.name)
-def test_a_capture_that_went_through_a_terminal_is_named(path: Path) -> None:
+@pytest.mark.parametrize("path", VALID_CAPTURES, ids=lambda path: path.name)
+def test_capture_corrupted_by_a_terminal_raises_before_any_corrupt_frame(path: Path) -> None:
     data = path.read_bytes()
     whole = list(CaptureFile(path))
     found: list[Frame] = []
@@ -35,11 +39,11 @@ def test_a_capture_that_went_through_a_terminal_is_named(path: Path) -> None:
 
 
 @pytest.mark.parametrize("frames", [[b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"] * 3, [b"\r\n"], [b"", b"\r\n" * 9, b"a"]])
-def test_frames_of_text_did_not_go_through_a_terminal(frames: list[bytes]) -> None:
+def test_crlf_in_frames_is_not_mistaken_for_terminal_corruption(frames: list[bytes]) -> None:
     assert [each.data for each in CaptureFile(io.BytesIO(pcap_bytes(frames, ETHERNET, step=1)))] == frames
 
 
-def test_a_live_capture_is_shown_as_it_comes() -> None:
+def test_frame_from_a_pipe_is_yielded_before_the_next_is_read() -> None:
     """Frames with a line feed, too: nobody waits for the next frame to be sure that no terminal is in the way."""
     frames = [b"one", b"t\nwo", b"three"]
     data = pcap_bytes(frames, ETHERNET, step=1)
@@ -67,7 +71,7 @@ def test_a_live_capture_is_shown_as_it_comes() -> None:
         assert asked == number
 
 
-PACKINGS: list[Callable[[bytes], bytes]] = [
+COMPRESSORS: list[Callable[[bytes], bytes]] = [
     bytes,
     gzip.compress,
     zstandard.compress,
@@ -77,13 +81,13 @@ PACKINGS: list[Callable[[bytes], bytes]] = [
 ]
 
 
-@pytest.mark.parametrize("pack", PACKINGS, ids=["plain", "gzip", "zstd", "xz", "lz4", "bzip2"])
+@pytest.mark.parametrize("pack", COMPRESSORS, ids=["plain", "gzip", "zstd", "xz", "lz4", "bzip2"])
 @pytest.mark.parametrize(
     "start",
     [b"", pcap_bytes([], ETHERNET), pcap_bytes([b"one", b""], ETHERNET, step=1)],
     ids=["nothing", "a header", "two frames"],
 )
-def test_zeros_are_refused_before_they_are_unpacked(pack: Callable[[bytes], bytes], start: bytes) -> None:
+def test_long_run_of_zeros_raises_capture_error(pack: Callable[[bytes], bytes], start: bytes) -> None:
     packed = io.BytesIO(pack(start + bytes(8 << 20)))
     found: list[Frame] = []
     with pytest.raises(CaptureError, match=r"not a pcap or pcapng capture|contains only zeros after frame"):
@@ -91,14 +95,14 @@ def test_zeros_are_refused_before_they_are_unpacked(pack: Callable[[bytes], byte
     assert len(found) == (2 if b"one" in start else 0)
 
 
-@pytest.mark.parametrize("pack", PACKINGS[1:], ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
-def test_a_damaged_compressed_file_is_not_called_cut_off(pack: Callable[[bytes], bytes]) -> None:
+@pytest.mark.parametrize("pack", COMPRESSORS[1:], ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
+def test_corrupt_compressed_file_is_reported_as_damaged(pack: Callable[[bytes], bytes]) -> None:
     damaged = io.BytesIO(pack(pcap_bytes([b"one"], ETHERNET))[:6] + b"\xff" * 100)
     with pytest.raises(CaptureError, match=r"not a pcap or pcapng capture: the compressed file is damaged$"):
         CaptureFile(damaged)
 
 
-def test_captures_that_were_joined_byte_by_byte_are_read_one_behind_the_other() -> None:
+def test_concatenated_pcap_files_are_read_as_one() -> None:
     joined = pcap_bytes([b"one", b"two"], ETHERNET, step=1) + pcap_bytes([b"three"], ETHERNET, nanoseconds=True)
     frames = list(CaptureFile(io.BytesIO(joined)))
     assert [(each.number, each.data, each.decimals) for each in frames] == [
@@ -108,15 +112,15 @@ def test_captures_that_were_joined_byte_by_byte_are_read_one_behind_the_other() 
     ]
 
 
-def test_without_lz4_one_sentence_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lz4_capture_without_the_lz4_package_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     packed = io.BytesIO(lz4.frame.compress(pcap_bytes([b"one"], ETHERNET)))
     monkeypatch.setitem(sys.modules, "lz4.frame", None)
     with pytest.raises(CaptureError, match=r"the capture is compressed with lz4: run .*pip install .*lz4 to read it$"):
         CaptureFile(packed)
 
 
-@pytest.mark.parametrize("path", SOUND, ids=lambda path: path.name)
-def test_lines_of_text_before_a_capture_are_passed_over(path: Path) -> None:
+@pytest.mark.parametrize("path", VALID_CAPTURES, ids=lambda path: path.name)
+def test_tcpdump_messages_before_a_capture_are_skipped(path: Path) -> None:
     said = b"dropped privs to tcpdump\ntcpdump: listening on eth0, link-type EN10MB\n"
     assert list(CaptureFile(io.BytesIO(said + path.read_bytes()))) == list(CaptureFile(path))
 
@@ -143,6 +147,6 @@ def _tar() -> bytes:
     ],
     ids=["utf-16", "utf-8", "tcpdump's text", "json", "tar", "tar.gz", "zip", "snoop"],
 )
-def test_what_is_no_capture_is_named(data: bytes, why: str) -> None:
+def test_error_says_what_a_file_is_if_it_is_not_a_capture(data: bytes, why: str) -> None:
     with pytest.raises(CaptureError, match=why):
         CaptureFile(io.BytesIO(data))

@@ -29,7 +29,7 @@ MOMENT = 1_700_000_000 * 10**9
 TEXT = ("frame.comment", "frame.interface_name", "frame.interface_description", "frame.packet_flags")
 
 
-def remarked(order: str) -> bytes:
+def annotated_capture(order: str) -> bytes:
     """Three messages on two interfaces: one with nanoseconds and an offset of an hour, one with microseconds."""
     number = struct.Struct(order + "Q").pack
     out = section_block(order, [(1, b"whole capture"), (1, b"and more"), (4, b"a program")])
@@ -48,19 +48,19 @@ def remarked(order: str) -> bytes:
 
 
 @pytest.mark.parametrize("order", "<>")
-def test_the_offset_of_an_interface_is_in_seconds_whatever_its_units(order: str) -> None:
-    times = [(each.time, each.decimals) for each in CaptureFile(io.BytesIO(remarked(order)))]
+def test_if_tsoffset_is_in_seconds_whatever_the_resolution(order: str) -> None:
+    times = [(each.time, each.decimals) for each in CaptureFile(io.BytesIO(annotated_capture(order)))]
     hour = 3600 * 10**9
     assert times == [(MOMENT + hour, 9), (MOMENT // 1000, 6), (MOMENT + hour + 1, 9)]
 
 
 @pytest.mark.parametrize("order", "<>")
-def test_remarks_are_written_again(order: str, tmp_path: Path) -> None:
+def test_options_survive_merging_and_copying(order: str, tmp_path: Path) -> None:
     others = io.BytesIO(pcap_header(ETHERNET))
     with CaptureWriter(tmp_path / "kept.pcapng") as writer:
-        for frame in in_time([others, io.BytesIO(remarked(order))], CaptureFile):
+        for frame in in_time([others, io.BytesIO(annotated_capture(order))], CaptureFile):
             writer.frame(frame)
-    kept, wanted = CaptureFile(tmp_path / "kept.pcapng"), CaptureFile(io.BytesIO(remarked("<")))
+    kept, wanted = CaptureFile(tmp_path / "kept.pcapng"), CaptureFile(io.BytesIO(annotated_capture("<")))
     for frame, original in zip(kept, wanted, strict=True):
         assert isinstance(frame, RemarkedFrame)
         assert isinstance(original, RemarkedFrame)
@@ -68,9 +68,9 @@ def test_remarks_are_written_again(order: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not shutil.which("tshark"), reason="needs tshark")
-def test_tshark_sees_what_it_would_have_written_itself(tmp_path: Path) -> None:
+def test_copy_has_the_same_comments_and_interfaces_as_a_copy_by_tshark(tmp_path: Path) -> None:
     given, ours, its = (tmp_path / f"{name}.pcapng" for name in ("given", "ours", "its"))
-    given.write_bytes(remarked(">"))
+    given.write_bytes(annotated_capture(">"))
     with CaptureWriter(ours) as writer:
         for frame in CaptureFile(given):
             writer.frame(frame)
@@ -86,8 +86,8 @@ def test_tshark_sees_what_it_would_have_written_itself(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("order", "<>")
-def test_the_processes_that_wireshark_describes_take_no_frame_numbers(order: str) -> None:
-    rest = remarked(order)
+def test_wireshark_process_block_takes_no_frame_number(order: str) -> None:
+    rest = annotated_capture(order)
     size = struct.unpack_from(order + "I", rest, 4)[0]
     described = pcapng_block(order, 0xBAD, struct.pack(order + "IIII", 32622, 3, 20, 1234))
     other = pcapng_block(order, 0xBAD, struct.pack(order + "IIII", 32622, 4, 20, 1234))
@@ -96,7 +96,7 @@ def test_the_processes_that_wireshark_describes_take_no_frame_numbers(order: str
         assert next(iter(frames)).number == first
 
 
-def test_the_process_of_a_packet_is_the_same_in_both_byte_orders() -> None:
+def test_process_id_option_is_the_same_in_both_byte_orders() -> None:
     def first(order: str) -> object:
         out = section_block(order) + interface_block(order)
         out += packet_block(order, [(8, struct.pack(order + "II", 1234, 0))], data=bytes(IPV4_FRAME), ticks=1)
@@ -107,9 +107,9 @@ def test_the_process_of_a_packet_is_the_same_in_both_byte_orders() -> None:
 
 
 @pytest.mark.parametrize("order", "<>")
-def test_processes_that_wireshark_describes_are_written_again(order: str, tmp_path: Path) -> None:
+def test_wireshark_process_blocks_are_copied_once(order: str, tmp_path: Path) -> None:
     """Also those in front of frames that are not written, and each once."""
-    rest = remarked(order)
+    rest = annotated_capture(order)
     size = struct.unpack_from(order + "I", rest, 4)[0]
     bodies = {
         way: [

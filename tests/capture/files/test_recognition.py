@@ -68,7 +68,7 @@ def test_text_is_skipped_both_outside_and_inside_compression(compress):
 
 
 @pytest.mark.parametrize("capture", [PCAP, PCAPNG], ids=["pcap", "pcapng"])
-def test_capture_is_found_wherever_a_pipe_splits_its_header(capture):
+def test_capture_behind_text_is_found_wherever_a_pipe_splits_its_header(capture):
     for banner_length in range(1, 30):
         pipe = SlowStream(b"x" * banner_length + capture, piece_size=5)
         assert list(CaptureFile(pipe)) == frames_in(capture), banner_length
@@ -102,7 +102,7 @@ def test_pipe_that_keeps_printing_text_is_refused_early(monkeypatch):
 
 
 @pytest.mark.parametrize("capture", [PCAP, PCAPNG], ids=["pcap", "pcapng"])
-def test_terminal_is_blamed_even_behind_a_banner(capture):
+def test_terminal_corruption_is_reported_even_behind_a_banner(capture):
     with pytest.raises(CaptureError, match="went through a terminal"):
         frames_in((b"Welcome\n\n" + capture).replace(b"\n", b"\r\n"))
 

@@ -16,46 +16,48 @@ from tests.support import PCAPS
 from tests.support.commands import run
 
 
-class _Quiet(SimpleHTTPRequestHandler):
+class QuietHandler(SimpleHTTPRequestHandler):
     def log_message(self, *_: object) -> None:
         """Nothing."""
 
 
 @pytest.fixture
-def served() -> Iterator[str]:
+def base_url() -> Iterator[str]:
     """The captures of the repository, on this machine's own web."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), partial(_Quiet, directory=PCAPS)) as server:
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietHandler, directory=PCAPS)) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}"
         server.shutdown()
 
 
-def test_a_capture_on_the_web_is_read_as_one_here(served: str) -> None:
+def test_read_prints_the_same_for_an_http_url_as_for_the_local_file(base_url: str) -> None:
     name = "v0-v1-mixed-fragmented.pcap.gz"
-    there, here = run("read", "--json", f"{served}/{name}"), run("read", "--json", PCAPS / name)
+    there, here = run("read", "--json", f"{base_url}/{name}"), run("read", "--json", PCAPS / name)
     assert there == here
     assert here.stdout
 
 
-def test_one_that_is_not_there_is_told_in_a_line(served: str) -> None:
-    done = run("read", f"{served}/missing.pcap")
-    assert done == (1, "", f"scapy-chitchat: {served}/missing.pcap: No such file\n")
+def test_read_of_a_missing_http_url_exits_1_with_one_line(base_url: str) -> None:
+    done = run("read", f"{base_url}/missing.pcap")
+    assert done == (1, "", f"scapy-chitchat: {base_url}/missing.pcap: No such file\n")
 
 
-def test_only_links_to_files_count_in_a_folder_on_the_web(served: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_expand_ignores_links_in_an_index_page_that_are_not_files(
+    base_url: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     links = ("?C=N;O=D", "#top", "/", "a.pcap", "b.pcap?raw=1", "mailto:root@localhost")
     page = "".join(f'<a href="{link}">link</a>' for link in links).encode()
 
-    def index(handler: _Quiet) -> None:
+    def index(handler: QuietHandler) -> None:
         handler.send_response(200)
         handler.end_headers()
         handler.wfile.write(page)
 
-    monkeypatch.setattr(_Quiet, "do_GET", index)
-    assert expand([f"{served}/"]) == [f"{served}/a.pcap", f"{served}/b.pcap?raw=1"]
+    monkeypatch.setattr(QuietHandler, "do_GET", index)
+    assert expand([f"{base_url}/"]) == [f"{base_url}/a.pcap", f"{base_url}/b.pcap?raw=1"]
 
 
-def test_patterns_and_folders_elsewhere() -> None:
+def test_expand_lists_remote_patterns_and_folders() -> None:
     names = sorted(path.name for path in PCAPS.glob("v1-*"))
     assert [each.rpartition("/")[2] for each in expand([f"file://{PCAPS}/v1-*"])] == names
     assert f"file://{PCAPS.as_posix()}/{names[0]}" in expand([f"file://{PCAPS}/"])
@@ -63,6 +65,6 @@ def test_patterns_and_folders_elsewhere() -> None:
         expand([f"file://{PCAPS}/nothing*"])
 
 
-def test_a_storage_that_nobody_knows() -> None:
+def test_unknown_url_scheme_raises_capture_error() -> None:
     with pytest.raises(CaptureError, match="nowhere://a/b: "):
         list(read_messages("nowhere://a/b"))

@@ -24,7 +24,7 @@ from tests.support.rotated import split_capture
         "g-31.12.2026.pcap g-01.01.2027.pcap",
     ],
 )
-def test_only_the_newest_may_be_cut_off(tmp_path, names):
+def test_read_accepts_a_cut_off_file_only_if_it_follows_the_others(tmp_path, names):
     parts = split_capture(PCAPS / "guide.pcapng.gz", tmp_path, 2)
     older, newer = (part.rename(tmp_path / name) for part, name in zip(parts, names.split(), strict=True))
     assert within([str(older), str(newer)], first_time(newer) + 1, 2**40) == [str(newer)]

@@ -31,19 +31,19 @@ def notes_about(packet: Packet, cut: int = 0) -> str:
 
 
 @pytest.mark.parametrize("name", HEADERS)
-def test_only_a_missing_payload_is_damage(name: str) -> None:
+def test_tunnel_without_a_payload_is_only_reported_if_it_was_truncated(name: str) -> None:
     outer, header = HEADERS[name]
     assert notes_about(outer / bytes.fromhex(header)) == ""
     assert "truncated or corrupt" in notes_about(outer / (bytes.fromhex(header) + bytes(40)), cut=40)
 
 
-def test_a_gre_keepalive_and_its_answer_get_no_note() -> None:
+def test_gre_keepalive_and_its_answer_get_no_note() -> None:
     answer = IP(proto=47) / bytes(4)
     assert notes_about(answer) == ""
     assert notes_about(IP(proto=47) / bytes.fromhex("00000800") / answer) == ""
 
 
-def test_a_datagram_that_only_begins_like_a_tunnel_stays_a_datagram() -> None:
+def test_datagram_that_only_starts_like_a_tunnel_is_not_decapsulated() -> None:
     data = bytes.fromhex("002f0000 00070800") + bytes(40)  # GUE, and then GRE of a version that does not exist
     frame = bytes(IP() / UDP(sport=5000, dport=6080) / data)
     datagram = DatagramReader().read(Frame(1, 0, 0, RAW_IP, frame, len(frame)))

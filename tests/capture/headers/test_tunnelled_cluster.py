@@ -27,7 +27,7 @@ pytestmark = pytest.mark.long  # real nodes in a tunnel for seconds
 @pytest.mark.usefixtures("namespaces")
 @needs_peer
 @pytest.mark.parametrize("kind", list(TUNNELLED))
-def test_outside_of_the_tunnel_is_what_tcpdump_sees_inside(kind: str, tmp_path: Path) -> None:
+def test_capture_outside_a_tunnel_has_the_same_messages_as_one_inside(kind: str, tmp_path: Path) -> None:
     capture = tmp_path / "outer.pcap"
     try:
         record(TUNNELLED[kind], capture, 6)
@@ -36,7 +36,7 @@ def test_outside_of_the_tunnel_is_what_tcpdump_sees_inside(kind: str, tmp_path: 
     counters = Counters()
     outside = list(read_messages(capture, counters=counters))
     inside = list(read_messages(beside(capture, "inside.pcap")))
-    assert _each_way(map(_told, outside)) == _each_way(map(_told, inside))
+    assert by_direction(map(as_dict, outside)) == by_direction(map(as_dict, inside))
     assert len(outside) > 20
     assert counters.reassembled > 0
     ways = {f"{kind} 5001 {one} > {other}" for one, other in (OUTER, OUTER[::-1])}
@@ -47,22 +47,22 @@ def test_outside_of_the_tunnel_is_what_tcpdump_sees_inside(kind: str, tmp_path: 
 @pytest.mark.usefixtures("namespaces")
 @needs_peer
 @pytest.mark.parametrize("kind", list(TUNNELLED))
-def test_sniffed_outside_of_the_tunnel_is_what_tcpdump_sees_inside(kind: str, tmp_path: Path) -> None:
+def test_sniff_tunnels_prints_the_messages_that_tcpdump_sees_inside(kind: str, tmp_path: Path) -> None:
     ours, inside = tmp_path / "ours.jsonl", tmp_path / "inside.pcap"
     try:
-        _watch_both_sides(kind, ours, inside)
+        capture_both_sides(kind, ours, inside)
     except NoNamespaces as missing:
         pytest.skip(str(missing))
     sniffed = [json.loads(line) for line in ours.read_text("utf-8").splitlines()]
     expected = list(read_messages(inside))
     assert len(expected) > 20
     assert max(len(each.data) for each in expected) > 1500
-    assert _each_way(sniffed) == _each_way(map(_told, expected))
+    assert by_direction(sniffed) == by_direction(map(as_dict, expected))
     ways = {f"{kind} 5001 {one} > {other}" for one, other in (OUTER, OUTER[::-1])}
     assert {way for each in sniffed for way in each["tunnel"]} == ways
 
 
-def _watch_both_sides(kind: str, ours: Path, inside: Path) -> None:
+def capture_both_sides(kind: str, ours: Path, inside: Path) -> None:
     """Run the cluster with ``sniff --tunnels`` at the outer device of an end, and tcpdump at its inner one."""
     scenario = TUNNELLED[kind]
     with network(scenario) as made, ours.open("wb") as output:
@@ -82,12 +82,12 @@ def _watch_both_sides(kind: str, ours: Path, inside: Path) -> None:
         assert said == "scapy-chitchat: listening on gossip, UDP ports 7280, 7282, 10000\n"
 
 
-def _told(captured: CapturedMessage) -> dict[str, object]:
+def as_dict(captured: CapturedMessage) -> dict[str, object]:
     told: dict[str, object] = json.loads(captured.as_json())
     return told
 
 
-def _each_way(messages: Iterable[dict[str, object]]) -> dict[tuple[object, object], list[dict[str, object]]]:
+def by_direction(messages: Iterable[dict[str, object]]) -> dict[tuple[object, object], list[dict[str, object]]]:
     """All that messages say, in order, for each sender and receiver; but for where and when they were captured."""
     ways: dict[tuple[object, object], list[dict[str, object]]] = defaultdict(list)
     for each in messages:

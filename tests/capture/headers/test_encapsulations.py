@@ -27,13 +27,13 @@ ALL = tunnel_frames() + link_type_frames()
 
 
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
-def test_the_message_is_found_with_the_inner_addresses(wrapped: Encapsulation) -> None:
+def test_read_messages_finds_the_message_its_source_and_its_tunnels(wrapped: Encapsulation) -> None:
     found = list(read_messages(io.BytesIO(pcap_bytes([wrapped.frame], wrapped.linktype))))
     assert [(each.data, each.source, each.tunnel) for each in found] == [(SYN, wrapped.source, wrapped.tunnel)]
 
 
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
-def test_the_session_finds_it_too(wrapped: Encapsulation) -> None:
+def test_chitchat_session_finds_the_message_and_its_tunnels(wrapped: Encapsulation) -> None:
     data = io.BytesIO(pcap_bytes([wrapped.frame], wrapped.linktype))
     (found,) = sniff(opened_socket=CaptureSocket(data), session=ChitchatSession, quiet=True)
     assert bytes(found["Chitchat"]).startswith(SYN)
@@ -41,13 +41,13 @@ def test_the_session_finds_it_too(wrapped: Encapsulation) -> None:
 
 
 @pytest.mark.parametrize("wrapped", ALL, ids=lambda each: each.name)
-def test_every_shorter_frame_is_passed_over_without_an_exception(wrapped: Encapsulation) -> None:
+def test_frame_truncated_at_any_length_raises_nothing(wrapped: Encapsulation) -> None:
     frames = [wrapped.frame[:size] for size in range(len(wrapped.frame))]
     for each in read_messages(io.BytesIO(pcap_bytes(frames, wrapped.linktype))):
         assert each.datagram.cut or each.data == SYN
 
 
-def test_every_row_of_the_tables_is_tried() -> None:
+def test_every_supported_link_type_has_an_example() -> None:
     assert {each.linktype for each in ALL} >= set(LINKS) - {12, 14, 100, 119, 122, 166, 206, 229, 241}
     assert not set(LINKS) & set(UNREAD)
     assert len(tunnel_frames()) >= len(PORTS) + len(OVER_IPV4)
@@ -64,14 +64,14 @@ def test_every_row_of_the_tables_is_tried() -> None:
         ),
     ],
 )
-def test_link_types_that_are_not_supported_are_named_as_the_ietf_does(linktypes: list[int], said: str) -> None:
+def test_note_gives_the_number_and_name_of_an_unsupported_link_type(linktypes: list[int], said: str) -> None:
     counters = Counters()
     files = [io.BytesIO(pcap_bytes([bytes(60)], each)) for each in linktypes]
     assert list(read_messages(files, counters=counters)) == []
     assert list(notes(counters)) == [said]
 
 
-def test_tunnels_are_followed_to_a_bounded_depth() -> None:
+def test_packet_in_more_than_max_tunnels_is_counted_as_too_deep() -> None:
     counters = Counters()
     assert list(read_messages(io.BytesIO(pcap_bytes([_nested(MAX_TUNNELS + 1)], ETHERNET)), counters=counters)) == []
     assert counters.too_deep == 1
@@ -87,7 +87,7 @@ def _nested(depth: int) -> bytes:
     return bytes(outer_ipv4().copy())[:14] + bytes(packet)
 
 
-def test_an_unknown_inside_is_named() -> None:
+def test_note_names_the_unknown_protocol_in_a_tunnel() -> None:
     strange: Packet = outer_ipv4() / Raw(bytes.fromhex("0000ffaa") + b"x" * 20)
     strange[IP].proto = 47
     counters = Counters()
@@ -109,7 +109,7 @@ def _udp(port: int, payload: bytes) -> bytes:
 
 @pytest.mark.parametrize("jobs", [1, 2])
 @pytest.mark.parametrize("name", ENCRYPTED)
-def test_an_encrypted_tunnel_is_reported_without_advice_about_ports(name: str, jobs: int, tmp_path: Path) -> None:
+def test_read_reports_an_encrypted_tunnel_instead_of_suggesting_port(name: str, jobs: int, tmp_path: Path) -> None:
     port, payload, tunnel = ENCRYPTED[name]
     path = tmp_path / "encrypted.pcap"
     path.write_bytes(pcap_bytes([_udp(port, payload)], RAW_IP))
@@ -118,7 +118,7 @@ def test_an_encrypted_tunnel_is_reported_without_advice_about_ports(name: str, j
     assert "--port" not in said
 
 
-def test_traffic_outside_an_encrypted_tunnel_keeps_the_advice_about_ports(tmp_path: Path) -> None:
+def test_read_still_suggests_port_if_only_some_traffic_is_encrypted(tmp_path: Path) -> None:
     path = tmp_path / "mixed.pcap"
     path.write_bytes(pcap_bytes([_udp(4500, b"\xff"), _udp(9999, b"sealed")], RAW_IP))
     said = output_of("read", path)
@@ -127,7 +127,7 @@ def test_traffic_outside_an_encrypted_tunnel_keeps_the_advice_about_ports(tmp_pa
 
 
 @pytest.mark.parametrize("port", [4500, 51871])
-def test_a_tunnels_usual_port_does_not_change_what_is_read_or_counted(port: int) -> None:
+def test_signed_message_on_an_encrypted_tunnels_port_is_an_ordinary_datagram(port: int) -> None:
     signed = pcap_bytes([_udp(port, b"\4\0\0\0" + SYN)], RAW_IP)
     (found,) = read_messages(io.BytesIO(signed), skip_bytes=4)
     assert found.data == SYN
@@ -136,7 +136,7 @@ def test_a_tunnels_usual_port_does_not_change_what_is_read_or_counted(port: int)
     assert (counters.datagrams, counters.other, counters.tunnels) == (1, 1, 0)
 
 
-def test_a_message_to_a_tunnels_port_is_a_message() -> None:
+def test_message_on_a_vxlan_port_is_not_mistaken_for_a_tunnel() -> None:
     frame = bytes(IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=4789, dport=8472) / Raw(SYN))
     (found,) = read_messages(io.BytesIO(pcap_bytes([frame], RAW_IP)))
     assert (found.data, found.tunnel) == (SYN, ())
@@ -163,12 +163,12 @@ NOT_OPENED = {
 
 
 @pytest.mark.parametrize("name", NOT_OPENED)
-def test_what_says_that_it_holds_no_packet_is_not_opened(name: str) -> None:
+def test_gre_or_wireless_header_with_unsupported_flags_is_skipped(name: str) -> None:
     linktype, frame = NOT_OPENED[name]
     assert list(read_messages(io.BytesIO(pcap_bytes([frame], linktype)))) == []
 
 
-def test_without_what_keeps_them_shut_they_are_opened() -> None:
+def test_gre_or_wireless_header_with_ordinary_flags_is_read() -> None:
     for linktype, frame in ((1, gre(0)), (105, wireless(0x08, 0))):
         (found,) = read_messages(io.BytesIO(pcap_bytes([frame], linktype)))
         assert found.data == SYN

@@ -53,7 +53,9 @@ def pcapng_capture() -> bytes:
 
 
 @pytest.mark.parametrize("made", [pcap_capture, pcapng_capture])
-def test_pieces_of_every_size_give_the_same_frames(made: Callable[[], bytes], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_frames_are_the_same_whatever_size_a_pipe_delivers(
+    made: Callable[[], bytes], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(pcap, "LARGEST_FRAME", 64)
     monkeypatch.setattr(pcapng, "LARGEST_FRAME", 64)
     monkeypatch.setattr(pcapng, "_MAX_READ_SIZE", 128)
