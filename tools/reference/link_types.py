@@ -2,8 +2,8 @@
 """Writes link-types.md, with one row for each family.
 
 The families are checked against the reader's link types and against the frames that
-tests/capture/headers/test_wrapped.py reads. ``UNREAD`` in capture/headers/link_types.py says for each unsupported link
-type why it is.
+tests/capture/headers/test_encapsulations.py reads. ``UNREAD`` in capture/headers/link_types.py says why each of the
+other link types isn't supported.
 """
 
 from __future__ import annotations
