@@ -12,7 +12,7 @@ import pytest
 from scapy_chitchat.cli.common import is_coloured
 
 
-def test_colours_are_for_terminals_that_have_them(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_is_coloured_needs_a_capable_terminal_without_no_color(monkeypatch: pytest.MonkeyPatch) -> None:
     stream, terminal = io.StringIO(), SimpleNamespace(isatty=lambda: True)
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.delenv("NO_COLOR", raising=False)

@@ -104,7 +104,7 @@ def is_refusal(done: CommandResult, command: str) -> bool:
     return done.stderr.count("\n") == 1 and done.returncode in ((2,) if command.startswith("fuzz") else (1, 2))
 
 
-def test_every_path_on_a_command_line_has_a_role() -> None:
+def test_every_path_option_declares_a_role() -> None:
     paths = [
         use
         for use in ALL_OPTIONS
@@ -117,7 +117,7 @@ def test_every_path_on_a_command_line_has_a_role() -> None:
 
 
 @pytest.mark.parametrize(("output", "source"), paired(FILES, "captures", "input", "module"), ids=str)
-def test_no_output_replaces_an_input(call: Run, output: CommandOption, source: CommandOption) -> None:
+def test_output_that_is_also_an_input_is_refused(call: Run, output: CommandOption, source: CommandOption) -> None:
     path = Path("sealed.py" if source.role == "module" else "ring/a.pcap")
     Path("ring").mkdir()
     path.write_bytes(CAPTURE)
@@ -140,7 +140,7 @@ def test_no_output_replaces_an_input(call: Run, output: CommandOption, source: C
 
 
 @pytest.mark.parametrize(("first", "second"), paired(FILES, "output", "result", "folder"), ids=str)
-def test_two_outputs_are_not_one_file(call: Run, first: CommandOption, second: CommandOption) -> None:
+def test_two_outputs_with_the_same_path_are_refused(call: Run, first: CommandOption, second: CommandOption) -> None:
     link = "link" if make_link(Path("link"), "new") else "new"
     before = folder_contents()
     for one, other in (("new", "./new"), (link, "new"), ("text.txt", "text.txt")):
@@ -159,7 +159,9 @@ def earlier_output(output: CommandOption) -> list[str]:
 
 
 @pytest.mark.parametrize(("output", "source"), paired(OUTPUTS, "captures", "input", "module"), ids=str)
-def test_a_wrong_input_leaves_the_output_as_it_is(call: Run, output: CommandOption, source: CommandOption) -> None:
+def test_invalid_input_leaves_the_existing_output_unchanged(
+    call: Run, output: CommandOption, source: CommandOption
+) -> None:
     words = earlier_output(output)
     Path("empty").mkdir()
     Path("cut.pcap").write_bytes(CAPTURE[:30])
@@ -176,7 +178,7 @@ def test_a_wrong_input_leaves_the_output_as_it_is(call: Run, output: CommandOpti
 
 
 @pytest.mark.parametrize("output", [use for use in OUTPUTS if use.command != "wireshark build"], ids=str)
-def test_with_nothing_to_write_the_output_stays_as_it_is(call: Run, output: CommandOption) -> None:
+def test_command_with_nothing_to_write_leaves_the_existing_output_unchanged(call: Run, output: CommandOption) -> None:
     words = earlier_output(output)
     before = folder_contents()
     for rest in NOTHING_TO_WRITE[output.command]:
@@ -186,7 +188,7 @@ def test_with_nothing_to_write_the_output_stays_as_it_is(call: Run, output: Comm
         assert folder_contents() == before
 
 
-def test_an_earlier_result_does_not_pass_for_an_empty_one(call: Run) -> None:
+def test_empty_result_replaces_the_existing_output(call: Run) -> None:
     for command, *words in (("read", "--from", "nobody", "-w"), ("fuzz run", "--junit")):
         Path("out").write_bytes(EARLIER)
         call(command, *words, "out")
@@ -202,7 +204,9 @@ NEED_MORE = ("sniff", "diagnose", "watch", "wireshark build")
 
 
 @pytest.mark.parametrize("output", [use for use in FILES if use.command not in NEED_MORE], ids=str)
-def test_another_file_is_replaced(call: Run, monkeypatch: pytest.MonkeyPatch, output: CommandOption) -> None:
+def test_output_replaces_an_existing_file_and_keeps_its_owner_and_mode(
+    call: Run, monkeypatch: pytest.MonkeyPatch, output: CommandOption
+) -> None:
     sends_five_cases(monkeypatch)
     words = earlier_output(output)
     Path("out").chmod(0o600)
@@ -234,7 +238,7 @@ def is_alike(data: bytes, reference: bytes, output: CommandOption) -> bool:
 
 @pytest.mark.parametrize("output", WRITING, ids=str)
 @needs_unix("FIFOs")
-def test_streams_are_written_as_the_shell_would(call: Run, quick: None, output: CommandOption) -> None:
+def test_output_can_be_a_fifo_a_device_or_an_open_descriptor(call: Run, quick: None, output: CommandOption) -> None:
     def write(path: str, **streams: Path) -> None:
         assert call(output.command, *output.option, path, **streams).returncode == 0
 
@@ -258,9 +262,7 @@ def test_streams_are_written_as_the_shell_would(call: Run, quick: None, output: 
 
 @pytest.mark.parametrize("output", WRITING, ids=str)
 @needs_unix("protected links")
-def test_a_link_that_the_kernel_refuses_is_not_followed(
-    call: Run, quick: None, monkeypatch, output: CommandOption
-) -> None:
+def test_output_does_not_follow_a_protected_symlink(call: Run, quick: None, monkeypatch, output: CommandOption) -> None:
     """As with fs.protected_symlinks: to read the link works, to follow it does not."""
 
     def guarded(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -281,7 +283,7 @@ def test_a_link_that_the_kernel_refuses_is_not_followed(
 
 @pytest.mark.parametrize("output", [use for use in OUTPUTS if use.option != ["-w"]], ids=str)
 @needs_linux("way to copy access lists, so files are not renamed")
-def test_a_file_is_synced_before_it_gets_its_name(call: Run, quick: None, monkeypatch, output: CommandOption) -> None:
+def test_output_is_synced_before_it_is_renamed(call: Run, quick: None, monkeypatch, output: CommandOption) -> None:
     synced, renamed, rename = set(), [], os.replace
     monkeypatch.setattr(os, "fsync", lambda file: synced.add(os.fstat(file).st_ino))
     monkeypatch.setattr(
@@ -292,7 +294,7 @@ def test_a_file_is_synced_before_it_gets_its_name(call: Run, quick: None, monkey
     assert set(renamed) == {True}
 
 
-def test_hard_links_stay(tmp_path: Path) -> None:
+def test_write_whole_keeps_hard_links(tmp_path: Path) -> None:
     (linked := tmp_path / "linked").touch()
     os.link(linked, tmp_path / "other")
     write_whole(linked, b"new")
@@ -300,7 +302,7 @@ def test_hard_links_stay(tmp_path: Path) -> None:
 
 
 @needs_linux("setxattr")
-def test_attributes_stay(tmp_path: Path) -> None:
+def test_write_whole_keeps_extended_attributes(tmp_path: Path) -> None:
     (marked := tmp_path / "marked").touch()
     with suppress(OSError):  # not every file system has them
         os.setxattr(marked, "user.origin", b"mine")
@@ -310,7 +312,7 @@ def test_attributes_stay(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("output", [use for use in FILES if use.option != ["-w"]], ids=str)
-def test_a_full_disk_leaves_no_half_file(call: Run, monkeypatch: pytest.MonkeyPatch, output: CommandOption) -> None:
+def test_full_disk_leaves_no_partial_output(call: Run, monkeypatch: pytest.MonkeyPatch, output: CommandOption) -> None:
     sends_five_cases(monkeypatch)
     monkeypatch.setattr("scapy_chitchat.cli.commands.fuzz.run.as_sarif", lambda report: bytes(2000))
     monkeypatch.setattr("scapy_chitchat.cli.commands.fuzz.run.as_junit", lambda report: bytes(2000))
@@ -335,33 +337,33 @@ def test_completion_and_wrong_usage_create_no_file(call: Run, output: CommandOpt
     assert set(Path().iterdir()) == before
 
 
-def test_the_parser_of_unusual_command_lines_checks_too(call: Run) -> None:
+def test_write_with_an_equals_sign_does_not_overwrite_the_input(call: Run) -> None:
     assert call("replay", "--write=in.pcap").returncode == 1
     assert Path("in.pcap").read_bytes() == CAPTURE
 
 
 @pytest.mark.parametrize("output", [use for use in FILES if use.role == "result"], ids=str)
-def test_a_capture_is_not_replaced_by_something_else(call: Run, output: CommandOption) -> None:
+def test_result_option_refuses_to_overwrite_a_capture(call: Run, output: CommandOption) -> None:
     Path("first.pcap").write_bytes(CAPTURE)
     assert is_refusal(call(output.command, *output.option, "first.pcap"), output.command)
     assert Path("first.pcap").read_bytes() == CAPTURE
 
 
-def test_text_is_not_appended_to_an_input(call: Run) -> None:
+def test_stdout_appended_to_an_input_is_refused(call: Run) -> None:
     assert is_refusal(call("read", append_to=Path("in.pcap")), "read")
     assert Path("in.pcap").read_bytes() == CAPTURE
 
 
-def test_a_default_is_an_output_too(call: Run) -> None:
+def test_output_that_collides_with_the_default_findings_folder_is_refused(call: Run) -> None:
     assert "both write to" in call("fuzz run", "--junit", "findings").stderr
 
 
-def test_a_device_can_be_named_twice(call: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_two_outputs_may_both_be_dev_null(call: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     sends_five_cases(monkeypatch)
     assert call("fuzz run", "--junit", os.devnull, "--sarif", os.devnull).returncode == 0
 
 
-def test_a_capture_stays_while_an_interface_is_quiet(tmp_path: Path) -> None:
+def test_capture_writer_keeps_the_old_file_until_the_first_packet(tmp_path: Path) -> None:
     path = tmp_path / "kept"
     path.write_bytes(CAPTURE)
     with CaptureWriter(path) as writer:
@@ -369,7 +371,9 @@ def test_a_capture_stays_while_an_interface_is_quiet(tmp_path: Path) -> None:
     assert path.read_bytes() == CAPTURE
 
 
-def test_a_file_that_is_mounted_is_written_in_place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_write_whole_copies_into_a_file_that_cannot_be_replaced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def busy(*_: object) -> None:
         raise OSError(EBUSY, "busy")
 
@@ -386,7 +390,7 @@ def a_finding(stderr: str = "") -> CampaignFinding:
     return CampaignFinding("x", "x", "order", 1, 0, *target, messages=(b"x",), stderr=stderr)
 
 
-def test_a_finding_and_a_case_are_written_whole_or_not_at_all(call: Run) -> None:
+def test_full_disk_leaves_no_partial_finding_or_corpus_case(call: Run) -> None:
     write_finding(a_finding(), Path("earlier"))
     write_case(Path("corpus"), (b"x",), "")
     before = folder_contents()
@@ -399,14 +403,14 @@ def test_a_finding_and_a_case_are_written_whole_or_not_at_all(call: Run) -> None
     assert not Path("new").exists()
 
 
-def test_a_target_that_does_not_start_leaves_the_finding_as_it_is(call: Run) -> None:
+def test_fuzz_minimize_keeps_the_finding_if_the_target_does_not_start(call: Run) -> None:
     write_finding(a_finding(), Path("found"))
     before = folder_contents()
     assert call("fuzz minimize", rest="found --to {silent} --spawn false").returncode == 3
     assert folder_contents() == before
 
 
-def test_a_finding_that_is_withdrawn_takes_no_other_file_along(tmp_path: Path) -> None:
+def test_remove_finding_keeps_other_files_in_the_folder(tmp_path: Path) -> None:
     finding = a_finding()
     write_finding(finding, tmp_path)
     (tmp_path / "notes.txt").touch()
@@ -414,7 +418,7 @@ def test_a_finding_that_is_withdrawn_takes_no_other_file_along(tmp_path: Path) -
     assert [path.name for path in tmp_path.iterdir()] == ["notes.txt"]
 
 
-def test_a_corpus_deletes_only_its_own_cases(tmp_path: Path) -> None:
+def test_corpus_replace_deletes_only_its_own_cases(tmp_path: Path) -> None:
     renamed, real = tmp_path / "monday.pcapng", tmp_path / "0123456789abcdef.pcapng"
     renamed.write_bytes(write_case(tmp_path, (Pause(20), b"x", Pause(5)), "").read_bytes())
     real.write_bytes(CAPTURE)
@@ -422,7 +426,7 @@ def test_a_corpus_deletes_only_its_own_cases(tmp_path: Path) -> None:
     assert set(tmp_path.glob("*.pcapng")) == {renamed, real}
 
 
-def test_an_export_deletes_only_its_own_tables(call: Run) -> None:
+def test_export_deletes_only_its_own_tables(call: Run) -> None:
     from scapy_chitchat.export.distributed.store import Store
 
     folder = Path("out/messages/cluster=a/hour=b")
@@ -436,7 +440,7 @@ def test_an_export_deletes_only_its_own_tables(call: Run) -> None:
         assert {path.name for path in folder.iterdir()} == users
 
 
-def test_a_shared_export_deletes_only_its_own_notes(call: Run) -> None:
+def test_export_plan_deletes_only_its_own_part_files(call: Run) -> None:
     from scapy_chitchat.export.distributed.capture_parts import Captures
     from scapy_chitchat.export.distributed.plan import ExportPlan
     from scapy_chitchat.export.distributed.tasks import Work

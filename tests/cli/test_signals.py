@@ -21,7 +21,7 @@ pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize(("command", "way"), [("report", "SIGTERM"), ("report", "SIGINT"), ("export", "SIGHUP")])
-def test_what_was_read_so_far_is_written(command: str, way: str, tmp_path: Path) -> None:
+def test_repeated_signal_still_writes_the_output_and_exits_130(command: str, way: str, tmp_path: Path) -> None:
     """The signal comes twice, as ``timeout`` and a terminal that closes send it."""
     written = tmp_path / "written"
     with subprocess.Popen(
@@ -42,7 +42,7 @@ def test_what_was_read_so_far_is_written(command: str, way: str, tmp_path: Path)
     assert written.exists()
 
 
-def test_an_ignored_hangup_stays_ignored() -> None:
+def test_ignored_sighup_stays_ignored() -> None:
     ignoring = f"import signal; signal.signal(signal.SIGHUP, signal.SIG_IGN); {PROGRAM}"
     with subprocess.Popen(
         [sys.executable, "-c", ignoring, "read", "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE

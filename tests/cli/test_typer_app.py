@@ -6,6 +6,6 @@ from __future__ import annotations
 from scapy_chitchat.cli.typer_app import _help
 
 
-def test_help_counts_its_examples() -> None:
+def test_help_heading_is_plural_only_for_several_examples() -> None:
     assert _help("Read.", "", ("read a",)) == "Read.\n\nExample:\n\n  read a"
     assert "Examples:" in _help("Read.", "", ("read a", "read b"))

@@ -139,14 +139,14 @@ def count_of(path: Path) -> int:
     return len(list(read_messages(path)))
 
 
-def test_no_command_is_left_out() -> None:
+def test_every_command_has_an_example_command_line() -> None:
     commands = {use.command for use in ALL_OPTIONS} | {name for names in OWN for name in names}
     assert [name for name in commands if not any(f"{line} ".startswith(f"{name} ") for line in CODES)] == []
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("line", CODES)
-def test_every_command_keeps_its_code_and_its_files(line: str, start: Start, tmp_path: Path) -> None:
+def test_closed_output_changes_neither_exit_code_nor_written_files(line: str, start: Start, tmp_path: Path) -> None:
     if line.startswith("sniff") and not IS_ROOT:
         pytest.skip("capturing on an interface needs root")
     write_finding(sample_finding((SYN,)), tmp_path / "finding")
@@ -174,7 +174,7 @@ def test_every_command_keeps_its_code_and_its_files(line: str, start: Start, tmp
 @pytest.mark.parametrize(
     ("line", "code"), [("read {three}", 1), ("read -c 1 {three}", 1), ("read missing", 1), ("read --no-such", 2)]
 )
-def test_a_full_disk_under_both_outputs_keeps_the_code(
+def test_full_disk_on_stdout_and_stderr_keeps_the_exit_code(
     line: str, code: int, unbuffered: str, start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PYTHONUNBUFFERED", unbuffered)
@@ -210,7 +210,7 @@ def feed(process: subprocess.Popen[bytes]) -> None:
         ("replay {three} --to {node} --cluster-id c --type Syn --loop 0", 130),
     ],
 )
-def test_a_command_with_endless_input_stops_without_its_reader(line: str, code: int, start: Start) -> None:
+def test_command_with_endless_input_stops_after_stdout_is_closed(line: str, code: int, start: Start) -> None:
     with closed() as output:
         process = start(line, grace=0.1, stdout=output, bufsize=0)
     feed(process)
@@ -221,7 +221,7 @@ def test_a_command_with_endless_input_stops_without_its_reader(line: str, code: 
 
 
 @pytest.mark.long
-def test_a_named_pipe_without_a_writer_does_not_keep_a_command_alive(start: Start, tmp_path: Path) -> None:
+def test_read_waiting_for_a_fifo_exits_0_after_stdout_is_closed(start: Start, tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo")
     with closed() as output:
         assert end_of(start("read fifo", grace=0.1, stdout=output)) == (0, "")
@@ -229,7 +229,7 @@ def test_a_named_pipe_without_a_writer_does_not_keep_a_command_alive(start: Star
 
 @pytest.mark.long
 @pytest.mark.parametrize("command", ["read -v", "replay"])
-def test_a_pipe_that_ends_is_saved_in_full(command: str, start: Start, tmp_path: Path) -> None:
+def test_finite_piped_input_is_saved_in_full_after_stdout_is_closed(command: str, start: Start, tmp_path: Path) -> None:
     with closed() as output:
         process = start(f"{command} - -w out", grace=TIMEOUT, stdout=output)
     process.communicate(THREE_NODES_PCAP.read_bytes(), timeout=TIMEOUT)
@@ -238,7 +238,9 @@ def test_a_pipe_that_ends_is_saved_in_full(command: str, start: Start, tmp_path:
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_named", [False, True])
-def test_a_paced_replay_finishes_a_pipe_whose_writer_is_blocked(is_named: bool, start: Start, tmp_path: Path) -> None:
+def test_paced_replay_of_a_full_pipe_is_not_interrupted_by_closed_stdout(
+    is_named: bool, start: Start, tmp_path: Path
+) -> None:
     capture = write_syns_at(tmp_path / "in", 0, *[3] * 5000).read_bytes()
     if is_named:
         os.mkfifo(tmp_path / "pipe")
@@ -252,7 +254,7 @@ def test_a_paced_replay_finishes_a_pipe_whose_writer_is_blocked(is_named: bool, 
 
 @pytest.mark.long
 @pytest.mark.parametrize("source", ["file", "finished pipe", "live pipe with a limit"])
-def test_a_replay_that_will_end_outlasts_the_grace_period(source: str, start: Start, tmp_path: Path) -> None:
+def test_finite_replay_outlasts_the_grace_period(source: str, start: Start, tmp_path: Path) -> None:
     capture = write_syns_at(tmp_path / "in", 0, 1)
     reading, writing = os.pipe()
     with open(reading, "rb") as pipe, open(writing, "wb", 0) as writer, capture.open("rb") as file, closed() as output:
@@ -267,7 +269,7 @@ def test_a_replay_that_will_end_outlasts_the_grace_period(source: str, start: St
 @pytest.mark.long
 @needs_root
 @pytest.mark.parametrize(("line", "code"), [("sniff", 0), ("sniff -w out", 0), ("diagnose --seconds 0", 1)])
-def test_a_silent_interface_does_not_keep_a_command_alive(line: str, code: int, start: Start) -> None:
+def test_capture_on_a_silent_interface_stops_after_stdout_is_closed(line: str, code: int, start: Start) -> None:
     with closed() as output:
         ended, said = end_of(start(line + " -i lo --port {port}", grace=0.1, stdout=output))
     assert (ended, "listening on lo" in said, "Traceback" in said) == (code, True, False)
@@ -276,7 +278,7 @@ def test_a_silent_interface_does_not_keep_a_command_alive(line: str, code: int, 
 @pytest.mark.long
 @pytest.mark.parametrize("kind", ["pipe", "terminal"])
 @pytest.mark.parametrize("line", ["read -", "timeline --json -", "fuzz generate -c 1000000000 -w -"])
-def test_a_command_that_only_prints_does_not_wait_for_its_end(line: str, kind: str, start: Start) -> None:
+def test_command_that_only_prints_exits_0_once_a_write_fails(line: str, kind: str, start: Start) -> None:
     with closed(kind) as output:
         process = start(line, stdout=output, bufsize=0)
     assert process.stdin
@@ -288,14 +290,14 @@ def test_a_command_that_only_prints_does_not_wait_for_its_end(line: str, kind: s
 
 @pytest.mark.long
 @pytest.mark.parametrize("options", ["", "--jobs 2", "-w -"])
-def test_a_failure_that_was_met_is_said(options: str, start: Start, tmp_path: Path) -> None:
+def test_read_reports_a_damaged_capture_after_stdout_is_closed(options: str, start: Start, tmp_path: Path) -> None:
     (tmp_path / "cut.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:1001])
     with closed() as output:
         code, said = end_of(start(f"read cut.pcap {options}", stdout=output))
     assert (code, said.count("cut.pcap")) == (1, 1)
 
 
-def test_a_capture_on_standard_output_needs_no_standard_error(start: Start, tmp_path: Path) -> None:
+def test_write_to_stdout_succeeds_with_stderr_closed(start: Start, tmp_path: Path) -> None:
     with closed() as errors, (tmp_path / "out").open("wb") as out:
         assert end_of(start("read -v {three} -w -", stdout=out, stderr=errors))[0] == 0
     assert count_of(tmp_path / "out") == count_of(THREE_NODES_PCAP)
@@ -306,7 +308,7 @@ def test_a_capture_on_standard_output_needs_no_standard_error(start: Start, tmp_
     ("line", "code"),
     [("read {killed} -w", 1), ("replay {killed} -w", 1), ("report {three} -o", 1), ("fuzz generate -w", 4)],
 )
-def test_a_named_pipe_that_loses_its_reader_is_an_error(line: str, code: int, start: Start, tmp_path: Path) -> None:
+def test_output_fifo_that_loses_its_reader_is_an_error(line: str, code: int, start: Start, tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo")
     process = start(f"{line} fifo")
     (tmp_path / "fifo").open("rb").close()
@@ -317,7 +319,9 @@ def test_a_named_pipe_that_loses_its_reader_is_an_error(line: str, code: int, st
 @pytest.mark.long
 @needs_root
 @pytest.mark.parametrize("limit", ["", "-c 20"])
-def test_sniff_saves_up_to_its_limit_or_says_that_it_ends(limit: str, start: Start, port: int, tmp_path: Path) -> None:
+def test_sniff_with_closed_stdout_stops_early_unless_it_has_a_count(
+    limit: str, start: Start, port: int, tmp_path: Path
+) -> None:
     with closed() as output:
         process = start(f"sniff -i lo --port {port} -w out {limit}", stdout=output)
 
@@ -333,7 +337,7 @@ def test_sniff_saves_up_to_its_limit_or_says_that_it_ends(limit: str, start: Sta
 
 @pytest.mark.long
 @pytest.mark.parametrize("has_signal", [False, True])
-def test_a_terminal_closes_while_a_file_is_written(has_signal: bool, start: Start, tmp_path: Path) -> None:
+def test_closing_the_terminal_interrupts_read_only_with_sighup(has_signal: bool, start: Start, tmp_path: Path) -> None:
     ours, theirs = unix_module("pty").openpty()
     process = start("read -v {killed} -w out", stdout=theirs, stderr=theirs)
     os.close(theirs)
@@ -346,7 +350,7 @@ def test_a_terminal_closes_while_a_file_is_written(has_signal: bool, start: Star
 
 
 @pytest.mark.long
-def test_watch_ends_with_its_terminal_even_without_a_signal(start: Start) -> None:
+def test_watch_exits_0_when_its_terminal_closes_without_sighup(start: Start) -> None:
     ours, theirs = unix_module("pty").openpty()
     process = start("watch {three}", stdin=theirs, stdout=theirs, stderr=theirs)
     os.close(theirs)
@@ -361,13 +365,13 @@ def test_watch_ends_with_its_terminal_even_without_a_signal(start: Start) -> Non
 @pytest.mark.parametrize(
     ("options", "code"), [("--to {node} --cluster-id c --type Syn --asap --loop 0 -v", 130), ("--loop 1000000 -w -", 0)]
 )
-def test_an_endless_replay_ends(options: str, code: int, start: Start) -> None:
+def test_looping_replay_stops_after_stdout_is_closed(options: str, code: int, start: Start) -> None:
     with closed() as output:
         assert end_of(start("replay {three} " + options, stdout=output))[0] == code
 
 
 @pytest.mark.parametrize("command", [use.command for use in ALL_OPTIONS if use.option == ["-w"]])
-def test_a_name_that_promises_compression_gets_a_note(command: str, tmp_path: Path) -> None:
+def test_write_warns_if_the_file_name_suggests_compression(command: str, tmp_path: Path) -> None:
     rest = ["-c", "1"] if command == "fuzz generate" else ["missing"]
     for name, notes in (("a.pcap.gz", 1), ("a.ZST", 1), ("a.gz.pcapng", 0)):
         assert run(*command.split(), *rest, "-w", tmp_path / name).stderr.count("will not be compressed") == notes

@@ -17,28 +17,28 @@ TEXT = "a € Zürich\r\nb\n"
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
-def test_text_is_read_in_each_encoding_that_it_names(encoding: str) -> None:
+def test_text_of_decodes_utf_8_and_utf_16_with_a_bom(encoding: str) -> None:
     mark = b"\xfe\xff" if encoding == "utf-16-be" else b""
     assert text_of(mark + TEXT.encode(encoding)) == TEXT
 
 
 @pytest.mark.parametrize("encoding", ["cp1252", "utf-16-le", "utf-16-be", "utf-32", "utf-32-be"])
-def test_text_in_another_encoding_is_refused_by_name_of_the_cause(encoding: str) -> None:
+def test_text_of_rejects_other_encodings(encoding: str) -> None:
     with pytest.raises(ValueError, match=r"^not UTF-8; save it as UTF-8$"):
         text_of(TEXT.encode(encoding))
 
 
-def test_the_colours_of_a_terminal_are_no_text() -> None:
+def test_text_of_removes_colour_codes() -> None:
     """As a recorded session has them, from which a line was copied."""
     assert text_of("\x1b[1;32ma €\x1b[0m Zürich\r\nb\x1b[m\n".encode()) == TEXT
 
 
-def test_half_a_character_of_utf_16_is_refused() -> None:
+def test_text_of_rejects_truncated_utf_16() -> None:
     with pytest.raises(ValueError, match="save it as UTF-8"):
         text_of(TEXT.encode("utf-16")[:-1])
 
 
-def test_only_a_number_behind_the_name_is_a_version() -> None:
+def test_version_in_needs_the_format_name_and_a_whole_number() -> None:
     known = Format("scapy-chitchat.x", 3)
     assert str(known) == "scapy-chitchat.x 3"
     assert [known.version_in(f"scapy-chitchat.x {each}") for each in ("1", "3", "", "four", "2.5")] == [1, 3] + [
@@ -55,18 +55,18 @@ def test_only_a_number_behind_the_name_is_a_version() -> None:
         ("\r\n", "^empty$"),  # a command that failed leaves such a file behind
     ],
 )
-def test_bad_json_is_refused_by_line(text: str, why: str) -> None:
+def test_read_json_reports_the_line_of_a_syntax_error(text: str, why: str) -> None:
     for given in (text, text.encode("utf-16")):
         with pytest.raises(ValueError, match=why):
             Format("scapy-chitchat.x", 1).read_json(given)
 
 
-def test_a_mark_in_text_that_was_read_already_is_ignored() -> None:
+def test_read_json_ignores_a_bom_in_a_string() -> None:
     assert Format("scapy-chitchat.x", 1).read_json('\ufeff{"a": 1}') == {"a": 1}
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_files_of_users_are_read_as_windows_saves_them(tmp_path: Path, encoding: str) -> None:
+def test_user_files_are_read_with_windows_encodings_and_line_endings(tmp_path: Path, encoding: str) -> None:
     """Each is read by the command or the class that takes it."""
 
     def saved(name: str) -> Path:

@@ -9,7 +9,7 @@ import pytest
 from scapy_chitchat.util import signals
 
 
-def test_ctrl_c_waits_for_the_step_and_its_repeat_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deferred_ctrl_c_waits_for_the_step_and_ignores_a_repeat(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(signals, "_handled_at", -inf)
     monkeypatch.setattr(signals, "_REPEAT_WITHIN", 60)
 

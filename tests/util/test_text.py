@@ -13,7 +13,7 @@ from scapy_chitchat.util.text import harmless_json, printable
 
 
 @pytest.mark.parametrize("char", ["\u200b", "\ufeff", "\U000e0041", "\u2060", "\xad", "\x7f", "\x85", "\u202e"])
-def test_what_nobody_sees_is_escaped_in_json(char: str) -> None:
+def test_harmless_json_escapes_invisible_characters(char: str) -> None:
     made = harmless_json(msgspec.json.encode([f"é{char}😀"]))
     assert made.decode().isprintable()
     assert "é" in made.decode()
@@ -21,7 +21,7 @@ def test_what_nobody_sees_is_escaped_in_json(char: str) -> None:
 
 
 @pytest.mark.long
-def test_json_shows_the_characters_that_a_line_shows() -> None:
+def test_harmless_json_escapes_the_same_characters_as_printable() -> None:
     text = "".join(map(chr, (*range(0x20, 0xD800), *range(0xE000, sys.maxunicode + 1))))
     made = harmless_json(msgspec.json.encode(text))
     assert json.loads(made) == text

@@ -32,7 +32,7 @@ from tests.support.processes import run_on_terminal
 
 
 @pytest.mark.parametrize("command", [["state"], ["state", "--observer", "indexer-1"]])
-def test_a_node_is_one_line_of_a_narrow_terminal(command: list[str]) -> None:
+def test_state_prints_one_line_per_node_on_an_80_column_terminal(command: list[str]) -> None:
     shown = run_on_terminal(80, *command, "--cluster", "prod", STORY_PCAP, NO_COLOR="1")
     table = [line for line in re.split("─ *\r\n", shown)[1].split("accuracy:")[0].splitlines() if line.strip()]
     assert max(map(len, table)) <= 80
@@ -49,7 +49,7 @@ def test_a_node_is_one_line_of_a_narrow_terminal(command: list[str]) -> None:
         ("node-of-a-long-name.{}", 16),
     ],
 )
-def test_long_names_stay_different(name: str, most: int) -> None:
+def test_short_names_keeps_long_names_distinct(name: str, most: int) -> None:
     names = [name.format(number) for number in range(20)]
     short = short_names([*names, "node-1"], most)
     assert len(set(short.values())) == 21
@@ -57,20 +57,20 @@ def test_long_names_stay_different(name: str, most: int) -> None:
     assert short["node-1"] == "node-1"
 
 
-def test_the_telling_part_of_a_long_name_is_kept() -> None:
+def test_short_names_drops_the_domain_and_then_the_shared_first_word() -> None:
     names = [f"quickwit-{role}.quickwit-headless.default" for role in ("indexer-0", "searcher-12")]
     assert list(short_names(names, 30).values()) == ["quickwit-indexer-0…", "quickwit-searcher-12…"]
     assert list(short_names(names, 14).values()) == ["indexer-0…", "searcher-12…"]
 
 
 @pytest.mark.long
-def test_colours_are_for_terminals() -> None:
+def test_timeline_is_coloured_only_on_a_terminal_without_no_color() -> None:
     assert "\x1b[" in run_on_terminal(100, "timeline", "--kind", "joined", THREE_NODES_PCAP)
     assert "\x1b[3" not in run_on_terminal(100, "timeline", "--kind", "joined", THREE_NODES_PCAP, NO_COLOR="1")
     assert "\x1b" not in run("timeline", "--kind", "joined", THREE_NODES_PCAP).stdout
 
 
-def test_no_row_is_broken_in_a_pipe() -> None:
+def test_state_does_not_wrap_rows_in_a_pipe() -> None:
     rows = [line for line in run("state", "--keys", THREE_NODES_PCAP).stdout.splitlines() if "127.0.0." in line]
     assert len(rows) == 3
     assert all(row.split()[0].startswith("node-") for row in rows)
@@ -79,7 +79,7 @@ def test_no_row_is_broken_in_a_pipe() -> None:
 # --- what is not known ---
 
 
-def test_why_key_values_are_not_known() -> None:
+def test_gaps_explains_why_keys_are_unknown() -> None:
     cluster = Cluster()
     for message in read_messages(THREE_NODES_PCAP):
         cluster.feed(message)
@@ -96,7 +96,7 @@ def test_why_key_values_are_not_known() -> None:
 
 
 @pytest.mark.long
-def test_a_capture_that_begins_in_the_middle_says_that_it_does_not_know_all(tmp_path: Path) -> None:
+def test_state_marks_keys_as_incomplete_if_the_capture_starts_late(tmp_path: Path) -> None:
     data = THREE_NODES_PCAP.read_bytes()
     at = 24
     for _ in range(400):
@@ -160,7 +160,7 @@ HARMED = (
 @settings(max_examples=30, deadline=None, derandomize=True)
 @given(cluster_id=EVIL, name=EVIL, key=EVIL, value=EVIL)
 @pytest.mark.long
-def test_no_string_off_the_wire_reaches_a_terminal_unescaped(cluster_id: str, name: str, key: str, value: str) -> None:
+def test_cluster_commands_escape_control_characters(cluster_id: str, name: str, key: str, value: str) -> None:
     with tempfile.TemporaryDirectory() as folder:
         path = str(write_payloads(Path(folder) / "evil.pcap", list(evil_messages(cluster_id, name, key, value))))
         shown = {command: shown_here([*command.split(), path]) for command in HARMED}
@@ -173,12 +173,12 @@ def test_no_string_off_the_wire_reaches_a_terminal_unescaped(cluster_id: str, na
     assert f'{printable(key)} = "{printable(value)}"' in shown["follow *"]
 
 
-def test_such_a_string_would_be_seen() -> None:
+def test_printable_escapes_right_to_left_override() -> None:
     assert not all(char.isprintable() or char == "\n" for char in "\x1b[31m\u202e")
     assert printable("\u202e") == "\\u202e"
 
 
-def test_what_captures_lack_of_many_clusters_is_one_line() -> None:
+def test_lacks_merges_clusters_with_the_same_coverage_note() -> None:
     def coverage(cluster_id: str, text: str) -> Coverage:
         return Coverage(cluster_id=cluster_id, nodes=[], captured=[], share=None, pairs=[], text=text)
 

@@ -12,13 +12,13 @@ from scapy_chitchat.cli.commands.export import ExportOptions
 from scapy_chitchat.cli.common import CommandFailed, WrongUsage
 
 
-def test_only_csv_has_two_forms() -> None:
+def test_export_exact_requires_csv() -> None:
     assert ExportOptions(output="a").file_format == "parquet"
     assert ExportOptions(output="a", csv=True, exact=True).file_format == "exact.csv"
     with pytest.raises(WrongUsage, match="--exact needs --csv"):
         ExportOptions(output="a", exact=True)
 
 
-def test_machines_elsewhere_cannot_read_standard_input(tmp_path: Path) -> None:
+def test_export_with_a_scheduler_rejects_standard_input(tmp_path: Path) -> None:
     with pytest.raises(CommandFailed, match="standard input"):
         export_distributed._work(["-"], ExportOptions(output=str(tmp_path), scheduler="local"))

@@ -17,7 +17,7 @@ from scapy_chitchat.diagnosis.problem import names
 from scapy_chitchat.records.identity import ChitchatId
 
 
-def test_nodes_with_unknown_keys_are_named_with_the_reason() -> None:
+def test_gaps_names_the_nodes_with_unknown_keys() -> None:
     nodes = [
         SimpleNamespace(node_id=name, run="current", complete=complete, stuck=stuck)
         for name, complete, stuck in (("whole", True, False), ("stuck", False, True), ("late", False, False))
@@ -37,13 +37,13 @@ def ladder(capsys: pytest.CaptureFixture[str], *rungs: Rung) -> list[str]:
     return capsys.readouterr().out.splitlines()[1:]
 
 
-def test_an_observer_has_its_run_where_another_one_has_its_name(capsys: pytest.CaptureFixture[str]) -> None:
+def test_follow_shows_generations_only_for_observers_that_share_a_name(capsys: pytest.CaptureFixture[str]) -> None:
     runs = [ChitchatId("b", 1, ""), ChitchatId("b", 2, ""), ChitchatId("c", 1, "")]
     lines = ladder(capsys, *(Rung(run, 2 * 10**9) for run in runs))
     assert ["(generation " in line for line in lines[:3]] == [True, True, False]
 
 
-def test_who_is_behind_is_counted(capsys: pytest.CaptureFixture[str]) -> None:
+def test_follow_summary_counts_the_observers_that_are_behind(capsys: pytest.CaptureFixture[str]) -> None:
     there, behind = Rung(ChitchatId("b", 1, ""), 3 * 10**9), Rung(ChitchatId("c", 1, ""), None, "gap")
     sums = [re.findall(r"[\d.]+", ladder(capsys, *rungs)[len(rungs)]) for rungs in ([there], [there, behind])]
     assert sums == [["2.000"], ["1", "2"]]

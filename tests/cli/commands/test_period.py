@@ -30,17 +30,17 @@ def gone(found):
     }
 
 
-def test_a_part_has_the_episodes_that_overlap_it_with_their_start_and_end():
+def test_diagnose_period_reports_only_overlapping_problems_in_full():
     assert problems("--since", "+20", "--until", "+25", KILLED)[0]["text"] == problems(KILLED)[0]["text"]
     assert problems("--until", "+6", KILLED) == []
 
 
-def test_suggested_times_count_from_the_first_message_of_the_capture():
+def test_diagnose_since_suggests_times_relative_to_the_capture_start():
     (found,) = problems("--since", "+5", KILLED)
     assert " --since +7 " in found["next"]
 
 
-def test_the_suggested_command_shows_the_end_of_the_part():
+def test_diagnose_until_suggests_a_state_command_at_the_end_of_the_period():
     before = DIAGNOSIS_CAPTURES / "faults" / "gone-before-the-capture.pcap.xz"
     (found,) = problems("--since", "+20", "--until", "+35", before)
     words = shlex.split(found["next"])
@@ -49,7 +49,7 @@ def test_the_suggested_command_shows_the_end_of_the_part():
 
 
 @pytest.mark.long
-def test_cutting_does_not_kill_a_node_that_lives_on(tmp_path):
+def test_until_during_a_pause_does_not_report_the_node_as_dead(tmp_path):
     capture, until, node, kind = STORY_PCAP, "+28", "searcher-0", "paused"
     cut = tmp_path / "cut.pcapng"
     run("read", "--stats", "--until", until, "-w", cut, capture)
@@ -64,7 +64,7 @@ def test_cutting_does_not_kill_a_node_that_lives_on(tmp_path):
     assert "stalled for 16.9 s" not in page  # the second pause, after the part
 
 
-def test_a_time_counts_back_from_now(monkeypatch):
+def test_negative_since_counts_back_from_now(monkeypatch):
     assert abs(parse_moment("-90").nanoseconds + 90 * SECOND - time.time_ns()) < 60 * SECOND
     three = THREE_NODES_PCAP
     first = parse_moment(run("read", "-c", "1", "--fields", "time", three).stdout.strip()).nanoseconds
@@ -86,20 +86,20 @@ def test_a_time_counts_back_from_now(monkeypatch):
         (["--until", "5"], 1, "no messages by that time"),
     ],
 )
-def test_an_empty_part_is_no_all_clear(command, times, code, says):
+def test_period_without_messages_fails(command, times, code, says):
     done = run(*command, *times, THREE_NODES_PCAP)
     assert (done.returncode, done.stdout) == (code, "")
     assert says in done.stderr
 
 
-def test_a_live_capture_has_no_parts():
+def test_diagnose_on_an_interface_rejects_since():
     done = run("diagnose", "-i", "lo", "--since", "-1m")
     assert done.returncode == 2
     assert "--seconds" in done.stderr
 
 
 @pytest.mark.parametrize("command", [["diagnose"], ["diagnose", "--json"], ["report", "-o", "-"]])
-def test_a_cluster_that_is_not_there_is_no_all_clear(command):
+def test_unknown_cluster_exits_1(command):
     done = run(*command, "--cluster", "typo", "--until", "+15", KILLED)
     assert (done.returncode, done.stdout) == (1, "")
     assert "no match for cluster" in done.stderr

@@ -67,7 +67,7 @@ EXCLUDING = {
         if isinstance(each.declared, Option) and (each.declared.panel or each.panel) == FILTERS
     ],
 )
-def test_every_filter_takes_effect_and_is_named_in_the_hint(option: str, tmp_path: Path) -> None:
+def test_every_filter_can_exclude_a_message_and_is_named_in_the_hint(option: str, tmp_path: Path) -> None:
     run("read", "-c", 1, "-w", tmp_path / "one.pcapng", THREE_NODES_PCAP)
     given = f"{option} {EXCLUDING[option]}".strip()
     done = run("read", *given.split(), tmp_path / "one.pcapng")
@@ -78,7 +78,7 @@ def test_every_filter_takes_effect_and_is_named_in_the_hint(option: str, tmp_pat
 # --- when ---
 
 
-def test_a_period_has_both_its_ends_and_nothing_else() -> None:
+def test_since_and_until_are_inclusive() -> None:
     every = messages(THREE_NODES_PCAP)
     since, until = every[100]["time"], every[200]["time"]
     expected = [message for message in every if since <= message["time"] <= until]
@@ -93,7 +93,7 @@ def test_a_period_has_both_its_ends_and_nothing_else() -> None:
     ) == [message for message in expected if message["type"] == "Ack"]
 
 
-def test_no_time_is_said() -> None:
+def test_invalid_since_exits_2() -> None:
     done = run("read", "--since", "yesterday", THREE_NODES_PCAP)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1)
     assert "'yesterday' is not a valid time: use 2026" in done.stderr
@@ -103,7 +103,7 @@ def test_no_time_is_said() -> None:
 
 
 @pytest.mark.parametrize("who", ["node-1", "127.0.0.2", "127.0.0.2:7280", "127.0.0.2:*", "*-1"])
-def test_who_is_named_by_node_id_address_or_pattern(who: str) -> None:
+def test_from_and_to_accept_node_id_address_or_pattern(who: str) -> None:
     every = messages(THREE_NODES_PCAP)
     assert messages("--from", who, THREE_NODES_PCAP) == [
         message for message in every if message["source"] == "127.0.0.2:7280"
@@ -115,7 +115,7 @@ def test_who_is_named_by_node_id_address_or_pattern(who: str) -> None:
     assert len(expected) - len(kept) <= 1
 
 
-def test_an_address_in_brackets_is_no_pattern() -> None:
+def test_from_matches_a_bracketed_ipv6_address_literally() -> None:
     source = messages(IPV6)[0]["source"]
     assert source.startswith("[")
     assert messages("--from", source, IPV6) == [message for message in messages(IPV6) if message["source"] == source]
@@ -124,7 +124,7 @@ def test_an_address_in_brackets_is_no_pattern() -> None:
     assert not matches("*", None)
 
 
-def test_all_that_is_asked_for_must_hold() -> None:
+def test_combined_filters_must_all_match() -> None:
     kept = messages("--from", "node-0", "--to", "node-2", "--type", "SynAck", "-c", "7", THREE_NODES_PCAP)
     assert len(kept) == 7
     assert {(message["source"], message["destination"], message["type"]) for message in kept} == {
@@ -132,7 +132,7 @@ def test_all_that_is_asked_for_must_hold() -> None:
     }
 
 
-def test_who_stops_early_has_lost_no_fragments() -> None:
+def test_count_does_not_report_unread_fragments_as_missing() -> None:
     large = PCAPS / "v0-large-fragmented.pcap.gz"
     assert len(lines_of("-c", "1", large)) == 1  # and nothing is said
     counters = Counters()
@@ -154,7 +154,7 @@ def operations(capture: Path, status: str, key: str = "") -> list[tuple[int, dic
     ]
 
 
-def test_a_status_is_chosen_in_any_case() -> None:
+def test_status_filter_ignores_case() -> None:
     found = operations(RESETS, "Delete")
     assert found
     kept = messages("--status", "delete", RESETS)
@@ -163,7 +163,7 @@ def test_a_status_is_chosen_in_any_case() -> None:
     assert "unknown status 'Deleted'; choose from Set, Delete, DeleteAfterTtl" in done.stderr
 
 
-def test_key_node_and_status_are_of_one_row() -> None:
+def test_key_node_and_status_must_match_the_same_operation() -> None:
     ack = [NodeOp(node_id="a"), KeyValueOp(key="k"), NodeOp(node_id="b"), KeyValueOp(key="k", status="Delete")]
     capture = pcap_bytes(
         [bytes(IP(src="10.0.0.1") / UDP(sport=7280, dport=7280) / Raw(bytes(Chitchat() / ChitchatAck(delta=ack))))]
@@ -173,13 +173,13 @@ def test_key_node_and_status_are_of_one_row() -> None:
         assert (done.returncode, done.stdout.count("Ack")) == (0, count)
 
 
-def test_the_rows_of_a_key_stand_below_their_message() -> None:
+def test_key_filter_prints_matching_operations_below_the_message() -> None:
     lines = lines_of("--key", "key-1", "--node", "node-0", "-c", "1", THREE_NODES_PCAP)
     assert len(lines) == 2
     assert lines[1] == '        node-0  key-1 = "shard{"a":1}hééqueue="  version 2  Set'
 
 
-def test_rows_are_one_for_each_operation_that_is_meant() -> None:
+def test_rows_prints_one_line_per_matching_list_item() -> None:
     names = "frame,delta.key,delta.version"
     rows = [line.split("\t") for line in lines_of("--rows", "--fields", names, "--status", "Delete", RESETS)]
     assert rows == [[str(frame), row["key"], str(row["version"])] for frame, row in operations(RESETS, "Delete")]
@@ -190,7 +190,7 @@ def test_rows_are_one_for_each_operation_that_is_meant() -> None:
     )
 
 
-def test_joined_values_can_be_taken_apart() -> None:
+def test_fields_joins_list_values_as_csv() -> None:
     values = ["plain", "a,b", 'a "quoted" one', '"', "", ","]
     delta = [NodeOp(node_id="n"), *(KeyValueOp(key=f"k{place}", value=value) for place, value in enumerate(values))]
     capture = pcap_bytes(
@@ -203,7 +203,7 @@ def test_joined_values_can_be_taken_apart() -> None:
 
 
 @pytest.mark.parametrize("fields", [[], ["--fields", "time"], ["--fields", "delta.key,digest.node_id"]])
-def test_rows_want_one_list(fields: list[str]) -> None:
+def test_rows_needs_fields_from_exactly_one_list(fields: list[str]) -> None:
     done = run("read", "--rows", *fields, THREE_NODES_PCAP)
     assert (done.returncode, done.stdout) == (2, "")
     assert "fields from exactly one list" in done.stderr
@@ -223,7 +223,7 @@ def tunnelled() -> list[Packet]:
     return made[::-1]
 
 
-def test_the_frames_of_what_passes_are_written_as_they_were(tmp_path: Path) -> None:
+def test_write_saves_the_original_frames_of_matching_messages(tmp_path: Path) -> None:
     wanted, other = tunnelled(), ethernet() / IP(src="10.0.0.9") / UDP(sport=7280, dport=7280) / Raw(SYN)
     noise = ethernet() / IP(src="10.0.0.8") / UDP(sport=5353, dport=53) / Raw(b"no gossip")
     mixed = [packet for one in wanted for packet in (one, other, noise)]
@@ -248,7 +248,7 @@ def test_the_frames_of_what_passes_are_written_as_they_were(tmp_path: Path) -> N
     ]
 
 
-def test_a_frame_that_was_cut_stays_cut(tmp_path: Path) -> None:
+def test_write_keeps_the_original_length_of_a_truncated_frame(tmp_path: Path) -> None:
     whole = bytes(inner_ipv4())
     cut = pcap_header(snap_length=50) + pcap_record(whole[:50], seconds=9, fraction=7, original_length=len(whole))
     out = tmp_path / "out.pcapng"
@@ -258,7 +258,7 @@ def test_a_frame_that_was_cut_stays_cut(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_kept_frames_of_fragments_are_bounded() -> None:
+def test_keep_frames_discards_old_fragments_to_bound_memory() -> None:
     counters = Counters()
     reader = DatagramReader(counters, keep_frames=True)
     padding = bytes(60_000)
@@ -269,7 +269,7 @@ def test_kept_frames_of_fragments_are_bounded() -> None:
     assert counters.incomplete > 1000
 
 
-def test_what_is_read_is_not_written_over(tmp_path: Path) -> None:
+def test_write_refuses_to_overwrite_a_capture_in_the_input_folder(tmp_path: Path) -> None:
     capture = tmp_path / "capture.pcap"
     capture.write_bytes(THREE_NODES_PCAP.read_bytes())
     done = run("read", "-w", capture, tmp_path)
@@ -278,7 +278,7 @@ def test_what_is_read_is_not_written_over(tmp_path: Path) -> None:
     assert capture.read_bytes() == THREE_NODES_PCAP.read_bytes()
 
 
-def test_a_capture_of_all_is_the_capture(tmp_path: Path) -> None:
+def test_write_without_filters_copies_every_frame(tmp_path: Path) -> None:
     out = tmp_path / "out.pcapng"
     assert "564 messages written" in run("read", "-w", out, THREE_NODES_PCAP).stderr
     with CaptureFile(out) as written, CaptureFile(io.BytesIO(THREE_NODES_PCAP.read_bytes())) as given:

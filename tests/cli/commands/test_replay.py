@@ -28,7 +28,7 @@ def said(tally: Tally, *, to_node: bool = True) -> str:
     return "".join(outcome.failures_of(SimpleNamespace(filler=None, tally=tally), guard if to_node else None))
 
 
-def test_a_node_of_another_cluster_is_told_from_one_that_answers_now_and_then() -> None:
+def test_replay_blames_another_cluster_only_if_every_syn_is_rejected() -> None:
     for refused, other in ((3, True), (2, False), (0, False)):
         tally = Tally(sent=Counter(Syn=3), answers=Counter(SynAck=3 - refused, BadCluster=refused))
         assert ("another cluster" in said(tally)) == other
@@ -36,7 +36,7 @@ def test_a_node_of_another_cluster_is_told_from_one_that_answers_now_and_then() 
     assert said(Tally(sent=Counter(Syn=3)), to_node=False) == ""
 
 
-def test_what_was_skipped_is_told_of_beside_what_was_sent() -> None:
+def test_replay_summary_lists_skipped_messages_only_if_some_were_sent() -> None:
     summary = partial(outcome.summary, to_file=False, to_node=True, is_timed=True)
     tally = Tally(sent=Counter(Syn=1), skipped=Counter({NAMES_ELSEWHERE: 2}))
     assert any(line.startswith("skipped     2 ") for line in summary(tally))
@@ -44,7 +44,7 @@ def test_what_was_skipped_is_told_of_beside_what_was_sent() -> None:
         assert not any(line.startswith("skipped") for line in summary(tally))
 
 
-def test_answers_are_shown_where_they_are_asked_for() -> None:
+def test_replay_prints_answers_only_with_verbose_or_json() -> None:
     shown = {
         words: replay.AnswerOptions(**dict.fromkeys(words, True)).printer() for words in ((), ("verbose",), ("json",))
     }
@@ -56,7 +56,7 @@ def test_answers_are_shown_where_they_are_asked_for() -> None:
 
 
 @pytest.mark.parametrize(("complete", "code"), [(True, 0), (False, 1)])
-def test_a_node_that_does_not_tell_all_cannot_be_verified(
+def test_replay_verification_fails_if_the_probe_is_incomplete(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], complete: bool, code: int
 ) -> None:
     told = SimpleNamespace(is_complete=complete, trouble="", members=[])
@@ -68,13 +68,13 @@ def test_a_node_that_does_not_tell_all_cannot_be_verified(
 
 
 @needs_linux("packet sockets")
-def test_whole_packets_go_to_the_interface(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_replay_as_captured_sends_to_the_chosen_interface(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(replay, "replay_to_interface", lambda _, interface: f"to {interface}")
     where = replay.DestinationOptions(as_captured=True, interface="lo")
     assert replay._to_interface(None, where) == "to lo"
 
 
-def test_the_changes_that_are_asked_for_are_made() -> None:
+def test_rewriting_options_are_passed_to_the_rewriter() -> None:
     changes = replay.RewritingOptions(cluster_id="c", map_node=["a=b"], to_loopback=True, version=1)
     made = changes.rewriting(("127.0.0.1", 7280))
     assert (made.cluster_id, made.version, made.loopback is None) == ("c", 1, False)
@@ -82,7 +82,7 @@ def test_the_changes_that_are_asked_for_are_made() -> None:
 
 
 @pytest.mark.parametrize("json", [False, True])
-def test_what_was_written_is_told_beside_the_json(
+def test_replay_prints_its_summary_to_stderr_only_with_json(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], json: bool
 ) -> None:
     where = replay.DestinationOptions(write=str(tmp_path / "a.pcap"))
@@ -102,7 +102,7 @@ def test_what_was_written_is_told_beside_the_json(
 
 
 @pytest.mark.parametrize("options", [{"rate": 1.0}, {"asap": True}])
-def test_only_the_pauses_of_a_capture_can_be_shortened(options: dict[str, Any]) -> None:
+def test_max_gap_conflicts_with_rate_and_asap(options: dict[str, Any]) -> None:
     assert replay.TimingOptions(max_gap=1.0).pace.max_gap == 1.0
     with pytest.raises(WrongUsage):
         replay.TimingOptions(max_gap=1.0, **options)

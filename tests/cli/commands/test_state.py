@@ -13,7 +13,7 @@ from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowe
 from tests.support.scripted_messages import Entry, ScriptedNode, engine_after_handshake
 
 
-def test_the_wide_state_marks_earlier_runs(capsys: pytest.CaptureFixture[str]) -> None:
+def test_state_wide_marks_earlier_generations(capsys: pytest.CaptureFixture[str]) -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=0)
     engine.syn(again, ScriptedNode(2), {again: Entry(heartbeat=2)})
@@ -27,13 +27,13 @@ def test_the_wide_state_marks_earlier_runs(capsys: pytest.CaptureFixture[str]) -
     ("options", "nodes", "observers"),
     [({}, 2, 2), ({"node": "n1"}, 1, 2), ({"observer": "n2"}, 2, 1), ({"key": "k"}, 1, 2), ({"node": "x"}, 0, 0)],
 )
-def test_a_state_has_what_is_asked_for(options: dict[str, Any], nodes: int, observers: int) -> None:
+def test_narrowed_keeps_only_matching_nodes_and_observers(options: dict[str, Any], nodes: int, observers: int) -> None:
     (state,) = engine_after_handshake().cluster.at()
     found = narrowed(state, StateOptions(**options))
     assert (len(found.nodes), len(found.observers)) == (nodes, observers) if found else nodes == 0
 
 
-def test_nobody_is_behind_its_own_heartbeat() -> None:
+def test_observer_is_0_heartbeats_behind_itself() -> None:
     (state,) = engine_after_handshake().cluster.at()
     tables = StateTables(state, state, None, StateOptions(observer="n2", wide=True), Clock("start", 0))
     observer = state.observers[1]
@@ -41,13 +41,13 @@ def test_nobody_is_behind_its_own_heartbeat() -> None:
     assert (cells["verdict"], cells["heartbeats behind"]) == ("itself", "0")
 
 
-def test_the_columns_of_an_observer_have_their_own_names(capsys: pytest.CaptureFixture[str]) -> None:
+def test_observer_table_starts_with_verdict_and_phi(capsys: pytest.CaptureFixture[str]) -> None:
     (state,) = engine_after_handshake().cluster.at()
     StateTables(state, state, None, StateOptions(observer="n2"), Clock("start", 0)).print_cluster()
     (heading, *_) = [line.split() for line in capsys.readouterr().out.splitlines() if line.split()[:1] == ["node"]]
     assert heading[1:3] == ["verdict", "phi"]
 
 
-def test_who_was_not_judged_is_unknown() -> None:
+def test_liveness_is_unknown_until_a_peer_has_judged_the_node() -> None:
     (state,) = engine_after_handshake().cluster.at()
     assert ViewsInWords(state).alive(state.nodes[0])[0] == "unknown"

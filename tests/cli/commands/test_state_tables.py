@@ -58,7 +58,7 @@ def rows(text: str, *names: str) -> list[list[str]]:
     return [line.split() for line in text.splitlines() if line.split()[:1] and line.split()[0] in names]
 
 
-def test_who_lacks_versions_is_named() -> None:
+def test_lag_names_the_observer_that_is_missing_versions() -> None:
     state = behind()
     views = ViewsInWords(state)
     owner = state.nodes[0]
@@ -73,7 +73,7 @@ def test_who_lacks_versions_is_named() -> None:
     assert differing == [("n2", "n1")]
 
 
-def test_the_keys_of_a_node_are_listed_where_they_are_asked_for(capsys: pytest.CaptureFixture[str]) -> None:
+def test_state_lists_keys_only_on_request(capsys: pytest.CaptureFixture[str]) -> None:
     state = behind()
     assert "Delete" not in printed(capsys, state)
     for options in ({"keys": True}, {"key": "l"}, {"observer": "n2", "keys": True}):
@@ -83,7 +83,9 @@ def test_the_keys_of_a_node_are_listed_where_they_are_asked_for(capsys: pytest.C
 
 
 @pytest.mark.parametrize(("in_digest", "reason"), [(True, "sent to the node"), (False, "may have forgotten it")])
-def test_a_question_mark_has_its_reason(capsys: pytest.CaptureFixture[str], in_digest: bool, reason: str) -> None:
+def test_presumed_replica_gets_a_footnote_with_the_reason(
+    capsys: pytest.CaptureFixture[str], in_digest: bool, reason: str
+) -> None:
     state = behind()
     first, *others = state.observers
     replica = replace(first.replicas[1], presumed=True, in_digest=in_digest)
@@ -92,7 +94,7 @@ def test_a_question_mark_has_its_reason(capsys: pytest.CaptureFixture[str], in_d
     assert [reason in line for line in text.splitlines() if line.startswith("?")] == [True]
 
 
-def test_differences_name_the_observer(capsys: pytest.CaptureFixture[str]) -> None:
+def test_state_differences_names_the_outdated_observer(capsys: pytest.CaptureFixture[str]) -> None:
     for state, observers in ((behind(), ["n2"]), (engine_after_handshake().cluster.at()[0], [])):
         found = narrowed(state, StateOptions(differences=True))
         assert found is not None
@@ -111,7 +113,7 @@ def test_differences_name_the_observer(capsys: pytest.CaptureFixture[str]) -> No
     ],
     ids=" ".join,
 )
-def test_brackets_in_a_name_are_no_pattern(tmp_path: Path, options: tuple[str, ...]) -> None:
+def test_brackets_in_a_name_filter_match_literally(tmp_path: Path, options: tuple[str, ...]) -> None:
     """node[1] is a node, and not node1, for every option of every command; keys are no different."""
     first = ScriptedNode(1, name="node[1]", advertised="10.0.0.1:7280")
     second = ScriptedNode(1, name="node1", advertised="10.0.0.2:7280")

@@ -16,7 +16,7 @@ def event(kind: Any, node_id: str = "", **more: Any) -> Event:
     return Event(time=0, decimals=9, frame=1, event=kind, cluster_id="c", node_id=node_id, **more)
 
 
-def test_the_summary_of_a_timeline_has_the_most_frequent_first(capsys: pytest.CaptureFixture[str]) -> None:
+def test_timeline_summary_sorts_by_frequency(capsys: pytest.CaptureFixture[str]) -> None:
     counts = timeline._CountPrinter()
     for kind, node, count in (("dead", "a", 1), ("joined", "b", 1), ("joined", "c", 3), ("joined", "a", 1)):
         for _ in range(count):
@@ -26,12 +26,12 @@ def test_the_summary_of_a_timeline_has_the_most_frequent_first(capsys: pytest.Ca
     assert rows == [["joined", "c", "3"], ["joined", "a", "1"], ["joined", "b", "1"], ["dead", "a", "1"]]
 
 
-def test_another_cluster_is_named_where_it_is_known() -> None:
+def test_bad_cluster_sentence_names_the_other_cluster_if_known() -> None:
     assert sentence(event("bad-cluster", "a", other_cluster="prod")).endswith(": prod")
     assert not sentence(event("bad-cluster", "a", other_cluster=None)).endswith(":")
 
 
-def test_a_split_that_is_older_than_the_capture_has_no_length() -> None:
+def test_split_sentence_has_no_duration_if_it_began_before_the_capture() -> None:
     sides = [["a", "b"], ["c"]]
     about = {"sides": sides, "since": 0, "from_start": True}
     assert "has been partitioned since before the capture: messages" in sentence(event("split", **about))

@@ -11,7 +11,7 @@ from scapy_chitchat.cli.options.live import LiveOptions
 from tests.support.captures import THREE_NODES_PCAP
 
 
-def test_watch_wants_files_or_an_interface() -> None:
+def test_watch_requires_either_files_or_an_interface() -> None:
     for files, interface in (([str(THREE_NODES_PCAP)], ["lo"]), ([], [])):
         with pytest.raises(WrongUsage, match="specify either capture files or an interface"):
             watch.watch(LiveOptions(interface), watch.WatchOptions(), files)

@@ -30,13 +30,13 @@ def write(path, ends, nanoseconds):
     ("sender", "frame"),
     [("a", 1), ("[::ffff:10.0.0.1]:7280", 1), ("::ffff:10.0.*", 1), ("b", 2), ("[fe80::2%eth0]:7280", 2)],
 )
-def test_a_filter_finds_the_address_that_packets_have(tmp_path, sender, frame):
+def test_from_matches_ipv4_mapped_and_zoned_addresses(tmp_path, sender, frame):
     capture = write(tmp_path / "a.pcapng", [("10.0.0.1", "10.0.0.9"), ("fe80::2", "fe80::9")], [0, 1])
     assert run("read", "--fields", "frame", "--from", sender, capture).stdout.split() == [str(frame)]
 
 
 @pytest.mark.parametrize(("second", "left"), [((-5, 1), 2), ((1, 2), 3)], ids=["at the same time", "rotated"])
-def test_dedup_skips_what_two_captures_have_of_a_sender_that_never_answers(tmp_path, second, left):
+def test_dedup_drops_a_repeated_syn_only_if_the_captures_overlap(tmp_path, second, left):
     ends = ("fd00::3", "fd00::1")
     one, other = write(tmp_path / "a.pcapng", [ends], [0]), tmp_path / "b.pcapng"
     write(other, [("fd00::4", "fd00::1"), ends], [1000 * time for time in second])
@@ -54,7 +54,7 @@ for zone in here here there; do "$2" -m scapy_chitchat probe "[fe80::1%$zone]:72
 
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
-def test_a_link_local_address_is_this_machine_in_its_zone_only(peer):
+def test_probe_treats_a_link_local_address_as_local_only_in_its_zone(peer):
     command = ["unshare", "-npf", "sh", "-c", IN_NAMESPACE, "sh", peer, sys.executable]
     first, again, elsewhere = subprocess.check_output(command, text=True, timeout=120).splitlines()
     assert all("1 member, 1 key" in line for line in (first, again))
@@ -63,7 +63,7 @@ def test_a_link_local_address_is_this_machine_in_its_zone_only(peer):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces", "peer")
-def test_a_probe_gets_more_than_one_datagram_from_a_link_local_node():
+def test_probe_reads_several_datagrams_of_keys_from_a_link_local_node():
     keys = {f"k{n}": os.urandom(900).hex() for n in range(100)}
     node = {"version": "0.13", "node_id": "a", "listen": "[::]:7280", "advertise": "[fe80::1]:7280", "keys": keys}
     with namespace() as inside, running_nodes(node, command_prefix=inside) as nodes:

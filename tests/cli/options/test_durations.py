@@ -16,7 +16,7 @@ DURATIONS = {"2.5": 2.5, "1e2": 100, "500ms": 0.5, "40s": 40, "10m": 600, "1.5h"
 
 
 @pytest.mark.parametrize("use", [use for use in ALL_OPTIONS if use.parameter.declared.metavar == "SECONDS"], ids=str)
-def test_seconds_can_have_a_unit(use: CommandOption) -> None:
+def test_every_seconds_option_accepts_units(use: CommandOption) -> None:
     declared = use.parameter.declared
     assert isinstance(declared, Option)
     assert {text: replace(declared, min=0).value_of(text, float) for text in DURATIONS} == DURATIONS
@@ -24,12 +24,12 @@ def test_seconds_can_have_a_unit(use: CommandOption) -> None:
     assert (done.returncode, "'10x' is not a duration: use" in done.stderr) == (2, True)
 
 
-def test_the_bounds_of_a_duration_are_checked() -> None:
+def test_duration_below_the_minimum_exits_2() -> None:
     done = run("fuzz", "minimize", "folder", "--time=500ms")
     assert (done.returncode, "must be at least 1.0, not 0.5" in done.stderr) == (2, True)
 
 
 @pytest.mark.parametrize("text", ["", "s", "ms", "1d", "1m30s", "ten"])
-def test_what_is_no_duration_is_refused(text: str) -> None:
+def test_parse_duration_rejects_invalid_strings(text: str) -> None:
     with pytest.raises(ValueError, match="is not a duration"):
         parse_duration(text)

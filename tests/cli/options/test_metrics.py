@@ -9,7 +9,7 @@ from scapy_chitchat.capture import Counters
 from scapy_chitchat.cli.options.metrics import Metrics
 
 
-def test_clusters_beyond_those_with_metrics_are_told_of_once(capsys: pytest.CaptureFixture[str]) -> None:
+def test_metrics_warns_once_about_more_than_16_clusters(capsys: pytest.CaptureFixture[str]) -> None:
     exporter = Metrics(metrics="127.0.0.1:0").exporter(Counters())
     try:
         exporter._current_families(0, 0)

@@ -48,7 +48,7 @@ def node() -> Iterator[str]:
 @pytest.mark.parametrize(
     "use", [use for use in FILTER_USES if use.option[0] in MATCHING and use.command != "sniff"], ids=str
 )
-def test_the_first_value_of_a_filter_is_not_dropped(use: CommandOption, short: str, node: str, tmp_path: Path) -> None:
+def test_repeated_filter_keeps_its_first_value(use: CommandOption, short: str, node: str, tmp_path: Path) -> None:
     words = {
         "probe": [node, "--cluster-id", "prod", "--watch", "0"],
         "follow": ["*", short],
@@ -67,7 +67,7 @@ def test_the_first_value_of_a_filter_is_not_dropped(use: CommandOption, short: s
     assert result(value, "nothing") == result(value) != result("nothing")
 
 
-def test_two_values_select_what_either_selects() -> None:
+def test_repeated_from_selects_messages_matching_either_value() -> None:
     first, second, both = (
         set(run("read", *words, THREE_NODES_PCAP).stdout.splitlines())
         for words in (["--from=node-0"], ["--from=node-1"], ["--from=node-0", "--from=node-1"])
@@ -75,11 +75,11 @@ def test_two_values_select_what_either_selects() -> None:
     assert first < both == first | second
 
 
-def test_elsewhere_the_last_value_wins() -> None:
+def test_repeated_count_uses_the_last_value() -> None:
     assert run("read", "-c", "5", "-c", "2", THREE_NODES_PCAP).stdout.count("\n") == 2
 
 
-def test_an_empty_value_filters_nothing() -> None:
+def test_empty_filter_value_is_ignored() -> None:
     assert (
         run("read", "--key", "", "--cluster-id", "", "-c", "1", THREE_NODES_PCAP).stdout
         == run("read", "-c", "1", THREE_NODES_PCAP).stdout

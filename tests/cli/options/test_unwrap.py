@@ -29,7 +29,7 @@ def _module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def test_messages_are_what_the_function_returns() -> None:
+def test_unwrap_decodes_what_the_function_returns() -> None:
     assert run("read", THREE_NODES_PCAP, "--unwrap", "opening:unchanged").stdout == run("read", THREE_NODES_PCAP).stdout
     assert run("read", THREE_NODES_PCAP, "--unwrap", "opening:nothing").stdout == ""
 
@@ -46,21 +46,21 @@ def test_messages_are_what_the_function_returns() -> None:
     ],
 )
 @pytest.mark.parametrize("command", [("read",), ("read", "--jobs", "2"), ("state",)], ids=" ".join)
-def test_what_is_wrong_with_the_function_is_one_line(command: tuple[str, ...], name: str, says: str) -> None:
+def test_faulty_unwrap_function_exits_1_with_one_line(command: tuple[str, ...], name: str, says: str) -> None:
     done = run(*command, THREE_NODES_PCAP, "--unwrap", name)
     assert (done.returncode, done.stdout) == (1, "")
     assert done.stderr.startswith(f"scapy-chitchat: --unwrap {name}: {says}")
     assert done.stderr.count("\n") == 1
 
 
-def test_only_one_way_to_find_the_message_can_be_named() -> None:
+def test_unwrap_conflicts_with_skip_bytes() -> None:
     done = run("read", THREE_NODES_PCAP, "--unwrap", "opening:unchanged", "--skip-bytes", "1")
     assert done.returncode == 2
     assert "choose one of --skip-bytes and --unwrap" in done.stderr
     assert "'opening' is not in the form MODULE:FUNCTION" in run("read", THREE_NODES_PCAP, "--unwrap", "opening").stderr
 
 
-def test_other_processes_import_the_function_again() -> None:
+def test_unwrapper_works_after_pickling() -> None:
     copy = pickle.loads(pickle.dumps(Unwrapper("opening:shorter")))
     assert copy(b"1234") == b"234"
     assert repr(copy) == "Unwrapper('opening:shorter')"

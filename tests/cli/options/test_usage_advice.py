@@ -32,7 +32,7 @@ def advice(expression, command="sniff"):
         ("udp and (port 7281 or port 7282)", "--port 7281 --port 7282"),
     ],
 )
-def test_an_option_is_named_if_it_does_the_same(expression, options):
+def test_bpf_port_filter_suggests_the_equivalent_options(expression, options):
     assert re.search(f"use {options} instead of", advice(expression))
 
 
@@ -43,7 +43,7 @@ OTHERS = [
 
 
 @pytest.mark.parametrize("expression", OTHERS)
-def test_no_option_is_named_for_other_filters(expression):
+def test_unsupported_bpf_filter_suggests_a_tcpdump_pipe(expression):
     said = advice(expression)
     assert not re.search("--(port|from|to)", said)
     assert ("dumpcap -i lo -f" if sys.platform == "win32" else "tcpdump -i lo -U -w - ") in said
@@ -52,7 +52,7 @@ def test_no_option_is_named_for_other_filters(expression):
 @pytest.mark.long
 @needs_programs("tcpdump")
 @pytest.mark.parametrize(("command", "reader"), [("sniff", "read"), ("diagnose", "diagnose"), ("watch", "watch")])
-def test_the_advised_pipe_has_the_filter(command, reader):
+def test_suggested_tcpdump_pipe_applies_the_filter(command, reader):
     pipe = re.search(rf"sudo (tcpdump .*) \| scapy-chitchat {reader} -;", advice("udp and not port 7282", command))
     words = shlex.split(pipe[1].replace("-i lo", "-r -"))
     captured = subprocess.run(words, input=SEVERAL_PORTS.read_bytes(), capture_output=True, check=True).stdout
@@ -62,11 +62,11 @@ def test_the_advised_pipe_has_the_filter(command, reader):
 
 
 @pytest.mark.parametrize("kind", sorted({*diagnosis.KINDS} - {*KINDS}))
-def test_a_kind_of_problem_leads_to_diagnose(kind):
+def test_timeline_kind_of_problem_suggests_diagnose(kind):
     done = run("timeline", "--kind", f"dead,{kind}", SEVERAL_PORTS)
     assert done.returncode == 2
     assert f"{kind!r} is a kind of problem, not a kind of event: run 'scapy-chitchat diagnose'" in done.stderr
 
 
-def test_another_unknown_kind_lists_the_kinds_of_events():
+def test_timeline_unknown_kind_lists_the_event_kinds():
     assert "choose from joined, " in run("timeline", "--kind", "nonsense", SEVERAL_PORTS).stderr

@@ -42,7 +42,7 @@ def code_of(arguments: list[str], monkeypatch: pytest.MonkeyPatch) -> object:
 
 
 @pytest.mark.parametrize("arguments", PRINTING, ids=lambda arguments: " ".join(arguments[:2]))
-def test_a_reader_that_has_seen_enough_is_no_error(
+def test_closed_pipe_on_stdout_exits_0_silently(
     arguments: list[str], monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     reading, writing = os.pipe()
@@ -54,7 +54,7 @@ def test_a_reader_that_has_seen_enough_is_no_error(
 
 @pytest.mark.skipif(not Path("/dev/full").is_char_device(), reason="needs /dev/full")
 @pytest.mark.parametrize("arguments", PRINTING[:10], ids=lambda arguments: " ".join(arguments[:2]))
-def test_a_full_disk_is_named(
+def test_full_disk_on_stdout_exits_1(
     arguments: list[str], monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     with open("/dev/full", "w") as full:
@@ -63,7 +63,7 @@ def test_a_full_disk_is_named(
         assert capfd.readouterr().err.endswith("scapy-chitchat: standard output: No space left on device\n")
 
 
-def test_what_an_unbuffered_output_did_not_take_is_no_success(
+def test_partial_write_to_unbuffered_stdout_exits_1(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     """PYTHONUNBUFFERED, as most images of containers set it."""
@@ -76,7 +76,7 @@ def test_what_an_unbuffered_output_did_not_take_is_no_success(
 
 
 @needs_unix("FIFOs")
-def test_a_page_goes_into_a_device_or_a_pipe_and_replaces_neither(tmp_path: Path) -> None:
+def test_write_whole_writes_through_fifos_and_links(tmp_path: Path) -> None:
     """A rename over /dev/null would take it away from the whole machine."""
     pipe, link, page = tmp_path / "pipe", tmp_path / "link", tmp_path / "page"
     os.mkfifo(pipe)
@@ -90,7 +90,7 @@ def test_a_page_goes_into_a_device_or_a_pipe_and_replaces_neither(tmp_path: Path
     assert len(list(tmp_path.iterdir())) == 3
 
 
-def test_a_file_that_cannot_be_written_whole_stays_as_it_was(tmp_path: Path) -> None:
+def test_write_whole_keeps_the_old_file_if_the_disk_is_full(tmp_path: Path) -> None:
     path = tmp_path / "page"
     path.write_bytes(b"before")
     with file_size_limit(), pytest.raises(OSError, match="page") as raised:

@@ -47,7 +47,7 @@ def capture(tmp_path_factory: pytest.TempPathFactory) -> Path:
     ],
     ids=lambda words: " ".join(words[:2]),
 )
-def test_markup_is_text(
+def test_rich_markup_in_messages_is_printed_literally(
     words: list[str],
     said: list[str],
     capture: Path,

@@ -15,12 +15,12 @@ from scapy_chitchat.cli.printing.summary import _Sizes
 from tests.support.scripted_gossip import A, B, ScriptedGossip
 
 
-def test_nothing_has_no_size() -> None:
+def test_totals_start_at_zero() -> None:
     assert set(_Sizes().cells()) == {"0"}
     assert Output(ReadOptions()).totals.refused == 0
 
 
-def test_totals_of_a_worker_without_tables_are_added_to_others() -> None:
+def test_output_adds_totals_with_or_without_summary_tables() -> None:
     tables, none = Output(ReadOptions(summary=True)), Output(ReadOptions())
     part = none.totals
     part.messages = 3
@@ -31,7 +31,7 @@ def test_totals_of_a_worker_without_tables_are_added_to_others() -> None:
 
 
 @pytest.mark.parametrize(("most", "shown"), [(2, False), (3, True), (0, True)])
-def test_a_tree_that_nobody_would_read_is_not_shown(
+def test_verbose_shows_the_tree_only_up_to_limit_items(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], most: int, shown: bool
 ) -> None:
     monkeypatch.setattr(conf, "color_theme", conf.color_theme)
@@ -41,7 +41,7 @@ def test_a_tree_that_nobody_would_read_is_not_shown(
     assert ("###[" in capsys.readouterr().out) == shown
 
 
-def test_messages_are_printed_unless_only_tables_are_asked_for() -> None:
+def test_summary_and_stats_hide_messages_unless_a_format_is_chosen() -> None:
     asked: list[dict[str, Any]] = [{}, {"summary": True}, {"stats": True}]
     assert [ReadOptions(**options).prints_messages for options in asked] == [True, False, False]
     for form in ({"json": True}, {"verbose": True}, {"fields": "type"}):

@@ -54,19 +54,19 @@ def small_batches(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("small_batches")
 @pytest.mark.parametrize("options", OPTIONS, ids=" ".join)
-def test_several_jobs_print_what_one_prints(options: list[str]) -> None:
+def test_jobs_output_equals_single_process_output(options: list[str]) -> None:
     assert run("read", "--jobs", 3, *options, THREE_NODES_PCAP, MIXED) == run("read", *options, THREE_NODES_PCAP, MIXED)
 
 
 @pytest.mark.usefixtures("small_batches")
-def test_files_that_end_badly_are_told_in_their_place() -> None:
+def test_jobs_reports_damaged_files_like_a_single_process() -> None:
     found = run("read", "--jobs", 2, "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP)
     assert found == run("read", "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP)
     assert found.returncode == 1
 
 
 @pytest.mark.usefixtures("small_batches")
-def test_fragments_over_the_end_of_a_file_are_whole(tmp_path: Path) -> None:
+def test_jobs_reassembles_fragments_across_rotated_files(tmp_path: Path) -> None:
     parts = split_capture(MIXED, tmp_path)
     fields = ("--fields", "time,source,type,length")  # not the frame, because each file numbers its own
     assert run("read", "--jobs", 2, *fields, *parts) == run("read", *fields, MIXED)
@@ -75,7 +75,7 @@ def test_fragments_over_the_end_of_a_file_are_whole(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("small_batches")
 @pytest.mark.parametrize("options", [["--type", "SynAck"], ["--from", "node-1"]], ids=" ".join)
-def test_frames_are_written_as_by_one(tmp_path: Path, options: list[str]) -> None:
+def test_jobs_writes_the_same_capture_as_a_single_process(tmp_path: Path, options: list[str]) -> None:
     one, several = tmp_path / "one.pcapng", tmp_path / "several.pcapng"
     run("read", *options, "-w", one, MIXED)
     run("read", *options, "-w", several, "--jobs", 2, MIXED)
@@ -84,7 +84,7 @@ def test_frames_are_written_as_by_one(tmp_path: Path, options: list[str]) -> Non
 
 
 @pytest.mark.parametrize("wrong", ["0", "-1", "many", "1.5", "99999"])
-def test_a_number_of_jobs_that_makes_no_sense(wrong: str) -> None:
+def test_invalid_jobs_value_exits_2(wrong: str) -> None:
     done = run("read", "--jobs", wrong, THREE_NODES_PCAP)
     assert done.returncode == 2
     assert "not a number from 1 to" in done.stderr
@@ -123,7 +123,7 @@ def _are_gone(processes: list[int]) -> bool:
     return True
 
 
-def test_ctrl_c_ends_all(reading: subprocess.Popen[bytes]) -> None:
+def test_ctrl_c_stops_all_workers_and_exits_130(reading: subprocess.Popen[bytes]) -> None:
     workers = _children(reading)
     assert len(workers) == 2
     for process in (*workers, reading.pid):  # a terminal sends it to all of them
@@ -134,7 +134,7 @@ def test_ctrl_c_ends_all(reading: subprocess.Popen[bytes]) -> None:
     assert _are_gone(workers)
 
 
-def test_a_reader_that_has_seen_enough_ends_all(reading: subprocess.Popen[bytes]) -> None:
+def test_closed_stdout_stops_all_workers_and_exits_0(reading: subprocess.Popen[bytes]) -> None:
     workers = _children(reading)
     assert reading.stdout
     reading.stdout.close()
@@ -144,7 +144,7 @@ def test_a_reader_that_has_seen_enough_ends_all(reading: subprocess.Popen[bytes]
     assert _are_gone(workers)
 
 
-def test_a_worker_that_is_killed_is_told_in_a_line(reading: subprocess.Popen[bytes]) -> None:
+def test_killed_worker_exits_1_with_one_line(reading: subprocess.Popen[bytes]) -> None:
     workers = _children(reading)
     os.kill(workers[0], signal.SIGKILL)
     _, told = reading.communicate(timeout=20)
@@ -155,7 +155,7 @@ def test_a_worker_that_is_killed_is_told_in_a_line(reading: subprocess.Popen[byt
     assert _are_gone(workers)
 
 
-def test_no_worker_outlives_who_is_killed(reading: subprocess.Popen[bytes]) -> None:
+def test_workers_exit_when_the_main_process_is_killed(reading: subprocess.Popen[bytes]) -> None:
     workers = _children(reading)
     reading.kill()
     assert _are_gone(workers)
@@ -181,7 +181,7 @@ class Sums:
         os._exit(3)
 
 
-def test_answers_come_in_order_and_errors_as_they_are() -> None:
+def test_in_order_yields_results_in_task_order_and_reraises_errors() -> None:
     with Workers(Worker(Sums, 0) for _ in range(3)) as workers:
 
         def asked(number: int) -> int:
@@ -200,7 +200,7 @@ def test_answers_come_in_order_and_errors_as_they_are() -> None:
             list(workers.in_order([lambda worker: worker.ask("end")]))
 
 
-def test_who_asks_a_worker_that_is_gone_hears_that_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_asking_a_dead_worker_raises_worker_died_and_nothing_else(monkeypatch: pytest.MonkeyPatch) -> None:
     complaints: list[object] = []
     monkeypatch.setattr(sys, "unraisablehook", complaints.append)
     worker = Worker(Sums, 0)

@@ -20,7 +20,7 @@ def test_a_small_capture_is_one_batch() -> None:
     assert len(batch.datagrams) > 10
 
 
-def test_what_a_worker_prints_is_written_as_standard_output_would() -> None:
+def test_output_buffer_uses_the_encoding_and_error_handler_of_stdout() -> None:
     written, terminal = io.BytesIO(), io.TextIOWrapper(io.BytesIO(), encoding="latin-1", errors="backslashreplace")
     page = _OutputBuffer(written, terminal)
     print("é日", file=page, flush=True)

@@ -21,7 +21,7 @@ from scapy_chitchat.diagnosis import Problem
         (True, None, "since before the capture"),
     ],
 )
-def test_a_problem_says_when_it_was(from_start: bool, until: int | None, when: str) -> None:
+def test_problem_line_ends_with_its_period(from_start: bool, until: int | None, when: str) -> None:
     problem = Problem(
         kind="dead",
         severity="problem",
@@ -38,5 +38,5 @@ def test_a_problem_says_when_it_was(from_start: bool, until: int | None, when: s
     assert second.text.strip() == "look"
 
 
-def test_commands_that_are_proposed_read_the_same_captures() -> None:
+def test_capture_words_quotes_paths_and_replaces_stdin_with_file() -> None:
     assert capture_words(["a b.pcap", "-"], FileOptions()).replace('"', "'") == "'a b.pcap' FILE"

@@ -19,21 +19,21 @@ from tests.support.systems import needs_unix, unix_module
     ("command", "path"),
     [("read", "-"), ("replay", "-"), pytest.param("read", "/dev/stdout", marks=needs_unix("/dev/stdout"))],
 )
-def test_a_capture_goes_to_standard_output(command: str, path: str) -> None:
+def test_write_to_stdout_moves_the_text_to_stderr(command: str, path: str) -> None:
     done = subprocess.run([*COMMAND, command, "-w", path, str(THREE_NODES_PCAP)], capture_output=True, check=True)
     written = [message.data for message in read_messages(io.BytesIO(done.stdout))]
     assert written == [message.data for message in read_messages(THREE_NODES_PCAP)]
     assert b"SynAck" in done.stderr
 
 
-def test_standard_error_does_not_mix_with_a_capture() -> None:
+def test_write_to_stdout_exits_2_if_stderr_is_the_same_pipe() -> None:
     done = subprocess.run(
         [*COMMAND, "read", "-w", "-", THREE_NODES_PCAP], stdout=subprocess.PIPE, stderr=subprocess.STDOUT
     )
     assert (done.returncode, done.stdout.count(b"\n")) == (2, 1)
 
 
-def test_a_terminal_gets_no_capture() -> None:
+def test_write_to_a_terminal_exits_2() -> None:
     ours, theirs = unix_module("pty").openpty()
     done = subprocess.run(
         [*COMMAND, "read", "-w", "-", str(THREE_NODES_PCAP)],

@@ -117,7 +117,7 @@ def state(columns: int, options: StateOptions) -> str:
     ],
     ids=["plain", "wide", "observer", "observer-wide", "key"],
 )
-def test_the_tables_of_state_fit(options: StateOptions) -> None:
+def test_state_tables_fit_a_narrow_terminal(options: StateOptions) -> None:
     piped = state(0, options)
     for columns in (80, 100):
         text = state(columns, options)
@@ -125,7 +125,7 @@ def test_the_tables_of_state_fit(options: StateOptions) -> None:
         assert ["(earlier)" in row for row in rows(text)] == ["(earlier)" in row for row in rows(piped)]
 
 
-def test_if_two_names_do_not_fit_a_line_the_first_is_a_heading() -> None:
+def test_state_differences_uses_headings_if_two_names_do_not_fit() -> None:
     text, wider, piped = (state(columns, StateOptions(differences=True)) for columns in (80, 100, 0))
     assert_fits(wider, piped, 100)
     assert widest(text) <= 80
@@ -151,7 +151,7 @@ def member(*keys: KeyValue, name: str = POD, generation: int = 17982959801345263
 
 
 @narrow
-def test_the_tables_of_probe_fit(columns: int) -> None:
+def test_probe_tables_fit_a_narrow_terminal(columns: int) -> None:
     members = [member(KeyValue("readiness", "NOT_READY"), name=f"{POD}{number}") for number in range(6)]
     text = probe(columns, *members)
     assert_fits(text, probe(0, *members), columns)
@@ -160,7 +160,7 @@ def test_the_tables_of_probe_fit(columns: int) -> None:
 
 @narrow
 @pytest.mark.parametrize("letter", ["x", "語"])
-def test_a_long_key_loses_its_middle_and_a_long_value_its_end(columns: int, letter: str) -> None:
+def test_probe_shortens_long_keys_in_the_middle_and_values_at_the_end(columns: int, letter: str) -> None:
     told = member(KeyValue(f"first{letter * 90}last", f"begin{letter * 90}"))
     text = probe(columns, told)
     assert_fits(text, probe(0, told), columns)
@@ -168,7 +168,7 @@ def test_a_long_key_loses_its_middle_and_a_long_value_its_end(columns: int, lett
     assert f"3 columns are hidden and text is truncated. {HINT}{PAGER}\n" in text
 
 
-def test_hidden_columns_do_not_hide_that_a_key_is_deleted_or_a_generation_replaced() -> None:
+def test_probe_marks_deleted_keys_and_earlier_generations_if_columns_are_hidden() -> None:
     old = member(KeyValue("role", "v" * 90), generation=1)
     new = member(KeyValue("role", "", status="Delete"))
     assert [row.split()[1:3] for row in rows(probe(100, old, new))[2:]] == [
@@ -182,7 +182,7 @@ def test_hidden_columns_do_not_hide_that_a_key_is_deleted_or_a_generation_replac
 
 
 @narrow
-def test_the_tables_of_read_fit(columns: int, tmp_path: Path) -> None:
+def test_read_summary_tables_fit_a_narrow_terminal(columns: int, tmp_path: Path) -> None:
     ends = Endpoints("2600:1f18:24e6:b900:7c1d:9e2f:1a:2", 7280, "2600:1f18:24e6:b900:7c1d:9e2f:1a:3", 7280)
     with CaptureWriter(tmp_path / "six.pcap") as out:
         out.datagram(ends, bytes(Chitchat() / ChitchatSyn(cluster_id="c")) + b"x", 10**18)
@@ -196,7 +196,7 @@ def test_the_tables_of_read_fit(columns: int, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("columns", "hidden"), [(80, "Date, version, size, frame and digest"), (100, "Date, version and size")]
 )
-def test_a_message_is_one_line(columns: int, hidden: str) -> None:
+def test_read_hides_columns_to_keep_each_message_on_one_line(columns: int, hidden: str) -> None:
     *lines, hint = command(columns, "read", "-c", 30, QUICKWIT).splitlines()
     piped = command(0, "read", "-c", 30, QUICKWIT).splitlines()
     assert max(map(len, lines)) <= columns < max(map(len, piped))
@@ -205,7 +205,7 @@ def test_a_message_is_one_line(columns: int, hidden: str) -> None:
     assert hint == f"{hidden} are hidden. To see them, add {PIPE}"
 
 
-def test_the_answers_to_a_replay_are_whole() -> None:
+def test_replay_answers_are_wrapped_without_losing_words() -> None:
     def show() -> None:
         printer = AnswerOptions(verbose=True).printer()
         assert printer
@@ -215,13 +215,13 @@ def test_the_answers_to_a_replay_are_whole() -> None:
     assert shown(80, show).split() == shown(0, show).split()
 
 
-def test_a_wide_terminal_has_all_of_a_message() -> None:
+def test_read_hides_nothing_on_a_wide_terminal() -> None:
     assert command(130, "read", "-c", 30, QUICKWIT) == command(0, "read", "-c", 30, QUICKWIT)
 
 
 @pytest.mark.long
 @narrow
-def test_the_rows_of_follow_fit(columns: int) -> None:
+def test_follow_rows_fit_a_narrow_terminal(columns: int) -> None:
     text, piped = (command(each, "follow", "readiness", "--last", 1, QUICKWIT) for each in (columns, 0))
     assert widest(text) <= columns < widest(piped)
     row = re.compile(r"(?m)^  (quickwit-\S+) .*?(\S+ s  ━|behind  .*)")
@@ -231,7 +231,7 @@ def test_the_rows_of_follow_fit(columns: int) -> None:
 
 @pytest.mark.long
 @narrow
-def test_sentences_break_at_blanks(columns: int) -> None:
+def test_long_sentences_are_wrapped_between_words(columns: int) -> None:
     timeline = ("timeline", "--kind", "dead,joined", "--until", "+6", QUICKWIT)
     for arguments in (timeline, ("fuzz", "list")):
         text, piped = (command(each, *arguments) for each in (columns, 0))
@@ -241,7 +241,7 @@ def test_sentences_break_at_blanks(columns: int) -> None:
 
 @pytest.mark.long
 @narrow
-def test_the_tables_of_timeline_fit(columns: int) -> None:
+def test_timeline_summary_fits_a_narrow_terminal(columns: int) -> None:
     text, piped = (command(each, "timeline", "--summary", QUICKWIT) for each in (columns, 0))
     assert_fits(text, piped, columns)
 
@@ -249,24 +249,24 @@ def test_the_tables_of_timeline_fit(columns: int) -> None:
 # --- the mechanism ---
 
 
-def test_colours_take_no_room() -> None:
+def test_wrapped_does_not_count_colour_codes() -> None:
     assert wrapped("\x1b[32mab\x1b[0m cd ef", 5, 1) == "\x1b[32mab\x1b[0m cd\n ef"
 
 
-def test_a_name_that_is_wider_than_the_terminal_stays_whole() -> None:
+def test_print_table_never_splits_a_name_wider_than_the_terminal() -> None:
     text = shown(80, lambda: print_table(console(), "T", ["kind", "node"], ["n"], [["dead", "n" * 90, "7"]]))
     assert [row.split() for row in rows(text)] == [["dead", "n" * 90], ["7"]]
     assert f"Rows are wrapped. {HINT}{PAGER}\n" in text
 
 
 @pytest.mark.parametrize(("stderr", "advice"), [(False, PAGER), (True, f"2>&1 {PAGER}")])
-def test_the_least_important_column_is_hidden_first(stderr: bool, advice: str) -> None:
+def test_print_table_hides_the_last_optional_column_first(stderr: bool, advice: str) -> None:
     cells, fit = [["a" * 30, "b" * 30, "c" * 30]], Fit(optional=("c", "b"))
     text = shown(80, lambda: print_table(console(stderr=stderr), "T", ["a", "b", "c"], [], cells, fit))
     assert [row.split() for row in rows(text)] == [["a" * 30, "c" * 30]]
     assert f"1 column is hidden. {HINT}{advice}\n" in text
 
 
-def test_a_terminal_without_unicode_gets_three_dots() -> None:
+def test_print_table_truncates_with_three_dots_on_an_ascii_terminal() -> None:
     text = shown(80, lambda: print_table(console(), "T", ["v"], [], [["v" * 90]], Fit(cut_end=("v",))), "ascii")
     assert f" {'v' * 76}...\n" in text

@@ -12,13 +12,13 @@ from scapy_chitchat.cli.reading.captures import Sources
 from tests.support.captures import THREE_NODES_PCAP
 
 
-def test_the_progress_ends_with_the_size_of_the_files() -> None:
+def test_bytes_read_ends_at_the_file_size() -> None:
     sources = Sources([str(THREE_NODES_PCAP)], Counters(), as_given=False, silent=True)
     assert sum(1 for _ in sources.frames()) > 10
     assert sources._bytes_read == os.path.getsize(str(THREE_NODES_PCAP))
 
 
-def test_the_progress_is_shown_every_thousand_frames(tmp_path: Path) -> None:
+def test_progress_is_reported_about_every_1000_frames(tmp_path: Path) -> None:
     reached: list[int] = []
     frames = list(Sources([str(THREE_NODES_PCAP)], Counters(), as_given=False, silent=True).frames())
     with CaptureWriter(str(tmp_path / "a.pcap"), 1) as written:
@@ -31,7 +31,7 @@ def test_the_progress_is_shown_every_thousand_frames(tmp_path: Path) -> None:
     assert 0 < reached[0] < reached[1]
 
 
-def test_standard_input_is_no_file() -> None:
+def test_has_pipes_is_true_for_stdin_but_not_for_a_file() -> None:
     assert [
         Sources([path], Counters(), as_given=False, silent=True).has_pipes is False
         for path in (str(THREE_NODES_PCAP), "-")

@@ -187,7 +187,7 @@ def messages_taken(
     return taken, commands.run(*command.split(), *more, *given.flags, *files, stdin=given.stdin)
 
 
-def test_the_list_has_the_known_commands() -> None:
+def test_command_discovery_finds_the_known_capture_readers() -> None:
     assert {"read", "diagnose", "watch", "replay", "export", "fuzz run", "fuzz generate"} <= set(READERS)
 
 
@@ -196,7 +196,7 @@ def test_the_list_has_the_known_commands() -> None:
 @pytest.mark.parametrize(
     "command", [pytest.param(name, marks=[pytest.mark.long] * (name in ("report", "fuzz run"))) for name in READERS]
 )
-def test_every_command_takes_every_form(command: str, form: str, tmp_path: Path) -> None:
+def test_command_reads_the_expected_messages_from_each_form_of_input(command: str, form: str, tmp_path: Path) -> None:
     with ExitStack() as stack:
         given = FORMS[form](tmp_path, stack)
         taken, done = messages_taken(command, given, tmp_path, stack)
@@ -213,7 +213,7 @@ def test_every_command_takes_every_form(command: str, form: str, tmp_path: Path)
 
 @pytest.mark.parametrize("name", ["typo.pcap", "notes.txt", "empty", "*.none"])
 @pytest.mark.parametrize("command", READERS)
-def test_every_command_refuses_what_is_no_capture_in_one_line(command: str, name: str, tmp_path: Path) -> None:
+def test_input_without_a_capture_fails_with_one_line_and_no_output(command: str, name: str, tmp_path: Path) -> None:
     (tmp_path / "notes.txt").write_text("no capture")
     (tmp_path / "empty").mkdir()
     with ExitStack() as stack:

@@ -42,14 +42,14 @@ def pair(request, tmp_path):
     return tmp_path / "whole.pcap", tmp_path / "cut.pcap"
 
 
-def test_no_command_blames_a_message_or_prints_a_missing_value(pair):
+def test_commands_report_truncation_without_calling_messages_invalid(pair):
     for command in COMMANDS:
         done = run(*command.split(), pair[1])
         assert not BLAME.search(done.stdout + done.stderr), command
         assert "truncated by the capture" in done.stderr, command
 
 
-def test_sizes_are_those_on_the_wire_and_counts_are_lower_bounds(pair):
+def test_read_shows_wire_sizes_for_truncated_messages(pair):
     whole, cut = (run("read", path).stdout.splitlines() for path in pair)
     for before, after in zip(whole, cut, strict=True):
         assert re.findall(r"\d+ B", after) == re.findall(r"\d+ B", before)
@@ -60,7 +60,7 @@ def test_sizes_are_those_on_the_wire_and_counts_are_lower_bounds(pair):
     assert [each.get("wire_length", each["length"]) for each in cut] == [each["length"] for each in whole]
 
 
-def test_the_views_count_the_same_messages_and_bytes(pair):
+def test_metrics_report_and_watch_count_wire_sizes_for_truncated_messages(pair):
     pytest.importorskip("textual")
     from scapy_chitchat.metrics.tally import Tally
     from scapy_chitchat.report.traffic import TYPES, Traffic, figures_of

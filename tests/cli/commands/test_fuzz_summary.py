@@ -10,7 +10,7 @@ from scapy_chitchat.fuzz import Report
 from tests.support.model_applications import KEYS, Application, Bug, run_campaign, virtual_time
 
 
-def test_long_lists_are_counted_and_whole_in_the_report():
+def test_summary_shortens_the_key_list_to_80_columns():
     keys = {f"a_rather_long_key_{letter}": "x" for letter in "abcdefghijkl"}
     with virtual_time() as clock:
         campaign = run_campaign(Application((), keys), clock, 1, 8)
@@ -21,14 +21,14 @@ def test_long_lists_are_counted_and_whole_in_the_report():
     assert any(line.endswith(f"--seconds {report.seconds_needed}") for line in lines)
 
 
-def test_after_a_finding_the_advice_is_to_fix_it():
+def test_summary_advises_fixing_findings_before_running_longer():
     with virtual_time() as clock:
         text = "\n".join(summary(run_campaign(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)))
     assert "fix them first" in text
     assert "--seconds" not in text
 
 
-def test_there_is_no_advice_to_fix_a_known_finding_first():
+def test_summary_does_not_advise_fixing_known_findings():
     with virtual_time() as clock:
         campaign = run_campaign(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)
         for finding in campaign.progress.findings:
@@ -39,7 +39,7 @@ def test_there_is_no_advice_to_fix_a_known_finding_first():
     assert "no findings other than the known ones" in text
 
 
-def test_the_times_and_the_speed_add_up():
+def test_summary_times_add_up_and_match_the_speed():
     with virtual_time() as clock:
         campaign = run_campaign(Application((Bug("key", "panic"),), KEYS), clock, 1, 60)
         text = "\n".join(summary(campaign))
@@ -49,7 +49,7 @@ def test_the_times_and_the_speed_add_up():
     assert speed * testing == pytest.approx(campaign.progress.cases, rel=0.1)
 
 
-def test_the_details_of_an_unconfirmed_finding_are_split_over_several_lines():
+def test_summary_wraps_the_details_of_an_unconfirmed_finding():
     with virtual_time() as clock:
         campaign = run_campaign(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)
         for finding in campaign.progress.findings:

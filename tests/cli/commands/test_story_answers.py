@@ -33,15 +33,15 @@ BLOCKS = [block for page in questions.PAGES for block in questions.blocks(page.r
 
 
 @pytest.mark.parametrize("block", BLOCKS, ids=lambda block: block.splitlines()[1][2:70])
-def test_a_page_shows_what_its_commands_print(block: str) -> None:
+def test_documented_output_matches_what_the_command_prints(block: str) -> None:
     assert questions.renewed(block) == block, "run python -m tools.regenerate"
 
 
-def test_the_pages_have_such_blocks() -> None:
+def test_docs_contain_command_blocks_to_check() -> None:
     assert len(BLOCKS) > 3
 
 
-def test_an_output_that_is_out_of_date_is_seen() -> None:
+def test_renewed_replaces_outdated_output_but_never_runs_probe() -> None:
     command = f"scapy-chitchat timeline --kind restarted {questions.STORY}"
     page = f"```\n$ {command}\nnobody\n```\n```\n$ scapy-chitchat probe 127.0.0.1\nas it is\n```\n"
     after = questions.renewed(page)
@@ -135,12 +135,12 @@ def pauses() -> list[tuple[NodeRun, float, float]]:
 # --- the answers ---
 
 
-def test_1_which_nodes_are_there() -> None:
+def test_state_lists_every_generation_in_its_cluster() -> None:
     shown = {(state["cluster_id"], run_of(node)) for state in said("state") for node in state["nodes"]}
     assert shown == {(cluster_of(run), run) for run in TRUTH.runs}
 
 
-def test_1_who_holds_whom_for_alive() -> None:
+def test_state_liveness_matches_what_each_node_reported() -> None:
     for observer in prod()["observers"]:
         if latest(TRUTH)[observer["node_id"]] != run_of(observer):
             continue
@@ -149,12 +149,12 @@ def test_1_who_holds_whom_for_alive() -> None:
         assert {run_of(replica) for replica in observer["replicas"] if replica["alive"] is False} == view.dead
 
 
-def test_2_which_run_is_the_current_one() -> None:
+def test_state_marks_the_latest_generation_of_each_node_as_current() -> None:
     current = {run_of(node) for state in said("state") for node in state["nodes"] if node["run"] == "current"}
     assert current == set(latest(TRUTH).values())
 
 
-def test_3_who_restarted() -> None:
+def test_timeline_reports_each_restart_with_the_earlier_generation() -> None:
     restarts = [run for run in TRUTH.runs if run != next(other for other in TRUTH.runs if other.node_id == run.node_id)]
     events = said("timeline", "--kind", "restarted")
     assert [(event["node_id"], event["generation_id"]) for event in events] == [run[:2] for run in restarts]
@@ -164,7 +164,7 @@ def test_3_who_restarted() -> None:
         assert 0 <= event["time"] - TRUTH.runs[restarted]["started"] < LATE
 
 
-def test_4_who_gets_no_updates() -> None:
+def test_state_differences_shows_the_paused_observer_and_the_stuck_node() -> None:
     at = said("timeline")[0]["time"] + 29
     (state,) = said("state", "--cluster", "prod", "--differences", "--at", "+29")
     lacking: dict[str, set[str]] = defaultdict(set)
@@ -181,7 +181,7 @@ def test_4_who_gets_no_updates() -> None:
     assert all(lacking[name] == everybody - {name} for name in paused)
 
 
-def test_4_what_everybody_lacks_at_the_end() -> None:
+def test_state_replica_versions_match_what_each_node_reported() -> None:
     shown, true = {}, {}
     for observer in prod()["observers"]:
         if latest(TRUTH)[observer["node_id"]] == run_of(observer):
@@ -195,7 +195,7 @@ def test_4_what_everybody_lacks_at_the_end() -> None:
     assert shown == true
 
 
-def test_5_how_long_does_a_key_take() -> None:
+def test_timeline_propagation_times_are_consistent_with_the_real_writes() -> None:
     written = {(*write.run[:2], write.version): write.time for write in writes()}
     events = said("timeline", "--kind", "propagated")
     timed = [(event, written.get((event["node_id"], event["generation_id"], event["version"]))) for event in events]
@@ -208,7 +208,7 @@ def test_5_how_long_does_a_key_take() -> None:
             assert event["time"] - since <= event["seconds"] + LATE or event["frame"] in deaths, event
 
 
-def test_5_the_way_of_one_key() -> None:
+def test_follow_shows_each_readiness_change_reaching_every_running_node() -> None:
     steps = said("follow", "readiness", "--node", "indexer-1")
     changes = [write for write in writes() if write.run.node_id == "indexer-1" and write.key == "readiness"]
     assert [(step["version"], step["value"]) for step in steps[1:]] == [
@@ -224,7 +224,7 @@ def test_5_the_way_of_one_key() -> None:
                 assert 0 <= observer["seconds"] <= 2 * INTERVAL
 
 
-def test_6_who_is_too_large_for_a_datagram() -> None:
+def test_timeline_reports_the_node_with_an_oversized_value_as_stuck() -> None:
     events = said("timeline", "--kind", "stuck,oversized-answer,digest-near-limit")
     assert {(event["event"], event["node_id"]) for event in events} == {("stuck", run.node_id) for run in unsendable()}
     ((run, version),) = unsendable().items()
@@ -234,7 +234,7 @@ def test_6_who_is_too_large_for_a_datagram() -> None:
     assert max(others) == version - 1
 
 
-def test_7_what_is_everybodys_readiness() -> None:
+def test_state_key_shows_the_real_readiness_of_every_node() -> None:
     (state,) = said("state", "--key", "readiness")
     shown = {run_of(node): node["key_values"]["readiness"] for node in state["nodes"] if node["run"] == "current"}
     true = {view.observer: view.nodes[view.observer].key_values["readiness"] for view in TRUTH.states
@@ -247,7 +247,7 @@ def test_7_what_is_everybodys_readiness() -> None:
     assert shown.keys() - certain.keys() == unsendable().keys()
 
 
-def test_8_what_changed_between_two_times() -> None:
+def test_timeline_period_lists_the_changes_made_in_it() -> None:
     first = said("timeline")[0]["time"]
     events = said("timeline", "--kind", "changed,deleted", "--from", "+20", "--to", "+26")
     shown = {(event["node_id"], event["key"], event["value"], event["version"]) for event in events}
@@ -262,14 +262,14 @@ def test_8_what_changed_between_two_times() -> None:
     assert {what for what in shown if not 20 - LATE <= true[what] <= 26} == set()
 
 
-def test_9_which_key_was_deleted() -> None:
+def test_timeline_reports_every_deletion_that_was_gossiped() -> None:
     shown = {(event["node_id"], event["key"], event["version"]) for event in said("timeline", "--kind", "deleted")}
     deleted = [write for write in writes() if write.op == 1]
     assert shown == {(write.run.node_id, write.key, write.version) for write in deleted if told(write)}
     assert {write.run.node_id for write in deleted if not told(write)} == {"janitor-0", "staging-searcher-0"}
 
 
-def test_10_how_do_heartbeats_run() -> None:
+def test_state_heartbeats_and_rates_match_what_each_node_reported() -> None:
     for node in prod()["nodes"]:
         if node["run"] == "earlier":
             continue
@@ -280,7 +280,7 @@ def test_10_how_do_heartbeats_run() -> None:
         assert node["heartbeat_rate"] == pytest.approx(whole, rel=0.1)
 
 
-def test_10_who_was_silent() -> None:
+def test_timeline_reports_each_pause_as_silent_with_its_duration() -> None:
     events = [event for event in said("timeline", "--kind", "silent") if event["silent"] == "observer"]
     assert [event["node_id"] for event in events] == [run.node_id for run, _, _ in pauses()]
     for event, (_, since, to) in zip(events, pauses(), strict=True):
@@ -288,7 +288,7 @@ def test_10_who_was_silent() -> None:
         assert abs(event["seconds"] - (to - since)) < LATE
 
 
-def test_11_who_hears_bad_cluster() -> None:
+def test_timeline_reports_bad_cluster_for_the_node_from_another_cluster() -> None:
     events = said("timeline", "--kind", "bad-cluster")
     strangers = {run for run in TRUTH.runs if cluster_of(run) == "staging"}
     assert {(event["node_id"], event["generation_id"]) for event in events} == {run[:2] for run in strangers}
@@ -297,7 +297,7 @@ def test_11_who_hears_bad_cluster() -> None:
     assert {event["other_cluster"] for event in events} == {"prod"}
 
 
-def test_why_it_flaps() -> None:
+def test_timeline_reports_a_node_with_lost_messages_as_dead_but_not_silent() -> None:
     """Who was cut off is called dead by others, and nothing that it sent was read by them."""
     cut, mend = (next(deed for deed in TRUTH.actions if deed["ev"] == what) for what in ("cut", "mend"))
     address = cut["run"].gossip_advertise_addr
@@ -311,7 +311,7 @@ def test_why_it_flaps() -> None:
     assert not [event for event in inside if event["event"] == "silent" and event["node_id"] == cut["run"].node_id]
 
 
-def test_the_truth_has_what_the_questions_are_about() -> None:
+def test_story_contains_writes_two_pauses_and_one_oversized_value() -> None:
     changes: list[Change] = TRUTH.changes
     assert len(changes) > len(writes()) > 80
     assert len(pauses()) == 2

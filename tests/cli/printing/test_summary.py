@@ -31,7 +31,9 @@ def printed(path: Path, kinds: int, capsys: pytest.CaptureFixture[str]) -> str:
 
 
 @pytest.mark.parametrize("more", [0, 1, 3])
-def test_what_does_not_fit_a_table_is_summed_up(tmp_path: Path, capsys: pytest.CaptureFixture[str], more: int) -> None:
+def test_summary_merges_clusters_and_pairs_beyond_20_rows(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], more: int
+) -> None:
     assert MAX_ROWS == 20
     text = printed(tmp_path / "many.pcapng", 20 + more, capsys)
     clusters, pairs = text[text.index("Clusters") : text.index("Node pairs")], text[text.index("Node pairs") :]
@@ -42,14 +44,14 @@ def test_what_does_not_fit_a_table_is_summed_up(tmp_path: Path, capsys: pytest.C
     assert re.findall(r"(\d+) more pairs +(\d+)", pairs) == ([(str(more), str(rest))] if more else [])
 
 
-def test_sizes_are_summed_up(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_summary_shows_message_sizes_per_type_and_pair(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     text = printed(tmp_path / "few.pcapng", 2, capsys)
     size = len(bytes(Chitchat() / ChitchatSyn(cluster_id="cluster-0")))
     assert re.search(rf"Syn +V0 +3 +{3 * size} +{size} +{size}\b", text)
     assert re.search(rf"127\.0\.0\.1:20000 +127\.0\.0\.1:7280 +2 +{2 * size} +{size} +{size}\b", text)
 
 
-def test_findings_are_shown_by_pair_and_by_receiver(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_summary_counts_findings_by_pair_and_by_receiver(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     reset = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="n", last_gc_version=4)]))
     twice = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id="a")] * 2))
     summary = Summary()
@@ -76,7 +78,7 @@ def test_findings_are_shown_by_pair_and_by_receiver(tmp_path: Path, capsys: pyte
 
 
 @pytest.mark.parametrize("more", [0, 2])
-def test_findings_of_many_pairs_are_summed_up(tmp_path: Path, capsys: pytest.CaptureFixture[str], more: int) -> None:
+def test_summary_merges_findings_beyond_20_pairs(tmp_path: Path, capsys: pytest.CaptureFixture[str], more: int) -> None:
     data = bytes(Chitchat() / ChitchatSyn()) + b"x"
     summary = Summary()
     with CaptureWriter(tmp_path / "many.pcapng") as out:
@@ -92,7 +94,7 @@ def test_findings_of_many_pairs_are_summed_up(tmp_path: Path, capsys: pytest.Cap
     assert re.findall(r"trailing-bytes +10.0.0.2:7280 +(\d+)", receivers) == [str(MAX_ROWS + more)]
 
 
-def test_one_long_value_does_not_make_every_row_as_long(capsys: pytest.CaptureFixture[str]) -> None:
+def test_print_table_wraps_a_long_value_instead_of_widening_every_row(capsys: pytest.CaptureFixture[str]) -> None:
     rows = [[f"key-{number}", "v", "7"] for number in range(300)] + [["long", "x" * 65_480, "8"]]
     print_table(console(), "Keys", ["key", "value"], ["version"], rows)
     text = capsys.readouterr().out

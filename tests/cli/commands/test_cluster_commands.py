@@ -34,7 +34,7 @@ ALL = [["state"], ["timeline"], ["follow", "*"]]
 # --- JSON ---
 
 
-def test_the_keys_of_state() -> None:
+def test_state_json_has_the_documented_keys() -> None:
     (state,) = json_output_of("state", THREE_NODES_PCAP)
     assert list(state) == ["cluster_id", "time", "messages", "predicted", "nodes", "observers"]
     node = state["nodes"][0]
@@ -58,7 +58,7 @@ def run_of(part: dict[str, Any]) -> tuple[Any, ...]:
 
 
 @pytest.mark.long
-def test_times_are_epoch_seconds_with_the_decimals_of_the_capture() -> None:
+def test_json_times_are_epoch_seconds_with_the_capture_precision() -> None:
     first = next(iter(read_messages(THREE_NODES_PCAP)))
     assert f'"time":{first.time_text},' in run("timeline", "--json", THREE_NODES_PCAP).stdout.splitlines()[0]
     assert re.search(r'"since":\d{10}\.\d{6}[,}]', run("state", "--json", THREE_NODES_PCAP).stdout)
@@ -68,7 +68,7 @@ def test_times_are_epoch_seconds_with_the_decimals_of_the_capture() -> None:
 
 
 @pytest.mark.long
-def test_each_event_has_the_common_keys_and_those_of_its_kind() -> None:
+def test_timeline_json_events_of_one_kind_have_the_same_keys() -> None:
     assert set(KINDS) == SENTENCES.keys()
     common = {"time", "frame", "event", "cluster_id", "observer", "observer_generation_id", "node_id", "generation_id"}
     seen: dict[str, set[str]] = {}
@@ -79,7 +79,7 @@ def test_each_event_has_the_common_keys_and_those_of_its_kind() -> None:
     assert len(seen) > 12
 
 
-def test_the_keys_of_follow() -> None:
+def test_follow_json_has_the_documented_keys() -> None:
     step = json_output_of("follow", "key-*", THREE_NODES_PCAP)[0]
     assert list(step) == [
         "cluster_id", "node_id", "generation_id", "gossip_advertise_addr", "key", "value", "version", "status", "time",
@@ -96,7 +96,7 @@ def test_the_keys_of_follow() -> None:
 
 
 @pytest.mark.long
-def test_a_moment_can_be_named_in_four_ways() -> None:
+def test_state_at_accepts_offset_epoch_date_and_time_of_day() -> None:
     first = next(iter(read_messages(THREE_NODES_PCAP))).time
     from_start = json_output_of("state", "--at", "+3", THREE_NODES_PCAP)
     assert 0 < from_start[0]["messages"] < 564
@@ -109,14 +109,14 @@ def test_a_moment_can_be_named_in_four_ways() -> None:
     assert parse_moment("2026-11-25T14:30:00.25Z").nanoseconds % 10**9 == 250_000_000
 
 
-def test_a_time_of_day_is_the_nearest_one() -> None:
+def test_time_of_day_resolves_to_the_day_nearest_the_capture_start() -> None:
     begins = parse_moment("2026-11-25T23:59:50Z").nanoseconds
     assert parse_moment("23:59:55").since_epoch(begins) == parse_moment("2026-11-25T23:59:55Z").nanoseconds
     assert parse_moment("0:00:05.5").since_epoch(begins) == parse_moment("2026-11-26T00:00:05.5Z").nanoseconds
     assert parse_moment("23:59").since_epoch(begins) == parse_moment("2026-11-25T23:59:00Z").nanoseconds
 
 
-def test_other_names_of_since_and_until_work_and_are_not_shown() -> None:
+def test_timeline_from_and_to_are_hidden_aliases_of_since_and_until() -> None:
     assert json_output_of("timeline", "--from", "+1", "--to", "+2", THREE_NODES_PCAP) == json_output_of(
         "timeline", "--since", "+1", "--until", "+2", THREE_NODES_PCAP
     )
@@ -124,7 +124,7 @@ def test_other_names_of_since_and_until_work_and_are_not_shown() -> None:
 
 
 @pytest.mark.long
-def test_a_span_of_the_timeline() -> None:
+def test_timeline_since_and_until_keep_only_events_in_the_period() -> None:
     everything = json_output_of("timeline", THREE_NODES_PCAP)
     first = everything[0]["time"]
     span = json_output_of("timeline", "--since", "+5", "--until", "+15", THREE_NODES_PCAP)
@@ -136,7 +136,7 @@ def test_a_span_of_the_timeline() -> None:
 
 
 @pytest.mark.long
-def test_times_are_shown_as_they_are_wanted() -> None:
+def test_timeline_prints_relative_utc_or_local_times() -> None:
     line = run("timeline", THREE_NODES_PCAP).stdout.splitlines()[0]
     assert line.split()[0] == "+0.000"
     assert run("timeline", "--utc", THREE_NODES_PCAP).stdout.startswith("2026-11-24 06:24:56.380Z")
@@ -146,7 +146,7 @@ def test_times_are_shown_as_they_are_wanted() -> None:
 
 
 @pytest.mark.long
-def test_filters_keep_what_they_say() -> None:
+def test_timeline_filters_keep_only_matching_events() -> None:
     everything = json_output_of("timeline", THREE_NODES_PCAP)
     assert json_output_of("timeline", "--kind", "changed,joined", "--kind", "Deleted", THREE_NODES_PCAP) == [
         event for event in everything if event["event"] in ("changed", "joined", "deleted")
@@ -164,7 +164,7 @@ def test_filters_keep_what_they_say() -> None:
 
 
 @pytest.mark.long
-def test_a_state_of_some_nodes_keys_and_observers() -> None:
+def test_state_filters_keep_only_matching_nodes_keys_and_observers() -> None:
     (whole,) = json_output_of("state", THREE_NODES_PCAP)
     (state,) = json_output_of("state", "--node", "node-1", "--key", "key-1*", "--observer", "node-2", THREE_NODES_PCAP)
     assert [node["node_id"] for node in state["nodes"]] == ["node-1"]
@@ -177,7 +177,7 @@ def test_a_state_of_some_nodes_keys_and_observers() -> None:
 
 
 @pytest.mark.long
-def test_one_cluster_of_two() -> None:
+def test_cluster_option_selects_one_of_two_clusters() -> None:
     names = {state["cluster_id"] for state in json_output_of("state", TWO_CLUSTERS)}
     assert len(names) == 2
     for name in names:
@@ -186,7 +186,7 @@ def test_one_cluster_of_two() -> None:
 
 
 @pytest.mark.long
-def test_differences_are_what_owners_and_most_observers_do_not_say() -> None:
+def test_state_differences_lists_every_outdated_replica() -> None:
     (whole,) = json_output_of("state", "--cluster", "prod", "--at", "+29", STORY_PCAP)
     (state,) = json_output_of("state", "--cluster", "prod", "--differences", "--at", "+29", STORY_PCAP)
     has = {run_of(node): node["max_version"] for node in whole["nodes"]}
@@ -202,7 +202,7 @@ def test_differences_are_what_owners_and_most_observers_do_not_say() -> None:
 
 
 @pytest.mark.long
-def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
+def test_unknown_node_prints_only_a_hint() -> None:
     for arguments in (["state", "--node"], ["state", "--observer"], ["timeline", "--node"]):
         done = run(*arguments, "nobody", THREE_NODES_PCAP)
         assert (done.returncode, done.stdout) == (0, "")
@@ -260,7 +260,7 @@ def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
         (["follow", "--last", "0", "k", THREE_NODES_PCAP], 2, "--last"),
     ],
 )
-def test_one_line_says_what_is_wrong(arguments: list[object], code: int, says: str) -> None:
+def test_invalid_or_unmatched_argument_gets_one_line_on_stderr(arguments: list[object], code: int, says: str) -> None:
     done = run(*arguments)
     assert (done.returncode, done.stdout) == (code, "")
     assert says in done.stderr
@@ -268,7 +268,7 @@ def test_one_line_says_what_is_wrong(arguments: list[object], code: int, says: s
 
 
 @pytest.mark.parametrize("command", [*ALL, ["diagnose"]])
-def test_a_capture_without_digests_is_explained(tmp_path: Path, command: list[str]) -> None:
+def test_capture_without_digests_is_reported(tmp_path: Path, command: list[str]) -> None:
     path = write_payloads(tmp_path / "refused.pcap", [(encode(BadCluster()), "10.0.0.1", "10.0.0.2")])
     done = run(*command, path)
     assert done.stdout == ""
@@ -276,7 +276,7 @@ def test_a_capture_without_digests_is_explained(tmp_path: Path, command: list[st
 
 
 @pytest.mark.parametrize("command", [["state"], ["diagnose"]])
-def test_digests_that_are_cut_off_are_not_said_to_be_missing(tmp_path: Path, command: list[str]) -> None:
+def test_truncated_digests_are_reported_as_truncated(tmp_path: Path, command: list[str]) -> None:
     whole = THREE_NODES_PCAP.read_bytes()
     cut, at = bytearray(whole[:24]), 24
     while at < len(whole):
@@ -301,7 +301,7 @@ def many_clusters(path: Path, number: int) -> Path:
     return write_payloads(path, messages)
 
 
-def test_of_many_clusters_state_prints_those_with_the_most_messages(tmp_path: Path) -> None:
+def test_state_prints_only_the_20_busiest_clusters(tmp_path: Path) -> None:
     path = many_clusters(tmp_path / "many.pcap", 23)
     done = run("state", path)
     printed = re.findall(r"^Cluster (\S+) at", done.stdout, re.MULTILINE)
@@ -314,7 +314,7 @@ def test_of_many_clusters_state_prints_those_with_the_most_messages(tmp_path: Pa
 
 
 @pytest.mark.parametrize("command", ALL)
-def test_a_capture_without_a_message_is_explained(tmp_path: Path, command: list[str]) -> None:
+def test_capture_without_chitchat_messages_is_reported(tmp_path: Path, command: list[str]) -> None:
     path = write_payloads(tmp_path / "other.pcap", [(b"hello", "10.0.0.1", "10.0.0.2")])
     done = run(*command, path)
     assert (done.returncode, done.stdout) == (0, "")
@@ -322,14 +322,14 @@ def test_a_capture_without_a_message_is_explained(tmp_path: Path, command: list[
 
 
 @pytest.mark.parametrize("command", ALL)
-def test_what_was_lost_is_said(command: list[str]) -> None:
+def test_missing_fragments_are_reported(command: list[str]) -> None:
     done = run(*command, "--json", UNUSUAL_CAPTURES / "port-filtered-first-fragments.pcap")
     assert "2 datagrams whose later fragments are not in the capture" in done.stderr
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("command", ALL)
-def test_a_capture_that_is_cut_off_shows_what_came_before(command: list[str]) -> None:
+def test_cut_off_capture_prints_partial_results_and_exits_1(command: list[str]) -> None:
     done = run(*command, "-", stdin=THREE_NODES_PCAP.read_bytes()[:50_000])
     assert done.returncode == 1
     assert done.stdout
@@ -337,7 +337,7 @@ def test_a_capture_that_is_cut_off_shows_what_came_before(command: list[str]) ->
 
 
 @pytest.mark.long
-def test_parts_of_a_capture_are_read_in_order(tmp_path: Path) -> None:
+def test_state_reads_split_captures_in_time_order(tmp_path: Path) -> None:
     data = THREE_NODES_PCAP.read_bytes()
     at, cuts = 24, [24]
     while at < len(data):
@@ -351,7 +351,7 @@ def test_parts_of_a_capture_are_read_in_order(tmp_path: Path) -> None:
     assert parts == json_output_of("state", tmp_path)
 
 
-def test_after_the_last_message_nobody_is_heard() -> None:
+def test_state_at_after_the_last_message_warns_that_nodes_are_silent() -> None:
     done = run("state", "--at", "+1000", THREE_NODES_PCAP)
     assert done.returncode == 0
     assert "Cluster prod at +1000.000: 564 messages" in done.stdout
@@ -362,7 +362,7 @@ def test_after_the_last_message_nobody_is_heard() -> None:
 
 
 @needs_unix("bash and head")
-def test_a_reader_that_has_seen_enough_is_no_error() -> None:
+def test_timeline_piped_into_head_exits_0() -> None:
     command = f"{sys.executable} -m scapy_chitchat timeline {THREE_NODES_PCAP} | head -1"
     done = subprocess.run(["bash", "-o", "pipefail", "-c", command], capture_output=True, text=True, cwd=ROOT)
     assert (done.returncode, done.stderr, done.stdout.count("\n")) == (0, "", 1)
@@ -370,7 +370,7 @@ def test_a_reader_that_has_seen_enough_is_no_error() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("command", ALL)
-def test_ctrl_c_shows_what_is_known_until_then(command: list[str]) -> None:
+def test_ctrl_c_prints_the_results_so_far_and_exits_130(command: list[str]) -> None:
     process = subprocess.Popen(
         [*COMMAND, *command, "-"],
         stdin=subprocess.PIPE,
@@ -404,7 +404,7 @@ def _waits_for_input(pid: int) -> bool:
 
 
 @pytest.mark.parametrize(("argument", "missing"), [(THREE_NODES_PCAP, "KEY"), ("-", "KEY"), ("readiness", "FILE")])
-def test_follow_says_which_argument_is_missing(argument: object, missing: str) -> None:
+def test_follow_with_one_argument_names_the_missing_one(argument: object, missing: str) -> None:
     done = run("follow", argument)
     assert (done.returncode, done.stdout) == (2, "")
     assert f"Missing argument '{missing}'" in done.stderr

@@ -49,7 +49,9 @@ def neighbours(path: Path) -> Path:
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_read_and_the_tables_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, jobs: int) -> None:
+def test_read_cluster_filter_and_export_assign_messages_to_the_same_clusters(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, jobs: int
+) -> None:
     monkeypatch.setattr(parallel, "MAX_BYTES", 200)
     path = neighbours(tmp_path / "two.pcap")
     run("export", "--tables", "messages", path, "-o", tmp_path / "tables")
@@ -64,7 +66,7 @@ def test_read_and_the_tables_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         assert types == {kind: count for (name, kind), count in table.items() if name == cluster_id}
 
 
-def test_the_engine_and_the_report_agree(tmp_path: Path) -> None:
+def test_report_and_engine_count_the_same_messages_per_cluster(tmp_path: Path) -> None:
     """BadCluster is counted for who is refused, also when its Syn was not captured."""
     path = neighbours(tmp_path / "two.pcap")
     for skipped in (0, 1):

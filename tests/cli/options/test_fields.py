@@ -17,12 +17,12 @@ from scapy_chitchat.util import shell
         ("chitchat.type", "type"),
     ],
 )
-def test_a_field_of_wireshark_is_translated(typed, ours):
+def test_wireshark_field_name_suggests_our_equivalent(typed, ours):
     with pytest.raises(ValueError, match=f"use {ours} instead$"):
         columns(typed)
 
 
-def test_an_environment_without_pip_gets_its_own_installer(tmp_path, monkeypatch):
+def test_install_command_uses_uv_or_pipx_without_pip(tmp_path, monkeypatch):
     monkeypatch.setattr(shell, "find_spec", lambda _: None)
     monkeypatch.setattr(sys, "prefix", str(tmp_path))
     assert shell.install_command("lz4").startswith("uv pip install --python ")

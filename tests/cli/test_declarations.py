@@ -91,7 +91,7 @@ def help_of(*words: str, width: int = 80) -> str:
 # --- declared once ---
 
 
-def test_no_option_is_declared_in_two_places() -> None:
+def test_only_options_with_two_meanings_are_declared_twice() -> None:
     declared: Counter[str] = Counter()
     for path in (ROOT / "scapy_chitchat" / "cli").rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text("utf-8"))):
@@ -112,7 +112,7 @@ class Toy:
     many: Annotated[int, Option("--many", panel="Elsewhere", help="How many.")] = 1
 
 
-def test_a_field_of_a_group_is_an_option_of_each_command_that_takes_it() -> None:
+def test_flattened_turns_dataclass_fields_into_options() -> None:
     app = typer.Typer()
     seen: list[tuple[str, str, Toy]] = []
 
@@ -133,7 +133,7 @@ def test_a_field_of_a_group_is_an_option_of_each_command_that_takes_it() -> None
     assert "Elsewhere" in shown
 
 
-def test_two_groups_with_one_name_are_refused() -> None:
+def test_flattened_rejects_two_groups_with_the_same_field_name() -> None:
     @dataclass(frozen=True)
     class Other:
         colour: Annotated[str, Option("--hue")] = ""
@@ -145,7 +145,7 @@ def test_two_groups_with_one_name_are_refused() -> None:
         flattened(both)
 
 
-def test_what_read_and_sniff_share_is_the_same() -> None:
+def test_read_and_sniff_share_the_message_options() -> None:
     shared = {f"--{name}" for name in ("port", "node", "key", "cluster", "type", "dedup", "json", "fields", "summary")}
     for name in ("read", "sniff"):
         assert shared <= set(re.findall(r"--[a-z-]+", help_of(name)))
@@ -168,7 +168,7 @@ FORMER = [
 
 
 @pytest.mark.parametrize(("line", "former", "name", "value"), FORMER)
-def test_a_former_name_works_and_is_hidden(
+def test_former_option_name_works_but_is_hidden_from_help(
     line: str, former: str, name: str, value: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -184,7 +184,7 @@ def test_a_former_name_works_and_is_hidden(
     assert calls[0] != calls[1] == calls[2]
 
 
-def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path) -> None:
+def test_replay_protocol_accepts_only_known_versions(tmp_path: Path) -> None:
     for version in (*ProtocolVersion, max(ProtocolVersion) + 1):
         done = run_80_wide(
             "replay", "-w", str(tmp_path / "out.pcapng"), "--protocol", str(int(version)), str(THREE_NODES_PCAP)
@@ -192,7 +192,7 @@ def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path)
         assert done.returncode == (0 if isinstance(version, ProtocolVersion) else 2)
 
 
-def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
+def test_every_option_has_a_type_that_the_parser_supports() -> None:
     options = {bool, str, int, float, Path, str | None, int | None, float | None, Path | None, list[str], list[int]}
     options.add(Sequence[str])
     for use in ALL_OPTIONS:
@@ -204,7 +204,7 @@ def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("given", [["Ack", "Syn"], ["ack,SYN"], ["ack, syn,"], ["Ack,Ack,syn"]])
-def test_types_are_taken_in_any_case_and_as_a_list(given: list[str]) -> None:
+def test_type_filter_ignores_case_and_accepts_lists(given: list[str]) -> None:
     words = [word for value in given for word in ("--type", value)]
     lines = run_80_wide("read", "--fields", "type", *words, str(THREE_NODES_PCAP)).stdout.splitlines()
     assert Counter(lines) == {"Ack": 188, "Syn": 188}
@@ -220,12 +220,12 @@ def test_types_are_taken_in_any_case_and_as_a_list(given: list[str]) -> None:
         ("probe --cluster a --protocol 255", "'--protocol': '255' is not one of auto, 0, 1"),
     ],
 )
-def test_a_wrong_value_gets_one_sentence(line: str, said: str) -> None:
+def test_invalid_option_value_exits_2_with_one_line(line: str, said: str) -> None:
     done = run_80_wide(*line.split())
     assert (done.returncode, done.stderr.count("\n"), said in done.stderr) == (2, 1, True)
 
 
-def test_an_unknown_type_is_told_the_known_ones() -> None:
+def test_unknown_type_exits_2_and_lists_the_valid_types() -> None:
     done = run_80_wide("read", "--type", "Ack,Sin", str(THREE_NODES_PCAP))
     assert (done.returncode, done.stdout) == (2, "")
     assert "unknown type 'Sin'; choose from Syn, SynAck, Ack, BadCluster; see scapy-chitchat read -h" in done.stderr
@@ -235,7 +235,7 @@ def test_an_unknown_type_is_told_the_known_ones() -> None:
 
 
 @pytest.mark.parametrize("words", list(every_command()), ids=" ".join)
-def test_help_has_examples_that_the_command_takes(words: tuple[str, ...]) -> None:
+def test_help_examples_use_only_options_that_exist(words: tuple[str, ...]) -> None:
     shown = help_of(*words, width=200 if IS_WINDOWS else 80)  # its shells have no common way to continue a line
     assert re.search(r"^ Examples?:", shown, re.MULTILINE)
     text = shown.partition("Example")[2].partition("╭")[0]
@@ -275,7 +275,7 @@ def _as_a_shell_reads(text: str) -> list[list[str]]:
         ("read a.pcap b.pcap cd \\\n  -v", ["read a.pcap b.pcap \\", "    cd \\", "  -v"]),
     ],
 )
-def test_a_long_example_is_broken_between_options(command: str, lines: list[str]) -> None:
+def test_fold_breaks_a_long_command_between_options(command: str, lines: list[str]) -> None:
     assert shell.fold(command, 20) == lines
 
 
@@ -286,7 +286,7 @@ def _command_of(words: list[str]) -> list[str]:
 
 
 @pytest.mark.parametrize("width", [60, 80, 120])
-def test_paragraphs_of_help_are_as_wide_as_the_terminal(width: int) -> None:
+def test_help_paragraphs_fill_the_terminal_width(width: int) -> None:
     shown = help_of("fuzz", "run", width=width)
     prose = shown.partition("Usage:")[2].partition("Examples:")[0]
     for paragraph in prose.split("\n" + " " * width + "\n"):
@@ -310,7 +310,7 @@ def test_paragraphs_of_help_are_as_wide_as_the_terminal(width: int) -> None:
         (["replay", "--asap", "--rate", "1", "--to", "127.0.0.1:9", str(THREE_NODES_PCAP)], "scapy-chitchat replay"),
     ],
 )
-def test_an_error_names_the_help_of_its_command(arguments: list[str], help_of: str) -> None:
+def test_usage_error_points_to_the_help_of_its_command(arguments: list[str], help_of: str) -> None:
     done = run_80_wide(*arguments)
     assert (done.returncode, done.stdout) == (2, "")
     assert done.stderr.lower().endswith(f"see {help_of} -h\n")
@@ -340,7 +340,7 @@ def on_terminal(*arguments: str, **environment: str) -> bytes:
 
 @pytest.mark.long
 @pytest.mark.parametrize("arguments", [["read"], ["read", "-v"], ["read", "--findings"], ["read", "--summary"]])
-def test_no_color_and_dumb_terminals_are_respected(arguments: list[str]) -> None:
+def test_no_color_and_dumb_terminal_disable_colours(arguments: list[str]) -> None:
     capture = str(PCAPS / "v0-bad-cluster.pcap")
     command = [*arguments, capture] if arguments[-1] != "--findings" else [*arguments, str(THREE_NODES_PCAP)]
     plain = [on_terminal(*command, NO_COLOR="1"), on_terminal(*command, TERM="dumb")]
@@ -362,7 +362,7 @@ def test_no_color_and_dumb_terminals_are_respected(arguments: list[str]) -> None
         (2, "entry", "entries", "2 entries"),
     ],
 )
-def test_numbers_agree_with_what_they_count(number: int, word: str, plural: str, text: str) -> None:
+def test_counted_uses_singular_plural_and_thousands_separators(number: int, word: str, plural: str, text: str) -> None:
     assert counted(number, word, plural) == text
 
 
@@ -386,7 +386,7 @@ def test_commands_start_without_heavy_modules(command: str) -> None:
     assert not set(done.stderr.splitlines()[-1].split()) & HEAVY
 
 
-def test_the_version_needs_no_framework() -> None:
+def test_version_imports_no_third_party_package() -> None:
     script = (
         "import sys; sys.argv[1:] = ['--version']; from scapy_chitchat.cli import main; main(); print(*sys.modules)"
     )
@@ -405,7 +405,7 @@ def test_the_version_needs_no_framework() -> None:
     ],
     ids=["help", "completion", "work"],
 )
-def test_help_and_completion_of_read_need_no_scapy(
+def test_read_help_and_completion_do_not_import_scapy(
     arguments: list[str], environment: dict[str, str], scapy: bool
 ) -> None:
     script = (
@@ -429,14 +429,14 @@ def test_help_and_completion_of_read_need_no_scapy(
         ("fuzz run --strategy se", {"sequences"}),
     ],
 )
-def test_the_shell_completes(words: str, offered: set[str]) -> None:
+def test_completion_offers_commands_options_and_values(words: str, offered: set[str]) -> None:
     line = f"scapy-chitchat {words}"
     last = str(len(line.split()) - 1)
     done = run_80_wide(**COMPLETE, COMP_WORDS=line, COMP_CWORD=last)
     assert set(done.stdout.split()) == offered
 
 
-def test_the_shell_completes_the_value_of_every_option() -> None:
+def test_value_completion_runs_for_every_option() -> None:
     root: Any = get_command(application())
     completed = set()
     for words in every_command():
@@ -448,7 +448,7 @@ def test_the_shell_completes_the_value_of_every_option() -> None:
     assert {"export --tables", "read --type", "read --status", "run --strategy", "probe --protocol"} <= completed
 
 
-def test_every_command_is_listed_with_the_first_sentence_of_its_help() -> None:
+def test_main_help_lists_every_command_with_its_summary() -> None:
     listed = " ".join(help_of(width=200).split())
     for name, first in COMMANDS.items():
         assert f"{name} {first}" in listed

@@ -29,13 +29,13 @@ def lines_of(*arguments: object) -> list[str]:
     return done.stdout.splitlines()
 
 
-def test_version_and_help() -> None:
+def test_version_and_help_are_printed() -> None:
     assert re.fullmatch(r"scapy-chitchat \d+\.\d+\.\d+\n", run("--version").stdout)
     assert "Example" in run("-h").stdout
     assert "Examples" in run("read", "-h").stdout
 
 
-def test_a_line_a_message() -> None:
+def test_read_prints_one_line_per_message() -> None:
     lines = lines_of(THREE_NODES_PCAP)
     assert len(lines) == 564
     assert re.search(
@@ -45,7 +45,7 @@ def test_a_line_a_message() -> None:
     )
 
 
-def test_json_has_the_keys_of_the_interface_and_the_time_of_the_capture() -> None:
+def test_read_json_has_the_documented_keys_and_the_exact_capture_time() -> None:
     first, *_, last = (json.loads(line) for line in lines_of("--json", THREE_NODES_PCAP))
     assert list(first) == [
         "frame", "time", "source", "destination", "length", "version", "type", "cluster_id", "digest", "findings",
@@ -55,7 +55,7 @@ def test_json_has_the_keys_of_the_interface_and_the_time_of_the_capture() -> Non
 
 
 @pytest.mark.long
-def test_filters_keep_what_they_say() -> None:
+def test_read_filters_keep_only_matching_messages() -> None:
     every = [json.loads(line) for line in lines_of("--json", THREE_NODES_PCAP)]
     of_type = [json.loads(line) for line in lines_of("--json", "--type", "Ack", "--type", "Syn", THREE_NODES_PCAP)]
     assert of_type == [message for message in every if message["type"] in ("Ack", "Syn")]
@@ -71,7 +71,7 @@ def test_filters_keep_what_they_say() -> None:
 
 
 @pytest.mark.long
-def test_each_message_belongs_to_a_cluster() -> None:
+def test_cluster_filter_assigns_every_message_to_exactly_one_cluster() -> None:
     lines = lines_of("--json", PCAPS / "v0-bad-cluster.pcap")
     clusters = {json.loads(line).get("cluster_id") for line in lines} - {None}
     assert len(clusters) == 2
@@ -80,7 +80,7 @@ def test_each_message_belongs_to_a_cluster() -> None:
     assert min(kept) > 0
 
 
-def test_the_columns_of_one_list_match() -> None:
+def test_read_fields_of_one_list_have_the_same_number_of_items() -> None:
     for line in lines_of("--fields", "delta.op,delta.node_id,delta.key", THREE_NODES_PCAP):
         operations, nodes, keys = (column.split(",") for column in line.split("\t"))
         assert len(operations) == len(nodes) == len(keys)
@@ -89,18 +89,18 @@ def test_the_columns_of_one_list_match() -> None:
             assert [bool(key) for key in keys] == [operation == "KeyValue" for operation in operations]
 
 
-def test_chosen_fields_are_columns() -> None:
+def test_read_fields_prints_tab_separated_columns() -> None:
     line = lines_of("--fields", "frame,type,digest.node_id,delta.key", THREE_NODES_PCAP)[2]
     assert line == "3\tSynAck\tnode-0,node-2\tkey-0,key-1,key-2,key-3,key-4"
 
 
-def test_the_tree() -> None:
+def test_read_verbose_prints_the_scapy_tree() -> None:
     done = run("read", "-v", "--type", "SynAck", THREE_NODES_PCAP)
     assert "###[ ChitchatSynAck ]###" in done.stdout
     assert "node_id   = 'node-0'" in done.stdout
 
 
-def test_tables() -> None:
+def test_read_summary_and_stats_count_types_clusters_and_messages() -> None:
     out = run("read", "--summary", "--stats", THREE_NODES_PCAP).stdout
     assert re.search(r"SynAck +V0 +188", out)
     assert re.search(r"prod +188", out)
@@ -145,7 +145,7 @@ def test_bad_input_gets_one_line_and_the_right_exit_code(arguments: list[object]
 
 
 @pytest.mark.long
-def test_odd_standard_streams_are_no_error() -> None:
+def test_closed_or_ascii_standard_streams_cause_no_traceback() -> None:
     def shell(text: str, **environment: str) -> subprocess.CompletedProcess[str]:
         command = f"{' '.join(map(_quoted, COMMAND))} {text}"
         return subprocess.run(
@@ -160,20 +160,20 @@ def test_odd_standard_streams_are_no_error() -> None:
     assert tree.stdout.isascii()
 
 
-def test_a_capture_cut_in_the_middle_prints_what_came_before() -> None:
+def test_read_of_a_cut_off_capture_prints_earlier_messages_and_exits_1() -> None:
     done = run("read", "-", stdin=THREE_NODES_PCAP.read_bytes()[:50_000])
     assert done.returncode == 1
     assert len(done.stdout.splitlines()) == 276
     assert done.stderr == "scapy-chitchat: standard input: the capture is cut off after frame 276\n"
 
 
-def test_one_bad_file_does_not_keep_the_others_from_being_read() -> None:
+def test_read_continues_after_a_missing_file_and_exits_1() -> None:
     done = run("read", "nowhere.pcap", THREE_NODES_PCAP)
     assert done.returncode == 1
     assert len(done.stdout.splitlines()) == 564
 
 
-def test_no_messages_are_explained(tmp_path: Path) -> None:
+def test_read_of_a_capture_without_chitchat_suggests_port(tmp_path: Path) -> None:
     path = tmp_path / "other.pcap"
     wrpcap(str(path), [IP() / UDP(sport=53, dport=53) / Raw(b"hello")])
     done = run("read", path)
@@ -183,7 +183,7 @@ def test_no_messages_are_explained(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_key_and_a_node_are_looked_for_in_one_section() -> None:
+def test_key_and_node_must_match_the_same_delta_section() -> None:
     path = UNUSUAL_CAPTURES / "key-of-another-node.pcap"
     for more in ([], ["--node", "b"]):
         message, row = run("read", "--key", "y", *more, path).stdout.splitlines()
@@ -217,7 +217,7 @@ def test_a_key_and_a_node_are_looked_for_in_one_section() -> None:
         (["--node", "*"], None),
     ],
 )
-def test_filters_that_nothing_passes_are_explained(options: list[str], line: str | None) -> None:
+def test_filter_without_matches_lists_the_values_seen(options: list[str], line: str | None) -> None:
     done = run("read", *options, THREE_NODES_PCAP)
     assert done.returncode == 0
     assert bool(done.stdout) == (line is None)
@@ -225,7 +225,7 @@ def test_filters_that_nothing_passes_are_explained(options: list[str], line: str
     assert done.stderr.count("\n") == (line is not None)
 
 
-def test_of_many_names_a_few_are_listed(tmp_path: Path) -> None:
+def test_no_match_hint_lists_8_shortened_and_escaped_names(tmp_path: Path) -> None:
     path = tmp_path / "many.pcap"
     frame = IP() / UDP(sport=7280, dport=7280) / Chitchat()
     entries = [NodeDigest(node_id=f"n{index}\x1b" + "x" * 100) for index in range(9)]
@@ -236,14 +236,14 @@ def test_of_many_names_a_few_are_listed(tmp_path: Path) -> None:
     assert "\x1b" not in said
 
 
-def test_what_was_lost_is_said_at_the_end_whatever_is_asked_for() -> None:
+def test_read_json_reports_missing_fragments_on_stderr() -> None:
     done = run("read", "--json", UNUSUAL_CAPTURES / "port-filtered-first-fragments.pcap")
     assert done.returncode == 0
     assert len(done.stdout.splitlines()) == 4
     assert "2 datagrams whose later fragments are not in the capture" in done.stderr
 
 
-def test_a_file_of_a_link_type_that_cannot_be_read_is_bad_input(tmp_path: Path) -> None:
+def test_read_of_an_unsupported_link_type_exits_1(tmp_path: Path) -> None:
     path = tmp_path / "usb.pcap"
     path.write_bytes(pcap_bytes([b"abcd"], linktype=189))
     done = run("read", path)
@@ -252,14 +252,14 @@ def test_a_file_of_a_link_type_that_cannot_be_read_is_bad_input(tmp_path: Path) 
 
 
 @pytest.mark.long
-def test_tunnels_are_shown_on_request() -> None:
+def test_read_shows_tunnels_with_verbose_and_fields() -> None:
     path = UNUSUAL_CAPTURES / "gre-ip.pcap"
     assert run("read", "-v", path).stdout.count("        in gre 192.168.1.10 > 192.168.1.11\n") == 4
     assert run("read", "--fields", "tunnel", path).stdout == "gre 192.168.1.10 > 192.168.1.11\n" * 4
 
 
 @pytest.mark.long
-def test_a_port_with_nothing_on_it_is_explained() -> None:
+def test_read_port_without_traffic_suggests_leaving_it_out() -> None:
     done = run("read", "--port", 9, THREE_NODES_PCAP)
     assert (done.returncode, done.stdout) == (0, "")
     assert "no traffic to or from port 9 among 564 UDP datagrams: leave out --port" in done.stderr
@@ -286,7 +286,7 @@ def strange_capture(path: Path) -> Path:
 @pytest.mark.parametrize(
     "options", [[], ["-v"], ["--findings"], ["--summary"], ["--json"], ["--fields", "cluster_id,delta.key"]]
 )
-def test_nothing_off_the_wire_reaches_a_terminal_raw(tmp_path: Path, options: list[str]) -> None:
+def test_read_escapes_control_characters(tmp_path: Path, options: list[str]) -> None:
     out = run("read", *options, strange_capture(tmp_path / "strange.pcap")).stdout
     assert out
     for char in ("\x1b", "\x07", "\x7f", "\x85", "\u202e", "\u2067"):
@@ -294,7 +294,7 @@ def test_nothing_off_the_wire_reaches_a_terminal_raw(tmp_path: Path, options: li
 
 
 @pytest.mark.long
-def test_a_tree_of_too_many_items_is_cut_with_a_word(tmp_path: Path) -> None:
+def test_read_verbose_omits_a_tree_with_more_items_than_limit(tmp_path: Path) -> None:
     path = tmp_path / "many.pcap"
     digest = [NodeDigest(node_id=f"n{number}") for number in range(5)]
     wrpcap(str(path), [IP() / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(digest=digest)])
@@ -303,13 +303,13 @@ def test_a_tree_of_too_many_items_is_cut_with_a_word(tmp_path: Path) -> None:
         assert run("read", "-v", "--limit", limit, path).stdout.count("###[ NodeDigest ]###") == 5
 
 
-def test_what_json_escapes_is_read_as_it_was(tmp_path: Path) -> None:
+def test_read_json_preserves_control_characters(tmp_path: Path) -> None:
     first = json.loads(run("read", "--json", strange_capture(tmp_path / "strange.pcap")).stdout.splitlines()[0])
     assert first["cluster_id"] == first["digest"][0]["node_id"] == EVIL
 
 
 @pytest.mark.long
-def test_names_of_files_are_escaped_in_errors(tmp_path: Path) -> None:
+def test_file_names_are_escaped_in_errors(tmp_path: Path) -> None:
     path = tmp_path / "a\x1b[31m\n\u202e.pcap"
     path.write_bytes(b"no capture at all")
     for words in (["read", path], ["read", tmp_path / "not\x1bthere"], ["replay", "-w", os.devnull, path]):
@@ -319,7 +319,7 @@ def test_names_of_files_are_escaped_in_errors(tmp_path: Path) -> None:
         assert not {"\x1b", "\u202e"} & set(done.stderr)
 
 
-def test_tables_show_text_as_it_is(tmp_path: Path) -> None:
+def test_read_summary_prints_rich_markup_literally(tmp_path: Path) -> None:
     path = tmp_path / "marked.pcap"
     name = ":fire: [red]x[/red] [/]"
     wrpcap(str(path), [IP() / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(cluster_id=name)])
@@ -327,7 +327,7 @@ def test_tables_show_text_as_it_is(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_refused_message_shows_what_was_read_and_why(tmp_path: Path) -> None:
+def test_read_json_shows_the_type_and_error_of_an_invalid_message(tmp_path: Path) -> None:
     path = strange_capture(tmp_path / "strange.pcap")
     refused = json.loads(run("read", "--json", path).stdout.splitlines()[2])
     assert refused["error"]["code"] == "string-short"
@@ -338,7 +338,7 @@ def test_a_refused_message_shows_what_was_read_and_why(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_colours_are_for_terminals() -> None:
+def test_read_is_coloured_only_on_a_terminal() -> None:
     assert "\x1b" not in run("read", THREE_NODES_PCAP).stdout
     master, slave = unix_module("pty").openpty()
     process = subprocess.Popen([*COMMAND, "read", str(PCAPS / "v0-bad-cluster.pcap")], stdout=slave, stderr=slave)
@@ -353,7 +353,7 @@ def test_colours_are_for_terminals() -> None:
 
 
 @needs_unix("bash and head")
-def test_a_reader_that_has_seen_enough_is_no_error() -> None:
+def test_read_piped_into_head_exits_0() -> None:
     command = f"{' '.join(map(_quoted, COMMAND))} read {THREE_NODES_PCAP} | head -1"
     done = subprocess.run(["bash", "-o", "pipefail", "-c", command], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
@@ -365,7 +365,7 @@ def _quoted(word: str) -> str:
 
 
 @needs_unix("SIGINT for one process; tests/windows/walk.py presses Ctrl-C")
-def test_ctrl_c_keeps_what_was_read() -> None:
+def test_read_on_ctrl_c_prints_whole_lines_and_stats_and_exits_130() -> None:
     process = subprocess.Popen(
         [*COMMAND, "read", "--json", "--stats", "-"],
         stdin=subprocess.PIPE,
