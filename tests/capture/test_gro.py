@@ -46,7 +46,7 @@ def datagram(data: bytes, *, checksum: int | None = None, ip: Packet | None = No
 
 
 @pytest.mark.parametrize("name", CAPTURES)
-def test_all_messages_of_a_joined_datagram_are_read(name: str, tmp_path: Path) -> None:
+def test_read_messages_splits_gro_frames_into_messages(name: str, tmp_path: Path) -> None:
     counters = Counters()
     found = list(read_messages(FOLDER / name, counters=counters))
     assert [(each.frame, each.values()["type"]) for each in found] == list(zip([1, 1, 1, 2, 2, 2], TYPES, strict=True))
@@ -60,7 +60,7 @@ def test_all_messages_of_a_joined_datagram_are_read(name: str, tmp_path: Path) -
 
 @pytest.mark.parametrize("name", CAPTURES)
 @pytest.mark.parametrize("session", [ChitchatSession, BytesSession])
-def test_sniff_gives_a_packet_for_each(name: str, session: type[ChitchatSession]) -> None:
+def test_sniff_splits_gro_frames_into_messages(name: str, session: type[ChitchatSession]) -> None:
     messages = [each.data for each in read_messages(FOLDER / name)]
     for source in ({"offline": str(FOLDER / name)}, {"opened_socket": CaptureSocket(FOLDER / name)}):
         packets = sniff(session=session, quiet=True, **source)
@@ -73,38 +73,38 @@ IPV6 = IPv6(src="fd00::1", dst="fd00::2")
 
 @pytest.mark.parametrize("ip", [None, IPV6], ids=["IPv4", "IPv6"])
 @pytest.mark.parametrize("signature", [b"", b"\xaa" * 64])
-def test_the_checksum_of_the_first_datagram_proves_it(ip: Packet | None, signature: bytes) -> None:
+def test_datagram_with_the_checksum_of_its_first_message_is_split(ip: Packet | None, signature: bytes) -> None:
     parts = [signature + each for each in (SYN, SYN, EMPTY_ACK)]
     checksum = datagram(parts[0], ip=ip)[UDP].chksum
     joined = datagram(b"".join(parts), checksum=checksum, ip=ip)
     assert read(joined, skip_bytes=len(signature)) == ([SYN, SYN, EMPTY_ACK], [])
 
 
-def test_what_was_sent_in_one_datagram_stays_one() -> None:
+def test_messages_that_were_sent_as_one_datagram_are_not_split() -> None:
     """A node ignores what follows the first message, and so does who reads the capture."""
     assert read(datagram(JOINED)) == ([JOINED], [])
     assert read(datagram(JOINED, checksum=0)) == ([JOINED], [])
 
 
-def test_on_loopback_nothing_is_joined() -> None:
+def test_loopback_datagram_is_never_split() -> None:
     local = IP(src="127.0.0.1", dst="127.0.0.2", id=7)
     first = datagram(SYN, ip=local)[UDP].chksum
     assert read(datagram(JOINED, checksum=first, ip=local)) == ([JOINED], [])
 
 
-def test_if_the_checksum_shows_nothing_the_note_says_how_to_capture_again() -> None:
+def test_inconclusive_checksum_gives_a_note_on_turning_gro_off() -> None:
     found, (note,) = read(datagram(JOINED, checksum=0x1234))
     assert found == [JOINED]
     assert note.startswith("1 datagram with several messages, of which only the first was read")
     assert note.endswith(TURN_OFF)
 
 
-def test_a_longer_datagram_is_never_joined_to_a_shorter_one() -> None:
+def test_datagram_is_not_split_if_its_last_message_is_the_longest() -> None:
     first = datagram(EMPTY_ACK)[UDP].chksum
     assert read(datagram(EMPTY_ACK + SYN, checksum=first)) == ([EMPTY_ACK + SYN], [])
 
 
-def test_a_number_that_looks_like_a_header_begins_no_message() -> None:
+def test_header_lookalike_inside_a_message_does_not_split_it() -> None:
     """As captured where it was sent, the checksum is only the sum of addresses and length."""
     entry = NodeDigest(node_id="n" * 100, generation_id=int.from_bytes(EMPTY_ACK[:4], "little"))
     syn = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[entry]))

@@ -27,7 +27,7 @@ V4, V6 = IP(src="127.0.0.2", dst="127.0.0.3"), IPv6(src="::1", dst="::1")
 
 @pytest.mark.parametrize("form", FORMS.values(), ids=FORMS)
 @pytest.mark.parametrize("name", ["v0-large-fragmented.pcap.gz", "v0-ipv6.pcap"])
-def test_each_form_has_the_messages_of_its_file(form, name):
+def test_packets_and_messages_give_the_same_messages_as_their_file(form, name):
     found = [(each.time, each.source, each.data) for each in read_messages(form(PCAPS / name))]
     wanted = islice(read_messages(PCAPS / name), max(len(found), 10))
     assert found == [(each.time, each.source, each.data) for each in wanted]
@@ -36,7 +36,7 @@ def test_each_form_has_the_messages_of_its_file(form, name):
 @pytest.mark.parametrize("below", [V4, LINK / V6, LINK / IP(src="127.0.0.1") / UDP() / VXLAN() / LINK / V4])
 @pytest.mark.parametrize("cluster_id", ["", "same", "much longer than before"])
 @pytest.mark.parametrize("is_copy", [False, True])
-def test_an_edited_packet_is_whole_despite_its_lengths(below, cluster_id, is_copy):
+def test_edited_packet_is_read_whole_despite_stale_lengths(below, cluster_id, is_copy):
     packet = type(below)(bytes(below / UDP() / syn_layers("prod")) + b"padding")
     packet = packet.copy() if is_copy else packet
     packet.cluster_id = cluster_id
@@ -45,7 +45,7 @@ def test_an_edited_packet_is_whole_despite_its_lengths(below, cluster_id, is_cop
     assert found.source in ("127.0.0.2:7280", "[::1]:7280")
 
 
-def test_a_part_of_a_datagram_stays_a_part():
+def test_truncated_packet_stays_truncated():
     whole = V4 / UDP() / syn_layers("x" * 200)
     cut = IP(bytes(whole)[:-5])
     assert [each.datagram.cut for each in read_messages([cut, cut.copy(), *read_messages(cut)])] == [5, 5, 5]
@@ -55,14 +55,14 @@ def test_a_part_of_a_datagram_stays_a_part():
         list(read_messages([first, second]))
 
 
-def test_a_crafted_message_counts_whatever_its_header():
+def test_chitchat_layer_counts_as_a_message_despite_a_bad_header():
     packets = [V4 / UDP() / Chitchat(magic=1), V4 / UDP(dport=7280) / Raw(b"other")]
     assert [each.error.code for each in read_messages(read_messages(packets))] == ["bad-magic"]
     with pytest.raises(ValueError, match=r"IP\(\) / UDP\(\)"):
         list(read_messages([syn_layers("c")]))
 
 
-def test_packets_are_replayed_in_each_pass():
+def test_replay_captures_sends_an_iterator_of_packets_in_every_pass():
     packets = rdpcap(str(THREE_NODES_PCAP), count=1)
     packets[0].digest[0].node_id = "edited"
     with mock_node(THREE_NODES_CLUSTER_ID) as (node, taken):
@@ -70,7 +70,7 @@ def test_packets_are_replayed_in_each_pass():
     assert taken.count(bytes(packets[0][Chitchat])) == 2
 
 
-def test_the_messages_of_two_hosts_keep_their_clocks(tmp_path):
+def test_analyze_captures_keeps_messages_from_hosts_with_different_clocks_apart(tmp_path):
     paths = {tmp_path / "a.pcapng": 0, tmp_path / "b.pcapng": 3 * 10**9}
     for path, ahead in paths.items():
         with CaptureWriter(path) as out:

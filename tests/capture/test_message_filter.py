@@ -18,12 +18,12 @@ from tests.support.packets import SYN
 from tests.support.small_captures import read_capture_bytes
 
 
-def sealed(port: int, data: bytes) -> bytes:
+def udp_on_port(port: int, data: bytes) -> bytes:
     return bytes(IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=port, dport=port) / Raw(data))
 
 
-def test_a_signature_before_the_message_is_told_of_and_can_be_skipped() -> None:
-    data = timed_pcap_bytes([(0, sealed(7280, b"\xaa" * 64 + SYN))])
+def test_signed_message_gives_a_note_that_suggests_skip_bytes() -> None:
+    data = timed_pcap_bytes([(0, udp_on_port(7280, b"\xaa" * 64 + SYN))])
     found, counters = read_capture_bytes(data)
     assert found == []
     assert list(notes(counters)) == [
@@ -32,14 +32,14 @@ def test_a_signature_before_the_message_is_told_of_and_can_be_skipped() -> None:
     assert read_capture_bytes(data, skip_bytes=64)[0] == [SYN]
 
 
-def test_messages_on_ports_that_are_not_asked_for_are_no_strange_datagrams() -> None:
-    found, counters = read_capture_bytes(timed_pcap_bytes([(0, sealed(7280, SYN))]), ports=[53])
+def test_message_on_an_unselected_port_is_skipped_without_a_note() -> None:
+    found, counters = read_capture_bytes(timed_pcap_bytes([(0, udp_on_port(7280, SYN))]), ports=[53])
     assert found == []
     assert list(notes(counters)) == []
 
 
-def test_sealed_messages_are_opened_by_who_can() -> None:
-    frames = [(0.0, sealed(7280, bytes(each ^ 0x55 for each in SYN))), (0.0, sealed(7280, b"\xff"))]
+def test_unwrap_decrypts_messages_and_skips_datagrams_by_returning_none() -> None:
+    frames = [(0.0, udp_on_port(7280, bytes(each ^ 0x55 for each in SYN))), (0.0, udp_on_port(7280, b"\xff"))]
 
     def unwrap(data: bytes) -> bytes | None:
         return None if data == b"\xff" else bytes(each ^ 0x55 for each in data)
@@ -49,8 +49,8 @@ def test_sealed_messages_are_opened_by_who_can() -> None:
 
 
 @pytest.mark.parametrize(("port", "said"), [(7280, 1), (7282, 1), (10000, 0), (9999, 0)])
-def test_foreign_datagrams_are_spoken_of_where_gossip_alone_is_at_home(port: int, said: int) -> None:
-    _, counters = read_capture_bytes(timed_pcap_bytes([(0, sealed(port, b"\xffsomething else"))]))
+def test_foreign_datagram_is_only_reported_on_ports_7280_and_7282(port: int, said: int) -> None:
+    _, counters = read_capture_bytes(timed_pcap_bytes([(0, udp_on_port(port, b"\xffsomething else"))]))
     assert len(list(notes(counters))) == said
 
 
@@ -71,8 +71,8 @@ RUN, PLACE, VERSIONS = bytes(8), b"\x04\x7f\0\0\1\x70\x1c", bytes(16)
     ],
     ids=["0.7", "0.5", "STUN request", "STUN request with attributes", "STUN answer", "zeros", "one byte"],
 )
-def test_only_what_names_nodes_is_called_an_old_message(data: bytes, said: int) -> None:
-    found, counters = read_capture_bytes(timed_pcap_bytes([(0, sealed(10000, data))]))
+def test_message_from_before_chitchat_0_8_is_counted_as_old(data: bytes, said: int) -> None:
+    found, counters = read_capture_bytes(timed_pcap_bytes([(0, udp_on_port(10000, data))]))
     assert (found, counters.old) == ([], said)
     assert ["older than 0.8" in line for line in notes(counters)] == [True] * said
 
@@ -84,7 +84,7 @@ def in_vxlan(snap: int) -> bytes:
     )
 
 
-def test_packets_that_a_mirror_cut_are_distinguished_from_a_snap_length() -> None:
+def test_truncation_by_a_traffic_mirror_is_not_blamed_on_the_snap_length() -> None:
     mirrored = in_vxlan(len(IPV4_FRAME) - 4)
     _, counters = read_capture_bytes(timed_pcap_bytes([(0, mirrored)]))
     (note,) = notes(counters)
@@ -96,8 +96,8 @@ def test_packets_that_a_mirror_cut_are_distinguished_from_a_snap_length() -> Non
 
 
 @pytest.mark.parametrize("kept", [0, 1, 2, 3])
-def test_datagrams_that_are_cut_before_their_header_are_not_called_encrypted(kept: int) -> None:
-    packet = sealed(7280, SYN)
+def test_datagram_truncated_within_its_header_is_reported_as_truncated(kept: int) -> None:
+    packet = udp_on_port(7280, SYN)
     record = struct.pack("<IIII", START_SECONDS, 0, 28 + kept, len(packet))
     _, counters = read_capture_bytes(timed_pcap_bytes([]) + record + packet[: 28 + kept])
     assert list(notes(counters)) == ["1 message truncated by the capture's snap length: capture with -s 0"]
@@ -114,5 +114,5 @@ def test_datagrams_that_are_cut_before_their_header_are_not_called_encrypted(kep
         ("fd000000000000000000000000000001", "fd00::1"),
     ],
 )
-def test_addresses_are_spelt_as_nodes_do(raw: str, text: str) -> None:
+def test_address_text_formats_ipv6_like_a_real_node(raw: str, text: str) -> None:
     assert address_text(bytes.fromhex(raw)) == text

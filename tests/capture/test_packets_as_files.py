@@ -33,7 +33,7 @@ HEADERS = [
 SYN = Chitchat() / ChitchatSyn(cluster_id="c")
 
 
-def reading(source, **options):
+def read_json_and_counters(source, **options):
     """All that a user can see of the messages in a source, and the counts."""
     counters = Counters()
     messages = [(message.as_json(), message.data) for message in read_messages(source, counters=counters, **options)]
@@ -123,21 +123,21 @@ def random_packets(chance):
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_packets_are_read_like_their_file(tmp_path, seed):
+def test_random_packets_are_read_like_the_file_that_wrpcap_writes(tmp_path, seed):
     chance = Random(seed)
     given, written = random_packets(chance)
     options = chance.choice([{}, {"drop_duplicates": True}, {"ports": [7280]}])
     wrpcap(str(tmp_path / "a.pcap"), written)
     before = list(map(bytes, given))
-    expected = reading(tmp_path / "a.pcap", **options)
+    expected = read_json_and_counters(tmp_path / "a.pcap", **options)
     assert expected[0]
-    assert reading(given, **options) == expected
-    assert reading(iter(given), **options) == expected
+    assert read_json_and_counters(given, **options) == expected
+    assert read_json_and_counters(iter(given), **options) == expected
     assert list(map(bytes, given)) == before
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_ip_layers_are_read_like_their_file_with_the_times_of_their_frames(tmp_path, seed):
+def test_ip_layers_are_read_with_the_times_of_their_frames(tmp_path, seed):
     def ip_layer(frame):
         return next((layer for layer in frame.iterpayloads() if isinstance(layer, IP | IPv6)), None)
 
@@ -147,11 +147,13 @@ def test_ip_layers_are_read_like_their_file_with_the_times_of_their_frames(tmp_p
         layers.append(ip_layer(frame).copy())
         layers[-1].time = frame.time
     wrpcap(str(tmp_path / "a.pcap"), layers, linktype=101)
-    assert reading(list(filter(None, map(ip_layer, given)))) == reading(tmp_path / "a.pcap")
+    assert read_json_and_counters(list(filter(None, map(ip_layer, given)))) == read_json_and_counters(
+        tmp_path / "a.pcap"
+    )
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_a_copy_of_a_truncated_frame_stays_truncated_wherever_it_ends(version):
+def test_copy_of_a_truncated_packet_knows_how_many_bytes_are_missing(version):
     message = Chitchat(version=version) / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")])
     frame = bytes(V4 / UDP() / message)
     sizes = range(1, len(message))
@@ -160,14 +162,14 @@ def test_a_copy_of_a_truncated_frame_stays_truncated_wherever_it_ends(version):
 
 
 @pytest.mark.parametrize("seconds", [0.0, 7, 7.5, Decimal("1700000000.25")])
-def test_a_time_that_was_assigned_to_an_inner_layer_is_kept(seconds):
+def test_time_assigned_to_an_inner_layer_is_kept(seconds):
     frame = Ether(bytes(LINK / V4 / UDP() / SYN))
     frame.time = 5
     frame[IP].time = seconds
     assert [message.time for message in read_messages(frame[IP])] == [seconds]
 
 
-def test_the_present_can_be_assigned_to_an_inner_layer():
+def test_current_time_assigned_to_an_inner_layer_is_kept():
     frame = Ether(bytes(LINK / V4 / UDP() / SYN))
     frame.time = 5
     time.sleep(0.02)  # longer than a tick of any system's clock
@@ -176,40 +178,40 @@ def test_the_present_can_be_assigned_to_an_inner_layer():
 
 
 @pytest.mark.parametrize("clone", [copy.copy, copy.deepcopy, lambda frame: pickle.loads(pickle.dumps(frame))])
-def test_an_inner_layer_of_a_clone_has_the_time_of_its_frame(clone):
+def test_inner_layer_of_a_copied_or_pickled_frame_has_the_frames_time(clone):
     frame = Ether(bytes(LINK / V4 / UDP() / SYN))
     frame.time = 5
     assert next(read_messages(clone(frame)[IP])).time == 5
 
 
-def test_the_results_of_sr_are_one_capture_with_the_times_of_sending(tmp_path):
+def test_results_of_sr_are_read_like_the_file_that_wrpcap_writes(tmp_path):
     exchanges = []
     for second in (10, 20):
         request, response = V4 / UDP() / SYN, V4 / UDP(sport=7281) / SYN
         request.sent_time, response.time = second, second + 1
         exchanges.append(QueryAnswer(request, response))
-    found = reading(SndRcvList(exchanges))
+    found = read_json_and_counters(SndRcvList(exchanges))
     wrpcap(str(tmp_path / "a.pcap"), SndRcvList(exchanges))
-    assert found == reading(tmp_path / "a.pcap")
+    assert found == read_json_and_counters(tmp_path / "a.pcap")
 
 
-def test_a_frame_with_an_unknown_link_type_is_skipped_and_counted(tmp_path):
+def test_packet_with_an_unknown_link_type_is_counted_as_unreadable(tmp_path):
     path, frame = tmp_path / "a.pcapng", bytes(LINK / V4 / UDP() / SYN)
     with CaptureWriter(path) as writer:
         for linktype, data in [(PRIVATE_LINK, b"?" * 60), (1, frame), (PRIVATE_LINK, b"?" * 60), (1, frame)]:
             writer.frame(Frame(0, 0, 6, linktype, data, len(data)))
-    (expected, file_counts), (found, counts) = reading(path), reading(rdpcap(str(path)))
+    (expected, file_counts), (found, counts) = read_json_and_counters(path), read_json_and_counters(rdpcap(str(path)))
     assert (found, len(found)) == (expected, 2)
     assert counts.unreadable == file_counts.unreadable == 2
 
 
-def test_raw_frames_have_the_link_type_of_the_frames_before_them():
+def test_raw_packet_gets_the_link_type_of_the_packets_before_it():
     frame = LINK / V4 / UDP() / SYN
-    messages, counters = reading([frame, Raw(bytes(frame)), Raw(b"runt")])
+    messages, counters = read_json_and_counters([frame, Raw(bytes(frame)), Raw(b"runt")])
     assert ([data for _, data in messages], counters.short) == ([bytes(SYN)] * 2, 1)
 
 
-def test_a_message_that_is_too_large_for_a_datagram_is_still_read():
+def test_message_too_large_for_a_datagram_is_still_read():
     message = Chitchat() / ChitchatSyn(cluster_id="c" * 65_535)
     assert [found.data for found in read_messages(V4 / UDP() / message)] == [bytes(message)]
 

@@ -63,11 +63,11 @@ def datagram6(payload: bytes = SYN) -> Packet:
         pytest.param(9, PPP(b"\x00\x21" + bytes(datagram())), id="PPP"),
     ],
 )
-def test_link_layers_are_looked_through(linktype: int, frame: Packet | bytes) -> None:
+def test_message_is_found_behind_each_common_link_layer(linktype: int, frame: Packet | bytes) -> None:
     assert messages(pcap_bytes([bytes(frame)], linktype)) == [SYN]
 
 
-def test_an_unknown_link_type_is_counted_and_gives_nothing() -> None:
+def test_unknown_link_type_is_skipped_and_counted() -> None:
     counters = Counters()
     assert messages(pcap_bytes([bytes(datagram())], 65000), counters=counters) == []
     assert counters.unreadable_links == {65000}
@@ -91,7 +91,7 @@ def test_an_unknown_link_type_is_counted_and_gives_nothing() -> None:
         pytest.param(IPv6() / IPv6ExtHdrFragment() / UDP(sport=1, dport=2) / Raw(SYN), id="IPv6 atomic fragment"),
     ],
 )
-def test_ip_headers_are_looked_through(packet: Packet) -> None:
+def test_message_is_found_behind_unusual_ip_headers(packet: Packet) -> None:
     assert messages(pcap_bytes([bytes(packet)], RAW_IP)) == [SYN]
 
 
@@ -106,7 +106,7 @@ def fragments6_of(payload: bytes) -> list[bytes]:
 
 @pytest.mark.parametrize("version", [4, 6])
 @pytest.mark.parametrize("seed", range(8))
-def test_fragments_are_put_together_in_any_order_with_duplicates(version: int, seed: int) -> None:
+def test_shuffled_and_duplicated_fragments_are_reassembled(version: int, seed: int) -> None:
     pieces = fragments_of(datagram(LARGE_SYN)) if version == 4 else fragments6_of(LARGE_SYN)
     assert len(pieces) > 8
     shuffled = pieces + random.Random(seed).sample(pieces, 5)
@@ -117,7 +117,7 @@ def test_fragments_are_put_together_in_any_order_with_duplicates(version: int, s
     assert counters.fragments == len(shuffled)
 
 
-def test_the_frame_of_a_fragmented_message_is_the_one_that_completed_it() -> None:
+def test_fragmented_message_has_the_number_of_its_last_frame() -> None:
     pieces = fragments_of(datagram(LARGE_SYN))
     data = pcap_bytes([*pieces[1:], bytes(datagram()), pieces[0]], RAW_IP)
     frames = {each.data: each.frame for each in read_messages(io.BytesIO(data))}
@@ -125,7 +125,7 @@ def test_the_frame_of_a_fragmented_message_is_the_one_that_completed_it() -> Non
 
 
 @pytest.mark.parametrize("version", [4, 6])
-def test_fragments_wait_as_long_as_in_linux_and_no_longer(version: int) -> None:
+def test_fragments_expire_after_fragment_timeout(version: int) -> None:
     *first, last = fragments_of(datagram(LARGE_SYN)) if version == 4 else fragments6_of(LARGE_SYN)
     start = 1_700_000_000
     for seconds, found in ((FRAGMENT_TIMEOUT, [LARGE_SYN]), (FRAGMENT_TIMEOUT + 1, [])):
@@ -136,7 +136,7 @@ def test_fragments_wait_as_long_as_in_linux_and_no_longer(version: int) -> None:
         assert counters.incomplete == (0 if found else 2), "what came first, and the late one, which stays alone"
 
 
-def test_a_late_fragment_does_not_wait_for_another_datagrams_of_the_same_number() -> None:
+def test_expired_fragments_are_not_mixed_into_a_new_packet_with_the_same_id() -> None:
     old, new = fragments_of(datagram(LARGE_SYN)), fragments_of(datagram(LARGE_SYN[::-1]))
     data = pcap_bytes(old[:3], RAW_IP, seconds=1000) + pcap_bytes(new, RAW_IP, seconds=1000 + FRAGMENT_TIMEOUT + 1)[24:]
     counters = Counters()
@@ -144,7 +144,7 @@ def test_a_late_fragment_does_not_wait_for_another_datagrams_of_the_same_number(
     assert counters.incomplete == 1
 
 
-def numbered(piece: bytes, ident: int) -> bytes:
+def with_ip_id(piece: bytes, ident: int) -> bytes:
     """A fragment as if it were of another datagram."""
     return piece[:4] + struct.pack(">H", ident) + piece[6:]
 
@@ -161,7 +161,7 @@ def numbered(piece: bytes, ident: int) -> bytes:
         ("bytes", 11, [LARGE_SYN]),
     ],
 )
-def test_waiting_fragments_are_bounded(
+def test_oldest_incomplete_packets_are_dropped_at_the_limits(
     monkeypatch: pytest.MonkeyPatch, bound: str, ident: int, found: list[bytes]
 ) -> None:
     """Of twelve datagrams that wait, no more than ten are kept, the latest."""
@@ -170,15 +170,15 @@ def test_waiting_fragments_are_bounded(
         monkeypatch.setattr(reassembly, "MAX_WAITING", 10)
     else:
         monkeypatch.setattr(reassembly, "MAX_WAITING_BYTES", 10 * (len(first) - 20 + PACKET_COST + PIECE_COST))
-    frames = [numbered(first, number) for number in range(12)]
+    frames = [with_ip_id(first, number) for number in range(12)]
     counters = Counters()
-    whole = pcap_bytes([*frames, *(numbered(piece, ident) for piece in rest)], RAW_IP)
+    whole = pcap_bytes([*frames, *(with_ip_id(piece, ident) for piece in rest)], RAW_IP)
     assert messages(whole, counters=counters) == found
     assert counters.reassembled == len(found)
     assert counters.incomplete == 12 - len(found) + (not found), "all are accounted for"
 
 
-def test_a_message_cut_by_the_snap_length_is_said_to_be_cut() -> None:
+def test_truncated_message_has_a_cut_finding_and_partial_values() -> None:
     frame = bytes(datagram(LARGE_SYN))[:300]
     data = pcap_bytes([], RAW_IP) + struct.pack("<IIII", 1, 2, len(frame), len(bytes(datagram(LARGE_SYN)))) + frame
     (found,) = read_messages(io.BytesIO(data))
@@ -192,7 +192,7 @@ def test_a_message_cut_by_the_snap_length_is_said_to_be_cut() -> None:
 
 
 @pytest.mark.parametrize("kept", [0, 2, 3, 4, 5, 30])
-def test_what_a_cut_took_away_is_no_error(kept: int) -> None:
+def test_bytes_missing_from_the_capture_are_not_an_error(kept: int) -> None:
     """Header, type, lengths, strings: whatever the capture lacks, a node had it."""
     whole = bytes(datagram(SYN))
     frame = whole[: 28 + kept]
@@ -202,7 +202,7 @@ def test_what_a_cut_took_away_is_no_error(kept: int) -> None:
     assert (found.message, found.error) == (None, None)
 
 
-def test_what_a_cut_left_may_still_be_wrong() -> None:
+def test_error_before_the_truncation_is_still_reported() -> None:
     whole = bytes(datagram(b"\x53\xb1" + SYN[2:]))
     data = pcap_bytes([], RAW_IP) + struct.pack("<IIII", 1, 2, 40, len(whole)) + whole[:40]
     (found,) = read_messages(io.BytesIO(data), ports=[7280])
@@ -211,7 +211,7 @@ def test_what_a_cut_left_may_still_be_wrong() -> None:
     assert repr(found).endswith("refused: bad-magic>")
 
 
-def test_our_own_limit_is_not_said_to_be_a_nodes_refusal() -> None:
+def test_message_over_the_decompression_limit_is_not_an_error() -> None:
     delta = [NodeOp(node_id="n"), *(KeyValueOp(key="k", value="v" * 60000, version=i + 1) for i in range(5))]
     data = pcap_bytes([bytes(datagram(bytes(Chitchat() / ChitchatAck(delta=delta))))], RAW_IP)
     (found,) = read_messages(io.BytesIO(data), limit=100_000)
@@ -220,7 +220,7 @@ def test_our_own_limit_is_not_said_to_be_a_nodes_refusal() -> None:
     assert b'"error"' not in found.as_json()
 
 
-def test_formats_compressions_and_resolutions(tmp_path: Path) -> None:
+def test_pcapng_nanosecond_pcap_and_gzip_keep_their_timestamps(tmp_path: Path) -> None:
     frame = datagram()
     frame.time = 1700000000.123456
     PcapNgWriter(str(tmp_path / "a.pcapng")).write(frame)
@@ -233,7 +233,7 @@ def test_formats_compressions_and_resolutions(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("keep", [1, 8, 15, 17, 40])
-def test_a_capture_cut_off_gives_what_came_before_and_then_says_so(keep: int) -> None:
+def test_truncated_pcap_yields_its_complete_frames_and_then_raises(keep: int) -> None:
     data = pcap_bytes([bytes(datagram())] * 3, RAW_IP)
     record = 16 + len(bytes(datagram()))
     found = read_messages(io.BytesIO(data[: 24 + 2 * record + keep]))
@@ -242,7 +242,7 @@ def test_a_capture_cut_off_gives_what_came_before_and_then_says_so(keep: int) ->
         next(found)
 
 
-def test_a_cut_gzip_file_says_so(tmp_path: Path) -> None:
+def test_truncated_gzip_file_raises_capture_error(tmp_path: Path) -> None:
     whole = gzip.compress(pcap_bytes([random.Random(i).randbytes(200) for i in range(200)], RAW_IP))
     path = tmp_path / "cut.pcap.gz"
     path.write_bytes(whole[: len(whole) // 2])
@@ -250,7 +250,7 @@ def test_a_cut_gzip_file_says_so(tmp_path: Path) -> None:
         list(read_messages(path))
 
 
-def test_a_cut_pcapng_says_so(tmp_path: Path) -> None:
+def test_truncated_pcapng_yields_its_complete_frames_and_then_raises(tmp_path: Path) -> None:
     path = tmp_path / "cut.pcapng"
     writer = PcapNgWriter(str(path))
     for _ in range(3):
@@ -264,33 +264,33 @@ def test_a_cut_pcapng_says_so(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", [b"", b"\xd4", b"GIF89a" * 10, b"\x1f\x8bnot gzip", b"\xd4\xc3\xb2\xa1"])
-def test_what_is_no_capture_is_refused_with_its_name(tmp_path: Path, content: bytes) -> None:
+def test_file_that_is_not_a_capture_raises_an_error_with_its_name(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "strange"
     path.write_bytes(content)
     with pytest.raises(CaptureError, match="strange: not a pcap or pcapng capture"):
         list(read_messages(path))
 
 
-def test_an_empty_file_is_said_to_be_empty(tmp_path: Path) -> None:
+def test_empty_file_raises_an_error_that_says_it_is_empty(tmp_path: Path) -> None:
     path = tmp_path / "nothing.pcap"
     path.touch()
     with pytest.raises(CaptureError, match="the file is empty"):
         list(read_messages(path))
 
 
-def test_a_missing_file_is_refused_with_its_name() -> None:
+def test_missing_file_raises_an_error_with_its_name() -> None:
     with pytest.raises(CaptureError, match=r"nowhere\.pcap: No such file"):
         list(read_messages("nowhere.pcap"))
 
 
-def test_messages_are_known_by_their_header_on_any_port_and_by_the_port_where_it_is_named() -> None:
+def test_ports_argument_selects_by_port_instead_of_by_header() -> None:
     frames = [bytes(datagram(sport=1234, dport=4321)), bytes(datagram(b"something else", 1234, 4321))]
     assert messages(pcap_bytes(frames, RAW_IP)) == [SYN]
     assert messages(pcap_bytes(frames, RAW_IP), ports=[4321]) == [SYN, b"something else"]
     assert messages(pcap_bytes(frames, RAW_IP), ports=[7280]) == []
 
 
-def test_the_same_packet_captured_twice_is_dropped_on_request() -> None:
+def test_drop_duplicates_drops_a_packet_with_the_same_ip_id() -> None:
     first = datagram()
     routed: Packet = first.copy()
     routed.ttl = 3
@@ -301,7 +301,7 @@ def test_the_same_packet_captured_twice_is_dropped_on_request() -> None:
     assert counters.duplicates == 1
 
 
-def test_garbage_frames_never_raise() -> None:
+def test_randomly_damaged_frames_never_raise() -> None:
     chooser = random.Random(4)
     frames = [bytes(Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / datagram()) for _ in range(200)]
     for linktype in (0, 1, 101, 108, 113, 228, 276):
@@ -317,7 +317,7 @@ def test_garbage_frames_never_raise() -> None:
 
 
 @pytest.mark.parametrize("name", ["v0-large-fragmented.pcap.gz", "v0-ipv6.pcap", "v0-bad-cluster.pcap"])
-def test_datagrams_are_those_that_wireshark_puts_together(name: str) -> None:
+def test_datagrams_match_those_that_tshark_reassembles(name: str) -> None:
     skip_unless_installed("tshark")
     command = ["tshark", "-r", str(PCAPS / name), "-Y", "udp", "-T", "fields"]
     fields = ["-e", "frame.number", "-e", "udp.srcport", "-e", "udp.dstport", "-e", "udp.payload"]

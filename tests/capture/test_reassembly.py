@@ -19,7 +19,7 @@ from tests.support.packets import LARGE_SYN, SYN
 from tests.support.small_captures import ip_fragments, read_capture_bytes
 
 
-def test_a_frame_with_a_time_far_ahead_throws_nothing_away() -> None:
+def test_one_timestamp_far_in_the_future_does_not_expire_fragments() -> None:
     first, *rest = ip_fragments()
     ahead = (100.0, IPV4_PACKET)
     found, counters = read_capture_bytes(timed_pcap_bytes([(0, first), ahead, *((0.001, each) for each in rest)]))
@@ -28,20 +28,20 @@ def test_a_frame_with_a_time_far_ahead_throws_nothing_away() -> None:
     assert read_capture_bytes(timed_pcap_bytes(late))[0] == [LARGE_SYN]
 
 
-def test_a_fragment_that_comes_twice_at_the_end_is_no_loss() -> None:
+def test_late_copy_of_a_fragment_is_not_counted_as_a_loss() -> None:
     doubled = [(0.0, each) for each in ip_fragments() for _ in range(2)]
     found, counters = read_capture_bytes(timed_pcap_bytes(doubled))
     assert (found, counters.incomplete) == ([LARGE_SYN], 0)
 
 
-def test_a_datagram_with_the_number_of_an_old_one_is_not_mixed_with_it() -> None:
+def test_reused_ip_id_does_not_mix_two_packets() -> None:
     other = LARGE_SYN[:-1] + b"\x07"
     old, new = ip_fragments(), ip_fragments(payload=other)
     found, counters = read_capture_bytes(timed_pcap_bytes([(0, old[0]), *((60, each) for each in new)]))
     assert (found, counters.incomplete) == ([other], 1)
 
 
-def part(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
+def ipv4_fragment(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
     """A fragment of LARGE_SYN in UDP: so many bytes from a place on, or others."""
     payload = bytes(UDP(sport=7280, dport=7281) / Raw(LARGE_SYN))
     place = at // 8 | (0x2000 if more else 0)
@@ -49,14 +49,14 @@ def part(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
     return head + (fill * size or payload[at : at + size].ljust(size, b"x"))
 
 
-def part6(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
+def ipv6_fragment(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
     """The same in IPv6."""
-    data = part(at, size, more=more, fill=fill)[20:]
+    data = ipv4_fragment(at, size, more=more, fill=fill)[20:]
     head = struct.pack(">IHBB", 0x60000000, 8 + len(data), 44, 64) + bytes(15) + b"\1" + bytes(15) + b"\2"
     return head + struct.pack(">BBHI", 17, 0, at | more, 7) + data
 
 
-REST = len(LARGE_SYN) + 8 - 2400
+LAST_SIZE = len(LARGE_SYN) + 8 - 2400
 
 
 @pytest.mark.parametrize("made", [part, part6])
@@ -64,17 +64,15 @@ REST = len(LARGE_SYN) + 8 - 2400
     "liar",
     [
         {"at": 800, "size": 2400, "fill": b"x"},
-        {"at": 2392, "size": REST + 8, "more": False},
-        {"at": 2400, "size": REST + 100, "more": False},
+        {"at": 2392, "size": LAST_SIZE + 8, "more": False},
+        {"at": 2400, "size": LAST_SIZE + 100, "more": False},
         {"at": 2400, "size": 80, "more": False},
     ],
     ids=["in the middle", "at the start", "another end behind", "another end before"],
 )
-def test_fragments_that_overlap_are_dropped_with_their_datagram(
-    made: Callable[..., bytes], liar: dict[str, int]
-) -> None:
+def test_overlapping_fragments_drop_their_datagram(made: Callable[..., bytes], liar: dict[str, int]) -> None:
     """As Linux does for both versions (net/ipv4/inet_fragment.c) and RFC 5722 demands."""
-    last = made(2400, REST, more=False)
+    last = made(2400, LAST_SIZE, more=False)
     frames = [(0.0, each) for each in (made(0, 1200), last, made(**liar), made(1200, 1200))]
     found, counters = read_capture_bytes(timed_pcap_bytes(frames))
     assert (found, counters.overlapping, counters.incomplete) == ([], 1, 0)
@@ -84,16 +82,16 @@ def test_fragments_that_overlap_are_dropped_with_their_datagram(
 
 
 @pytest.mark.parametrize("made", [part, part6])
-def test_fragments_that_were_split_once_more_on_the_way_are_copies(made: Callable[..., bytes]) -> None:
+def test_refragmented_copies_do_not_count_as_overlapping(made: Callable[..., bytes]) -> None:
     """A router captured on both sides, the second of which takes smaller packets."""
-    last = made(2400, REST, more=False)
+    last = made(2400, LAST_SIZE, more=False)
     frames = [made(0, 2400), made(0, 1200), made(1200, 1200), made(0, 2400), last]
     found, counters = read_capture_bytes(timed_pcap_bytes([(0, each) for each in frames]))
     assert (found, counters.overlapping, counters.incomplete) == ([LARGE_SYN], 0, 0)
 
 
 @pytest.mark.parametrize("before", ["whole", "incomplete"])
-def test_a_number_that_is_used_again_with_the_last_fragments_first(before: str) -> None:
+def test_reused_ip_id_is_recognized_when_fragments_arrive_in_reverse(before: str) -> None:
     """No other frame lies between, so nothing but the fragments' own times tells the datagrams apart."""
     first, *rest = ip_fragments()
     changed = bytearray(first)
@@ -108,7 +106,7 @@ def test_a_number_that_is_used_again_with_the_last_fragments_first(before: str) 
 
 
 @pytest.mark.long
-def test_what_waits_is_bounded_with_what_it_costs() -> None:
+def test_memory_use_stays_near_max_waiting_bytes() -> None:
     counters = Counters()
     waiting = Reassembler(counters)
     tracemalloc.start()
@@ -124,7 +122,7 @@ def test_what_waits_is_bounded_with_what_it_costs() -> None:
 
 
 @pytest.mark.parametrize("others", [MAX_REMEMBERED - 1, MAX_REMEMBERED])
-def test_so_many_packets_are_known_when_their_fragments_come_again(others: int) -> None:
+def test_late_copies_are_recognized_for_max_remembered_packets(others: int) -> None:
     counters = Counters()
     waiting = Reassembler(counters)
     halves = (Piece(0, True, 8, b"one half", (), 0.0), Piece(8, False, 9, b"the other", (), 0.0))

@@ -23,15 +23,15 @@ def ack(*operations: bytes) -> bytes:
     return ACK_HEADER + stream_bytes(NODE + b"".join(operations))
 
 
-def remaining(*messages: bytes) -> tuple[list[bytes], Counters]:
+def apply_budget(*messages: bytes) -> tuple[list[bytes], Counters]:
     counters = Counters()
     datagrams = (Datagram(1, 1, 9, "10.0.0.1", 4000, "10.0.0.2", 7280, data, False) for data in messages)
     return [each.data for each in without_oversized(datagrams, counters)], counters
 
 
 @pytest.mark.parametrize("blocks", [15, 65507])
-def test_messages_with_far_more_operations_than_nodes_send_are_counted_and_not_read(blocks: int) -> None:
-    found, counters = remaining(dense_ack(1, blocks), ack(), dense_ack(2, blocks))
+def test_decompression_bombs_are_skipped_and_counted(blocks: int) -> None:
+    found, counters = apply_budget(dense_ack(1, blocks), ack(), dense_ack(2, blocks))
     assert found == [ack()]
     assert list(notes(counters)) == [
         "2 messages not read: too much decompressed data for a live capture; the last one came from 10.0.0.1:4000"
@@ -49,11 +49,11 @@ def test_messages_with_far_more_operations_than_nodes_send_are_counted_and_not_r
     ],
     ids=["one long value", "many keys", "equal values", "many nodes", "no message"],
 )
-def test_messages_as_nodes_may_send_them_are_read(message: bytes) -> None:
-    assert remaining(message)[0] == [message]
+def test_large_messages_that_real_nodes_may_send_are_read(message: bytes) -> None:
+    assert apply_budget(message)[0] == [message]
 
 
-def read_of(*senders: tuple[str, int, bytes], seconds: int = 10) -> Counter[tuple[str, int]]:
+def count_read_messages(*senders: tuple[str, int, bytes], seconds: int = 10) -> Counter[tuple[str, int]]:
     """How many messages of each sender are read, if each sends 20 per second."""
     datagrams = (
         Datagram(1, tick * 50, 3, host, port, "10.0.0.2", 7280, data, False)
@@ -68,29 +68,29 @@ GROWING = ack(*(bytes(KeyValueOp(key=f"task:{n}", value='{"a": 1}' * 220, versio
 
 def test_one_host_cannot_use_up_the_budget_of_another() -> None:
     flood = [("10.0.0.9", port, dense_ack(port, 1)) for port in range(1, 6)]
-    read = read_of(*flood, ("10.0.0.1", 7280, GROWING), ("10.0.0.9", 1, ack()), seconds=3)
+    read = count_read_messages(*flood, ("10.0.0.1", 7280, GROWING), ("10.0.0.9", 1, ack()), seconds=3)
     assert read.pop(("10.0.0.1", 7280)) == 60
     assert 60 < read.total() <= 60 + RATES[1] * (3 + BURST_SECONDS) / 7281
 
 
-def test_all_senders_together_have_a_budget_and_ordinary_messages_need_none() -> None:
+def test_flood_from_many_hosts_is_capped_but_ordinary_messages_get_through() -> None:
     flood = [(f"10.0.1.{host}", 1, dense_ack(host, 1)) for host in range(20)]
-    read = read_of(*flood, ("10.0.0.1", 7280, ack()), seconds=2)
+    read = count_read_messages(*flood, ("10.0.0.1", 7280, ack()), seconds=2)
     assert read.pop(("10.0.0.1", 7280)) == 40
     assert 0 < read.total() <= RATES[2] * (2 + BURST_SECONDS) / 7281
 
 
-def test_no_captured_message_is_too_large() -> None:
+def test_no_message_from_a_real_cluster_is_skipped() -> None:
     messages = [each.data for each in read_messages([STORY_PCAP, PCAPS / "v0-large-fragmented.pcap.gz"])]
-    assert remaining(*messages)[0] == messages
+    assert apply_budget(*messages)[0] == messages
 
 
 @pytest.mark.parametrize("size", [1, 255, 256, 16384, 40000])
-def test_the_size_after_decompression_is_read_from_the_headers(size: int) -> None:
+def test_unpacked_size_is_read_from_the_zstd_headers(size: int) -> None:
     assert unpacked_size(stream_bytes(bytes(SetMaxVersionOp()) * 5000)[:300]) == 45000
     assert unpacked_size(ACK_HEADER + stream_bytes(bytes(size))) == (size if size > 16 else 0)
 
 
-def test_a_frame_that_does_not_state_its_size_may_be_as_large_as_any() -> None:
+def test_unpacked_size_assumes_the_maximum_if_a_frame_does_not_state_it() -> None:
     assert unpacked_size(block_bytes(1, b"\x28\xb5\x2f\xfd\x00")) == 65535
     assert unpacked_size(legacy_frame(b"five!")) == 5

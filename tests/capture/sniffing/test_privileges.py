@@ -36,7 +36,7 @@ pytestmark = pytest.mark.long
 
 @needs_root
 @pytest.mark.parametrize(("sudo", "option", "uid"), [("", [], None), ("1", [], 1), ("1", ["--user", "bin"], 2)])
-def test_once_it_captures_it_has_no_rights_left(
+def test_sniff_switches_user_and_drops_all_capabilities(
     sudo: str, option: list[str], uid: int | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SUDO_UID", sudo)
@@ -68,7 +68,7 @@ def legacy_ack() -> bytes:
 
 @needs_root
 @pytest.mark.parametrize("options", ["", "-v", "--json", "--fields cluster_id,delta.key,error", "--summary --stats"])
-def test_modules_are_imported_without_the_rights_of_root(options: str) -> None:
+def test_every_output_format_works_after_dropping_root(options: str) -> None:
     """Where Python lies in a home of root's, nobody else can read it."""
     odd = bytes(Chitchat() / ChitchatSyn(cluster_id="\x1b[2J\u202e\x85 日本 \U0001f525 [red]"))
     port = free_port()
@@ -82,7 +82,7 @@ def test_modules_are_imported_without_the_rights_of_root(options: str) -> None:
 
 @needs_root
 @pytest.mark.parametrize("command", ["sniff", "diagnose"])
-def test_root_keeps_a_capture_in_its_own_folder(command: str, tmp_path: Path) -> None:
+def test_file_in_a_root_only_folder_is_saved_and_belongs_to_root(command: str, tmp_path: Path) -> None:
     tmp_path.chmod(0o700)
     kept = tmp_path / "kept.pcapng"
     done = subprocess.run(
@@ -104,7 +104,7 @@ def test_root_keeps_a_capture_in_its_own_folder(command: str, tmp_path: Path) ->
         (["--user", "no-such-user"], "there is no user no-such-user: specify one with --user"),
     ],
 )
-def test_what_cannot_be_is_one_line(arguments: list[str], says: str) -> None:
+def test_bad_output_path_or_unknown_user_exits_1_with_one_line(arguments: list[str], says: str) -> None:
     done = subprocess.run([*SNIFF_COMMAND, "-i", "lo", *arguments], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (1, "", f"scapy-chitchat: {says}\n")
 
@@ -114,7 +114,7 @@ def test_what_cannot_be_is_one_line(arguments: list[str], says: str) -> None:
 
 @needs_programs("setpriv")
 @pytest.mark.skipif(not IS_ROOT, reason="setpriv takes the right from root only")
-def test_without_privileges_there_is_one_line() -> None:
+def test_sniff_without_cap_net_raw_exits_1_with_one_line() -> None:
     taken = ["setpriv", "--bounding-set", "-net_raw", "--inh-caps", "-net_raw"]
     done = subprocess.run([*taken, *SNIFF_COMMAND, "-i", "lo"], capture_output=True, text=True, check=False)
     assert done.returncode == 1
@@ -131,7 +131,9 @@ def test_without_privileges_there_is_one_line() -> None:
         ("win32", False, "Npcap"),
     ],
 )
-def test_the_remedy_fits_the_system(monkeypatch: pytest.MonkeyPatch, system: str, has_sudo: bool, remedy: str) -> None:
+def test_permission_advice_depends_on_the_operating_system(
+    monkeypatch: pytest.MonkeyPatch, system: str, has_sudo: bool, remedy: str
+) -> None:
     monkeypatch.setattr(privileges, "is_root", lambda: False)
     monkeypatch.setattr(sys, "platform", system)
     monkeypatch.setattr(shutil, "which", lambda name: has_sudo)

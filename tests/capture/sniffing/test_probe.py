@@ -39,7 +39,7 @@ def nodes(lab: Lab, peer):
         yield started
 
 
-def test_only_a_probe_tells_what_was_set_before(lab: Lab, nodes) -> None:
+def test_diagnose_needs_probe_to_see_readiness_set_before_the_capture(lab: Lab, nodes) -> None:
     silent = lab.start("diagnose", "-i lo --seconds 8")
     assert silent.process.wait(60) == 0
     assert re.search(r"No problem found.*\n.*3 nodes.*readiness is unknown(.|\n)*--probe", silent.output)
@@ -51,7 +51,7 @@ def test_only_a_probe_tells_what_was_set_before(lab: Lab, nodes) -> None:
     assert "since before the capture" in " ".join(asking.output.split())
 
 
-def test_watch_shows_it(lab: Lab, nodes) -> None:
+def test_watch_with_probe_shows_nodes_that_are_not_ready(lab: Lab, nodes) -> None:
     view = lab.start("watch", f"-i lo {PROBE}")
     wait_until_contains(lambda: view.output, "have been NOT_READY")
     view.stop()
@@ -65,7 +65,7 @@ def test_watch_shows_it(lab: Lab, nodes) -> None:
         ("diagnose -i lo --allow-remote", "--allow-remote needs --probe"),
     ],
 )
-def test_wrong_usage(words: str, said: str, tmp_path: Path, monkeypatch) -> None:
+def test_probe_option_without_the_option_it_needs_exits_2(words: str, said: str, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("a.pcap").symlink_to(THREE_NODES_PCAP)
     done = run(*words.split())
@@ -73,14 +73,14 @@ def test_wrong_usage(words: str, said: str, tmp_path: Path, monkeypatch) -> None
 
 
 @pytest.mark.parametrize("command", ["diagnose", "watch", "sniff --metrics 9117"])
-def test_another_machine_needs_allow_remote(lab: Lab, command: str) -> None:
+def test_probe_of_another_machine_needs_allow_remote(lab: Lab, command: str) -> None:
     refused = lab.start(command, "-i e1 --probe 10.9.1.2:7280", wait=False)
     assert refused.process.wait(60) == 2
     assert "--allow-remote" in refused.output
 
 
 @needs_promtool
-def test_prometheus_notices_that_the_exporter_is_gone_and_keeps_the_page(lab: Lab, nodes, tmp_path: Path) -> None:
+def test_prometheus_keeps_the_alert_firing_while_the_exporter_is_gone(lab: Lab, nodes, tmp_path: Path) -> None:
     # the alerts as they are, with a second for each minute that they wait
     (tmp_path / "alerts.yml").write_text(re.sub(r"( for: \d+)m", r"\1s", ALERTS_FILE.read_text("utf-8")))
     target = {"targets": ["127.0.0.1:9117"], "labels": {"cluster": "eu-west"}}

@@ -52,7 +52,7 @@ pytestmark = pytest.mark.long
 
 @needs_root
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
-def test_messages_are_shown_as_they_come(host: str) -> None:
+def test_sniff_prints_each_message_as_it_arrives(host: str) -> None:
     port = free_port(host)
     with running_sniff("-i", "lo", "--port", str(port)) as process:
         send_udp(port, SYN, host=host)
@@ -66,7 +66,7 @@ def test_messages_are_shown_as_they_come(host: str) -> None:
 
 
 @needs_root
-def test_a_message_on_loopback_is_seen_once_and_others_not_at_all() -> None:
+def test_sniff_shows_each_datagram_on_its_port_once_and_ignores_other_ports() -> None:
     port = free_port()
     with running_sniff("-i", "lo", "--port", str(port), "--json") as process:
         send_udp(free_port(), SYN)
@@ -79,7 +79,7 @@ def test_a_message_on_loopback_is_seen_once_and_others_not_at_all() -> None:
 
 @needs_root
 @pytest.mark.parametrize("interface", ["lo", "any"])
-def test_any_port_knows_messages_by_their_header(interface: str) -> None:
+def test_any_port_recognizes_messages_by_their_header(interface: str) -> None:
     port = free_port()
     message = bytes(Chitchat() / ChitchatSyn(cluster_id=f"at {port}"))
     seen = threading.Event()
@@ -101,7 +101,7 @@ def test_any_port_knows_messages_by_their_header(interface: str) -> None:
 
 @needs_root
 @pytest.mark.parametrize("way", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_stops_it_cleanly_with_all_that_came_before(way: signal.Signals, tmp_path: Path) -> None:
+def test_signal_stops_sniff_after_showing_and_saving_the_backlog(way: signal.Signals, tmp_path: Path) -> None:
     port, kept = free_port(), tmp_path / "kept.pcapng"
     arguments = ["-i", "lo", "--port", str(port), "--json", "--summary", "--stats", "--user", "root", "-w", str(kept)]
     with running_sniff(*arguments, output=(tmp_path / "out").open("w")) as process:
@@ -121,7 +121,7 @@ def test_a_signal_stops_it_cleanly_with_all_that_came_before(way: signal.Signals
 
 
 @needs_root
-def test_it_stops_after_so_many_messages() -> None:
+def test_count_option_stops_sniff_after_that_many_matching_messages() -> None:
     port = free_port()
     with running_sniff("-i", "lo", "--port", str(port), "-c", "2", "--type", "Syn") as process:
         send_udp(port, SYN, LARGE_ACK, SYN, SYN)
@@ -135,7 +135,7 @@ def test_it_stops_after_so_many_messages() -> None:
     "filters",
     ["", "--key readiness", "--node a", "--type Ack", "--status Delete", "--from a", "--to b", "--findings"],
 )
-def test_it_says_at_the_start_that_filters_do_not_apply_to_the_file(filters: str, tmp_path: Path) -> None:
+def test_sniff_warns_that_filters_do_not_apply_to_the_saved_file(filters: str, tmp_path: Path) -> None:
     saved = tmp_path / "saved.pcapng"
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as receiver:
         receiver.bind(("127.0.0.1", 0))
@@ -152,7 +152,7 @@ def test_it_says_at_the_start_that_filters_do_not_apply_to_the_file(filters: str
 
 
 @needs_root
-def test_it_stops_in_time_and_says_what_to_try_when_there_was_nothing() -> None:
+def test_sniff_suggests_any_port_if_it_saw_no_messages() -> None:
     done = subprocess.run(
         [*SNIFF_COMMAND, "-i", "lo", "--port", str(free_port()), "--seconds", "0.2"],
         capture_output=True,
@@ -167,7 +167,7 @@ def test_it_stops_in_time_and_says_what_to_try_when_there_was_nothing() -> None:
 
 
 @needs_root
-def test_a_reader_that_has_seen_enough_is_no_error() -> None:
+def test_sniff_exits_0_when_its_output_pipe_is_closed() -> None:
     port = free_port()
     with running_sniff("-i", "lo", "--port", str(port)) as process:
         assert process.stdout
@@ -195,7 +195,9 @@ def test_a_reader_that_has_seen_enough_is_no_error() -> None:
         (["--json"], 2, "specify an interface with -i: "),
     ],
 )
-def test_bad_usage_is_one_line(arguments: list[str], code: int, says: str) -> None:
+def test_missing_interface_or_conflicting_options_give_a_one_line_error(
+    arguments: list[str], code: int, says: str
+) -> None:
     done = subprocess.run([*SNIFF_COMMAND, *arguments], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (code, "")
     assert says in done.stderr
@@ -207,7 +209,7 @@ def test_bad_usage_is_one_line(arguments: list[str], code: int, says: str) -> No
 
 @needs_root
 @pytest.mark.parametrize("with_metrics", [False, True])
-def test_hostile_messages_do_not_keep_others_from_being_read(with_metrics: bool) -> None:
+def test_decompression_bombs_do_not_crowd_out_other_messages(with_metrics: bool) -> None:
     port = free_port()
     options = ["--metrics", str(free_port()), "--fields", "type"] if with_metrics else []
     with running_sniff("-i", "lo", "--port", str(port), *options) as process:
@@ -221,7 +223,7 @@ def test_hostile_messages_do_not_keep_others_from_being_read(with_metrics: bool)
 
 
 @needs_root
-def test_it_does_not_read_on_for_long_after_ctrl_c() -> None:
+def test_backlog_left_after_ctrl_c_is_reported_as_unread() -> None:
     port = free_port()
     program = f"from scapy_chitchat.capture.sniffing import live; live.SHOW_AFTER_END = 0; {PROGRAM}"
     with running_sniff("-i", "lo", "--port", str(port), program=program) as process:
@@ -250,7 +252,7 @@ def in_namespace(command_prefix: list[str], text: str) -> None:
     ((["10.77.0.1/24"], ["10.77.0.2/24"]), "10.77.0.2"),
     ((["fd77::1/64", "10.77.0.1/24"], ["fd77::2/64"]), "fd77::2"),
 ])  # fmt: skip
-def test_fragments_on_a_wire_are_put_together(addresses: tuple[list[str], list[str]], target: str) -> None:
+def test_sniff_reassembles_ip_fragments(addresses: tuple[list[str], list[str]], target: str) -> None:
     data = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(1000)]))
     with (
         linked_namespaces(*addresses) as (here, there),
@@ -279,7 +281,7 @@ with socket.socket(family, socket.SOCK_DGRAM) as sender:
 
 ether = partial(Ether, src="02:00:00:00:00:01", dst="ff:ff:ff:ff:ff:ff")
 """A header with both addresses: Scapy would ask this machine's network for them."""
-FOR_ANOTHER = "02:00:00:00:00:99"
+OTHER_HOST_MAC = "02:00:00:00:00:99"
 """A MAC address that no interface has."""
 
 
@@ -290,13 +292,13 @@ def packet(number: int) -> Packet:
 
 @pytest.mark.usefixtures("namespaces")
 @pytest.mark.parametrize(("option", "seen"), [([], ["1", "2"]), (["-p"], ["2"])])
-def test_frames_for_other_addresses_are_seen_as_at_a_mirror_port(option: list[str], seen: list[str]) -> None:
+def test_frames_for_other_hosts_are_only_seen_in_promiscuous_mode(option: list[str], seen: list[str]) -> None:
     """A bridge leaves out frames for others as a network card does; a veth device does not."""
     with linked_namespaces(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there):
         for command in ("add mirror type bridge", "set gossip master mirror", "set mirror up"):
             subprocess.run([*there, "ip", "link", *command.split()], check=True)
         with running_sniff("-i", "mirror", "--fields", "cluster_id", *option, command_prefix=there) as process:
-            frames = [ether(dst=FOR_ANOTHER) / packet(1), ether() / packet(2)]
+            frames = [ether(dst=OTHER_HOST_MAC) / packet(1), ether() / packet(2)]
             send_frames(here, [bytes(frame) for frame in frames])
             found = read_lines(process, 1)
             while found[-1] != "2":
@@ -306,7 +308,7 @@ def test_frames_for_other_addresses_are_seen_as_at_a_mirror_port(option: list[st
 
 @pytest.mark.usefixtures("namespaces")
 @needs_programs("tcpdump")
-def test_vlan_tags_are_kept_as_tcpdump_keeps_them(tmp_path: Path) -> None:
+def test_saved_frames_keep_their_vlan_tags_like_tcpdump(tmp_path: Path) -> None:
     ours, theirs = tmp_path / "ours.pcapng", tmp_path / "theirs.pcap"
     tags = [ether(), ether() / Dot1Q(vlan=5, prio=3), ether(type=0x88A8) / Dot1Q(vlan=6), ether()]
     sent = [bytes(tag / packet(number)) for number, tag in enumerate(tags)]
@@ -324,7 +326,7 @@ def test_vlan_tags_are_kept_as_tcpdump_keeps_them(tmp_path: Path) -> None:
 
 
 @needs_root
-def test_a_capture_goes_to_standard_output_and_messages_to_standard_error() -> None:
+def test_write_to_stdout_moves_the_messages_to_stderr() -> None:
     port = free_port()
     with running_sniff(
         "-i", "lo", "--port", str(port), "-c", "2", "--fields", "type", "-w", "-", text=False
@@ -336,7 +338,7 @@ def test_a_capture_goes_to_standard_output_and_messages_to_standard_error() -> N
 
 
 @needs_root
-def test_a_file_that_cannot_grow_is_named_and_what_was_seen_is_shown(tmp_path: Path) -> None:
+def test_full_output_file_exits_1_after_showing_the_message(tmp_path: Path) -> None:
     port, path = free_port(), tmp_path / "full.pcapng"
     small = ["prlimit", "--fsize=80"]  # room for the file's header alone
     with running_sniff(
@@ -351,7 +353,7 @@ def test_a_file_that_cannot_grow_is_named_and_what_was_seen_is_shown(tmp_path: P
 @pytest.mark.usefixtures("namespaces")
 @needs_programs("tcpdump")
 @needs_peer
-def test_all_that_tcpdump_sees_of_a_real_cluster_is_shown_and_decoded(tmp_path: Path) -> None:
+def test_sniff_decodes_every_message_that_tcpdump_sees_in_a_real_cluster(tmp_path: Path) -> None:
     figures = live.run(4, tmp_path)
     assert (figures.missing, figures.refused, figures.dropped) == (0, 0, 0)
     assert figures.by_tcpdump > 300
@@ -359,7 +361,7 @@ def test_all_that_tcpdump_sees_of_a_real_cluster_is_shown_and_decoded(tmp_path: 
     assert figures.fragments > 500
 
 
-def test_a_logger_that_ends_does_not_end_the_capture(lab) -> None:
+def test_capture_continues_after_the_stderr_pipe_is_closed(lab) -> None:
     reading, writing = os.pipe()
     running = lab.start("sniff", "-i e1", wait=False, stderr=writing)
     os.close(writing)

@@ -26,11 +26,11 @@ from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 pytestmark = pytest.mark.long
 
 
-WITHOUT = f"import sys; sys.modules['prometheus_client'] = None; {PROGRAM}"
+WITHOUT_PROMETHEUS_CLIENT = f"import sys; sys.modules['prometheus_client'] = None; {PROGRAM}"
 """The command where prometheus_client is not installed."""
 
 
-def scraped(port: int, by: str = "type") -> dict[tuple[str, str], float]:
+def scrape(port: int, by: str = "type") -> dict[tuple[str, str], float]:
     """The samples by name and one of their labels; nothing while nobody answers."""
     try:
         with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=TIMEOUT) as answer:
@@ -44,11 +44,11 @@ def scraped(port: int, by: str = "type") -> dict[tuple[str, str], float]:
     }
 
 
-def syns(port: int) -> float:
-    return scraped(port).get(("chitchat_messages_total", "Syn"), -1)
+def syn_count(port: int) -> float:
+    return scrape(port).get(("chitchat_messages_total", "Syn"), -1)
 
 
-def failing(*arguments: str, program: str = PROGRAM) -> str:
+def error_from_sniff(*arguments: str, program: str = PROGRAM) -> str:
     """What the command says when it cannot do what it is asked to."""
     command = [sys.executable, "-c", program, "sniff", "-i", "lo", "--seconds", "1", *arguments]
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
@@ -59,14 +59,14 @@ def failing(*arguments: str, program: str = PROGRAM) -> str:
 
 @needs_root
 @pytest.mark.parametrize("user", ["root", "nobody"])
-def test_messages_are_counted_and_not_shown(user: str) -> None:
+def test_metrics_count_messages_instead_of_printing_them(user: str) -> None:
     port, served = free_port(), free_port()
     arguments = ["-i", "lo", "--port", str(port), "--metrics", str(served), "--user", user]
     with running_sniff(*arguments, "--per-node") as process:
-        wait_until_equal(lambda: syns(served), 0)
+        wait_until_equal(lambda: syn_count(served), 0)
         send_udp(port, SYN, SYN, b"not gossip")
-        wait_until_equal(lambda: syns(served), 2)
-        now = scraped(served)
+        wait_until_equal(lambda: syn_count(served), 2)
+        now = scrape(served)
         assert now["chitchat_messages_total", "unreadable"] == 1
         assert now["chitchat_bytes_total", "Syn"] == 2 * len(SYN)
         assert now["chitchat_clusters", ""] == 1
@@ -77,23 +77,23 @@ def test_messages_are_counted_and_not_shown(user: str) -> None:
 
 
 @needs_root
-def test_filters_and_lines_are_for_what_is_shown() -> None:
+def test_message_filters_apply_to_the_output_but_not_to_the_metrics() -> None:
     port, served = free_port(), free_port()
     arguments = ["-i", "lo", "--port", str(port), "--metrics", f"127.0.0.1:{served}", "--fields", "type"]
     with running_sniff(*arguments, "--type", "Ack") as process:
         send_udp(port, SYN, bytes.fromhex("53b00002") + bytes(20), SYN)
-        wait_until_equal(lambda: syns(served), 2)
+        wait_until_equal(lambda: syn_count(served), 2)
         process.send_signal(signal.SIGINT)
         out, _ = process.communicate(timeout=TIMEOUT)
     assert out.split() == ["Ack"]
 
 
 @needs_root
-def test_an_address_that_others_reach_is_said() -> None:
+def test_metrics_on_all_addresses_give_a_warning() -> None:
     port, served = free_port(), free_port()
     with running_sniff("-i", "lo", "--port", str(port), "--metrics", f"0.0.0.0:{served}") as process:
         send_udp(port, SYN)
-        wait_until_equal(lambda: syns(served), 1)
+        wait_until_equal(lambda: syn_count(served), 1)
         process.send_signal(signal.SIGINT)
         _, said = process.communicate(timeout=TIMEOUT)
     assert (
@@ -103,15 +103,15 @@ def test_an_address_that_others_reach_is_said() -> None:
 
 
 @needs_root
-def test_more_clusters_than_labels_are_said_once() -> None:
+def test_more_than_16_clusters_give_one_warning() -> None:
     port, served = free_port(), free_port()
     with running_sniff("-i", "lo", "--port", str(port), "--metrics", str(served)) as process:
         messages = [
             bytes(Chitchat() / ChitchatSyn(cluster_id=f"c{n}", digest=[NodeDigest(node_id="a")])) for n in range(20)
         ]
         send_udp(port, *messages)
-        wait_until_equal(lambda: syns(served), 20)
-        assert syns(served) == 20
+        wait_until_equal(lambda: syn_count(served), 20)
+        assert syn_count(served) == 20
         process.send_signal(signal.SIGINT)
         _, said = process.communicate(timeout=TIMEOUT)
     assert said.splitlines()[1:] == [
@@ -119,16 +119,16 @@ def test_more_clusters_than_labels_are_said_once() -> None:
     ]
 
 
-def test_a_port_that_is_taken_is_said() -> None:
+def test_metrics_port_in_use_gives_a_one_line_error() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
-        said = failing("--metrics", str(taken.getsockname()[1]))
+        said = error_from_sniff("--metrics", str(taken.getsockname()[1]))
     assert "Address already in use" in said
 
 
-def test_without_the_extra_a_line_says_how_to_get_it() -> None:
-    said = failing("--metrics", "9117", program=WITHOUT)
+def test_metrics_without_prometheus_client_says_what_to_install() -> None:
+    said = error_from_sniff("--metrics", "9117", program=WITHOUT_PROMETHEUS_CLIENT)
     assert said == (
         "scapy-chitchat: --metrics needs prometheus_client, from the 'metrics' extra: "
         "run pip install '.[metrics]' in the repository, or pip install prometheus_client\n"
@@ -136,16 +136,16 @@ def test_without_the_extra_a_line_says_how_to_get_it() -> None:
 
 
 @needs_root
-def test_without_the_extra_sniff_is_as_it_was() -> None:
+def test_sniff_without_metrics_works_without_prometheus_client() -> None:
     port = free_port()
-    with running_sniff("-i", "lo", "--port", str(port), "-c", "1", program=WITHOUT) as process:
+    with running_sniff("-i", "lo", "--port", str(port), "-c", "1", program=WITHOUT_PROMETHEUS_CLIENT) as process:
         send_udp(port, SYN)
         out, said = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, out.count("\n")) == (0, 1)
     assert LISTENING_LINE.fullmatch(said)
 
 
-def test_nothing_is_imported_for_metrics_unless_they_are_asked_for() -> None:
+def test_importing_sniff_does_not_import_prometheus_client() -> None:
     script = "import sys, scapy_chitchat.cli.commands.sniff; print('prometheus_client' in sys.modules)"
     assert (
         subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout == "False\n"
@@ -153,15 +153,15 @@ def test_nothing_is_imported_for_metrics_unless_they_are_asked_for() -> None:
 
 
 @pytest.mark.parametrize("wrong", ["localhost", "[::1]", ":9117", "127.0.0.1:99999", "1.2.3.4:x", "70000"])
-def test_what_is_no_address_is_wrong_usage(wrong: str) -> None:
-    assert "--metrics" in failing("--metrics", wrong)
+def test_invalid_metrics_address_is_a_usage_error(wrong: str) -> None:
+    assert "--metrics" in error_from_sniff("--metrics", wrong)
 
 
-def test_single_nodes_want_metrics() -> None:
-    assert "--per-node needs --metrics" in failing("--per-node")
+def test_per_node_needs_metrics() -> None:
+    assert "--per-node needs --metrics" in error_from_sniff("--per-node")
 
 
-def test_the_help_says_where_and_what() -> None:
+def test_help_mentions_the_default_metrics_host_and_per_node() -> None:
     done = run("sniff", "--help")
     assert "127.0.0.1" in done.stdout
     assert "--per-node" in done.stdout
@@ -169,7 +169,7 @@ def test_the_help_says_where_and_what() -> None:
 
 @needs_root
 @needs_peer
-def test_a_real_cluster_is_counted_and_a_node_that_ends_is_missed() -> None:
+def test_metrics_of_a_real_cluster_count_a_stopped_node_as_dead() -> None:
     ports, served = [free_port() for _ in range(5)], free_port()
     nodes: list[dict[str, Any]] = [
         {"version": "0.13", "node_id": f"n{n}", "listen": f"127.0.0.1:{port}", "seeds": [f"127.0.0.1:{ports[0]}"]}
@@ -178,15 +178,15 @@ def test_a_real_cluster_is_counted_and_a_node_that_ends_is_missed() -> None:
     wanted = [word for port in ports for word in ("--port", str(port))]
 
     def members(state: str) -> float:
-        return scraped(served, "state").get(("chitchat_members", state), -1)
+        return scrape(served, "state").get(("chitchat_members", state), -1)
 
     with running_sniff("-i", "lo", *wanted, "--metrics", str(served)), running_nodes(*nodes[:4]) as lasting:
         with running_nodes(nodes[4]):
             wait_until_equal(lambda: members("alive"), 5)
             lasting.ask("n0", "set", key="k", value="v")
-            wait_until(lambda: scraped(served)["chitchat_propagation_seconds_count", ""] > 0)
-            wait_until_equal(lambda: scraped(served)["chitchat_versions_behind", ""], 0)
+            wait_until(lambda: scrape(served)["chitchat_propagation_seconds_count", ""] > 0)
+            wait_until_equal(lambda: scrape(served)["chitchat_versions_behind", ""], 0)
         wait_until_equal(lambda: members("dead"), 1)
         assert members("alive") == 4
-        assert scraped(served)["chitchat_deaths_total", ""] > 0
-        assert scraped(served)["chitchat_predicted_ratio", ""] > 0.99
+        assert scrape(served)["chitchat_deaths_total", ""] > 0
+        assert scrape(served)["chitchat_predicted_ratio", ""] > 0.99

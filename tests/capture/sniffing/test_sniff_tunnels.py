@@ -25,7 +25,7 @@ from tests.support.waiting import TIMEOUT
 
 
 @contextmanager
-def on_link(*arguments: str) -> Iterator[tuple[list[str], subprocess.Popen[str]]]:
+def sniff_on_link(*arguments: str) -> Iterator[tuple[list[str], subprocess.Popen[str]]]:
     """``sniff`` at one end of a link; what runs a command at the other."""
     with (
         linked_namespaces(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),
@@ -39,7 +39,7 @@ LAST = bytes(ethernet() / IP(src="10.9.9.9") / UDP(sport=7280, dport=7280) / Raw
 """A message on a usual port from an address that nothing else comes from: behind it nothing more is sent."""
 
 
-def sniffed(process: subprocess.Popen[str]) -> list[dict[str, Any]]:
+def read_until_last(process: subprocess.Popen[str]) -> list[dict[str, Any]]:
     """All messages up to the last."""
     found: list[dict[str, Any]] = []
     while not found or found[-1]["source"] != "10.9.9.9:7280":
@@ -50,42 +50,42 @@ def sniffed(process: subprocess.Popen[str]) -> list[dict[str, Any]]:
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 @pytest.mark.parametrize("ports", [[], ["--port", "7280"], ["--any-port"]], ids=" ".join)
-def test_every_tunnel_passes_the_kernel_when_asked(ports: list[str]) -> None:
-    with on_link("--tunnels", "--json", *ports) as (here, process):
+def test_tunnels_option_shows_the_message_in_every_tunnel(ports: list[str]) -> None:
+    with sniff_on_link("--tunnels", "--json", *ports) as (here, process):
         send_frames(here, [tunnel.frame for tunnel in ETHERNET_TUNNELS] + [LAST])
-        found = sniffed(process)
+        found = read_until_last(process)
     assert [tuple(message.get("tunnel", ())) for message in found] == [tunnel.tunnel for tunnel in ETHERNET_TUNNELS]
 
 
 @pytest.mark.usefixtures("namespaces")
-def test_without_being_asked_for_tunnels_stay_outside_and_fragments_come() -> None:
+def test_without_tunnels_option_only_plain_and_fragmented_messages_are_shown() -> None:
     pieces = [bytes(ethernet() / part) for part in fragment(inner_ipv4() / Raw(bytes(4000)), 1400)]  # type: ignore[no-untyped-call]
-    with on_link("--json") as (here, process):
+    with sniff_on_link("--json") as (here, process):
         send_frames(
             here,
             [*(tunnel.frame for tunnel in ETHERNET_TUNNELS if "v4" in tunnel.name or "vxlan" in tunnel.name), *pieces],
         )
         send_frames(here, [LAST])
-        found = sniffed(process)
+        found = read_until_last(process)
     assert [(message["length"], "tunnel" in message) for message in found] == [(len(SYN) + 4000, False)]
 
 
 @pytest.mark.usefixtures("namespaces")
 @pytest.mark.parametrize("frames", [[PLAIN], [ETHERNET_TUNNELS[0].frame]], ids=["none", "one"])
-def test_it_is_said_that_there_were_no_tunnels(frames: list[bytes]) -> None:
-    with on_link("--tunnels", "-c", "1") as (here, process):
+def test_tunnels_option_gives_a_hint_if_there_was_no_tunnel_traffic(frames: list[bytes]) -> None:
+    with sniff_on_link("--tunnels", "-c", "1") as (here, process):
         send_frames(here, frames)
         _, said = process.communicate(timeout=TIMEOUT)
     assert ("no tunnel traffic on gossip" in said) == (frames == [PLAIN])
 
 
 @pytest.mark.usefixtures("namespaces")
-def test_a_message_behind_a_flood_of_fragments_is_shown() -> None:
+def test_message_after_a_flood_of_fragments_is_shown() -> None:
     with CaptureFile(UNUSUAL_CAPTURES / "dos-fragments.pcap.gz") as read:
         flood = [frame.data for frame in read]
-    with on_link("--json") as (here, process):
+    with sniff_on_link("--json") as (here, process):
         send_frames(here, [*flood, LAST])
-        assert [message for message in sniffed(process) if message["source"] == "10.9.9.9:7280"] == []
+        assert [message for message in read_until_last(process) if message["source"] == "10.9.9.9:7280"] == []
         process.send_signal(signal.SIGINT)
         _, said = process.communicate(timeout=TIMEOUT)
     assert "dropped" not in said
@@ -93,5 +93,5 @@ def test_a_message_behind_a_flood_of_fragments_is_shown() -> None:
 
 @pytest.mark.parametrize("tunnels", [False, True])
 @pytest.mark.parametrize("count", [0, 1, 50, 51])
-def test_a_filter_of_many_ports_can_be_written(count: int, tunnels: bool) -> None:
+def test_udp_filter_can_be_built_for_many_ports(count: int, tunnels: bool) -> None:
     assert len(udp_filter(range(1, count + 1), tunnels=tunnels)) % 8 == 0

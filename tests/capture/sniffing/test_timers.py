@@ -7,7 +7,7 @@ from scapy_chitchat.capture.sniffing.deadline import CaptureDeadline
 from scapy_chitchat.capture.sniffing.timers import LOSSES_EVERY, ChoreTimer, LossReports
 
 
-def test_frames_from_before_a_stop_are_in_time() -> None:
+def test_deadline_only_rejects_frames_from_after_expire() -> None:
     deadline = CaptureDeadline(0)
     earlier, later = time.time_ns() - 10**11, time.time_ns() + 10**11
     assert not deadline.is_late(later)
@@ -15,7 +15,7 @@ def test_frames_from_before_a_stop_are_in_time() -> None:
     assert [deadline.is_late(earlier), deadline.is_late(later)] == [False, True]
 
 
-def test_a_request_for_counts_brings_the_chores_forward() -> None:
+def test_counts_request_makes_the_chores_due_at_once() -> None:
     timer = ChoreTimer()
     assert [timer.start_if_due(1), timer.start_if_due(1)] == [True, False]
     timer.counts_requested()

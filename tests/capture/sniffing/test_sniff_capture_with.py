@@ -34,7 +34,7 @@ def pid_of(lab: Lab, program: str) -> int:
 
 @with_each_program
 @pytest.mark.parametrize("end", ["SIGINT", "SIGKILL"])
-def test_the_program_is_never_left_running(lab: Lab, way: str, end: str) -> None:
+def test_capture_program_exits_when_sniff_is_stopped_or_killed(lab: Lab, way: str, end: str) -> None:
     running = lab.start("sniff", f"-i any --capture-with {way}")
     assert pid_of(lab, way)
     subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
@@ -46,7 +46,7 @@ def test_the_program_is_never_left_running(lab: Lab, way: str, end: str) -> None
 
 
 @with_each_program
-def test_its_errors_are_passed_on(lab: Lab, way: str) -> None:
+def test_capture_programs_error_makes_sniff_exit_1(lab: Lab, way: str) -> None:
     refused = lab.start("sniff", f"-i nothing0 --capture-with {way}", wait=False)
     assert refused.process.wait(TIMEOUT) == 1
     assert re.fullmatch(rf"scapy-chitchat: {way}: .*nothing0.*\n", refused.output)
@@ -57,7 +57,7 @@ def test_its_errors_are_passed_on(lab: Lab, way: str) -> None:
 
 
 @with_each_program
-def test_its_count_of_drops_is_passed_on(lab: Lab, way: str) -> None:
+def test_sniff_reports_the_frames_that_the_capture_program_dropped(lab: Lab, way: str) -> None:
     running = lab.start("sniff", f"-i e1 --capture-with {way} --stats")
     os.kill(program := pid_of(lab, way), signal.SIGSTOP)
     lab.send(*[syn_bytes("c" * 1400)] * 50_000)
@@ -72,7 +72,7 @@ def test_its_count_of_drops_is_passed_on(lab: Lab, way: str) -> None:
 
 
 @with_each_program
-def test_every_tunnel_passes_its_filter(lab: Lab, way: str) -> None:
+def test_every_tunnel_passes_the_capture_programs_filter(lab: Lab, way: str) -> None:
     running = lab.start("sniff", f"-i e1 --tunnels --fields type --capture-with {way}")
     lab.send_frames(*(tunnel.frame for tunnel in ETHERNET_TUNNELS))
     running.stop()
@@ -82,7 +82,9 @@ def test_every_tunnel_passes_its_filter(lab: Lab, way: str) -> None:
 @pytest.mark.parametrize(
     ("system", "folder"), [("darwin", "Applications/Wireshark.app/Contents/MacOS"), ("win32", "Wireshark")]
 )
-def test_dumpcap_is_found_where_wireshark_installs_it(system: str, folder: str, tmp_path: Path, monkeypatch) -> None:
+def test_find_program_looks_for_dumpcap_in_wiresharks_folder(
+    system: str, folder: str, tmp_path: Path, monkeypatch
+) -> None:
     searched = []
     monkeypatch.setattr("shutil.which", lambda name, path=None: searched.append(path))
     monkeypatch.setattr(sys, "platform", system)
@@ -93,7 +95,7 @@ def test_dumpcap_is_found_where_wireshark_installs_it(system: str, folder: str, 
     assert tmp_path / folder in map(Path, searched[-1].split(os.pathsep))
 
 
-def test_read_prints_when_its_input_pauses() -> None:
+def test_read_prints_messages_while_its_input_pipe_is_still_open() -> None:
     with subprocess.Popen([*COMMAND, "read", "-"], stdin=-1, stdout=-1) as process:
         process.stdin.write(THREE_NODES_PCAP.read_bytes()[:600])
         process.stdin.flush()
@@ -103,7 +105,7 @@ def test_read_prints_when_its_input_pauses() -> None:
 
 @pytest.mark.long
 @needs_programs("dumpcap")
-def test_the_interface_that_dumpcap_has_taken_is_named(lab: Lab) -> None:
+def test_sniff_names_the_interface_that_dumpcap_chose(lab: Lab) -> None:
     running = lab.start("sniff", "-i loo --capture-with dumpcap")
     running.stop()
     assert "listening on Loopback: lo through dumpcap" in running.output
@@ -111,7 +113,7 @@ def test_the_interface_that_dumpcap_has_taken_is_named(lab: Lab) -> None:
 
 @pytest.mark.long
 @needs_programs("dumpcap")
-def test_dumpcap_keeps_the_frames_of_several_interfaces_during_a_suspension(lab: Lab) -> None:
+def test_dumpcap_on_two_interfaces_loses_nothing_while_sniff_is_suspended(lab: Lab) -> None:
     running = lab.start("sniff", "-i e1 -i e2 --capture-with dumpcap --stats")
     with running.suspended():
         lab.send(*[syn_bytes("c")] * 5000)

@@ -29,22 +29,22 @@ from tests.support.programs import needs_programs
 from tests.support.sniffing import SNIFF_COMMAND
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
-CAPTURING = [
+LIVE_COMMANDS = [
     use.command for use in ALL_OPTIONS if use.option == ["-i"] and use.command != "replay"
 ]  # which sends there
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("command", [*CAPTURING, "sniff --metrics 9117"])]
+pytestmark = [pytest.mark.long, pytest.mark.parametrize("command", [*LIVE_COMMANDS, "sniff --metrics 9117"])]
 WITHOUT_NET_ADMIN = ["setpriv", "--bounding-set=-net_admin", "--inh-caps=-all"]
 """As in a container: the socket gets only a small buffer."""
 
 
-def test_it_has_all_options_of_a_live_capture(command: str) -> None:
+def test_command_has_every_live_capture_option(command: str) -> None:
     own = {use.parameter.name for use in ALL_OPTIONS if use.command == command.split()[0]}
     assert own >= {option.name for option in options_of(LiveOptions)}
 
 
 @needs_programs("tshark")
 @pytest.mark.parametrize("interfaces", ["-i e1 -i e2", "-i any"])
-def test_the_file_has_each_frames_interface_and_direction(lab: Lab, command: str, interfaces: str) -> None:
+def test_saved_file_has_each_frames_interface_and_direction(lab: Lab, command: str, interfaces: str) -> None:
     running = lab.start(command, f"{interfaces} -nn -l -U -s0")
     lab.send(syn_bytes("first"))
     lab.send(syn_bytes("second"), link=2, outgoing=True)
@@ -53,7 +53,7 @@ def test_the_file_has_each_frames_interface_and_direction(lab: Lab, command: str
     assert [(name, int(direction, 0)) for name, direction in shown] == [("e1", 1), ("e2", 2)]
 
 
-def test_a_link_that_comes_back_is_captured_again_and_one_that_is_removed_ends_it(lab: Lab, command: str) -> None:
+def test_capture_resumes_after_link_down_and_exits_1_when_link_is_removed(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1")
     lab.send(syn_bytes("before"))
     lab.ip("link set e1 down")
@@ -68,7 +68,7 @@ def test_a_link_that_comes_back_is_captured_again_and_one_that_is_removed_ends_i
 
 
 @pytest.mark.parametrize("interface", ["e1", "any"])
-def test_only_gossip_is_saved_also_of_fragments_and_vlans(lab: Lab, command: str, interface: str) -> None:
+def test_other_traffic_in_fragments_and_vlans_is_not_saved(lab: Lab, command: str, interface: str) -> None:
     running = lab.start(command, f"-i {interface}")
     large, ether, ip = "large" * 1000, Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02"), IP(dst="10.9.1.1")
     for version in (4, 6):
@@ -88,7 +88,7 @@ def test_only_gossip_is_saved_also_of_fragments_and_vlans(lab: Lab, command: str
     assert "missing" not in running.output
 
 
-def test_a_lost_fragment_of_gossip_is_told_while_it_runs(lab: Lab, command: str) -> None:
+def test_lost_fragment_is_reported_during_the_capture(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1")
     pieces = [fragment(IP(dst="10.9.1.1", id=id) / UDP(dport=7280) / syn_bytes("c" * 4000)) for id in (1, 2)]
     lab.send_frames(
@@ -99,7 +99,7 @@ def test_a_lost_fragment_of_gossip_is_told_while_it_runs(lab: Lab, command: str)
 
 
 @needs_programs("tshark")
-def test_drops_are_told_while_it_runs_and_recorded_in_the_file(lab: Lab, command: str) -> None:
+def test_kernel_drops_are_reported_during_the_capture_and_saved_in_the_file(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1", wrapper=WITHOUT_NET_ADMIN)
     sent = 2 * int(Path("/proc/sys/net/core/rmem_max").read_text("utf-8")) // 1000 + 100
     with running.suspended():
@@ -115,7 +115,7 @@ def test_drops_are_told_while_it_runs_and_recorded_in_the_file(lab: Lab, command
     assert f"Number of Dropped Packets: {dropped}\n" in subprocess.run(blocks, capture_output=True, text=True).stdout
 
 
-def test_what_came_in_time_is_saved_after_a_suspension(lab: Lab, command: str) -> None:
+def test_frames_from_before_the_deadline_are_saved_after_a_suspension(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1 --seconds 5")
     with running.suspended():
         lab.send(*[syn_bytes("in time")] * 30)
@@ -126,7 +126,7 @@ def test_what_came_in_time_is_saved_after_a_suspension(lab: Lab, command: str) -
 
 
 @needs_programs("tcpdump", "mergecap")
-def test_the_file_is_a_new_valid_capture_from_the_start(lab: Lab, command: str) -> None:
+def test_old_file_is_replaced_by_a_valid_empty_capture_at_the_start(lab: Lab, command: str) -> None:
     earlier = lab.start(command, "-i e1")
     lab.send(syn_bytes("earlier"))
     earlier.stop()
@@ -149,7 +149,7 @@ def test_files_rotate_after_privileges_are_dropped(lab: Lab, command: str, mode:
     assert lab.saved_cluster_ids(*files) == sent[70:]
 
 
-def test_signals_print_the_counts_and_flush(lab: Lab, command: str) -> None:
+def test_sigusr1_prints_the_counts_and_sigusr2_flushes_the_file(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1")
     lab.send(syn_bytes("one"), syn_bytes("two"))
     running.process.send_signal(signal.SIGUSR2)
@@ -159,7 +159,7 @@ def test_signals_print_the_counts_and_flush(lab: Lab, command: str) -> None:
     assert running.process.poll() is None
 
 
-def test_sigterm_ends_it_while_nobody_reads_the_capture(lab: Lab, command: str) -> None:
+def test_sigterm_stops_a_command_that_is_blocked_on_its_capture_pipe(lab: Lab, command: str) -> None:
     os.mkfifo(lab.file, 0o666)
     lab.file.chmod(0o666)
     with open(os.open(lab.file, os.O_RDONLY | os.O_NONBLOCK), "rb"):
@@ -168,7 +168,7 @@ def test_sigterm_ends_it_while_nobody_reads_the_capture(lab: Lab, command: str) 
         assert running.stop() >= 0
 
 
-def test_sigterm_ends_it_while_nobody_reads_its_text_and_all_is_saved(lab: Lab, command: str) -> None:
+def test_sigterm_saves_everything_while_text_output_is_blocked(lab: Lab, command: str) -> None:
     reading, writing = os.pipe()
     with open(reading, "rb"), open(writing, "wb") as pipe:
         streams = {"stderr": pipe} if command == "watch" else {"stdout": pipe, "stderr": pipe}
@@ -183,7 +183,9 @@ def test_sigterm_ends_it_while_nobody_reads_its_text_and_all_is_saved(lab: Lab, 
 
 
 @pytest.mark.parametrize("files", [0o644, 0o600], ids=["in a private folder", "private itself"])
-def test_nothing_fails_for_an_import_after_the_drop(lab: Lab, command: str, files: int, tmp_path: Path) -> None:
+def test_package_that_only_root_can_read_still_works_after_dropping_root(
+    lab: Lab, command: str, files: int, tmp_path: Path
+) -> None:
     shutil.copytree(Path(scapy_chitchat.__file__).parent, tmp_path / "scapy_chitchat")
     for path in tmp_path.rglob("*.py*"):
         path.chmod(files)
@@ -198,12 +200,12 @@ def test_nothing_fails_for_an_import_after_the_drop(lab: Lab, command: str, file
     assert ("keeps permission to read" in running.output) == (files == 0o600)
 
 
-def test_a_user_may_be_a_number(lab: Lab, command: str) -> None:
+def test_user_option_accepts_a_numeric_uid_and_gid(lab: Lab, command: str) -> None:
     lab.start(command, "-i e1 --user 12345:54321").stop()
     assert (lab.file.stat().st_uid, lab.file.stat().st_gid) == (12345, 54321)
 
 
-def test_root_of_a_user_namespace_captures_in_its_own_network(lab: Lab, command: str) -> None:
+def test_root_in_a_user_namespace_can_only_capture_in_its_own_network(lab: Lab, command: str) -> None:
     lab.start(command, "-i any", wrapper=["unshare", "-rn"]).stop()
     with CaptureFile(lab.file) as frames:
         assert list(frames) == []
@@ -211,14 +213,14 @@ def test_root_of_a_user_namespace_captures_in_its_own_network(lab: Lab, command:
     refused.wait_for_output("user namespace")
 
 
-def test_root_without_the_capability_is_told_so(lab: Lab, command: str) -> None:
+def test_root_without_cap_net_raw_is_told_to_add_it(lab: Lab, command: str) -> None:
     refused = lab.start(command, "-i e1", wrapper=["setpriv", "--bounding-set=-net_raw"], wait=False)
     assert refused.process.wait(TIMEOUT) == 1
     assert (refused.output.count("\n"), "--cap-add NET_RAW" in refused.output) == (1, True), refused.output
     assert not lab.file.exists()
 
 
-def test_a_filter_expression_is_answered_with_the_option(lab: Lab, command: str) -> None:
+def test_tcpdump_filter_expression_exits_2_and_suggests_port_option(lab: Lab, command: str) -> None:
     refused = lab.start(command, "-i e1 udp port 7281", wait=False)
     assert refused.process.wait(TIMEOUT) == 2
     assert "use --port 7281 instead" in refused.output
@@ -226,7 +228,7 @@ def test_a_filter_expression_is_answered_with_the_option(lab: Lab, command: str)
     assert re.search(r"(?m)^\d+\. e2$", listing.stdout)
 
 
-def test_a_message_that_grows_a_lot_is_read_beside_bombs(lab: Lab, command: str) -> None:
+def test_highly_compressed_message_is_read_while_bombs_are_skipped(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1 -i e2")
     keys = [KeyValueOp(f"task:{number}", '{"a": 1}' * 220, number, "Set") for number in range(1, 300)]
     lab.send(*map(dense_ack, range(20)), link=2)
@@ -238,7 +240,7 @@ def test_a_message_that_grows_a_lot_is_read_beside_bombs(lab: Lab, command: str)
 
 @needs_programs("dumpcap", "tcpdump", "setcap")
 @pytest.mark.parametrize("program", ["dumpcap", "tcpdump"])
-def test_an_ordinary_user_captures_through_a_program_that_may(lab: Lab, command: str, program: str) -> None:
+def test_ordinary_user_captures_through_a_privileged_dumpcap_or_tcpdump(lab: Lab, command: str, program: str) -> None:
     subprocess.run(
         ["setcap", "cap_net_raw,cap_net_admin=ep", shutil.copy(shutil.which(program), lab.folder)], check=True
     )
