@@ -59,7 +59,7 @@ def ipv6_fragment(at: int, size: int, *, more: bool = True, fill: bytes = b"") -
 LAST_SIZE = len(LARGE_SYN) + 8 - 2400
 
 
-@pytest.mark.parametrize("made", [part, part6])
+@pytest.mark.parametrize("made", [ipv4_fragment, ipv6_fragment])
 @pytest.mark.parametrize(
     "liar",
     [
@@ -81,7 +81,7 @@ def test_overlapping_fragments_drop_their_datagram(made: Callable[..., bytes], l
     assert read_capture_bytes(timed_pcap_bytes([*frames, *later]))[0] == [LARGE_SYN]
 
 
-@pytest.mark.parametrize("made", [part, part6])
+@pytest.mark.parametrize("made", [ipv4_fragment, ipv6_fragment])
 def test_refragmented_copies_do_not_count_as_overlapping(made: Callable[..., bytes]) -> None:
     """A router captured on both sides, the second of which takes smaller packets."""
     last = made(2400, LAST_SIZE, more=False)
