@@ -1,53 +1,67 @@
-"""The figures of a report, from few messages made by hand."""
-
-from __future__ import annotations
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests that collecting a report's statistics takes bounded memory, and doesn't decode messages twice."""
 
 from collections import Counter
-from typing import Any
 
-import pytest
-
-from scapy_chitchat.cluster import Cluster
-from scapy_chitchat.cluster.traffic import cluster_ids
-from scapy_chitchat.cluster.traffic import decoding as engine
-from scapy_chitchat.report.bins import FIRST_WIDTH, Bins
-from scapy_chitchat.report.collector import Collector
-from scapy_chitchat.report.liveness import SubjectLiveness
+from scapy_chitchat.cluster import Cluster, Event
+from scapy_chitchat.cluster.traffic import cluster_ids, decoding
+from scapy_chitchat.report.collector import MAX_CLUSTERS, Collector
+from scapy_chitchat.report.propagation import ChangeTimes
+from scapy_chitchat.report.texts import count_rows
 from scapy_chitchat.sightings import heartbeats, sent_messages
 from tests.support.scripted_gossip import ScriptedGossip
 
 
-def test_time_before_the_start_belongs_to_the_first_bin() -> None:
-    bins: Bins[list[int]] = Bins(10 * FIRST_WIDTH, lambda: [0], lambda one, other: [one[0] + other[0]])
-    for time in (10 * FIRST_WIDTH, 8 * FIRST_WIDTH, 11 * FIRST_WIDTH):
-        bins.at(time)[0] += 1
-    assert bins.all() == [[2], [1]]
+def event(kind, cluster_id="prod", node_id="alice", **details):
+    return Event(time=0, decimals=9, frame=1, event=kind, cluster_id=cluster_id, node_id=node_id, **details)
 
 
-@pytest.mark.parametrize("turned", [False, True])
-def test_worse_combines_the_fewest_alive_verdicts_with_the_highest_phi(turned: bool) -> None:
-    moments = [SubjectLiveness(alive=3, judged=4, phi=1.0), SubjectLiveness(alive=4, judged=4, phi=6.0)]
-    first, second = reversed(moments) if turned else moments
-    worse = first.worse(second)
-    assert (worse.alive, worse.judged, worse.phi) == (3, 4, 6.0)
+def test_collector_limits_the_number_of_clusters(monkeypatch):
+    monkeypatch.setattr("scapy_chitchat.report.collector._MAX_LEFT_OUT", 5)
+    names = [f"cluster-{number}" for number in range(MAX_CLUSTERS + 9)]
+    collector = Collector(Cluster())
+    for name in names:
+        collector.event(event("reset", cluster_id=name))
+    assert list(collector.clusters) == names[:MAX_CLUSTERS]
+    assert collector.left_out == set(names[MAX_CLUSTERS : MAX_CLUSTERS + 5])
 
 
-def test_collector_and_engine_outline_each_message_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    decoded: Counter[bytes] = Counter()
-    read = engine.outline
+def test_collector_ignores_resets_of_new_nodes_once_its_counter_is_full(monkeypatch):
+    monkeypatch.setattr("scapy_chitchat.report.collector._MAX_COUNTED", 2)
+    collector = Collector(Cluster())
+    for node_id in ("alice", "bob", "bob", "carol", "bob"):
+        collector.event(event("reset", node_id=node_id))
+    assert count_rows(collector.clusters["prod"].resets) == [["bob", "3"], ["alice", "1"]]
 
-    def counted(data: bytes, *more: Any) -> Any:
-        decoded[data] += 1
-        return read(data, *more)
 
-    for module in (engine, cluster_ids, heartbeats):
-        monkeypatch.setattr(module, "outline", counted)
+def test_change_times_keeps_2000_keys_but_counts_every_change():
+    times = ChangeTimes()
+    for version in range(2002):
+        times.changed(event("changed", generation_id=1, version=version, key=f"key-{version}"))
+        times.propagated(event("propagated", generation_id=1, version=version, seconds=0.1, last="bob"))
+    assert len(times.keys) == 2000
+    assert times.everywhere == 2002
+    assert times.last == {"bob": 2002}
+
+
+def test_collector_and_engine_outline_each_message_only_once(monkeypatch):
+    real_outline = decoding.outline
+    times_outlined = Counter()
+
+    def counting_outline(data, *arguments):
+        times_outlined[data] += 1
+        return real_outline(data, *arguments)
+
+    for module in (decoding, cluster_ids, heartbeats):
+        monkeypatch.setattr(module, "outline", counting_outline)
+
+    messages = ScriptedGossip().rounds(3)
     cluster = Cluster()
     collector = Collector(cluster)
-    messages = ScriptedGossip().rounds(3)
     for message in sent_messages(messages):
         collector.message(message)
         cluster.feed(message)
-    sent = Counter(message.data for message in messages)
-    assert decoded.keys() == sent.keys()
-    assert decoded <= sent  # the engine remembers a message that comes again
+
+    times_sent = Counter(message.data for message in messages)
+    assert times_outlined.keys() == times_sent.keys()
+    assert times_outlined <= times_sent  # a repeated message may come from the engine's cache

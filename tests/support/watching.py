@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Drives the screens of ``watch`` without a terminal."""
+"""Drives the screens of ``watch`` without a terminal, through Textual's ``Pilot``."""
 
 from __future__ import annotations
 
+import asyncio
+import functools
 import html
 import re
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 from textual.pilot import Pilot
 
@@ -21,34 +24,44 @@ from scapy_chitchat.watch.table_widget import RowView
 from scapy_chitchat.watch.watcher import Watcher
 
 OPTIONS = WatchOptions()
+"""The command's default options."""
+
+
+def async_test(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
+    """Decorate an ``async def`` test, so that pytest can run it without a plugin."""
+
+    @functools.wraps(test)
+    def run_in_event_loop(**fixtures: Any) -> None:
+        asyncio.run(test(**fixtures))
+
+    return run_in_event_loop
 
 
 def watcher_of(path: Path, speed: float = 1.0) -> Watcher:
-    """What watches a file, as the command does."""
+    """Return a watcher for a capture file, set up in the same way as by the command."""
     return Watcher(WatchedFiles(CaptureSet([path]), OPTIONS.reading_settings), settings_of(OPTIONS), speed=speed)
 
 
 @asynccontextmanager
-async def running_watch(path: Path, size: tuple[int, int]) -> AsyncIterator[Pilot[None]]:
-    """The view of a file, without a terminal."""
+async def running_watch(path: Path, size: tuple[int, int] = (110, 36)) -> AsyncIterator[Pilot[None]]:
+    """Start playing a capture on a virtual terminal. ``size`` is its number of columns and lines."""
     app = WatchApp(watcher_of(path), OPTIONS.zone, path.name, live=False)
     async with app.run_test(size=size) as pilot:
         yield pilot
     app.watcher.join()
 
 
-async def wait_in_app(pilot: Pilot[None], holds: Callable[[], bool]) -> None:
-    """Wait for something, a while at the most."""
+async def wait_in_app(pilot: Pilot[None], holds: Callable[[], object]) -> None:
+    """Let the app run until a condition holds. If it never does, fail with the contents of the screen."""
     for _ in range(1000):
         await pilot.pause(0.05)
         if holds():
             return
-    screen = screenshot_text(pilot.app.export_screenshot())
-    raise AssertionError(f"the condition never became true, and the screen shows:\n{screen}")
+    raise AssertionError(f"the condition never became true, and the screen shows:\n{screen_text(pilot)}")
 
 
 async def pause_at(pilot: Pilot[None], seconds: float) -> None:
-    """Hold the playing at this moment."""
+    """Pause the playback, and seek to this many seconds after the start of the capture."""
     app = app_of(pilot)
     await wait_in_app(pilot, lambda: app.snapshot.first > 0)
     if not app.paused:
@@ -59,18 +72,26 @@ async def pause_at(pilot: Pilot[None], seconds: float) -> None:
 
 
 def app_of(pilot: Pilot[None]) -> WatchApp:
-    """The application."""
     assert isinstance(pilot.app, WatchApp)
     return pilot.app
 
 
 def table_widget(pilot: Pilot[None], name: str) -> RowView:
-    """A table of the screen on top."""
+    """Return a table on the current screen. ``COLUMNS`` in watch/rows.py has the names of the tables."""
     screen = pilot.app.screen
     assert isinstance(screen, TableScreen)
     return screen.tables[name]
 
 
+def screen_text(pilot: Pilot[None]) -> str:
+    """Return the text on the screen, with a line break wherever the style changes."""
+    return "\n".join(_text_elements(pilot.app.export_screenshot())).replace("\xa0", " ")
+
+
 def screenshot_text(svg: str) -> str:
-    """What stands on a screen of which this is the picture, without the spaces."""
-    return "\n".join(html.unescape(text).replace("\xa0", "") for text in re.findall(r"<text[^>]*>([^<]*)</text>", svg))
+    """Return the text in a screenshot. Spaces are left out, so that column widths don't affect comparisons."""
+    return "\n".join(_text_elements(svg)).replace("\xa0", "")
+
+
+def _text_elements(svg: str) -> list[str]:
+    return [html.unescape(text) for text in re.findall(r"<text[^>]*>([^<]*)</text>", svg)]

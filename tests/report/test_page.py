@@ -1,0 +1,237 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests the HTML of a report and the chart data embedded in it, without a browser.
+
+Most tests look at the report about story.pcap.gz. It has two clusters: "prod", in which several things go wrong (see
+pcaps/README.md), and "staging", which is a single node that was given the seeds of "prod".
+"""
+
+import json
+import re
+
+import msgspec
+import pytest
+
+from scapy_chitchat import Cluster, read_messages
+from scapy_chitchat.capture import CaptureFile
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.diagnosis import KINDS
+from scapy_chitchat.report.page import embedded, policy, without_maintainer_comments
+from scapy_chitchat.report.texts import SECTIONS, Names
+from tests.support import ROOT
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
+from tests.support.commands import json_output_of, run
+from tests.support.hostile_strings import write_hostile_capture
+from tests.support.trust.frames import destination, source
+from tools import report_pictures
+
+STORY_MESSAGES = 6471
+
+
+def report_about(capture, *options):
+    result = run("report", *options, capture, "-o", "-")
+    assert result.returncode == 0, result.stderr
+    return result.stdout
+
+
+def chart_data(page):
+    """Return the JSON that page.js draws, with one object per cluster. ``Charts`` in charts.py describes it."""
+    return [json.loads(text) for text in re.findall(r'class="figures">(.*?)</script>', page)]
+
+
+@pytest.fixture(scope="module")
+def story_page(story_report):
+    return story_report.read_text("utf-8")
+
+
+@pytest.fixture(scope="module")
+def prod_charts(story_page):
+    return chart_data(story_page)[0]
+
+
+@pytest.fixture(scope="module")
+def healthy_page():
+    return report_about(THREE_NODES_PCAP, "--utc")
+
+
+def test_report_screenshot_in_the_docs_is_up_to_date(story_page):
+    text_of_screenshot = report_pictures.TEXT.read_text("utf-8")
+    assert report_pictures.text_of(story_page) == text_of_screenshot, "run python -m tools.report_pictures"
+
+
+# --- the summary ---
+
+
+def test_summary_lists_the_most_severe_problems_first(story_page):
+    first_cluster, _, _ = story_page.partition('id="c1-')
+    assert re.findall(r'<li class="(\w+)">', first_cluster) == ["problem", "warning", "warning", "note", "note"]
+
+
+def test_every_internal_link_has_a_target(story_page):
+    assert set(re.findall(r'href="#([\w-]+)"', story_page)) <= set(re.findall(r'id="([\w-]+)"', story_page))
+
+
+def test_every_section_that_a_problem_can_link_to_exists(story_page):
+    assert set(SECTIONS.values()) <= set(re.findall(r'id="c0-([a-z]+)"', story_page))
+
+
+def test_summary_of_a_partial_capture_starts_with_its_coverage(tmp_path):
+    first_node = bytes([127, 0, 0, 1])
+    with CaptureFile(THREE_NODES_PCAP) as frames, CaptureWriter(tmp_path / "one-node.pcap") as writer:
+        for frame in frames:
+            if first_node in (source(frame), destination(frame)):
+                writer.frame(frame)
+
+    before_coverage, _, after_coverage = report_about(tmp_path / "one-node.pcap").partition("traffic of 1 of 3 nodes")
+    assert 'id="c0-summary"' in before_coverage
+    assert "all 3 members were live" in after_coverage
+
+
+def test_summary_of_a_complete_capture_does_not_mention_coverage(healthy_page):
+    assert "This capture shows" not in healthy_page
+
+
+def test_problem_older_than_the_capture_is_shown_without_a_start_time():
+    page = report_about(DIAGNOSIS_CAPTURES / "faults" / "two-clusters-of-one-name.pcap.xz")
+    assert "(since before the capture) Check the seeds" in page
+    marks = chart_data(page)[0]["members"]["marks"]
+    assert {(kind, time_text) for *_, kind, time_text in marks} == {("apart", "since before the capture")}
+
+
+# --- the charts ---
+
+
+def test_matrix_chart_shows_the_same_version_lag_as_state(prod_charts):
+    names, matrix = prod_charts["names"], prod_charts["matrix"]
+    lag_in_chart = {
+        (names[observer], names[subject]): lag
+        for observer, row in zip(matrix["observers"], matrix["behind"], strict=True)
+        for subject, lag in zip(matrix["subjects"], row, strict=True)
+    }
+
+    (state,) = map(json.loads, run("state", "--cluster", "prod", "--json", STORY_PCAP).stdout.splitlines())
+    # searcher-1 restarts, so its name alone doesn't identify a row or a column.
+    latest_versions = {
+        node["node_id"]: node["max_version"] for node in state["nodes"] if node["node_id"] != "searcher-1"
+    }
+    lag_in_state = {
+        (observer["node_id"], replica["node_id"]): latest_versions[replica["node_id"]] - replica["max_version"]
+        for observer in state["observers"]
+        for replica in observer["replicas"]
+        if observer["node_id"] in latest_versions
+        and replica["node_id"] in latest_versions.keys() - {observer["node_id"]}
+    }
+    assert max(lag_in_state.values()) > 0
+    assert {pair: lag_in_chart[pair] for pair in lag_in_state} == lag_in_state
+
+
+def test_traffic_charts_count_every_message(story_page):
+    curves = [curve for cluster in chart_data(story_page) for curve in cluster["load"]["types"].values()]
+    assert sum(map(sum, curves)) == STORY_MESSAGES
+
+
+def test_unanswered_chart_counts_the_same_messages_as_timeline(prod_charts):
+    events = json_output_of("timeline", "--cluster", "prod", "--kind", "unanswered", STORY_PCAP)
+    assert sum(map(sum, prod_charts["load"]["unanswered"])) == len(events) > 0
+
+
+def test_phi_of_a_paused_node_exceeds_the_threshold(prod_charts):
+    chart = prod_charts["phi"]
+    paused_node = prod_charts["names"].index("searcher-0")
+    curves = [curve for _observer, subject, curve in chart["pairs"] if subject == paused_node]
+    highest_tenths = max(tenths for curve in curves for tenths in curve if tenths is not None)
+    assert highest_tenths / 10 > chart["threshold"]
+
+
+def test_phi_chart_has_one_point_per_second(prod_charts):
+    assert len(prod_charts["phi"]["axis"]["at"]) == 62  # the capture lasts just over 61 s
+
+
+def test_members_chart_marks_each_problem_at_its_node_and_time(prod_charts):
+    chart = prod_charts["members"]
+    row_names = [prod_charts["names"][number] for number in chart["rows"]]
+    marks = [(kind, row_names[row], round(start), round(end)) for row, start, end, kind, _ in chart["marks"]]
+    assert sorted(marks) == [
+        ("not-ready", "indexer-1", 21, 27),
+        ("paused", "searcher-0", 14, 54),
+        ("restarted", "searcher-1 (2026-11-25 16:51:06Z)", 41, 46),  # on the new generation
+        ("split", "indexer-0", 32, 50),  # only on the side that was cut off
+        ("stuck", "janitor-0", 23, 61),
+    ]
+
+
+def test_each_problem_kind_has_its_own_marker_symbol():
+    script = (ROOT / "scapy_chitchat" / "report" / "page.js").read_text("utf-8")
+    table = re.search(r"const MARKS = \{(.*?)\}", script, re.DOTALL)[1]
+    symbols = dict(re.findall(r'"?([\w-]+)"?: "([\w-]+)"', table))
+    assert symbols.keys() == set(KINDS)
+    assert sorted(symbols.values()) == sorted(set(symbols.values()))
+
+
+def test_single_node_cluster_omits_the_charts_that_need_peers(story_page):
+    _, prod, staging = story_page.split('<section class="cluster"')
+    chart_name = re.compile(r'data-chart="(\w+)"')
+    omitted = set(chart_name.findall(prod)) - set(chart_name.findall(staging))
+    assert omitted == {"members", "phi", "matrix", "spread", "ladder"}
+    assert 'data-pick="' not in staging
+
+
+def test_utc_option_labels_the_time_axes_with_dates(healthy_page):
+    (charts,) = chart_data(healthy_page)
+    assert charts["phi"]["axis"]["at"][0] == "2026-11-24 06:24:56.380"
+    assert {type(label) for label in charts["load"]["axis"]["at"]} == {str}
+
+
+def test_short_labels_keep_long_node_names_distinct():
+    cluster = Cluster()
+    for message in read_messages(THREE_NODES_PCAP):
+        cluster.feed(message)
+    (state,) = cluster.at()
+    pods = ["indexer-0", "indexer-1", "indexer-1"]  # the last two are generations of the same node
+    renamed_nodes = [
+        msgspec.structs.replace(node, node_id=f"quickwit-{pod}.quickwit-headless.default", generation_id=generation)
+        for generation, (pod, node) in enumerate(zip(pods, state.nodes, strict=True))
+    ]
+    names = Names(msgspec.structs.replace(state, nodes=renamed_nodes))
+    assert list(names.short_labels().values()) == ["indexer-0…", "indexer-1… (1)", "indexer-1… (2)"]
+
+
+# --- scripts and escaping ---
+
+
+def test_hostile_strings_are_escaped_in_the_page(tmp_path):
+    write_hostile_capture(tmp_path / "hostile.pcap")
+    page = report_about(tmp_path / "hostile.pcap")
+    assert page.lstrip().startswith("<!DOCTYPE html>")
+
+    content, _, _bundled_scripts = page.partition("</main>")
+    assert re.findall("[\x1b\x07\u202e\u2066\u2028]", content) == []
+    assert "<script>alert" not in content
+    assert "onerror=alert(3)&gt;" in content
+    (charts,) = chart_data(page)
+    assert "<script>alert(1)</script>" in charts["names"]
+
+
+def test_embedded_json_cannot_close_its_script_element():
+    hostile = "</script><!-- & \u2028\u2029"
+    escaped = embedded([hostile])
+    assert re.findall("[<>&\u2028\u2029]", escaped) == []
+    assert json.loads(escaped) == [hostile]
+
+
+def test_content_security_policy_only_allows_the_given_scripts():
+    header = policy(["one"])
+    script_rules, _, _style_rules = header.partition("style-src")
+    assert "default-src 'none'" in header
+    assert "'unsafe-inline'" not in script_rules
+    assert "http" not in header
+    assert header != policy(["two"])
+
+
+def test_without_maintainer_comments_only_removes_triple_slash_lines():
+    script = '/// removed\n// kept\n  /// removed\n\nopen("file:///kept");\n'
+    assert without_maintainer_comments(script) == '// kept\n\nopen("file:///kept");\n'
+
+
+def test_maintainer_comments_are_left_out_of_the_page(healthy_page):
+    assert "const CHARTS = {" in healthy_page
+    assert "/// How it works" not in healthy_page

@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests how a report counts messages, bytes, keys and decoder findings."""
+
+import pytest
+
+from scapy_chitchat.capture import CapturedMessage, Datagram
+from scapy_chitchat.records.classes import Ack, KeyValueOp
+from scapy_chitchat.records.codec import encode
+from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.report.bins import FIRST_WIDTH, MAX_BINS
+from scapy_chitchat.report.texts import finding_rows
+from scapy_chitchat.report.traffic import TYPES, Traffic, figures_of, key_prefix
+from tests.support.scripted_gossip import A, B, ScriptedGossip
+from tests.support.scripted_messages import Section, delta_records, kv
+
+
+def captured(data, frame=1):
+    datagram = Datagram(
+        frame=frame,
+        time=1,
+        decimals=9,
+        source="10.0.0.1",
+        source_port=7280,
+        destination="10.0.0.2",
+        destination_port=7280,
+        data=data,
+        cut=False,
+    )
+    return CapturedMessage(datagram)
+
+
+def counts(**messages_by_type):
+    """Return the contents of one bin of ``Traffic.types``."""
+    return [messages_by_type.get(message_type, 0) for message_type in TYPES]
+
+
+@pytest.fixture
+def handshake():
+    """A Syn, a SynAck and an Ack from a cluster of three nodes."""
+    gossip = ScriptedGossip()
+    gossip.round(A, B)
+    return gossip.sent
+
+
+def test_traffic_is_counted_by_type_and_time(handshake):
+    traffic = Traffic(0)
+    for bin_number in (0, 0, 2):
+        for message in handshake:
+            traffic.add(message, bin_number * FIRST_WIDTH, figures_of(message))
+    assert traffic.types.all() == [counts(Syn=2, SynAck=2, Ack=2), None, counts(Syn=1, SynAck=1, Ack=1)]
+    assert traffic.bytes == 3 * sum(len(message.data) for message in handshake)
+
+
+def test_largest_digest_has_the_size_and_entries_of_the_syn(handshake):
+    traffic = Traffic(0)
+    for message in handshake:
+        traffic.add(message, 0, figures_of(message))
+    syn, _, _ = handshake
+    assert traffic.largest_digest().size == len(syn.data)
+    assert traffic.largest_digest().entries == 3
+
+
+def test_traffic_merges_bins_when_a_capture_outlasts_max_bins(handshake):
+    syn, _, _ = handshake
+    traffic = Traffic(0)
+    for bin_number in (0, 1, MAX_BINS):
+        traffic.add(syn, bin_number * FIRST_WIDTH, figures_of(syn))
+    assert traffic.types.width == 2 * FIRST_WIDTH
+    empty_bins = [None] * (MAX_BINS // 2 - 1)
+    assert traffic.types.all() == [counts(Syn=2), *empty_bins, counts(Syn=1)]
+
+
+def test_figures_of_agrees_with_the_decoded_message(verdicts):
+    valid_with_findings = 0
+    for verdict in verdicts[::5]:
+        message = captured(bytes.fromhex(verdict["hex"]))
+        figures, record = figures_of(message), message.message
+        assert list(figures.findings) == list(message.findings)
+        if record is None:
+            continue
+        assert figures.type == record.type
+        assert figures.digest_entries == len(digest_of(record))
+        assert [key for key, _ in figures.key_sizes] == [op.key for op in delta_of(record) if type(op) is KeyValueOp]
+        if message.findings:
+            valid_with_findings += 1
+    assert valid_with_findings > 10, "the sample should include unusual messages"
+
+
+@pytest.mark.parametrize(
+    ("key", "size_in_bytes", "codes"),
+    [pytest.param("k", 2, [], id="ASCII"), pytest.param("é", 3, ["non-ascii-key"], id="non-ASCII")],
+)
+def test_figures_of_reports_key_sizes_and_findings_in_a_delta(key, size_in_bytes, codes):
+    ack = Ack(delta=delta_records([Section(A, [kv(key, value="v", version=1)])]))
+    figures = figures_of(captured(encode(ack)))
+    assert figures.key_sizes == [(key, size_in_bytes)]
+    assert [finding.code for finding in figures.findings] == codes
+
+
+def test_finding_rows_lists_an_undecodable_message_without_a_cluster():
+    garbage = captured(bytes(20), frame=7)
+    traffic = Traffic(0)
+    traffic.add(garbage, 0, figures_of(garbage))
+    traffic.add(garbage, 0, figures_of(garbage))
+    assert traffic.findings["bad-magic"].receivers == {"10.0.0.2:7280": 2}
+
+    (row,) = finding_rows(traffic.findings, names=None)
+    severity, code, _description, messages, receivers, first_frame = row
+    assert (severity, code) == ("error", "bad-magic")
+    assert (messages, receivers, first_frame) == ("2", "10.0.0.2:7280", "7")
+
+
+@pytest.mark.parametrize(
+    ("key", "prefix"),
+    [("indexer.task:01J", "indexer.task:…"), ("a/b:c", "a/…"), ("readiness", "readiness"), (":x", ":x")],
+)
+def test_key_prefix_ends_at_the_first_colon_or_slash(key, prefix):
+    assert key_prefix(key) == prefix

@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests the engine's side of ``watch``: the thread that reads frames, its model, and the snapshots it publishes."""
+
+import itertools
+import threading
+import time
+from contextlib import contextmanager
+
+from scapy_chitchat import read_messages
+from scapy_chitchat.capture import CaptureFile
+from scapy_chitchat.cli.commands.watch import settings_of
+from scapy_chitchat.cluster import Settings
+from scapy_chitchat.watch.app import WatchApp
+from scapy_chitchat.watch.model import RingBuffer, WatchModel
+from scapy_chitchat.watch.snapshot import SnapshotRequests
+from scapy_chitchat.watch.sources import WatchedSource
+from scapy_chitchat.watch.watcher import Watcher
+from tests.support import PCAPS
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.trust.frames import delayed
+from tests.support.waiting import wait_until, wait_until_equal
+from tests.support.watching import OPTIONS, async_test, screen_text, wait_in_app, watcher_of
+
+THREE_NODES_MESSAGES = 564
+
+
+class FakeInterface(WatchedSource):
+    """A live source that yields the given frames. Like a real one, it can yield None while nothing arrives."""
+
+    def __init__(self, frames, dropped=0):
+        super().__init__(OPTIONS.reading_settings)
+        self._frames = frames
+        self._dropped = dropped
+
+    def frames(self, counters, report):
+        return self._frames
+
+    def dropped(self):
+        return self._dropped
+
+
+def frames_of(capture):
+    with CaptureFile(capture) as frames:
+        return list(frames)
+
+
+@contextmanager
+def running(watcher):
+    watcher.start()
+    try:
+        yield
+    finally:
+        watcher.stop()
+        watcher.join()
+
+
+def test_ring_buffer_drops_the_oldest_items_at_either_limit():
+    ring = RingBuffer(max_bytes=10, max_items=2)
+    for item in "abc":
+        ring.add(item, size=1)
+    assert ring.items() == ("b", "c")
+    ring.add("d", size=10)
+    assert ring.items() == ("d",)
+
+
+def test_snapshot_request_is_only_served_once():
+    requests = SnapshotRequests()
+    requests.asked(with_steps=False)
+    assert requests.take()
+    assert not requests.take()
+
+
+def test_snapshot_at_the_end_of_a_capture_includes_every_message():
+    messages = list(read_messages(THREE_NODES_PCAP))
+    model = WatchModel(Settings(), capture_names=["capture"])
+    for message in messages:
+        model.message_captured(message)
+    model.capture_ended()
+
+    snapshot = model.snapshot(now=messages[-1].nanoseconds)
+    assert snapshot.messages == len(snapshot.recent) == THREE_NODES_MESSAGES
+    assert snapshot.events
+
+
+def test_engine_reads_to_the_end_even_if_the_view_hangs():
+    watcher = watcher_of(THREE_NODES_PCAP, speed=1e9)
+    assert watcher.ask().messages == 0  # the view asks for one snapshot, and never comes back for it
+    with running(watcher):
+        wait_until(lambda: watcher.at_end, evidence=lambda: watcher.counters)
+        wait_until_equal(lambda: watcher.ask().messages, THREE_NODES_MESSAGES)
+
+
+def nodes_known_after(hours):
+    """Show a live view three nodes of "prod", and the same cluster without node-2 some hours later."""
+    before, after = frames_of(THREE_NODES_PCAP), frames_of(PCAPS / "v0-bad-cluster.pcap")
+    delay = (before[-1].nanoseconds - after[0].nanoseconds) // 10**9 + hours * 3600
+    watcher = Watcher(FakeInterface([*before, *(delayed(frame, delay) for frame in after)]), settings_of(OPTIONS))
+    with running(watcher):
+        wait_until(lambda: watcher.at_end and watcher.ask().ended, evidence=lambda: watcher.counters)
+    return {(state.cluster_id, node.node_id) for state in watcher.latest.states for node in state.nodes}
+
+
+def test_live_view_forgets_nodes_that_left_over_an_hour_ago():
+    assert nodes_known_after(hours=0.5) - nodes_known_after(hours=1.5) == {("prod", "node-2")}
+
+
+def silence():
+    while True:
+        time.sleep(0.01)
+        yield None
+
+
+def live_app(source):
+    return WatchApp(Watcher(source, settings_of(OPTIONS)), OPTIONS.zone, "eth0", live=True)
+
+
+@async_test
+async def test_live_status_line_reports_kernel_drops_and_refuses_to_rewind():
+    app = live_app(FakeInterface(itertools.chain(frames_of(THREE_NODES_PCAP)[:10], silence()), dropped=17))
+    async with app.run_test(size=(200, 24)) as pilot:
+        await wait_in_app(pilot, lambda: app.snapshot.messages == 10)
+        assert "dropped 17 frames" in screen_text(pilot)
+        await pilot.press("left")
+        assert "cannot be rewound" in screen_text(pilot)
+    app.watcher.join()
+
+
+@async_test
+async def test_pausing_a_live_view_freezes_the_screen_but_not_the_engine():
+    frames = frames_of(THREE_NODES_PCAP)
+    is_paused = threading.Event()
+    silence_until_paused = itertools.takewhile(lambda _: not is_paused.is_set(), silence())
+    app = live_app(FakeInterface(itertools.chain(frames[:20], silence_until_paused, frames[20:40], silence())))
+
+    async with app.run_test() as pilot:
+        await wait_in_app(pilot, lambda: app.snapshot.messages == 20)
+        await pilot.press("space")
+        is_paused.set()
+        await wait_in_app(pilot, lambda: app.watcher.ask().messages == 40)
+        assert app.snapshot.messages == 20
+
+        await pilot.press("space")
+        await wait_in_app(pilot, lambda: app.snapshot.messages == 40)
+    app.watcher.join()
