@@ -58,7 +58,7 @@ TOLD = [
         (lambda: SilentTarget().may_hear([b"message"]), [b"message"], "Target.may_send"),
     ],
 )
-def test_an_earlier_name_works_and_names_its_successor(
+def test_deprecated_name_works_and_warns_about_its_replacement(
     use: Callable[[], object], result: object, successor: str
 ) -> None:
     with pytest.warns(DeprecationWarning, match=successor) as warned:
@@ -67,7 +67,7 @@ def test_an_earlier_name_works_and_names_its_successor(
 
 
 @pytest.mark.filterwarnings("error")
-def test_the_engine_is_made_as_before() -> None:
+def test_cluster_and_its_subclasses_are_constructed_without_a_warning() -> None:
     class Named(Cluster):
         def __init__(self, name: str) -> None:
             super().__init__()
@@ -78,7 +78,7 @@ def test_the_engine_is_made_as_before() -> None:
     assert Named("prod").at() == []
 
 
-def test_the_former_fields_of_reach_have_the_values_of_their_time() -> None:
+def test_deprecated_reach_fields_keep_their_values_and_warn() -> None:
     cluster, messages = Cluster(), list(read_messages(PCAPS / "quickwit-metastore-killed.pcap.gz"))
     start, name = messages[0].nanoseconds, "quickwit-metastore-5d8f7c9b6-x2k4p"
     snapshots = []
@@ -96,7 +96,7 @@ def test_the_former_fields_of_reach_have_the_values_of_their_time() -> None:
         assert not any((gone.generations, gone.loners, gone.strays, gone.shared, gone.turned_ready, gone.silent))
 
 
-def test_a_datagram_that_is_just_cut_has_no_invented_size() -> None:
+def test_datagram_with_cut_set_to_true_reports_only_its_captured_length() -> None:
     whole = next(read_messages(PCAPS / "guide.pcapng.gz"))
     cut = type(whole)(whole.datagram._replace(data=whole.data[:20], cut=True))
     assert (cut.wire_length, cut.error, cut.findings[0].detail) == (20, None, "20 bytes were captured")

@@ -30,7 +30,7 @@ def anchors(page: Path) -> set[str]:
 
 
 @pytest.mark.parametrize("page", PAGES + REFERENCE, ids=lambda page: page.name)
-def test_links_lead_somewhere(page: Path) -> None:
+def test_relative_links_and_anchors_exist(page: Path) -> None:
     links = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"```.*?```", "", page.read_text("utf-8"), flags=re.DOTALL))
     for link in links:
         if "://" in link:
@@ -68,7 +68,7 @@ def parse(arguments: list[str]) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_printed_commands_have_the_options_that_they_use(page: Path) -> None:
+def test_commands_on_a_page_only_use_options_that_exist(page: Path) -> None:
     for arguments in printed_commands(page.read_text("utf-8")):
         try:
             parse(arguments)
@@ -76,7 +76,7 @@ def test_printed_commands_have_the_options_that_they_use(page: Path) -> None:
             pytest.fail(f"{shlex.join(arguments)}: {error}")
 
 
-def test_a_printed_option_that_does_not_exist_is_seen() -> None:
+def test_command_check_detects_an_unknown_option() -> None:
     (arguments,) = printed_commands("```\n$ scapy-chitchat read --no-such c.pcap | head  # a comment\n```\n")
     assert arguments == ["read", "--no-such", "c.pcap"]
     with pytest.raises(Exception, match="no-such"):
@@ -104,7 +104,7 @@ def test_python_examples_print_what_the_page_shows(page, tmp_path, monkeypatch):
     assert not result.failed, "".join(printed)
 
 
-def test_every_filter_that_is_recommended_is_one_of_the_dissector() -> None:
+def test_recommended_display_filters_only_use_fields_that_exist() -> None:
     from scapy_chitchat.wireshark.experts import EXPERTS
     from scapy_chitchat.wireshark.filters import FILTERS
 
@@ -145,12 +145,12 @@ def _calls(node: ast.Assign | ast.AnnAssign, *names: str) -> bool:
 
 
 @pytest.mark.parametrize("package", PACKAGES)
-def test_public_constants_are_explained(package: str) -> None:
+def test_public_constants_have_docstrings(package: str) -> None:
     modules = (ROOT / "scapy_chitchat" / package).rglob("*.py")
     assert not {f"{path.name}: {name}" for path in modules for name in undocumented(path.read_text("utf-8"))}
 
 
-def test_the_page_for_contributors_names_every_package() -> None:
+def test_contributing_page_lists_every_package() -> None:
     table = (
         (ROOT / "docs" / "contributing.md")
         .read_text("utf-8")
@@ -160,12 +160,12 @@ def test_the_page_for_contributors_names_every_package() -> None:
     assert sorted(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)) == PACKAGES
 
 
-def test_the_readme_is_short_and_names_every_page() -> None:
+def test_readme_is_short_and_links_to_every_page() -> None:
     readme = (ROOT / "README.md").read_text("utf-8")
     assert len(readme.splitlines()) < 140
     named = {ROOT / name for name in re.findall(r"\((docs/[\w/-]+\.md)[)#]", readme)}
     assert named == {*PAGES[1:], *REFERENCE}
 
 
-def test_a_constant_without_a_word_is_seen() -> None:
+def test_docstring_check_detects_an_undocumented_constant() -> None:
     assert list(undocumented('AA = 1\n"""Bytes."""\nBB = 2\n_CC = 3\nDD: int = 4\n')) == ["BB", "DD"]

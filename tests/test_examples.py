@@ -22,7 +22,7 @@ def run_example(script: str, *arguments: object) -> subprocess.CompletedProcess[
 
 
 @pytest.mark.long
-def test_the_check_passes_and_fails() -> None:
+def test_everybody_has_it_exits_1_unless_every_observer_has_the_version() -> None:
     done = run_example("everybody_has_it.py", STORY_PCAP, "indexer-1", 7, 10)
     assert (done.returncode, done.stdout) == (0, "every observer has version 7 of indexer-1\n")
     late = run_example("everybody_has_it.py", STORY_PCAP, "indexer-1", 10, 22)
@@ -33,7 +33,7 @@ def test_the_check_passes_and_fails() -> None:
     assert "nobody has named nobody" in unknown.stderr
 
 
-def test_an_encrypted_capture_is_read_with_the_key(tmp_path: Path) -> None:
+def test_sealed_capture_can_only_be_read_with_unwrap_and_the_right_key(tmp_path: Path) -> None:
     capture = THREE_NODES_PCAP
     folder = ROOT / "examples"
     program = COMMAND
@@ -56,7 +56,7 @@ def test_an_encrypted_capture_is_read_with_the_key(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_the_walk_goes_to_its_end() -> None:
+def test_walk_prints_every_node_and_the_clusters_statistics() -> None:
     done = run_example("walk.py", STORY_PCAP)
     assert (done.returncode, done.stderr) == (0, "")
     truth = read_truth(PCAPS / "story.jsonl.gz")

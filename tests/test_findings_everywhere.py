@@ -73,13 +73,13 @@ def test_every_finding_has_an_example() -> None:
     assert set(FRAMES) == set(CODES) - ONLY_CRAFTED, "add it to tests/support/finding_examples.py"
 
 
-def test_read(capture: Path) -> None:
+def test_read_shows_every_finding(capture: Path) -> None:
     messages = map(json.loads, run("read", "--json", "--findings", "--port", 7280, capture).stdout.splitlines())
     shown = [(each["code"], message["frame"]) for message in messages for each in message["findings"]]
     check(shown, FRAMES, "each example must have its own finding and no other, which would turn the fast paths off")
 
 
-def test_export(capture: Path, tmp_path: Path) -> None:
+def test_export_lists_every_finding(capture: Path, tmp_path: Path) -> None:
     pytest.importorskip("pyarrow")
     output_of("export", "--jsonl", "--port", 7280, capture, "-o", tmp_path)
     files = (tmp_path / "findings").rglob("*.jsonl")
@@ -87,7 +87,7 @@ def test_export(capture: Path, tmp_path: Path) -> None:
     check([(row["code"], row["frame"]) for row in rows], FRAMES, "does is_plain in records/checks.py skip the check?")
 
 
-def test_report(capture: Path, tmp_path: Path) -> None:
+def test_report_counts_every_finding(capture: Path, tmp_path: Path) -> None:
     pytest.importorskip("plotly")
     output_of("report", "--port", 7280, capture, "-o", tmp_path / "report.html")
     lines = (tmp_path / "report.html").read_text("utf-8").splitlines()
@@ -99,13 +99,13 @@ def test_report(capture: Path, tmp_path: Path) -> None:
 
 
 @every_dissector
-def test_filter(tshark: Tshark, capture: Path) -> None:
+def test_display_filter_matches_every_finding(tshark: Tshark, capture: Path) -> None:
     wanted = " || ".join(f"chitchat.{code.replace('-', '_')}" for code in IN_WIRESHARK)
     check(flags_in(tshark.run(capture, *DISSECT_ALL_DATAGRAMS, "-Y", wanted)), IN_WIRESHARK, WIRESHARK_HINT)
 
 
 @every_dissector
-def test_packet_list(tshark: Tshark, capture: Path) -> None:
+def test_packet_list_flags_every_finding(tshark: Tshark, capture: Path) -> None:
     check(flags_in(tshark.run(capture, *DISSECT_ALL_DATAGRAMS)), IN_WIRESHARK, WIRESHARK_HINT)
 
 

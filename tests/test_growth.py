@@ -107,13 +107,13 @@ def small_and_large(folder: Path, shape: str, **story: Any) -> list[Path]:
 
 
 @pytest.mark.parametrize("shape", SHAPES)
-def test_findings(shape: str, tmp_path: Path) -> None:
+def test_work_of_findings_grows_linearly_with_message_size(shape: str, tmp_path: Path) -> None:
     assert_proportional(partial(executed_lines, check), small_and_large(tmp_path, shape))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("shape", SHAPES)
-def test_every_reader(shape: str, tmp_path: Path) -> None:
+def test_work_of_every_command_grows_linearly_with_message_size(shape: str, tmp_path: Path) -> None:
     captures = small_and_large(tmp_path, shape)
     for read in READERS:
         assert_proportional(partial(executed_lines, read), captures)
@@ -124,7 +124,9 @@ def test_every_reader(shape: str, tmp_path: Path) -> None:
     ("shape", "seconds", "present"),
     [("members", 150, range(12, 16)), ("one-address", 15, range(15)), ("names-in-pairs", 15, range(15))],
 )
-def test_members_that_leave_or_stay(shape: str, seconds: int, present: range, tmp_path: Path) -> None:
+def test_work_of_analysis_grows_linearly_as_members_leave_or_stay(
+    shape: str, seconds: int, present: range, tmp_path: Path
+) -> None:
     captures = small_and_large(tmp_path, shape, seconds=seconds, present=present)
     # not the decoder: over many messages, its work depends on what earlier tests have left in its caches
     folders = "cluster", "diagnosis", "analysis", "report", "metrics"
@@ -145,7 +147,7 @@ end
 @pytest.mark.long
 @last_tshark
 @pytest.mark.parametrize("shape", SHAPES)
-def test_the_dissector_in_lua(tshark: Tshark, shape: str, tmp_path: Path) -> None:
+def test_work_of_the_lua_dissector_grows_linearly_with_message_size(tshark: Tshark, shape: str, tmp_path: Path) -> None:
     script = tmp_path / "counting.lua"
     script.write_text(f"do {' '.join(COUNTING_LUA.split())} end {LUA_DISSECTOR.read_text('utf-8')}", "utf-8")
 

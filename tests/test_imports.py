@@ -101,12 +101,12 @@ def modules() -> list[Path]:
     return sorted(PACKAGE.rglob("*.py"))
 
 
-def test_every_folder_is_a_package_of_the_table() -> None:
+def test_every_package_has_a_place_in_the_layering() -> None:
     assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} == set(DIRECTLY_BELOW)
     assert {path.stem for path in PACKAGE.glob("*.py")} == FACADES
 
 
-def test_imports_between_the_folders_of_a_package_run_one_way() -> None:
+def test_subfolders_of_a_package_have_no_import_cycle() -> None:
     folders = {name_of(path): path.parent for path in modules()}
     needs: dict[Path, set[Path]] = {folder: set() for folder in folders.values()}
     for path in modules():
@@ -140,7 +140,7 @@ def test_each_package_says_which_file_to_read_first() -> None:
             assert any((folder / name).exists() for folder in path.parents[:3]), (path, name)
 
 
-def test_no_package_imports_what_is_not_below_it() -> None:
+def test_no_package_imports_from_a_higher_layer() -> None:
     found = {each for path in modules() for each in upward(path, path.read_text("utf-8"))}
     assert found == set(EXPECTED)
 
@@ -157,7 +157,7 @@ def test_no_package_imports_what_is_not_below_it() -> None:
         "from typing import TYPE_CHECKING\nif TYPE_CHECKING:\n    from scapy_chitchat.cli import main",
     ],
 )
-def test_an_import_upwards_is_seen_however_it_is_written(line: str) -> None:
+def test_upward_import_is_detected_in_any_syntax(line: str) -> None:
     assert upward(PACKAGE / "records" / "codec.py", line)
     assert not upward(PACKAGE / "records" / "codec.py", "from scapy_chitchat.wire import layers\nfrom . import makers")
 
@@ -177,7 +177,7 @@ def byte_level_imports(source: str) -> set[str]:
     return {name for name in names if name.endswith(tuple(f".{each}" for each in BYTE_LEVEL))}
 
 
-def test_only_records_and_wire_know_offsets() -> None:
+def test_only_records_and_wire_import_byte_offsets() -> None:
     assert byte_level_imports("from scapy_chitchat.records import generated")
     assert byte_level_imports("def f():\n    from scapy_chitchat.wire.headers import TYPE_AT")
     others = [path for path in modules() if path.parent.name not in ("records", "wire")]
@@ -191,7 +191,7 @@ def test_no_parameter_has_a_default_for_the_protocol_version() -> None:
         assert not re.search(r"[ (]protocol: int = ", path.read_text("utf-8")), path
 
 
-def test_no_modules_import_each_other_in_a_circle() -> None:
+def test_modules_have_no_import_cycle_at_load_time() -> None:
     needs = {name_of(path): set(_imported_at_start(path)) - {name_of(path)} for path in modules()}
     while needs:
         free = {name for name, below in needs.items() if not below & set(needs)}
@@ -199,7 +199,7 @@ def test_no_modules_import_each_other_in_a_circle() -> None:
         needs = {name: below for name, below in needs.items() if name not in free}
 
 
-def test_no_circle_of_imports_leaves_its_package() -> None:
+def test_no_import_cycle_spans_several_packages() -> None:
     """This also sees imports inside functions and for annotations. The root only hands out the names of others."""
     imports = {name_of(path): set(imported_modules(path)) for path in modules()}
     del imports["scapy_chitchat"]
@@ -238,13 +238,13 @@ def _reached(found: set[str], imports: dict[str, set[str]]) -> set[str]:
     return reached
 
 
-def test_the_wireshark_commands_import_nothing_that_windows_lacks() -> None:
+def test_wireshark_commands_import_no_unix_only_modules() -> None:
     reached = reached_from("scapy_chitchat.cli.commands.wireshark.")
     assert {"subprocess", "scapy_chitchat.wireshark.install"} <= reached
     assert not reached & {"fcntl", "grp", "pty", "pwd", "resource", "termios", "tty"}
 
 
-def test_programs_outside_the_package_import_modules_that_exist() -> None:
+def test_scripts_outside_the_package_only_import_modules_that_exist() -> None:
     scripts = [path for folder in ("benchmarks", "examples", "tools") for path in (ROOT / folder).rglob("*.py")]
     named = {node.module for path in scripts for node in ast.walk(ast.parse(path.read_text("utf-8"))) if _is_ours(node)}
     known = {name_of(path) for path in modules()}
@@ -281,7 +281,7 @@ SHARED_NAMES = {
 }
 
 
-def test_a_class_name_has_one_meaning() -> None:
+def test_class_names_are_unique_across_the_package() -> None:
     homes: dict[str, list[str]] = {}
     for path in modules():
         for node in _top_level(path):
@@ -290,7 +290,7 @@ def test_a_class_name_has_one_meaning() -> None:
     assert {name: found for name, found in homes.items() if len(found) > 1 and name not in SHARED_NAMES} == {}
 
 
-def test_nobody_imports_the_module_of_a_command() -> None:
+def test_no_module_imports_a_command_module_at_load_time() -> None:
     commands = {f"{COMMANDS_PACKAGE}.{name}" for name in COMMANDS}
     commands -= {fuzz.__name__, wireshark.__name__}  # packages, of which the shared modules are imported
     commands |= {f"{package.__name__}.{name}" for package in (fuzz, wireshark) for name in package.GROUP.commands}
@@ -298,7 +298,7 @@ def test_nobody_imports_the_module_of_a_command() -> None:
     assert not commands & {name for path in modules() for name in _imported_at_start(path)}
 
 
-def test_the_modules_of_strategies_keep_their_released_paths() -> None:
+def test_fuzz_strategy_modules_keep_their_released_import_paths() -> None:
     names = ("keys", "liar", "lives", "malformed", "structured", "traps", "variation")
     script = "; ".join(f"import scapy_chitchat.fuzz.{name}" for name in names)
     assert subprocess.run([sys.executable, "-c", script], check=False).returncode == 0
@@ -311,13 +311,13 @@ def test_net_and_util_import_no_scapy() -> None:
     assert _scapy_after("scapy_chitchat.wire.layers"), "the test sees Scapy where it is"
 
 
-def test_the_first_steps_of_a_command_import_no_scapy() -> None:
+def test_starting_a_command_imports_no_scapy() -> None:
     assert not _scapy_after("scapy_chitchat.cli.application")
     assert not _scapy_after("scapy_chitchat.cli.options.shared")
     assert not _scapy_after("scapy_chitchat.cli.commands.read")
 
 
-def test_the_names_for_records_import_no_scapy() -> None:
+def test_record_based_api_imports_no_scapy() -> None:
     names = "read_messages, decode, findings, KeyValueOpRecord, probe, replay_captures, analyze_captures"
     assert not _scapy_after(f"sys; from scapy_chitchat import {names}")
 

@@ -21,7 +21,7 @@ TEXT = "".join(page.read_text("utf-8") for page in FOLDER.glob("python*.md"))
 MESSAGE = scapy_chitchat.encode(scapy_chitchat.BadClusterRecord())
 
 
-def test_each_heading_can_be_imported_or_names_its_source() -> None:
+def test_each_heading_is_importable_or_says_where_it_comes_from() -> None:
     headings = re.findall(r"(?m)^### (.+)", TEXT)
     assert len(headings) == len(SHOWN)
     for heading in headings:
@@ -39,20 +39,20 @@ def test_each_heading_can_be_imported_or_names_its_source() -> None:
         ([Name("net.targets.split_target")], "'TargetError'"),
     ],
 )
-def test_generation_fails_on_what_a_reader_could_not_look_up(names, complaint, monkeypatch) -> None:
+def test_generating_the_page_fails_if_a_reader_could_not_look_up_a_name(names, complaint, monkeypatch) -> None:
     monkeypatch.setattr(python, "ADVANCED", {"Job": names})
     monkeypatch.delitem(python_types.OTHERS, "TargetError")
     with pytest.raises(OutOfStepError, match=complaint):
         list(python.advanced_page())
 
 
-def test_each_other_type_is_named_in_an_entry() -> None:
+def test_every_listed_helper_type_is_used_by_an_entry() -> None:
     for name in (*python_types.OTHERS, *python_types.INTERNAL):
         assert len(re.findall(rf"\b{name}\b", TEXT)) > 1, name
 
 
 @pytest.mark.parametrize("name", ["SynRecord", "Rewriting", "Choice", "Context", "Settings", "Pace", "Counters"])
-def test_a_printed_constructor_has_the_real_defaults(name: str) -> None:
+def test_documented_constructor_defaults_are_the_real_ones(name: str) -> None:
     names = {each.name: each.thing for each in SHOWN}
     (printed,) = re.findall(rf"```python\n({name}\([^`]+)```", TEXT)
     assert eval(printed.replace("*, ", ""), names) == names[name]()
@@ -66,13 +66,13 @@ def capture(tmp_path):
 
 
 @pytest.mark.parametrize(("target", "destination"), [(None, "127.0.0.3:7282"), ("127.0.0.1:7290", "127.0.0.1:7290")])
-def test_files_are_written_with_addresses_as_text(target, destination, capture, tmp_path) -> None:
+def test_to_file_accepts_its_target_address_as_a_string(target, destination, capture, tmp_path) -> None:
     play(Messages([capture]), ToFile(str(tmp_path / "out.pcapng"), Rewriting(), target))
     (written,) = read_messages(tmp_path / "out.pcapng")
     assert (written.source, written.destination) == ("127.0.0.2:7281", destination)
 
 
-def test_a_channel_takes_the_address_of_its_node_as_text(capture) -> None:
+def test_to_node_accepts_its_address_as_a_string(capture) -> None:
     with socket.socket(type=socket.SOCK_DGRAM) as node:
         node.bind(("127.0.0.1", 0))
         node.settimeout(30)
@@ -81,5 +81,5 @@ def test_a_channel_takes_the_address_of_its_node_as_text(capture) -> None:
         assert node.recv(100) == MESSAGE
 
 
-def test_a_taken_address_may_have_a_port() -> None:
+def test_loopback_addresses_skips_a_taken_address_given_with_a_port() -> None:
     assert LoopbackAddresses(["127.1.0.1:7280"]).instead_of("10.0.0.1:7280") == "127.1.0.2:7280"

@@ -32,7 +32,7 @@ def first_cells(name: str) -> set[str]:
 
 
 @pytest.mark.parametrize("name", reference.PAGES)
-def test_a_page_is_up_to_date(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_generated_page_is_up_to_date(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "37")
     monkeypatch.setenv("HOME", "/nowhere")
     text = reference.text_of(name)
@@ -46,25 +46,25 @@ def test_no_other_page_claims_to_be_generated() -> None:
 
 
 @pytest.mark.parametrize("command", [*json_keys.COMMANDS, "replay"])
-def test_every_printed_key_is_described(command: str) -> None:
+def test_every_printed_json_key_is_documented(command: str) -> None:
     keys, _ = json_keys.COMMANDS["read" if command == "replay" else command]
     printed = {key for key in released(f"json {command} ") if not key.endswith(("[]", "*"))}
     assert printed <= set(keys())
 
 
 @pytest.mark.parametrize("command", ["probe", "follow", "fuzz generate"])
-def test_keys_that_no_class_has_are_printed(command: str) -> None:
+def test_documented_keys_of_handwritten_json_are_really_printed(command: str) -> None:
     keys, _ = json_keys.COMMANDS[command]
     assert set(keys()) <= released(f"json {command} ")
 
 
-def test_the_recorded_sample_of_probe_has_the_present_keys() -> None:
+def test_recorded_probe_sample_has_the_current_keys() -> None:
     recorded = json.loads(json_samples.PROBED.read_text("utf-8"))
     keys = {*recorded, *(f"members[].{key}" for key in recorded["members"][0])}
     assert keys == {key for key in json_keys.probe() if key.count(".") < 2}
 
 
-def test_the_samples_are_json() -> None:
+def test_samples_on_the_json_page_are_valid_json() -> None:
     blocks = re.findall(r"(?s)```json\n(.*?)```", (reference.FOLDER / "json.md").read_text("utf-8"))
     assert len([json.loads(block) for block in blocks]) == len(json_samples.ARGUMENTS) + 1
 
@@ -80,7 +80,7 @@ def test_each_option_is_listed_with_its_command_or_in_a_linked_group() -> None:
     assert page.count("| `--stream-limit") == 1
 
 
-def test_every_additional_key_of_events_belongs_to_a_kind() -> None:
+def test_every_optional_event_key_is_documented_under_some_event_kind() -> None:
     common = {"time", "frame", "event", "cluster_id", "node_id", "generation_id", "observer", "observer_generation_id"}
     assert {key for kind in json_keys.EVENTS.values() for key in kind.keys.split()} == set(
         json_keys.timeline()
@@ -88,22 +88,22 @@ def test_every_additional_key_of_events_belongs_to_a_kind() -> None:
 
 
 @pytest.mark.parametrize(("name", "prefix"), [("findings.md", "finding "), ("json.md", "event ")])
-def test_every_code_is_described(name: str, prefix: str) -> None:
+def test_every_finding_code_and_event_kind_is_documented(name: str, prefix: str) -> None:
     assert set() < released(prefix) <= first_cells(name)
 
 
-def test_every_name_of_the_dissector_is_described() -> None:
+def test_every_dissector_field_and_preference_is_documented() -> None:
     names = released("wireshark chitchat.") | released("wireshark preference ")
     fields = {cell for cell in first_cells("wireshark-fields.md") if re.fullmatch(r"chitchat\.\S+", cell)}
     assert fields == {f"chitchat.{name}" for name in names}
 
 
-def test_every_exit_code_is_described() -> None:
+def test_every_exit_code_is_documented() -> None:
     described = {str(number) for codes in (exit_codes.COMMON, *exit_codes.OWN.values()) for number in codes}
     assert described == {value for entry, value in RELEASED.items() if entry.startswith("exit code ")}
 
 
-def test_every_reason_of_the_metrics_is_described() -> None:
+def test_every_reason_label_of_the_metrics_is_documented() -> None:
     samples = [sample for family in _traffic(Tally(), Counters(), 0) for sample in family.samples]
     served = {(sample.name, sample.labels["reason"]) for sample in samples if "reason" in sample.labels}
     assert served == {(name, reason) for name, reasons in metrics.REASONS.items() for reason in reasons}
@@ -114,12 +114,12 @@ class Sample(NamedTuple):
     bare: int
 
 
-def test_a_missing_text_and_a_superfluous_one_are_named() -> None:
+def test_described_reports_missing_and_obsolete_descriptions() -> None:
     with pytest.raises(OutOfStepError, match=r"add texts for \['bare'\], remove \['gone'\]"):
         json_keys.described(Sample, explained="A number.", gone="No field.")
 
 
-def test_a_cell_keeps_the_characters_of_markdown() -> None:
+def test_table_escapes_markdown_characters_in_cells() -> None:
     assert table(["a"], [["`0|1*` <b> *"]]).splitlines()[-1] == r"| `0\|1*` \<b> \* |"
 
 
@@ -134,5 +134,5 @@ def test_a_cell_keeps_the_characters_of_markdown() -> None:
         ("scapy-chitchat read pcaps/a.pcap\n$ curl URL", False),
     ],
 )
-def test_only_examples_that_read_the_captures_are_run(commands: str, is_run: bool) -> None:
+def test_examples_are_only_run_if_they_just_read_sample_captures(commands: str, is_run: bool) -> None:
     assert bool(examples.blocks(f"```console\n$ {commands}\noutput\n```\n")) == is_run

@@ -24,7 +24,7 @@ from tests.support.systems import needs_unix
 
 
 @needs_unix("groups")
-def test_no_more_groups_are_set_than_a_process_may_have(monkeypatch):
+def test_acting_as_sets_at_most_16_groups_on_macos(monkeypatch):
     """xnu, bsd/sys/syslimits.h: NGROUPS_MAX is 16. CPython's manual of os.getgroups: macOS reports more."""
     given = []
     monkeypatch.setattr(os, "sysconf", lambda name: 16)
@@ -38,7 +38,7 @@ def test_no_more_groups_are_set_than_a_process_may_have(monkeypatch):
 
 
 @needs_unix("process groups")
-def test_a_node_that_has_crashed_can_be_ended(monkeypatch):
+def test_ending_a_crashed_node_tolerates_eperm_on_macos(monkeypatch):
     """xnu, killpg1 in bsd/kern/kern_sig.c: EPERM if the group has only a zombie."""
     node = Process("false")
     monkeypatch.setattr(os, "killpg", Mock(side_effect=PermissionError(errno.EPERM, "Operation not permitted")))
@@ -48,7 +48,7 @@ def test_a_node_that_has_crashed_can_be_ended(monkeypatch):
         os.waitpid(node.pid, os.WNOHANG)
 
 
-def test_chmodbpf_is_not_offered_for_any_alone(monkeypatch):
+def test_chmodbpf_is_not_enough_for_the_any_interface_on_macos(monkeypatch):
     """Apple's libpcap, pcap_setup_pktap_interface in pcap-darwin.c: any creates an interface, which only root may."""
     monkeypatch.setattr(sys, "platform", "darwin")
     monkeypatch.setattr(privileges, "is_root", lambda: False)
@@ -56,14 +56,14 @@ def test_chmodbpf_is_not_offered_for_any_alone(monkeypatch):
     assert privileges.how_to_get_the_right(on_any=True).endswith("specify one interface, such as en0")
 
 
-def test_the_answering_machine_asks_for_a_large_send_buffer(monkeypatch):
+def test_gossip_socket_requests_a_large_send_buffer(monkeypatch):
     """xnu, udp_sendspace in udp_usrreq.c: without it, no datagram may have more than 9,216 bytes."""
     monkeypatch.setattr(socket.socket, "setsockopt", asked := Mock())
     GossipSocket("127.0.0.1:0").close()
     asked.assert_any_call(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_SIZE)
 
 
-def test_a_file_keeps_its_access_list_where_python_cannot_copy_that(tmp_path, monkeypatch):
+def test_write_whole_keeps_the_inode_where_it_cannot_copy_attributes(tmp_path, monkeypatch):
     """CPython's manual of os.listxattr: Linux only. The list belongs to the inode, so that must stay."""
     monkeypatch.delattr(os, "listxattr", raising=False)
     (path := tmp_path / "page").write_bytes(b"old contents")
@@ -73,7 +73,7 @@ def test_a_file_keeps_its_access_list_where_python_cannot_copy_that(tmp_path, mo
 
 
 @needs_unix("shell scripts")
-def test_the_example_cluster_says_how_to_add_addresses_and_leaves_no_node(tmp_path):
+def test_cluster_sh_explains_loopback_aliases_on_macos_and_stops_its_nodes(tmp_path):
     """macOS's lo0 has only 127.0.0.1 (ifconfig(8), alias), so a node cannot listen at 127.0.0.2."""
     (tmp_path / "examples").mkdir()
     script = shutil.copy(ROOT / "examples" / "cluster.sh", tmp_path / "examples")
@@ -89,7 +89,7 @@ def test_the_example_cluster_says_how_to_add_addresses_and_leaves_no_node(tmp_pa
 
 
 @needs_unix("shell scripts")
-def test_without_rust_the_example_cluster_points_to_the_simulation(tmp_path):
+def test_cluster_sh_points_to_the_simulated_node_if_rust_is_missing(tmp_path):
     (tmp_path / "dirname").symlink_to(shutil.which("dirname"))
     environment = {"PATH": str(tmp_path), "CHITCHAT_PEER": str(tmp_path / "none")}
     done = subprocess.run([ROOT / "examples" / "cluster.sh", "start"], env=environment, capture_output=True, text=True)
@@ -98,7 +98,7 @@ def test_without_rust_the_example_cluster_points_to_the_simulation(tmp_path):
 
 
 @pytest.mark.parametrize("program", dumpcap_tcpdump.PROGRAMS)
-def test_promiscuous_mode_is_not_asked_for_on_any(program, monkeypatch):
+def test_promiscuous_mode_is_not_requested_on_the_any_interface(program, monkeypatch):
     """libpcap 1.10.5, pcap_activate_linux in pcap-linux.c: it warns of that."""
     monkeypatch.setattr(dumpcap_tcpdump, "find_program", lambda name: name)
     on = {

@@ -28,7 +28,7 @@ def files(folder: Path) -> list[str]:
     return sorted(path.relative_to(folder).as_posix() for path in folder.rglob("*") if path.is_file())
 
 
-def test_what_was_written_is_said(tmp_path: Path) -> None:
+def test_export_prints_the_row_and_file_count_of_each_table(tmp_path: Path) -> None:
     done = run("export", THREE_NODES_PCAP, "-o", tmp_path / "new" / "tables")
     assert (done.returncode, done.stderr) == (0, "")
     said = {words[0]: words[1:] for words in map(str.split, done.stdout.splitlines()) if words and words[0] in TABLES}
@@ -37,7 +37,7 @@ def test_what_was_written_is_said(tmp_path: Path) -> None:
     assert set(said) == set(TABLES)
 
 
-def test_files_say_their_version_and_have_the_types_of_the_tables(tmp_path: Path) -> None:
+def test_parquet_files_have_the_declared_schema_and_format_version(tmp_path: Path) -> None:
     run("export", THREE_NODES_PCAP, "-o", tmp_path)
     for table, columns in TABLES.items():
         (path,) = tmp_path.glob(f"{table}/cluster=*/hour=*/part-*.parquet")
@@ -57,14 +57,14 @@ def test_files_say_their_version_and_have_the_types_of_the_tables(tmp_path: Path
 
 
 @pytest.mark.long
-def test_the_command_writes_what_the_other_commands_print(tmp_path: Path) -> None:
+def test_messages_and_events_have_the_same_times_as_read_and_timeline(tmp_path: Path) -> None:
     run("export", THREE_NODES_PCAP, "-o", tmp_path)
     for command, table in (("read", "messages"), ("timeline", "events")):
         said = [parse_json_row(line)["time"] for line in run(command, "--json", THREE_NODES_PCAP).stdout.splitlines()]
         assert [row["time"] for row in read_table(tmp_path, table)] == said
 
 
-def test_some_tables_alone_are_the_same_tables(tmp_path: Path) -> None:
+def test_exporting_a_single_table_gives_the_same_rows(tmp_path: Path) -> None:
     export(read_messages(THREE_NODES_PCAP), str(tmp_path / "all"))
     for name in TABLES:
         export(read_messages(THREE_NODES_PCAP), str(tmp_path / name), [name])
@@ -74,7 +74,7 @@ def test_some_tables_alone_are_the_same_tables(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("kind", ["jsonl", "csv"])
 @pytest.mark.long
-def test_other_formats_have_the_same_rows(tmp_path: Path, kind: str) -> None:
+def test_jsonl_and_csv_have_the_same_rows_as_parquet(tmp_path: Path, kind: str) -> None:
     write_hostile_capture(tmp_path / "hostile.pcap")
     export(read_messages(tmp_path / "hostile.pcap"), str(tmp_path / "parquet"))
     export(read_messages(tmp_path / "hostile.pcap"), str(tmp_path / kind), kind=kind)
@@ -110,7 +110,7 @@ def _in_nanoseconds(row: dict[str, object]) -> dict[str, object]:
     return {name: value for name, value in {**row, "time": moment}.items() if value is not None}
 
 
-def test_a_split_has_its_sides_and_times(tmp_path: Path) -> None:
+def test_split_event_is_exported_with_its_sides_and_end_time(tmp_path: Path) -> None:
     capture = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
     export(read_messages(capture), str(tmp_path / "parquet"), tables=["events"])
     found = [row for row in read_table(tmp_path / "parquet", "events") if row["event"] == "split"]
@@ -127,7 +127,7 @@ def test_a_split_has_its_sides_and_times(tmp_path: Path) -> None:
 # --- folders ---
 
 
-def test_a_folder_with_something_in_it_is_left_alone(tmp_path: Path) -> None:
+def test_non_empty_folder_is_refused_without_force(tmp_path: Path) -> None:
     (tmp_path / "notes").write_text("mine")
     done = run("export", THREE_NODES_PCAP, "-o", tmp_path)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1)
@@ -136,7 +136,7 @@ def test_a_folder_with_something_in_it_is_left_alone(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_force_replaces_the_tables_and_nothing_else(tmp_path: Path) -> None:
+def test_force_replaces_the_tables_but_keeps_other_files(tmp_path: Path) -> None:
     mine = tmp_path / "messages" / "notes"
     export(read_messages(THREE_NODES_PCAP), str(tmp_path), kind="csv")
     mine.write_text("mine")
@@ -146,14 +146,14 @@ def test_force_replaces_the_tables_and_nothing_else(tmp_path: Path) -> None:
     assert [path.rpartition(".")[2] for path in files(tmp_path)] == ["parquet", "messages/notes"]
 
 
-def test_a_file_is_no_folder(tmp_path: Path) -> None:
+def test_output_that_is_a_file_exits_2(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("mine")
     done = run("export", THREE_NODES_PCAP, "-o", tmp_path / "file", "--force")
     assert (done.returncode, done.stderr.count("\n")) == (2, 1)
 
 
 @pytest.mark.parametrize("words", [["--tables", "nodes"], ["--csv", "--jsonl"]])
-def test_wrong_options(words: list[str], tmp_path: Path) -> None:
+def test_invalid_options_exit_2_without_writing_anything(words: list[str], tmp_path: Path) -> None:
     done = run("export", THREE_NODES_PCAP, "-o", tmp_path / "tables", *words)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1)
     assert not files(tmp_path)
@@ -163,7 +163,7 @@ def test_wrong_options(words: list[str], tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_capture_that_breaks_off_gives_what_was_read(tmp_path: Path) -> None:
+def test_truncated_capture_exports_the_readable_messages_and_exits_1(tmp_path: Path) -> None:
     (tmp_path / "broken.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:50_000])
     said = run("read", "--json", tmp_path / "broken.pcap")
     done = run("export", tmp_path / "broken.pcap", "-o", tmp_path / "tables")
@@ -171,7 +171,7 @@ def test_a_capture_that_breaks_off_gives_what_was_read(tmp_path: Path) -> None:
     assert len(read_table(tmp_path / "tables", "messages")) == said.stdout.count("\n") > 100
 
 
-def test_no_message_is_said(tmp_path: Path) -> None:
+def test_empty_capture_is_reported_and_writes_no_tables(tmp_path: Path) -> None:
     (tmp_path / "empty.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:24])
     done = run("export", tmp_path / "empty.pcap", "-o", tmp_path / "tables")
     assert (done.stdout, done.stderr.count("\n")) == ("", 1)
@@ -179,7 +179,7 @@ def test_no_message_is_said(tmp_path: Path) -> None:
     assert not files(tmp_path / "tables")
 
 
-def test_without_the_extra_one_line_says_how_to_get_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_export_extra_is_reported_with_install_advice(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     done = run("export", THREE_NODES_PCAP, "-o", tmp_path / "tables")
     assert (done.returncode, done.stdout) == (1, "")
@@ -188,7 +188,7 @@ def test_without_the_extra_one_line_says_how_to_get_it(tmp_path: Path, monkeypat
 
 
 @pytest.mark.long
-def test_ctrl_c_leaves_whole_files(tmp_path: Path) -> None:
+def test_ctrl_c_leaves_complete_files(tmp_path: Path) -> None:
     code, error = run_and_interrupt("export", "-", "-o", tmp_path)
     assert code == 130
     messages = read_table(tmp_path, "messages")
@@ -200,7 +200,7 @@ def test_ctrl_c_leaves_whole_files(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("form", ["parquet", "jsonl", "csv"])
-def test_a_full_disk_is_one_line_and_leaves_no_half_file(tmp_path: Path, form: str) -> None:
+def test_write_error_exits_1_and_leaves_no_partial_file(tmp_path: Path, form: str) -> None:
     resource = unix_module("resource")
     # to a program a limit on the size of files is what a full disk is: a write fails
     wish = [] if form == "parquet" else [f"--{form}"]

@@ -28,14 +28,14 @@ def with_old_table(folder: Path) -> Path:
 
 
 @both_ways
-def test_the_name_of_the_folder_is_no_pattern(scheme, tmp_path):
+def test_force_does_not_treat_the_output_folder_as_a_glob(scheme, tmp_path):
     named, other = with_old_table(tmp_path / "run[1]"), with_old_table(tmp_path / "run1")
     done = run("export", THREE_NODES_PCAP, "-o", f"{scheme}{named}", "--force")
     assert (done.returncode, GONE in done.stderr) == (0, False)
     assert ((named / OLD).exists(), (other / OLD).exists()) == (False, True)
 
 
-def test_a_folder_of_inputs_that_exists_is_no_pattern_and_has_only_files(tmp_path):
+def test_expand_takes_an_existing_folder_literally_and_skips_subfolders(tmp_path):
     for folder in ("run[1]", "run1", "run[1]/old.pcap"):
         (tmp_path / folder).mkdir()
         (tmp_path / folder / "a.pcap").touch()
@@ -45,7 +45,7 @@ def test_a_folder_of_inputs_that_exists_is_no_pattern_and_has_only_files(tmp_pat
 
 @both_ways
 @pytest.mark.parametrize("has_tables", [True, False])
-def test_a_failure_says_its_cause_and_whether_tables_are_gone(scheme, has_tables, tmp_path, monkeypatch):
+def test_write_error_after_force_says_whether_old_tables_were_deleted(scheme, has_tables, tmp_path, monkeypatch):
     unlink = Path.unlink
 
     def locked(path, **options):

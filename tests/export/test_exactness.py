@@ -54,19 +54,19 @@ def readable(capture: Path) -> Iterator[CapturedMessage]:
 
 
 @pytest.mark.parametrize("name", ["v0-bad-cluster.pcap", "v0-v1-mixed-fragmented.pcap.gz"])
-def test_tables_say_what_the_json_says(name: str, tmp_path: Path) -> None:
+def test_tables_match_the_json_output(name: str, tmp_path: Path) -> None:
     check(PCAPS / name, tmp_path / "tables")
 
 
 @pytest.mark.long
-def test_the_tables_of_all_captures_say_what_the_json_says_in_a_tenth(captures: list[Path], tmp_path: Path) -> None:
+def test_parquet_matches_json_and_is_10_times_smaller(captures: list[Path], tmp_path: Path) -> None:
     sizes = [check(path, tmp_path / path.name) for path in [*captures, STORY_PCAP]]
     as_json, as_tables = map(sum, zip(*sizes, strict=True))
     assert as_tables * 10 <= as_json, f"{as_tables:,} bytes, JSON {as_json:,}"
 
 
 @pytest.mark.long
-def test_refused_messages_are_there_as_far_as_they_could_be_read(tmp_path: Path) -> None:
+def test_tables_match_the_json_of_invalid_messages(tmp_path: Path) -> None:
     capture = tmp_path / "hostile.pcap"
     mutants = zip(range(2000), Mutator(14), strict=False)
     packets = [
@@ -78,11 +78,11 @@ def test_refused_messages_are_there_as_far_as_they_could_be_read(tmp_path: Path)
     assert len({row["error"] for row in read_table(tmp_path / "tables", "messages") if "error" in row}) > 10
 
 
-def test_hostile_names_are_values_and_harmless_folders(tmp_path: Path) -> None:
+def test_tables_match_the_json_of_hostile_strings(tmp_path: Path) -> None:
     write_hostile_capture(tmp_path / "hostile.pcap")
     check(tmp_path / "hostile.pcap", tmp_path / "tables")
 
 
 @pytest.mark.parametrize("capture", sorted(UNUSUAL_CAPTURES.glob("*.pcap*")), ids=lambda path: path.name)
-def test_what_is_cut_damaged_or_in_tunnels(capture: Path, tmp_path: Path) -> None:
+def test_tables_match_the_json_of_unusual_capture_formats(capture: Path, tmp_path: Path) -> None:
     check(capture, tmp_path / "tables")

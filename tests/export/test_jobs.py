@@ -21,7 +21,9 @@ MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 
 
 @pytest.mark.parametrize("wish", [[], ["--tables", "messages,findings"]], ids=["all", "some"])
-def test_several_jobs_write_what_one_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wish: list[str]) -> None:
+def test_three_jobs_write_the_same_rows_as_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wish: list[str]
+) -> None:
     monkeypatch.setattr(parallel, "MAX_DATAGRAMS", 31)
     one = run("export", "--jobs", 1, *wish, MIXED, "-o", tmp_path / "one")
     several = run("export", *wish, "--jobs", 3, MIXED, "-o", tmp_path / "several")
@@ -48,15 +50,13 @@ class OnFullDisk(parallel.MessageExporter):
         super().__init__(*given)
 
 
-def test_a_worker_that_dies_is_told_in_a_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_crashed_worker_is_reported_with_its_exit_code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(parallel, "MessageExporter", Dying)
     done = run("export", "--jobs", 2, MIXED, "-o", tmp_path / "tables")
     assert done == (1, "", "scapy-chitchat: a worker process exited with code 3\n")
 
 
-def test_a_disk_that_is_full_for_a_worker_leaves_one_line_and_no_half_file(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_full_disk_in_a_worker_exits_1_and_leaves_no_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(parallel, "MessageExporter", OnFullDisk)
     done = run("export", "--jobs", 2, "--jsonl", MIXED, "-o", tmp_path)
     assert (done.returncode, done.stdout) == (1, "")

@@ -51,7 +51,7 @@ def plain(rows: pa.Table) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in QUERIES.glob("*.sql")))
-def test_both_give_the_same_answer(name: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_duckdb_and_polars_versions_of_a_query_agree(name: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(folder)
     with duckdb.connect() as connection:
         found = plain(pa.table(connection.sql((QUERIES / f"{name}.sql").read_text("utf-8"))))

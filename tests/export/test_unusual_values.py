@@ -56,7 +56,9 @@ def clusters(folder: Path) -> tuple[str | None, str | None]:
     ],
     ids=lambda text: text[:20].encode("unicode_escape").decode(),
 )
-def test_any_cluster_id_is_kept(tmp_path: Path, cluster_id: str, name: str) -> None:
+def test_cluster_id_is_escaped_in_the_folder_name_and_read_back_intact(
+    tmp_path: Path, cluster_id: str, name: str
+) -> None:
     export([sent(Syn(cluster_id=cluster_id))], str(tmp_path))
     assert parts(tmp_path) == {f"cluster={name}/hour=2026-11-25T12"}
     by_duckdb = clusters(tmp_path)
@@ -65,7 +67,7 @@ def test_any_cluster_id_is_kept(tmp_path: Path, cluster_id: str, name: str) -> N
     assert by_duckdb[1] == by_polars[1] == (name if name == "__other__" else cluster_id)
 
 
-def test_two_hundred_clusters_have_folders_of_their_own() -> None:
+def test_only_the_first_200_clusters_get_their_own_folder() -> None:
     made = folders.Folders()
     made.path(None, 0)
     found = [made.path(f"c{number}", 0).split("/")[0] for number in range(202)]
@@ -73,20 +75,20 @@ def test_two_hundred_clusters_have_folders_of_their_own() -> None:
     assert made.path("c199", 0).startswith("cluster=c199/")
 
 
-def test_tables_that_are_removed_leave_no_folder(tmp_path: Path) -> None:
+def test_clear_leaves_no_empty_folders_behind(tmp_path: Path) -> None:
     export([sent(Syn(cluster_id="a")), sent(Syn(cluster_id="b"))], str(tmp_path))
     assert list(tmp_path.iterdir())
     folders.clear(str(tmp_path))
     assert not list(tmp_path.iterdir())
 
 
-def test_a_message_of_no_known_cluster(tmp_path: Path) -> None:
+def test_message_of_an_unknown_cluster_goes_to_the_default_partition(tmp_path: Path) -> None:
     export([sent(SynAck())], str(tmp_path))
     assert parts(tmp_path) == {"cluster=__HIVE_DEFAULT_PARTITION__/hour=2026-11-25T12"}
     assert clusters(tmp_path) == (None, None)
 
 
-def test_a_time_that_no_table_can_hold_is_null(tmp_path: Path) -> None:
+def test_out_of_range_time_is_exported_as_null(tmp_path: Path) -> None:
     export([sent(Syn(cluster_id="prod"), time) for time in (2**60, NOON)], str(tmp_path))
     assert parts(tmp_path) == {"cluster=prod/hour=2026-11-25T12", "cluster=prod/hour=__HIVE_DEFAULT_PARTITION__"}
     assert sorted(row.get("time", 0) for row in read_table(tmp_path, "messages")) == [0, NOON * 10**9]
@@ -96,7 +98,7 @@ FORMULAS = ["=1+1", "+1", "-1", "@SUM(A1)", "\tx", "\rx", "\n=x", "＝1", "'=1",
 HARMLESS = ["a=1", "'quoted'", "1-1", "", "node-0"]
 
 
-def test_no_text_in_csv_is_a_formula_and_each_can_be_had_back(tmp_path: Path) -> None:
+def test_csv_escapes_spreadsheet_formulas_unless_exact(tmp_path: Path) -> None:
     delta = (NodeOp("-n", 1, "10.0.0.1:7280", 0, 0),)
     values = [*FORMULAS, *HARMLESS]
     changes = tuple(KeyValueOp(f"k{place}", value, place + 1, "Set") for place, value in enumerate(values))
@@ -125,7 +127,7 @@ def flood(count: int) -> Iterable[CapturedMessage]:
 
 
 @pytest.mark.long
-def test_a_flood_of_clusters_opens_few_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_flood_of_clusters_does_not_exceed_the_open_file_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(folders, "MAX_CLUSTERS", 50)
     monkeypatch.setattr(folders, "MAX_HOURS", 100)
     monkeypatch.setattr(writer, "MAX_OPEN", 10)

@@ -12,7 +12,9 @@ from scapy_chitchat.export.exporting import export
 from tests.support.exports import read_table
 
 
-def test_a_message_has_an_error_if_a_node_refuses_it(verdicts: list[dict[str, Any]], tmp_path: Path) -> None:
+def test_error_column_is_set_exactly_when_a_real_node_drops_the_message(
+    verdicts: list[dict[str, Any]], tmp_path: Path
+) -> None:
     messages = (
         CapturedMessage(Datagram(1, 0, 0, "10.0.0.1", 7280, "10.0.0.2", 7280, bytes.fromhex(row["hex"]), cut=False))
         for row in verdicts

@@ -19,13 +19,13 @@ from tests.support.scripted_gossip import ScriptedGossip
 from tests.support.scripted_messages import A, B, ScriptedEngine, Section, delta_records, kv
 
 
-def test_a_file_without_rows_is_never_there(tmp_path: Path) -> None:
+def test_file_without_rows_is_never_created(tmp_path: Path) -> None:
     for end in (_File.close, _File.abandon):
         end(_File(tmp_path / "part-0.parquet", FORMATS["parquet"]))
     assert list(tmp_path.iterdir()) == []
 
 
-def test_rows_are_written_when_there_are_many_and_not_at_the_end_alone() -> None:
+def test_full_batch_is_written_before_the_export_ends() -> None:
     written: list[object] = []
     writer: Any = SimpleNamespace(take=lambda columns: written.extend(columns.take()))
     exporter = TableExporter(writer, ("messages",), None)
@@ -36,7 +36,7 @@ def test_rows_are_written_when_there_are_many_and_not_at_the_end_alone() -> None
         assert written == ["a batch"] * full
 
 
-def test_an_export_that_ends_early_says_what_was_corrected() -> None:
+def test_stopped_export_still_reports_its_corrections() -> None:
     writer: Any = SimpleNamespace(take=lambda columns: None, fill=lambda tables: None)
     exporter = TableExporter(writer, ("events",), Cluster())
     for message in ScriptedGossip().rounds(10):
@@ -47,7 +47,7 @@ def test_an_export_that_ends_early_says_what_was_corrected() -> None:
     assert correction.endswith(" duplicate messages")
 
 
-def test_long_texts_make_a_batch_full(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_batch_is_full_once_its_strings_exceed_the_byte_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(columns, "MOST_BYTES", 500)
     for length, full in ((300, False), (600, True)):
         gathered = columns.Columns()

@@ -107,13 +107,13 @@ def kinds(capture):
     return {json.loads(line)["kind"] for line in run("diagnose", "--json", capture).stdout.splitlines()}
 
 
-def test_nothing_of_a_quickwit_cluster_is_left(anonymize):
+def test_no_string_or_address_of_a_quickwit_cluster_leaks(anonymize):
     public = anonymize(QUICKWIT)
     assert leaks(QUICKWIT, public) == set()
     assert not re.search(rb"quickwit|app-logs|indexer|10\.42\.", decompressed(public.read_bytes()))
 
 
-def test_nothing_of_an_ipv6_cluster_or_around_its_messages_is_left(anonymize, ipv6, capsys):
+def test_ipv6_addresses_outer_headers_and_trailing_bytes_do_not_leak(anonymize, ipv6, capsys):
     public = anonymize(ipv6)
     assert leaks(ipv6, public) == set()
     for secret in (SECRET, bytes.fromhex(MAC.replace(":", "")), ip_address(TUNNEL_END).packed):
@@ -125,7 +125,7 @@ def test_nothing_of_an_ipv6_cluster_or_around_its_messages_is_left(anonymize, ip
     assert [captured.findings for captured in read_messages(public)] == [[]] * 4, "node10 is sorted before node2"
 
 
-def test_the_search_finds_compressed_texts_and_packed_addresses(ipv6):
+def test_leaks_helper_finds_compressed_strings_and_packed_addresses(ipv6):
     value = b"hunter2-" * 40
     assert value not in ipv6.read_bytes()
     assert {value, b"payments", ip_address("fd12:3456:789a::52").packed} <= leaks(ipv6, ipv6)
@@ -137,7 +137,7 @@ def test_replay_does_not_make_a_capture_anonymous(tmp_path):
     assert {"quickwit-indexer-0", "10.42.3.21:7281"} <= leaks(QUICKWIT, rewritten)
 
 
-def test_aliases_are_consistent_and_times_ports_and_numbers_stay(anonymize):
+def test_aliases_are_one_to_one_and_times_ports_and_numbers_are_kept(anonymize):
     def generation_of(item):
         return item.get("generation_id", 0)
 
@@ -157,7 +157,7 @@ def test_aliases_are_consistent_and_times_ports_and_numbers_stay(anonymize):
     assert len(pairs) == len({(name, old) for name, old, _ in pairs}) == len({(name, new) for name, _, new in pairs})
 
 
-def test_only_the_key_that_is_kept_is_published(anonymize):
+def test_keep_option_only_publishes_that_key_and_its_values(anonymize):
     found = leaks(QUICKWIT, anonymize(QUICKWIT, "--keep", "readiness"))
     assert {each for each in found if isinstance(each, str)} == {"readiness", "READY", "NOT_READY"}
 
@@ -174,25 +174,25 @@ def test_only_the_key_that_is_kept_is_published(anonymize):
     ],
     ids=["dead", "other-cluster", "split", "paused", "bad-address"],
 )
-def test_diagnose_finds_the_problems_that_need_no_key(anonymize, capture, lost):
+def test_diagnose_finds_the_same_problems_except_those_based_on_keys(anonymize, capture, lost):
     assert kinds(anonymize(capture)) == kinds(capture) - lost != set()
 
 
-def test_no_file_is_overwritten(anonymize, ipv6):
+def test_existing_output_file_is_not_overwritten(anonymize, ipv6):
     before = ipv6.read_bytes()
     with pytest.raises(SystemExit, match="exists"):
         anonymize(ipv6, output=ipv6)
     assert ipv6.read_bytes() == before
 
 
-def test_a_cut_file_gives_its_whole_messages(anonymize, ipv6, tmp_path):
+def test_truncated_input_is_reported_after_writing_its_complete_messages(anonymize, ipv6, tmp_path):
     ipv6.write_bytes(ipv6.read_bytes()[:-9])
     with pytest.raises(SystemExit, match="cut off"):
         anonymize(ipv6)
     assert len(list(read_messages(tmp_path / "public.pcapng"))) == 4
 
 
-def test_a_result_without_messages_and_a_key_that_is_nowhere_are_reported(anonymize, ipv6, tmp_path):
+def test_empty_result_and_unknown_keep_key_are_errors(anonymize, ipv6, tmp_path):
     with pytest.raises(SystemExit, match="nothing was written"):
         anonymize(ipv6, "--skip-bytes", "1")
     assert list(tmp_path.iterdir()) == [ipv6]
@@ -201,7 +201,7 @@ def test_a_result_without_messages_and_a_key_that_is_nowhere_are_reported(anonym
 
 
 @pytest.mark.long
-def test_the_list_of_aliases_never_goes_where_the_capture_goes(ipv6):
+def test_alias_list_is_never_written_to_the_same_stream_as_the_capture(ipv6):
     command = [sys.executable, ROOT / "examples" / "anonymize.py", "-", "-o", "-"]
     apart = subprocess.run(command, input=ipv6.read_bytes(), capture_output=True, check=True)
     assert (b"billing" in apart.stdout, b"node1_" in apart.stdout, b"billing" in apart.stderr) == (False, True, True)

@@ -69,7 +69,7 @@ def shell(tmp_path, namespaces, peer):
 
 @pytest.mark.long
 @needs_programs("jq")
-def test_the_nightly_job_fails_only_for_a_finding_that_is_not_listed(shell):
+def test_nightly_job_only_fails_for_findings_not_in_the_known_file(shell):
     assert shell.run(example("> fuzz-known.txt")[0]) == (0, "")
     listed = set((shell.folder / "fuzz-known.txt").read_text().split()) - {"crate"}
     code, printed = shell.nightly("fuzz-known.txt", "second")
@@ -85,7 +85,7 @@ def test_the_nightly_job_fails_only_for_a_finding_that_is_not_listed(shell):
     assert list(shell.folder.glob("third/*/known-*"))
 
 
-def test_each_line_of_the_table_accepts_more_than_the_line_before():
+def test_each_example_known_pattern_accepts_more_panics_than_the_last():
     message = "panicked: invalid api_addr: AddrParseError(Socket)"
     panics = [(79, message), (80, message), (91, "panicked: a new bug")]
     accepted = [[Known(line).has(f"src/bin/job-runner.rs:{at}", text) for at, text in panics] for line in KNOWN_LINES]

@@ -59,7 +59,7 @@ def test_the_guide_works_without_rust(tmp_path):
 @needs_programs("tshark", "tcpdump", "jq")
 @pytest.mark.usefixtures("namespaces", "peer")
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_the_examples_of_a_page_work(page, tmp_path):
+def test_examples_on_a_page_work_as_printed(page, tmp_path):
     done = follow(page, tmp_path, "--quick")
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -76,13 +76,13 @@ def test_the_examples_of_a_page_work(page, tmp_path):
         "```sh\nsudo scapy-chitchat -h\n```",
     ],
 )
-def test_a_wrong_example_is_noticed(example, tmp_path):
+def test_reader_exits_1_on_a_wrong_example(example, tmp_path):
     (tmp_path / "page.md").write_text(example)
     assert follow(tmp_path / "page.md", tmp_path).returncode == 1
 
 
 @pytest.mark.long
-def test_the_commands_for_other_questions_run():
+def test_commands_in_the_troubleshooting_questions_table_succeed():
     page = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
     found = re.findall(r"(?m)^\| [^|]+\? \| `([^`]+)` \|", page)
     assert len(found) == 7
@@ -92,7 +92,7 @@ def test_the_commands_for_other_questions_run():
         assert done.returncode == 0, (words, done.stderr)
 
 
-def test_output_is_compared_apart_from_its_numbers():
+def test_expected_output_is_matched_ignoring_numbers_unless_exact():
     block = '$ one \\\n  two\n7 keys of bob, …\n…\n$ three "a\nb"\n'
     (first, shown), second = commands(block)
     assert (first, second) == ("one \\\n  two", ('three "a\nb"', []))

@@ -44,13 +44,15 @@ CAPTURED = [
 NOT_READY, STOPPED = "Quickwit is not ready.", "Gossip has stopped, but the processes are still running."
 
 
-def test_every_row_is_tried():
+def test_every_runbook_symptom_has_a_test():
     assert set(COMMANDS) == {row[0] for row in CAPTURED} | {NOT_READY, STOPPED}
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("symptom", "capture", "after", "answer"), CAPTURED)
-def test_a_row_finds_its_fault_in_a_later_capture(symptom, capture, after, answer, tmp_path, monkeypatch):
+def test_runbook_command_finds_a_fault_that_began_before_the_capture(
+    symptom, capture, after, answer, tmp_path, monkeypatch
+):
     monkeypatch.chdir(tmp_path)
     assert run("read", "--stats", "--since", f"+{after}", "-w", "gossip.pcapng", capture).returncode == 0
     words = shlex.split(COMMANDS[symptom])
@@ -64,7 +66,7 @@ def probed(symptom, address):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("peer")
-def test_probe_shows_who_was_not_ready_before_and_that_the_metastore_is_silent():
+def test_probe_shows_not_ready_nodes_and_a_silent_metastore():
     with running_nodes({"version": "0.11", "node_id": "searcher", "keys": {"readiness": "NOT_READY"}}) as nodes:
         address = nodes.address["searcher"]
         with running_nodes(

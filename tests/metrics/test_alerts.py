@@ -85,7 +85,7 @@ def test_no_alert_fires_for_a_healthy_cluster(fired, way):
 
 @needs_promtool
 @pytest.mark.parametrize("name", ["rollout-of-a-deployment", "after-a-rollout", "decommissioned"])
-def test_no_alert_fires_during_a_rollout_or_after_it(fired, name):
+def test_no_alert_fires_during_or_after_a_rollout(fired, name):
     assert fired(DIAGNOSIS_CAPTURES / "faults" / f"{name}.pcap.xz") == set()
 
 
@@ -102,7 +102,7 @@ def test_no_alert_fires_during_a_rollout_or_after_it(fired, name):
         pytest.param("killed", "the faulty host", {*DEAD, "ChitchatSilent"}, marks=needs_time),
     ],
 )
-def test_a_fault_has_one_alert_wherever_it_is_seen(fired, name, way, alerts):
+def test_fault_fires_its_alert_wherever_it_is_captured(fired, name, way, alerts):
     assert fired(seen(name, way)) == alerts
 
 
@@ -117,13 +117,13 @@ def ever_and_at_the_end(folder, capture, minutes=25):
 @needs_promtool
 @needs_time
 @pytest.mark.parametrize("capture", FAULTS, ids=lambda path: path.name)
-def test_each_fault_has_its_own_alert_as_long_as_it_lasts(tmp_path, capture):
+def test_lasting_fault_keeps_firing_exactly_its_own_alerts(tmp_path, capture):
     assert ever_and_at_the_end(tmp_path, capture) == (FAULTS[capture], FAULTS[capture])
 
 
 @needs_promtool
 @needs_time
-def test_alerts_of_faults_that_are_over_end(tmp_path):
+def test_alerts_resolve_once_their_fault_is_over(tmp_path):
     """A node stands still for 16 s, which are eight minutes for Prometheus."""
     lasting = {"ChitchatStuck", "ChitchatBadCluster", "ChitchatResets"}
     ever = lasting | {"ChitchatSplit", "ChitchatMemberDead"}
@@ -132,7 +132,7 @@ def test_alerts_of_faults_that_are_over_end(tmp_path):
 
 @needs_promtool
 @needs_time
-def test_the_alert_of_a_series_ends_when_the_series_does(tmp_path):
+def test_flapping_alert_resolves_when_the_stalls_stop(tmp_path):
     """One node stalls three times in the first half of the capture, and another keeps restarting in the second."""
     ever, at_the_end = ever_and_at_the_end(tmp_path, DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")
     assert (ever, at_the_end) == ({"ChitchatFlapping", "ChitchatRestarting"}, {"ChitchatRestarting"})
@@ -140,13 +140,13 @@ def test_the_alert_of_a_series_ends_when_the_series_does(tmp_path):
 
 @needs_promtool
 @needs_time
-def test_an_exporter_that_misses_messages_is_named(fired):
+def test_exporter_that_misses_messages_fires_an_exporter_alert(fired):
     assert fired(with_random_loss(0.15)(load_recording("healthy")).files[0]) == {"ChitchatExporterBlind"}
     assert fired(seen("healthy", "whole"), dropped=3) == {"ChitchatExporterLoses"}
 
 
 @needs_promtool
-def test_an_exporter_on_the_wrong_interface_is_silent(tmp_path):
+def test_silent_alert_only_fires_if_no_exporter_sees_messages(tmp_path):
     """It has never seen a message. That one host of several has no node is no fault."""
     nothing = [families(Tally(), Counters(), 0, 0)] * 4
     assert set(firing_alerts(tmp_path, to_time_series(nothing, minutes=10))) == {"ChitchatSilent"}
@@ -155,7 +155,7 @@ def test_an_exporter_on_the_wrong_interface_is_silent(tmp_path):
 
 
 @needs_promtool
-def test_an_alert_fires_when_all_exporters_are_gone(tmp_path):
+def test_exporter_gone_alert_only_fires_if_all_exporters_are_gone(tmp_path):
     one, other = (f'chitchat_exporter_info{{job="chitchat",instance="{name}"}}' for name in "ab")
     gone = [1] * 4 + [math.nan] * 36
     assert set(firing_alerts(tmp_path, {one: gone, other: gone})) == {"ChitchatExporterGone"}
@@ -213,7 +213,7 @@ def pages(alerts):
     ],
     ids=["healthy", "rolling restart", "scale-down", "metastore killed"],
 )
-def test_of_real_quickwit_only_the_dead_metastore_pages(fired, capture, alerts):
+def test_real_quickwit_cluster_only_pages_for_a_dead_metastore(fired, capture, alerts):
     assert fired(capture) == alerts
     assert bool(pages(alerts)) == ("metastore" in capture.name)
 
@@ -221,7 +221,7 @@ def test_of_real_quickwit_only_the_dead_metastore_pages(fired, capture, alerts):
 @needs_promtool
 @needs_time
 @pytest.mark.parametrize("apart", [0, 10])
-def test_a_large_scale_down_warns_and_pages_nobody(fired, apart):
+def test_large_scale_down_warns_but_does_not_page(fired, apart):
     alerts = fired(quickwit({f"searcher-{4 - place}": 15 + apart * place for place in range(3)}))
     assert {"ChitchatMemberDead", "ChitchatMembersLost"} <= alerts
     assert not pages(alerts)
@@ -229,19 +229,19 @@ def test_a_large_scale_down_warns_and_pages_nobody(fired, apart):
 
 @needs_promtool
 @needs_time
-def test_a_pod_that_no_scale_down_removes_pages(fired):
+def test_dead_pod_in_the_middle_of_a_stateful_set_pages(fired):
     assert pages(fired(quickwit({"searcher-1": 15}))) == {"ChitchatMemberStaysDead"}
 
 
 @needs_promtool
 @needs_time
-def test_a_node_that_stays_not_ready_pages(fired):
+def test_node_that_stays_not_ready_pages(fired):
     assert pages(fired(quickwit({}, not_ready={"searcher-1"}))) == {"ChitchatNotReady"}
 
 
 @needs_promtool
 @needs_time
-def test_faults_that_no_capture_shows(fired, tmp_path):
+def test_scripted_faults_fire_their_alerts(fired, tmp_path):
     away, engine = ScriptedNode(3, advertised="0.0.0.0:7280"), Sent()
     for beat in range(2, 12):
         for one, other in ((A, B), (B, A), (away, A)):
@@ -276,7 +276,7 @@ def test_faults_that_no_capture_shows(fired, tmp_path):
 
 
 @pytest.mark.parametrize(("way", "nodes"), [("whole", 4), ("another host", 1)])
-def test_an_exporter_says_of_how_many_nodes_it_sees_the_traffic(tmp_path, way, nodes):
+def test_nodes_captured_counts_the_nodes_whose_traffic_is_visible(tmp_path, way, nodes):
     stored = to_time_series(
         scrape_capture(read_messages(write_frames(seen("healthy", way), tmp_path / "captured.pcapng")))
     )

@@ -52,12 +52,12 @@ def unknown_in(expression: str) -> set[str]:
 
 
 @pytest.mark.parametrize(("name", "expression"), list(expressions()))
-def test_what_is_asked_for_is_told(name: str, expression: str) -> None:
+def test_queries_only_use_metrics_and_labels_that_exist(name: str, expression: str) -> None:
     assert "chitchat_" in expression
     assert not unknown_in(expression)
 
 
-def test_counters_of_several_exporters_are_not_added_up() -> None:
+def test_sums_of_counters_are_grouped_by_instance() -> None:
     sums = [
         found for _, each in expressions() for found in re.findall(r"sum (?:by \((.*?)\) )?\((?:rate|increase)", each)
     ]
@@ -65,7 +65,7 @@ def test_counters_of_several_exporters_are_not_added_up() -> None:
     assert all("instance" in labels for labels in sums)
 
 
-def test_the_test_sees_what_is_not_told() -> None:
+def test_unknown_names_detects_a_wrong_metric_or_label() -> None:
     assert unknown_in('rate(chitchat_nothing_total{type="Syn"}[5m])') == {"chitchat_nothing_total"}
     assert unknown_in('chitchat_members{status="dead",cluster=~"a"}') == {"status"}
 
@@ -75,7 +75,7 @@ def test_every_metric_is_on_the_dashboard() -> None:
     assert not {name for name in TABLE if not re.search(rf"{name}(_bucket)?\b", asked)}
 
 
-def test_every_panel_says_what_is_normal_and_has_a_place_of_its_own() -> None:
+def test_every_panel_has_a_description_and_no_panels_overlap() -> None:
     taken: set[tuple[int, int]] = set()
     for panel in DASHBOARD["panels"]:
         assert panel["description"].endswith("."), panel["title"]
@@ -93,7 +93,7 @@ def test_every_panel_says_what_is_normal_and_has_a_place_of_its_own() -> None:
     assert [each["name"] for each in DASHBOARD["templating"]["list"]] == ["datasource", "job", "instance", "cluster"]
 
 
-def test_every_alert_says_what_it_means_and_what_to_do() -> None:
+def test_every_alert_has_a_severity_and_a_summary() -> None:
     alerts = alert_rules()
     assert len({rule["alert"] for rule in alerts}) == len(alerts) > 10
     for rule in alerts:
@@ -104,7 +104,7 @@ def test_every_alert_says_what_it_means_and_what_to_do() -> None:
 
 
 @needs_promtool
-def test_promtool_takes_the_alerts() -> None:
+def test_promtool_accepts_the_alert_rules() -> None:
     done = subprocess.run([PROMTOOL, "check", "rules", ALERTS_FILE], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -138,7 +138,7 @@ def check_alert(folder: Path, name: str, series: dict[str, str], firing: dict[st
 
 
 @needs_promtool
-def test_the_alert_of_large_digests_fires_before_nodes_panic_and_while_they_are_silent(tmp_path: Path) -> None:
+def test_digest_near_limit_alert_fires_early_and_outlasts_the_traffic(tmp_path: Path) -> None:
     size, limit = 'chitchat_digest_bytes{cluster="prod",instance="a"}', 'chitchat_digest_limit_bytes{instance="a"}'
     summary = next(rule for rule in alert_rules() if rule["alert"] == "ChitchatDigestNearLimit")["annotations"][
         "summary"
@@ -152,7 +152,7 @@ def test_the_alert_of_large_digests_fires_before_nodes_panic_and_while_they_are_
 
 
 @needs_promtool
-def test_promtool_takes_the_metrics() -> None:
+def test_promtool_accepts_the_metrics() -> None:
     _, text = written(families(Tally(), Counters(), 0, 0, per_node=True))
     told = example()
     for each in (text.decode(), told):
@@ -169,25 +169,25 @@ def example() -> str:
 # --- the page ---
 
 
-def test_the_page_names_only_metrics_and_alerts_that_exist() -> None:
+def test_monitoring_page_only_mentions_metrics_and_alerts_that_exist() -> None:
     assert not unknown_in(PAGE)
     assert set(re.findall(r"`(Chitchat\w+)`", PAGE)) <= {rule["alert"] for rule in alert_rules()}
 
 
 @pytest.mark.long
-def test_the_page_shows_what_the_command_prints() -> None:
+def test_monitoring_page_shows_the_real_output_of_the_example_script() -> None:
     (shown,) = re.findall(r"```\n\$ python examples/metrics_of_a_capture.py.*?\n(.*?)```", PAGE, re.DOTALL)
     lines = set(shown.splitlines()) - {"…"}
     assert lines
     assert lines <= set(example().splitlines())
 
 
-def test_the_example_of_a_prometheus_configuration_loads_the_alerts() -> None:
+def test_example_prometheus_configuration_loads_the_alerts() -> None:
     path = ROOT / "examples" / "deploy" / "prometheus.yml"
     (rule_file,) = yaml.safe_load(path.read_text("utf-8"))["rule_files"]
     assert (path.parent / rule_file).samefile(ALERTS_FILE)
 
 
-def test_the_folder_has_what_the_page_names() -> None:
+def test_monitoring_page_links_to_every_file_in_dashboards() -> None:
     named = set(re.findall(r"\.\./dashboards/([\w.]+)", PAGE))
     assert named == {path.name for path in Path(ROOT / "dashboards").iterdir()}

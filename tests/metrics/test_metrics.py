@@ -66,7 +66,7 @@ def counted(capture: object) -> tuple[Tally, Counters, list[CapturedMessage]]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("capture", CAPTURES, ids=lambda path: path.name)
-def test_what_is_told_is_what_the_table_has_and_no_sample_comes_twice(capture: object) -> None:
+def test_samples_have_their_declared_labels_and_are_unique(capture: object) -> None:
     tally, counters, _ = counted(capture)
     text = text_of(tally, counters)
     seen: Counter[tuple[str, str]] = Counter()
@@ -78,14 +78,14 @@ def test_what_is_told_is_what_the_table_has_and_no_sample_comes_twice(capture: o
     assert {line.split()[2] for line in text.splitlines() if line.startswith("# TYPE")} == set(TABLE)
 
 
-def test_without_per_node_no_node_is_named() -> None:
+def test_no_node_is_named_unless_per_node_is_set() -> None:
     text = text_of(counted(STORY_PCAP)[0], per_node=False)
     assert "node_id" not in text
     assert "indexer" not in text
 
 
 @pytest.mark.parametrize("version", ["1.0.0", "2.0.0", " 2.0.0", '"2.0.0"'])
-def test_openmetrics_is_given_to_who_asks_for_it(version: str) -> None:
+def test_openmetrics_format_is_used_if_the_client_accepts_it(version: str) -> None:
     accepted = f"application/openmetrics-text; version={version}, text/plain; q=0.1"
     content, text = written(families(Tally(), Counters(), 0, 1), accepted)
     assert content.startswith("application/openmetrics-text; version=1.0.0")
@@ -106,7 +106,7 @@ def test_traffic_is_counted_by_type() -> None:
     assert value(text, "chitchat_last_message_timestamp_seconds") == pytest.approx(float(messages[-1].time))
 
 
-def test_events_are_counted_as_timeline_tells_them() -> None:
+def test_event_counters_match_the_engines_events() -> None:
     tally, counters, messages = counted(STORY_PCAP)
     text = text_of(tally, counters)
     cluster = Cluster()
@@ -129,7 +129,7 @@ def test_events_are_counted_as_timeline_tells_them() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("until", [500, 2500, 5000, 10**9])
-def test_gauges_are_what_the_state_has(until: int) -> None:
+def test_cluster_figures_agree_with_the_engines_full_state(until: int) -> None:
     """Held against the engine's own state, which is worked out in another way."""
     tally, messages = Tally(), list(read_messages(str(STORY_PCAP)))[:until]
     for message in messages:
@@ -164,7 +164,7 @@ def _plausible(state: ClusterState, nodes: list[NodeFigures]) -> bool:
     return all(0 <= node.behind <= owned[node.node_id] and node.behind <= node.behind_in_all for node in nodes)
 
 
-def test_versions_behind_are_those_that_the_observer_lacks() -> None:
+def test_versions_behind_counts_the_versions_that_observers_are_missing() -> None:
     engine = Counting()
     for beat in range(2, 6):
         engine.syn(
@@ -195,7 +195,7 @@ def test_versions_behind_are_those_that_the_observer_lacks() -> None:
     assert value(text, "chitchat_versions_behind_max", cluster="c") == 7
 
 
-def test_a_member_that_died_is_counted_as_dead_and_silence_makes_no_observer() -> None:
+def test_silent_member_is_dead_and_silent_observers_stop_counting() -> None:
     engine = Counting()
     for beat in range(2, 40):
         said: Digest = {A: Entry(heartbeat=beat), B: Entry(heartbeat=beat)} | (
@@ -216,11 +216,11 @@ def test_a_member_that_died_is_counted_as_dead_and_silence_makes_no_observer() -
 @pytest.mark.parametrize(
     ("alive", "dead", "state"), [(0, 0, "unknown"), (3, 1, "alive"), (2, 2, "dead"), (0, 1, "dead"), (1, 0, "alive")]
 )
-def test_most_of_those_that_can_tell_decide(alive: int, dead: int, state: str) -> None:
+def test_member_is_alive_only_if_a_majority_of_observers_say_so(alive: int, dead: int, state: str) -> None:
     assert state_of(NodeFigures("n", alive, dead, 0, 0, None)) == state
 
 
-def test_problems_that_last_are_counted_and_those_that_are_over_are_not() -> None:
+def test_problems_gauge_only_counts_ongoing_problems() -> None:
     tally, counters, _ = counted(STORY_PCAP)
     text = text_of(tally, counters)
     over = {each.kind for each in tally.diagnosis.problems() if each.until is not None}
@@ -240,7 +240,7 @@ def test_problems_that_last_are_counted_and_those_that_are_over_are_not() -> Non
     }
 
 
-def test_what_never_became_a_message_is_told_by_reason() -> None:
+def test_lost_and_skipped_frames_are_counted_by_reason() -> None:
     counters = Counters(incomplete=2, cut=3, short=4, unreadable=5, too_deep=6, other=8, duplicates=9)
     counters.unknown_inside = {"a": 1, "b": 1}
     counters.oversized = 10
@@ -252,7 +252,7 @@ def test_what_never_became_a_message_is_told_by_reason() -> None:
     assert value(text, "chitchat_passed_over_total", reason="doubled") == 9
 
 
-def test_refusals_are_told_by_code() -> None:
+def test_invalid_messages_are_counted_by_error_code() -> None:
     tally = Tally()
     for data in (b"not gossip", b"S\xb0\x00\x09", b"S\xb0\x00\x09"):
         tally.take(CapturedMessage(Datagram(1, 10**18, 9, "10.0.0.1", 1, "10.0.0.2", 7280, data, False)))
@@ -268,7 +268,7 @@ def test_refusals_are_told_by_code() -> None:
 HOSTILE = '<script>alert(1)</script>]]>\x1b[31m\u202e\u2066"\\\n{a="b"}\x00\x7f\x85'
 
 
-def test_strings_off_the_wire_are_text_and_nothing_else() -> None:
+def test_hostile_strings_are_escaped_in_labels() -> None:
     engine = Counting()
     for beat in range(2, 8):
         said = {ScriptedNode(n, name=f"{n}{HOSTILE}"): Entry(heartbeat=beat, max_version=beat) for n in (1, 2)}
@@ -284,14 +284,14 @@ def test_strings_off_the_wire_are_text_and_nothing_else() -> None:
     assert r"\x1b[31m\u202e" in label(HOSTILE)
 
 
-def test_labels_are_short() -> None:
+def test_label_is_truncated_to_64_characters() -> None:
     assert len(label("x" * 60_000)) == len(label("\x00" * 60_000)) == 64
 
 
 # --- bounded ---
 
 
-def test_clusters_beyond_the_most_share_a_label() -> None:
+def test_clusters_beyond_the_limit_share_the_other_label() -> None:
     engine = Counting()
     for number in range(MOST_CLUSTERS + 5):
         engine.syn(A, B, {A: Entry(heartbeat=number + 2, max_version=1)}, cluster_id=f"c{number}")
@@ -303,13 +303,13 @@ def test_clusters_beyond_the_most_share_a_label() -> None:
 
 
 @pytest.mark.parametrize("second", [OTHER, "x" * 64 + "b"])
-def test_two_clusters_never_have_the_same_label(second: str) -> None:
+def test_cluster_whose_label_is_taken_gets_the_other_label(second: str) -> None:
     labels = ClusterLabels()
     assert labels.of("x" * 64 + "a") != labels.of(second) == OTHER
     assert labels.overflowed
 
 
-def test_nodes_beyond_the_most_are_left_out_and_counted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nodes_beyond_the_limit_are_left_out_but_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(made, "MOST_NODES", 10)
     engine = Counting()
     engine.syn(
@@ -329,7 +329,7 @@ def test_nodes_beyond_the_most_are_left_out_and_counted(monkeypatch: pytest.Monk
 
 
 @pytest.mark.parametrize("bound", ["MOST_KNOWN", "MOST_HELD"])
-def test_too_much_is_forgotten_and_said(monkeypatch: pytest.MonkeyPatch, bound: str) -> None:
+def test_flood_of_invented_nodes_restarts_the_engine(monkeypatch: pytest.MonkeyPatch, bound: str) -> None:
     monkeypatch.setattr(tallied, bound, 300)
     monkeypatch.setattr(tallied, "_MESSAGES_BETWEEN_CHECKS", 50)
     engine = Counting()
@@ -345,7 +345,7 @@ def test_too_much_is_forgotten_and_said(monkeypatch: pytest.MonkeyPatch, bound: 
     assert value(text, "chitchat_messages_total", type="Syn") == 2000
 
 
-def test_days_of_restarts_end_in_the_same_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_memory_stays_bounded_through_many_restarts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tallied, "_MESSAGES_BETWEEN_CHECKS", 50)
     engine = Counting()
     engine.tally._until_check = 50
@@ -363,13 +363,13 @@ def test_days_of_restarts_end_in_the_same_memory(monkeypatch: pytest.MonkeyPatch
     assert engine.tally.begun_anew == 0
 
 
-def test_an_event_that_counts_several_messages_adds_them_all() -> None:
+def test_not_captured_event_adds_its_whole_count() -> None:
     tally = Tally()
     tally._count_event(Event(time=1, decimals=9, frame=1, event="not-captured", cluster_id="c", count=3))
     assert tally.events["chitchat_not_captured_total", tally.labels.of("c")] == 3
 
 
-def test_running_nodes_of_a_partition_are_not_dead() -> None:
+def test_running_nodes_in_a_partition_are_not_counted_as_dead() -> None:
     *_, last = scrape_capture(read_messages(DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"))
     found = {(each.name, *each.labels.values()): each.value for family in last for each in family.samples}
     ((_, cluster),) = (key for key in found if key[0] == "chitchat_observers")

@@ -64,7 +64,7 @@ class Answering(threading.Thread):
         self.join()
 
 
-def test_the_metrics_are_where_prometheus_looks_and_nowhere_else(server: Server) -> None:
+def test_metrics_are_only_served_by_get_on_the_metrics_path(server: Server) -> None:
     with Answering(server):
         status, content, text = get(server)
         assert (status, content.partition(";")[0]) == (200, "text/plain")
@@ -74,13 +74,13 @@ def test_the_metrics_are_where_prometheus_looks_and_nowhere_else(server: Server)
         assert get(server, method="POST")[0] == 501
 
 
-def test_there_is_a_page_that_links_to_the_metrics(server: Server) -> None:
+def test_root_page_links_to_the_metrics(server: Server) -> None:
     status, content, text = get(server, "/")
     assert (status, content) == (200, "text/html; charset=utf-8")
     assert '<a href="/metrics">' in text
 
 
-def test_head_gives_the_headers_of_get_alone(server: Server) -> None:
+def test_head_returns_the_content_length_without_a_body(server: Server) -> None:
     with Answering(server), socket.create_connection(("127.0.0.1", server.server_port), TIMEOUT) as asking:
         asking.sendall(b"HEAD /metrics HTTP/1.0\r\n\r\n")
         answer = asking.makefile("rb").read()
@@ -90,7 +90,7 @@ def test_head_gives_the_headers_of_get_alone(server: Server) -> None:
 
 
 @pytest.mark.parametrize(("accepted", "packed"), [("deflate, gzip;q=0.5", True), ("br", False)])
-def test_answers_are_packed_for_who_takes_gzip(server: Server, accepted: str, packed: bool) -> None:
+def test_response_is_gzipped_only_if_the_client_accepts_it(server: Server, accepted: str, packed: bool) -> None:
     with Answering(server), closing(http.client.HTTPConnection("127.0.0.1", server.server_port)) as connection:
         connection.request("GET", "/metrics", headers={"Accept-Encoding": accepted})
         answer = connection.getresponse()
@@ -99,12 +99,12 @@ def test_answers_are_packed_for_who_takes_gzip(server: Server, accepted: str, pa
     assert b"chitchat_clusters 0.0" in (gzip.decompress(body) if packed else body)
 
 
-def test_one_scrape_after_the_other_is_answered(server: Server) -> None:
+def test_sequential_scrapes_are_not_limited_by_max_at_once(server: Server) -> None:
     with Answering(server):
         assert {get(server)[0] for _ in range(module.MAX_AT_ONCE + 4)} == {200}
 
 
-def test_nothing_is_worked_out_while_nobody_asks(server: Server) -> None:
+def test_metrics_are_only_computed_when_scraped(server: Server) -> None:
     with Answering(server) as reader:
         get(server)
         made = reader.made
@@ -112,7 +112,7 @@ def test_nothing_is_worked_out_while_nobody_asks(server: Server) -> None:
     assert reader.made == made == 1
 
 
-def test_who_is_not_answered_in_time_is_told_so(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_scrape_gets_503_if_the_metrics_are_not_ready_in_time(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PATIENCE", 0.05)
     status, _, text = get(server)
     assert status == 503
@@ -120,7 +120,7 @@ def test_who_is_not_answered_in_time_is_told_so(server: Server, monkeypatch: pyt
 
 
 @pytest.mark.long
-def test_there_are_never_more_connections_than_may_be(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_connections_beyond_max_at_once_are_closed(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     address = ("127.0.0.1", server.server_port)
     idle = [socket.create_connection(address) for _ in range(module.MAX_AT_ONCE)]
     try:
@@ -131,7 +131,7 @@ def test_there_are_never_more_connections_than_may_be(server: Server, monkeypatc
             each.close()
 
 
-def test_a_reader_who_breaks_off_is_no_news(server: Server, capfd: pytest.CaptureFixture[str]) -> None:
+def test_client_that_resets_its_connection_is_not_logged(server: Server, capfd: pytest.CaptureFixture[str]) -> None:
     with socket.create_connection(("127.0.0.1", server.server_port)) as asking:
         asking.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
         asking.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\x00\x00\x00\x00\x00\x00\x00")
@@ -141,18 +141,18 @@ def test_a_reader_who_breaks_off_is_no_news(server: Server, capfd: pytest.Captur
 
 
 @pytest.mark.parametrize(("host", "loopback"), [("127.0.0.1", True), ("localhost", True), ("0.0.0.0", False)])
-def test_whether_others_can_read_it_is_known(host: str, loopback: bool) -> None:
+def test_is_loopback_reflects_the_listening_address(host: str, loopback: bool) -> None:
     with Server(host, 0) as made:
         assert made.is_loopback is loopback
         assert made.url.endswith(f":{made.server_port}/metrics")
 
 
-def test_ipv6_is_served_too() -> None:
+def test_url_puts_an_ipv6_address_in_brackets() -> None:
     with Server("::1", 0) as made:
         assert made.url.startswith("http://[::1]:")
 
 
-def test_a_mistake_of_ours_is_shown(capsys: pytest.CaptureFixture[str]) -> None:
+def test_handle_error_prints_bugs_but_not_connection_resets(capsys: pytest.CaptureFixture[str]) -> None:
     with Server("127.0.0.1", 0) as server:
         for error in (ConnectionResetError("gone"), ValueError("a mistake")):
             try:

@@ -12,7 +12,7 @@ from scapy_chitchat.metrics import tally
 from tests.support.scripted_gossip import ScriptedGossip
 
 
-def test_the_engine_is_looked_at_now_and_then(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tally_only_checks_the_engines_size_periodically(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tally, "_MESSAGES_BETWEEN_CHECKS", 10)
     counts = tally.Tally()
     looks: list[int] = []
@@ -22,7 +22,7 @@ def test_the_engine_is_looked_at_now_and_then(monkeypatch: pytest.MonkeyPatch) -
     assert len(looks) == 2
 
 
-def test_each_event_counts_where_it_belongs() -> None:
+def test_each_kind_of_event_increments_its_own_counter() -> None:
     counts = tally.Tally()
     for kind, more in (
         ("unanswered", {"type": "Syn", "to": "1.2.3.4:1"}),

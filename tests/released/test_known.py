@@ -13,7 +13,7 @@ NAMES = json.loads((SAMPLES / "names.json").read_bytes())
 FINDINGS = {name: finding for name, finding in findings().items() if name in NAMES}
 
 
-def test_the_whole_file_accepts_every_finding() -> None:
+def test_released_known_file_accepts_every_finding() -> None:
     assert set(matched_by(Known.of(KNOWN), FINDINGS)) == set(NAMES)
 
 

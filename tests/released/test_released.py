@@ -25,7 +25,7 @@ from tests.support.peers import free_port
 from tests.support.released import NEWER_FORMAT_ERROR, RELEASED_FOLDER
 
 
-def test_a_cluster_file() -> None:
+def test_released_cluster_file_still_loads() -> None:
     keys = [KeyValue("readiness", "READY", 2), KeyValue("gone", "", 3, "Delete"), KeyValue("zone", "Zürich", 5)]
     assert as_membership(RELEASED_FOLDER / "cluster.json") == Membership(
         "prod",
@@ -50,7 +50,7 @@ def test_a_cluster_file_of_a_newer_format_is_refused(tmp_path: Path) -> None:
         as_membership(tmp_path / "2.json")
 
 
-def test_known_findings() -> None:
+def test_released_known_file_still_loads() -> None:
     assert Known.of((RELEASED_FOLDER / "known.txt").read_text("utf-8")).patterns == (
         "chitchat-0.13.0/src/state.rs:237",
         "chitchat-*/src/listener.rs:*",
@@ -58,13 +58,13 @@ def test_known_findings() -> None:
     )
 
 
-def test_known_findings_of_a_newer_format_are_refused() -> None:
+def test_known_file_of_a_newer_format_is_refused() -> None:
     assert Known.of("# scapy-chitchat.known 1\nx").patterns == ("x",)
     with pytest.raises(NewerFormat, match=NEWER_FORMAT_ERROR):
         Known.of("# scapy-chitchat.known 2\nx")
 
 
-def test_a_finding(tmp_path: Path) -> None:
+def test_released_finding_loads_and_is_written_back_unchanged(tmp_path: Path) -> None:
     finding = read_finding(RELEASED_FOLDER / "finding")
     assert (finding.group, finding.spawn) == ("ended with exit code 7", "python3 node.py 17412 exit")
     assert finding.messages == (b"\x53\xb0\0\2\0",)
@@ -86,7 +86,7 @@ def test_a_finding_of_a_newer_format_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_finding_is_reproduced(tmp_path: Path) -> None:
+def test_released_finding_can_still_be_reproduced(tmp_path: Path) -> None:
     (tmp_path / "node.py").write_text(FAKE_NODE_SCRIPT)
     port = free_port()
     spawn = f"{sys.executable} {tmp_path / 'node.py'} {port} exit"
@@ -96,7 +96,7 @@ def test_a_finding_is_reproduced(tmp_path: Path) -> None:
     assert (done.returncode, done.stdout.splitlines()[1:]) == (1, ["  1 of 1: failed", "  failed 1 of 1 time"])
 
 
-def test_a_corpus(tmp_path: Path) -> None:
+def test_released_corpus_loads_and_keeps_its_file_names(tmp_path: Path) -> None:
     """A case that is added names the format, and is written as it was then."""
     cases = Corpus(RELEASED_FOLDER / "corpus").cases
     assert [len(b"".join(case)) for case in cases] == [59, 240]
@@ -112,7 +112,7 @@ def test_a_corpus_of_a_newer_format_is_refused(tmp_path: Path) -> None:
         Corpus(tmp_path)
 
 
-def test_the_columns_of_tables() -> None:
+def test_released_table_columns_keep_their_names_and_types() -> None:
     """While VERSION is 1 each column keeps its name and type."""
     assert VERSION == 1
     for table, schema in SCHEMAS.items():

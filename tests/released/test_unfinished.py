@@ -52,7 +52,7 @@ def test_an_unfinished_export_without_a_version_is_started_over(copied: Path) ->
     assert {path.name for path in (copied / "unfinished").iterdir()} == set(TABLES)
 
 
-def test_an_unfinished_export_is_continued(copied: Path) -> None:
+def test_export_interrupted_in_this_version_is_resumed(copied: Path) -> None:
     work = unfinished.work("interrupted")
     with pytest.raises(KeyboardInterrupt):
         run_plan(work, InlineExecutor(5))
@@ -73,7 +73,9 @@ def test_an_unfinished_export_of_another_version_is_completed(
     assert without_frames(copied / folder) == without_frames(copied / "expected")
 
 
-def test_tables_of_messages_survive_an_update(copied: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_resuming_after_an_upgrade_keeps_messages_and_recomputes_events(
+    copied: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     work = unfinished.work("by-an-earlier-version")
     with pytest.raises(KeyboardInterrupt):
         run_plan(work, InlineExecutor(7))
@@ -88,14 +90,14 @@ def test_tables_of_messages_survive_an_update(copied: Path, monkeypatch: pytest.
     assert without_frames(copied / "by-an-earlier-version") == without_frames(copied / "expected")
 
 
-def test_an_unfinished_export_of_other_captures_is_not_started_over(copied: Path) -> None:
+def test_unfinished_export_of_other_captures_is_refused_and_kept(copied: Path) -> None:
     work = export_work(unfinished.CAPTURES[:2], "../unfinished")
     with pytest.raises(plan.NotOurs, match="with different captures"):
         ExportPlan(work)
     assert list((copied / "unfinished" / "events").rglob("*.parquet"))
 
 
-def test_the_command_says_that_an_export_is_started_over_or_refused(
+def test_command_reports_when_it_refuses_or_restarts_an_unfinished_export(
     copied: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     @contextmanager

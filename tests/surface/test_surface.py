@@ -14,7 +14,7 @@ from tools.surface.python_names import imported_by_pages, python_names
 from tools.surface.released import broken, load
 
 
-def test_everything_released_is_still_there() -> None:
+def test_every_released_name_still_exists_unchanged() -> None:
     released = load()
     lines = list(broken(released, surface(released)))
     assert not lines, "\n".join(lines)
@@ -31,7 +31,7 @@ def test_everything_released_is_still_there() -> None:
         ({"a.x": "item 0"}, {"a.x": "item 0", "a.y": "item 1"}, "a.y: new, but programs unpack the tuple"),
     ],
 )
-def test_a_break_is_named(before: dict[str, str], now: dict[str, str], line: str) -> None:
+def test_broken_reports_an_incompatible_change(before: dict[str, str], now: dict[str, str], line: str) -> None:
     (found,) = broken(before, now)
     assert found.startswith(line)
 
@@ -49,11 +49,11 @@ def test_a_break_is_named(before: dict[str, str], now: dict[str, str], line: str
         ({"a.x": "item 0"}, {"a.x": "item 0", "a.y": "attribute", "b.x": "item 0"}),
     ],
 )
-def test_what_only_adds_is_no_break(before: dict[str, str], now: dict[str, str]) -> None:
+def test_broken_accepts_a_compatible_change(before: dict[str, str], now: dict[str, str]) -> None:
     assert list(broken(before, now)) == []
 
 
-def test_the_surface_has_how_each_class_is_made() -> None:
+def test_released_surface_records_constructor_parameters() -> None:
     """So the first test sees a renamed argument, a signature that cannot be read, and fields in another order."""
     released = load()
     assert released["python scapy_chitchat.fuzz.Strategy different"] == "by name, default None"
@@ -61,28 +61,28 @@ def test_the_surface_has_how_each_class_is_made() -> None:
     assert released["python scapy_chitchat.cluster.ReplicaState presumed"] == "argument 12, required"
 
 
-def test_the_surface_has_the_public_methods_of_layers() -> None:
+def test_python_names_lists_our_methods_of_a_layer_but_not_scapys() -> None:
     names = dict(python_names(["scapy_chitchat.KeyValueOp"]))
     assert names["python scapy_chitchat.KeyValueOp.pack"] == "method"
     assert names["python scapy_chitchat.KeyValueOp.pack key"] == "by name, required"
     assert "python scapy_chitchat.KeyValueOp.show" not in names, "that is Scapy's promise"
 
 
-def test_all_that_is_exported_or_that_the_manual_imports_is_declared() -> None:
+def test_every_name_in_all_or_imported_by_the_manual_is_declared() -> None:
     declared = [each.thing for each in NAMES]
     for name in (*(f"scapy_chitchat.{name}" for name in scapy_chitchat.__all__), *imported_by_pages()):
         assert pkgutil.resolve_name(name) in declared, name
         assert f"python {name}" in load(), "add it to surface/declared.py, and regenerate"
 
 
-def test_a_new_method_is_not_frozen_by_accident(monkeypatch) -> None:
+def test_undeclared_new_method_is_not_promised(monkeypatch) -> None:
     monkeypatch.setattr(scapy_chitchat.Cluster, "helper", lambda self: None, raising=False)
     now = dict(python_names(["scapy_chitchat.Cluster"]))
     assert "python scapy_chitchat.Cluster.helper" in now.keys() - promised(now).keys()
     assert "python scapy_chitchat.Cluster.at time" in promised(now)
 
 
-def test_the_surface_has_the_fields_and_types_of_results() -> None:
+def test_python_names_lists_the_types_of_results() -> None:
     now = dict(python_names([]))
     assert now["python Cluster.reach().living ->"] == "Sequence[ChitchatId]"
     assert now["python scapy_chitchat.capture.Datagram.cut ->"] == "int"

@@ -26,17 +26,17 @@ def product(folder, source):
         ("pathlib.Path('out').write_text('{}')", "+out has"),
     ],
 )
-def test_a_difference_is_printed(tmp_path, capsys, source, shown):
+def test_compare_reports_a_difference_in_output_exit_code_or_files(tmp_path, capsys, source, shown):
     old, same, new = (product(tmp_path / name, source.format(n)) for name, n in (("a", 1), ("b", 1), ("c", 2)))
     assert not compare(old, same, [RUN], lines=3, jobs=1)
     assert compare(old, new, [RUN], lines=3, jobs=1) == {"read FILE": 1}
     assert shown in capsys.readouterr().out
 
 
-def test_a_result_is_cached(tmp_path):
+def test_compare_runs_the_same_version_only_once(tmp_path):
     folder = product(tmp_path, "import uuid; print(uuid.uuid4())")
     assert not compare(folder, folder, [RUN], lines=3, jobs=1)
 
 
-def test_only_captures_are_read():
+def test_runs_skips_files_that_are_not_captures():
     assert [run.capture for run in runs(["read FILE"], [PCAPS])] == sorted(PCAPS.resolve().glob("*.pcap*"))

@@ -32,7 +32,7 @@ def recorded(scenario: Scenario, capture: Path, seconds: float) -> Truth:
 class TestRecording:
     pytestmark = [*recording, pytest.mark.long]
 
-    def test_a_mixed_cluster_on_a_wire(self, tmp_path: Path) -> None:
+    def test_mixed_fragmented_scenario_captures_both_versions_and_fragments(self, tmp_path: Path) -> None:
         path, counters = tmp_path / "mixed.pcap", Counters()
         truth = recorded(SCENARIOS["mixed-fragmented"], path, 4)
         messages = list(read_messages(path, counters=counters))
@@ -42,7 +42,7 @@ class TestRecording:
         assert {run.node_id for run in truth.runs} == {f"node-{n}" for n in range(1, 5)}
         assert truth.states[0].nodes.keys() == truth.runs.keys()
 
-    def test_a_node_that_is_killed_paused_and_changed(self, tmp_path: Path) -> None:
+    def test_kill_pause_and_set_steps_happen_and_are_logged(self, tmp_path: Path) -> None:
         nodes = on_loopback("0.13", "0.12/1", "0.9", interval=100)
         steps = [*again("node-2", 1, 1.5), *asleep("node-1", (2, 3)), Step(1, "set", "node-0", key="k", value="v")]
         truth = recorded(Scenario([nodes], steps=steps, changes=0), tmp_path / "deeds.pcap", 4)
@@ -57,7 +57,7 @@ class TestRecording:
         assert not [time for time in spoken if pause + 0.01 < time < wake]
 
     @needs_programs("nft")
-    def test_a_node_that_is_not_heard(self, tmp_path: Path) -> None:
+    def test_cut_off_node_still_answers_but_gets_no_answers(self, tmp_path: Path) -> None:
         nodes = on_loopback("0.13", "0.13", interval=100)
         truth = recorded(Scenario([nodes], steps=cut_off("node-1", 1, 2), changes=0), tmp_path / "cut.pcap", 3)
         cut, mend = (deed["t"] for deed in truth.actions)
@@ -78,12 +78,12 @@ class TestRecording:
         ([Step(1, "kill", "nobody")], "no node of this scenario"),
     ],
 )
-def test_a_step_that_cannot_be_done_is_said_before_anything_runs(steps: list[Step], wrong: str) -> None:
+def test_impossible_step_is_rejected_when_the_scenario_is_built(steps: list[Step], wrong: str) -> None:
     with pytest.raises(ValueError, match=wrong):
         Scenario([on_loopback("0.13")], steps=steps)
 
 
-def test_a_scenario_that_is_none_is_told_in_one_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_scenario_file_with_an_unknown_key_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "mine.json"
     path.write_text('{"ends": [[]], "stepps": []}')
     monkeypatch.setattr("sys.argv", ["record", str(path), str(tmp_path / "out.pcap")])

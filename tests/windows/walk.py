@@ -40,14 +40,14 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     shutil.copy(THREE_NODES_PCAP, "three.pcap")
 
 
-def typed(line: str, code: int = 0) -> str:
+def run_in_cmd(line: str, code: int = 0) -> str:
     """Return what a line prints in cmd.exe."""
     done = subprocess.run(line, shell=True, capture_output=True, encoding="utf-8", timeout=120)
     assert (done.returncode, "Traceback" in done.stderr) == (code, False), done
     return done.stdout + done.stderr
 
 
-def started(line: str, **streams: object) -> subprocess.Popen[bytes]:
+def start(line: str, **streams: object) -> subprocess.Popen[bytes]:
     return subprocess.Popen(f"scapy-chitchat {line}", **{"stdout": -1, "stderr": -1, **streams})
 
 
@@ -65,83 +65,83 @@ def press_ctrl_c(process: subprocess.Popen[bytes]) -> str:
 
 
 def test_probe_replay_and_fuzz_talk_to_a_real_node() -> None:
-    members = json.loads(typed(f"scapy-chitchat probe {NODE} --cluster demo --json"))["members"]
+    members = json.loads(run_in_cmd(f"scapy-chitchat probe {NODE} --cluster demo --json"))["members"]
     assert {each["node_id"] for each in members} >= {"node-0", "node-1"}
-    assert "is not in cluster" in typed(f"scapy-chitchat probe {NODE} --cluster other", 1)
+    assert "is not in cluster" in run_in_cmd(f"scapy-chitchat probe {NODE} --cluster other", 1)
     options = "--cluster-id demo --to-loopback --fill-gaps --speed 30 --verify"
-    typed(f'scapy-chitchat replay --to {NODE} {options} "my files\\killed.pcap.gz"')
-    assert "quickwit-indexer-0" in typed(f"scapy-chitchat probe {NODE} --cluster demo")
-    assert "200 cases" in typed(f"scapy-chitchat fuzz run --to {NODE} --cluster demo --strategy truncation -c 200")
+    run_in_cmd(f'scapy-chitchat replay --to {NODE} {options} "my files\\killed.pcap.gz"')
+    assert "quickwit-indexer-0" in run_in_cmd(f"scapy-chitchat probe {NODE} --cluster demo")
+    assert "200 cases" in run_in_cmd(f"scapy-chitchat fuzz run --to {NODE} --cluster demo --strategy truncation -c 200")
 
 
-def test_what_the_fuzzer_prints_for_a_finding_can_be_typed() -> None:
-    said = typed(
+def test_reproduce_command_in_a_findings_readme_works_in_cmd() -> None:
+    said = run_in_cmd(
         'scapy-chitchat fuzz run --to 127.0.0.1:17281 --cluster demo --seed 1 --seconds 60 -o "my files\\found"', 1
     )
     assert "my files\\found\\" in said
     assert "\\\\" not in said
     readme = next(Path("my files/found").glob("*/01-*/README.txt")).read_text("utf-8")
     command = re.search(r"scapy-chitchat fuzz reproduce .*", readme)[0]
-    assert "nothing answers" in typed(command, 3)  # it has read the folder, and the node is dead
+    assert "nothing answers" in run_in_cmd(command, 3)  # it has read the folder, and the node is dead
 
 
-def test_what_is_for_other_systems_says_so() -> None:
-    assert "only works on Linux" in typed("scapy-chitchat replay --as-captured -i lo three.pcap", 1)
-    assert "can only start nodes on Linux and macOS" in typed(
+def test_unsupported_features_explain_what_they_need() -> None:
+    assert "only works on Linux" in run_in_cmd("scapy-chitchat replay --as-captured -i lo three.pcap", 1)
+    assert "can only start nodes on Linux and macOS" in run_in_cmd(
         "scapy-chitchat fuzz run --to 127.0.0.1:17290 --spawn node", 3
     )
-    assert "install Wireshark" in typed("scapy-chitchat sniff -i Ethernet", 1)
+    assert "install Wireshark" in run_in_cmd("scapy-chitchat sniff -i Ethernet", 1)
 
 
-def test_the_commands_that_diagnose_prints_can_be_typed() -> None:
-    said = typed('scapy-chitchat diagnose "my files\\killed.pcap.gz"', 3)
+def test_commands_suggested_by_diagnose_work_in_cmd() -> None:
+    said = run_in_cmd('scapy-chitchat diagnose "my files\\killed.pcap.gz"', 3)
     commands = re.findall(r"^ +(scapy-chitchat .*)", said, re.MULTILINE)
     assert commands
     for command in commands:
-        assert "quickwit-" in typed(command)
+        assert "quickwit-" in run_in_cmd(command)
 
 
-def test_redirected_output_is_utf8_with_the_line_ends_of_other_systems() -> None:
+def test_redirected_output_is_utf8_with_unix_line_endings() -> None:
     with CaptureWriter("names.pcapng") as writer:
         syn = Syn(cluster_id="日本", digest=(NodeDigest("é", 1, "10.0.0.1:7280", 1, 0, 0),))
         writer.datagram(Endpoints("10.0.0.1", 7280, "10.0.0.2", 7280), encode(syn), 10**18)
     for command in ("read", "read --json", "read --jobs 2", "state", "state --json", "timeline"):
-        typed(f"scapy-chitchat {command} names.pcapng > out.txt")
+        run_in_cmd(f"scapy-chitchat {command} names.pcapng > out.txt")
         written = Path("out.txt").read_bytes()
         assert ("日本".encode() in written or "é".encode() in written, b"\r" in written) == (True, False), command
 
 
 @pytest.mark.parametrize("command", ["read", "read -w -", "read --jobs 2", "timeline --json"])
-def test_a_reader_that_has_seen_enough_is_no_error(command: str) -> None:
-    with started(f'{command} "my files\\killed.pcap.gz"') as process:
+def test_closing_the_output_pipe_early_is_not_an_error(command: str) -> None:
+    with start(f'{command} "my files\\killed.pcap.gz"') as process:
         process.stdout.read(10)
         process.stdout.close()
         assert (b"scapy-chitchat: Inv" in process.stderr.read(), process.wait()) == (False, 0)
 
 
-def test_tables_and_pages_replace_earlier_ones() -> None:
+def test_export_and_report_replace_earlier_output() -> None:
     for form in ("--csv", "--csv --force", "--force --jobs 2"):
-        typed(f"scapy-chitchat export three.pcap -o tables {form}")
+        run_in_cmd(f"scapy-chitchat export three.pcap -o tables {form}")
     assert {path.suffix for path in Path("tables").rglob("*.*")} == {".parquet"}
     with open(next(Path("tables/messages").rglob("*.parquet")), "rb"):  # as in another program
-        assert "have been deleted" in typed("scapy-chitchat export three.pcap -o tables --force", 1)
-    typed("scapy-chitchat report three.pcap -o page.html")
+        assert "have been deleted" in run_in_cmd("scapy-chitchat export three.pcap -o tables --force", 1)
+    run_in_cmd("scapy-chitchat report three.pcap -o page.html")
     with open("page.html", "rb"):
-        typed('scapy-chitchat report "my files\\killed.pcap.gz" -o page.html')
+        run_in_cmd('scapy-chitchat report "my files\\killed.pcap.gz" -o page.html')
     assert "metastore" in Path("page.html").read_text("utf-8")
 
 
 @pytest.mark.parametrize("command", ["diagnose -", "export - -o tables --jobs 2", "report - -o page.html"])
 def test_ctrl_c_keeps_what_was_read(command: str) -> None:
-    process = started(command, stdin=-1)
+    process = start(command, stdin=-1)
     process.stdin.write(Path("three.pcap").read_bytes())  # more than the pipe holds, so the command is reading
     process.stdin.flush()
     time.sleep(1)
     assert ("interrupted" in press_ctrl_c(process), process.returncode) == (True, 130)
 
 
-def test_ctrl_c_ends_a_replay_with_its_counts() -> None:
-    process = started(f"replay --to {NODE} --cluster-id demo --to-loopback --type Syn --loop 0 --json three.pcap")
+def test_ctrl_c_stops_replay_and_prints_its_counts() -> None:
+    process = start(f"replay --to {NODE} --cluster-id demo --to-loopback --type Syn --loop 0 --json three.pcap")
     process.stdout.readline()
     assert ("sent " in press_ctrl_c(process), process.returncode) == (True, 130)
 
@@ -174,22 +174,22 @@ def dumpcap(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_sniff_captures_through_dumpcap(dumpcap: None) -> None:
-    assert "Conexión de área local" in typed("scapy-chitchat sniff -D")
-    process = started("sniff -i lo -w saved.pcapng")
+    assert "Conexión de área local" in run_in_cmd("scapy-chitchat sniff -D")
+    process = start("sniff -i lo -w saved.pcapng")
     for _ in range(564):
         assert process.stdout.readline()
     said = press_ctrl_c(process)
     assert "listening on Local Area Connection* 1 through dumpcap" in said
     assert len(list(read_messages("saved.pcapng"))) == 564
     assert "udp" in Path("arguments.txt").read_text("utf-8")
-    assert "No problem" in typed("scapy-chitchat diagnose -i 1 --seconds 2")
+    assert "No problem" in run_in_cmd("scapy-chitchat diagnose -i 1 --seconds 2")
 
 
 def console(name: str) -> io.FileIO:
     return io.FileIO(os.open(name, os.O_RDWR), "r+")
 
 
-def test_watch_draws_in_the_console_and_ends_on_a_key() -> None:
+def test_watch_draws_in_the_console_and_quits_on_q() -> None:
     kernel = ctypes.WinDLL("kernel32")
     with console("CONIN$") as keyboard, console("CONOUT$") as screen:
 
@@ -200,7 +200,7 @@ def test_watch_draws_in_the_console_and_ends_on_a_key() -> None:
             )
             return text.value
 
-        process = started("watch three.pcap", stdin=keyboard, stdout=screen)
+        process = start("watch three.pcap", stdin=keyboard, stdout=screen)
         try:
             # Wine's console shows escape sequences as text, so the next test looks at the contents
             wait_until(lambda: "48;5;" in shown() or process.poll() is not None)
@@ -223,7 +223,7 @@ def test_watch_shows_the_members() -> None:
     assert asyncio.run(members()) == ["node-0", "node-1", "node-2"]
 
 
-def test_the_dissector_is_installed_for_this_user() -> None:
-    typed("scapy-chitchat wireshark install --profile")
+def test_wireshark_install_puts_the_dissector_in_appdata() -> None:
+    run_in_cmd("scapy-chitchat wireshark install --profile")
     assert Path(os.environ["APPDATA"], "Wireshark/plugins/chitchat.lua").exists()
-    typed("scapy-chitchat wireshark uninstall")
+    run_in_cmd("scapy-chitchat wireshark uninstall")

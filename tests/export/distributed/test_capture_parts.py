@@ -49,7 +49,7 @@ def in_one_go(files: list[Path], *, as_given: bool = False, dedup: bool = False)
 
 
 @pytest.mark.parametrize("as_given", [False, True])
-def test_a_ring_of_files_is_a_part_a_file(tmp_path: Path, as_given: bool) -> None:
+def test_rotated_files_are_read_as_one_part_each_without_losing_messages(tmp_path: Path, as_given: bool) -> None:
     files = split_capture(MIXED, tmp_path, 5)
     messages, sizes, end = in_parts(files, as_given=as_given)
     assert len(sizes) == 5
@@ -59,14 +59,14 @@ def test_a_ring_of_files_is_a_part_a_file(tmp_path: Path, as_given: bool) -> Non
     assert end.reader.counters.reassembled > 5
 
 
-def test_fragments_over_the_end_of_a_file_are_what_the_place_is_for(tmp_path: Path) -> None:
+def test_reading_each_file_separately_would_lose_fragmented_messages(tmp_path: Path) -> None:
     """Without what is handed on they are lost: the files do end within datagrams."""
     files = split_capture(MIXED, tmp_path, 5)
     alone = sum(len(in_one_go([each])[0]) for each in files)
     assert alone < len(in_one_go([MIXED])[0])
 
 
-def test_rings_that_were_captured_side_by_side(tmp_path: Path) -> None:
+def test_overlapping_captures_give_the_same_messages_in_parts_as_in_one_pass(tmp_path: Path) -> None:
     """The same cluster at three hosts: their files end at different moments, and each message is there three times."""
     files = [each for count in (3, 4, 7) for each in split_capture(MIXED, tmp_path / str(count), count)]
     for dedup in (False, True):
@@ -76,7 +76,7 @@ def test_rings_that_were_captured_side_by_side(tmp_path: Path) -> None:
     assert end.reader.counters.duplicates
 
 
-def test_what_is_wrong_with_a_file_is_told_and_the_next_one_read(tmp_path: Path) -> None:
+def test_unreadable_file_is_reported_and_the_next_one_is_read(tmp_path: Path) -> None:
     cut = tmp_path / "cut.pcap"
     cut.write_bytes(THREE_NODES_PCAP.read_bytes()[:50_000])
     messages, sizes, end = in_parts([cut, tmp_path / "missing.pcap", MIXED])

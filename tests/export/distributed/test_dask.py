@@ -17,7 +17,7 @@ from tests.support.waiting import wait_until_at_least
 
 
 @pytest.mark.long
-def test_a_worker_that_is_killed_costs_nothing_but_time(tmp_path: Path, dask: DaskCluster) -> None:
+def test_export_is_complete_even_if_a_worker_is_killed(tmp_path: Path, dask: DaskCluster) -> None:
     captures = ("story", "v0-v1-mixed-fragmented", "v0-large-fragmented")
     files = [each for name in captures for each in split_capture(PCAPS / f"{name}.pcap.gz", tmp_path / name, 4)]
     plain, shared = tmp_path / "plain", tmp_path / "shared"
@@ -36,7 +36,7 @@ def test_a_worker_that_is_killed_costs_nothing_but_time(tmp_path: Path, dask: Da
 
 
 @pytest.mark.long
-def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path, dask: DaskCluster) -> None:
+def test_export_exits_1_if_the_scheduler_dies_and_can_be_resumed(tmp_path: Path, dask: DaskCluster) -> None:
     files = split_capture(STORY_PCAP, tmp_path / "ring", 8)
     shared = tmp_path / "shared"
     command = [*EXPORT_COMMAND, *files, "-o", shared, "--scheduler"]
@@ -55,7 +55,7 @@ def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path
 
 
 @pytest.mark.long
-def test_without_workers_or_scheduler_it_says_so(tmp_path: Path) -> None:
+def test_unreachable_scheduler_exits_1(tmp_path: Path) -> None:
     command = [*EXPORT_COMMAND, "--scheduler", "tcp://127.0.0.1:9", STORY_PCAP, "-o", tmp_path / "tables"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 1

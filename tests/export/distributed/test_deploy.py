@@ -28,7 +28,7 @@ def _commands(what: Any) -> Iterator[list[str]]:
                 yield from _commands(value)
 
 
-def test_the_commands_use_options_that_exist() -> None:
+def test_deployment_examples_only_use_options_that_exist() -> None:
     commands = [
         each for path in DEPLOY.glob("*.yaml") for each in _commands([*yaml.safe_load_all(path.read_text("utf-8"))])
     ]

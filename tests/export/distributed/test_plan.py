@@ -42,7 +42,7 @@ def _with_frames_of_files(rows: dict[str, list[Row]]) -> dict[str, list[Row]]:
     }
 
 
-def test_the_tables_are_those_of_one_process(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
+def test_plan_writes_the_same_tables_as_a_plain_export(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
     outcome = run_plan(export_work(split_capture(MIXED, tmp_path / "ring", 4), tmp_path / "tables"), InlineExecutor())
     found = read_tables(tmp_path / "tables")
     assert _with_frames_of_files(found) == _with_frames_of_files(plain)
@@ -51,7 +51,9 @@ def test_the_tables_are_those_of_one_process(tmp_path: Path, plain: dict[str, li
 
 
 @pytest.mark.parametrize("most", [1, 4, 7, 11])
-def test_broken_off_and_run_again_it_goes_on(tmp_path: Path, plain: dict[str, list[Row]], most: int) -> None:
+def test_interrupted_plan_resumes_without_repeating_a_step(
+    tmp_path: Path, plain: dict[str, list[Row]], most: int
+) -> None:
     work = export_work(split_capture(MIXED, tmp_path / "ring", 4), tmp_path / "tables")
     first, second = InlineExecutor(most), InlineExecutor()
     with pytest.raises(KeyboardInterrupt):
@@ -63,7 +65,7 @@ def test_broken_off_and_run_again_it_goes_on(tmp_path: Path, plain: dict[str, li
     assert _with_frames_of_files(read_tables(tmp_path / "tables")) == _with_frames_of_files(plain)
 
 
-def test_a_step_that_is_done_twice_leaves_nothing_twice(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
+def test_step_that_runs_twice_does_not_duplicate_rows(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
     """As after a worker that was given up and worked on."""
 
     class Twice(InlineExecutor):
@@ -76,7 +78,7 @@ def test_a_step_that_is_done_twice_leaves_nothing_twice(tmp_path: Path, plain: d
     assert read_tables(tmp_path / "tables") == plain
 
 
-def test_tables_in_a_bucket(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
+def test_plan_can_resume_and_start_over_in_an_object_store(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
     """Where nothing can be renamed, and folders are only names."""
     work = export_work([MIXED], "memory://bucket/tables")
     with pytest.raises(KeyboardInterrupt):
@@ -91,7 +93,7 @@ def test_tables_in_a_bucket(tmp_path: Path, plain: dict[str, list[Row]]) -> None
     assert not bucket.glob("/bucket/tables/**/*.parquet")
 
 
-def test_captures_that_change_meanwhile_are_not_exported_in_silence(tmp_path: Path) -> None:
+def test_resuming_after_a_capture_has_changed_raises_captures_changed(tmp_path: Path) -> None:
     ring = split_capture(MIXED, tmp_path / "ring", 2)
     work = export_work(ring, tmp_path / "tables")
     with pytest.raises(KeyboardInterrupt):
@@ -102,7 +104,7 @@ def test_captures_that_change_meanwhile_are_not_exported_in_silence(tmp_path: Pa
     assert not list((tmp_path / "tables").rglob("*.parquet"))
 
 
-def test_other_work_in_a_folder_is_left_alone(tmp_path: Path) -> None:
+def test_plan_refuses_a_folder_that_contains_other_work(tmp_path: Path) -> None:
     folder = tmp_path / "tables"
     with pytest.raises(KeyboardInterrupt):
         run_plan(export_work([MIXED], folder), InlineExecutor(1))

@@ -69,7 +69,7 @@ def in_bucket(s3, folder):
     return read_tables(folder)
 
 
-def test_the_object_of_a_folder_and_subfolders_are_no_files(s3):
+def test_folder_placeholder_objects_and_subfolders_are_ignored(s3):
     """S3's console makes an empty object with the folder's name."""
     for bucket, key in (("captures", "in/"), ("tables", "new/")):
         s3.call_s3("put_object", Bucket=bucket, Key=key)
@@ -86,7 +86,7 @@ def parts_done(s3):
     return len(s3.glob("tables/monday/_parts/rows-*"))
 
 
-def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, dask, tmp_path):
+def test_export_between_buckets_survives_a_killed_worker(s3, expected, dask, tmp_path):
     command = [*EXPORT_COMMAND, "--scheduler", dask.address, CAPTURES, "-o", TABLES]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
         wait_until_at_least(lambda: parts_done(s3), 2, timeout=200)
@@ -97,7 +97,7 @@ def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, da
     assert in_bucket(s3, tmp_path / "got") == expected
 
 
-def test_without_a_scheduler_and_continued(s3, expected, tmp_path):
+def test_export_to_a_bucket_resumes_after_ctrl_c(s3, expected, tmp_path):
     command = [*EXPORT_COMMAND, CAPTURES, "-o", TABLES]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=tmp_path) as export:
         wait_until_at_least(lambda: parts_done(s3), 1, timeout=200)
@@ -111,7 +111,7 @@ def test_without_a_scheduler_and_continued(s3, expected, tmp_path):
 
 
 @pytest.mark.parametrize("options", [[], ["--scheduler", "local", "--jobs", "1"]])
-def test_a_failure_of_the_store_names_the_url_and_the_cause(s3, options):
+def test_missing_bucket_is_reported_with_its_url(s3, options):
     command = [*EXPORT_COMMAND, *options, THREE_NODES_PCAP, "-o", "s3://missing/monday"]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 1
