@@ -1,19 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Datagrams that Linux joined before they were captured: on a router, a Syn, the same Syn and an Ack in each frame.
+"""Tests the splitting of datagrams that Linux coalesced before they were captured (generic receive offload, GRO).
 
-The three captures are of a real kernel: with rx-gro-list, with and without checksums by the sender's network card, and
-with rx-udp-gro-forwarding.
+The UDP checksum is the only evidence of what happened. The docstring of capture/gro.py explains how to read it.
 """
 
-from __future__ import annotations
-
-import io
-from pathlib import Path
+from ipaddress import IPv4Address
 
 import pytest
-from scapy.layers.inet import IP, UDP
+from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.inet6 import IPv6
-from scapy.packet import Packet, Raw
 from scapy.sendrecv import sniff
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, NodeDigest, read_messages
@@ -21,95 +16,137 @@ from scapy_chitchat.capture import Counters, notes
 from scapy_chitchat.capture.gro import TURN_OFF
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.integration.session import BytesSession
-from scapy_chitchat.net.packets import PROTOCOL_UDP
-from tests.support.capture_files import timed_pcap_bytes
+from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
+from tests.support.capture_files import pcap_bytes
 from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.commands import run
 from tests.support.packets import EMPTY_ACK, SYN
+from tests.support.small_captures import read_capture_bytes
 
-FOLDER = UNUSUAL_CAPTURES
-CAPTURES = ["gro-list.pcap", "gro-list-checksums.pcap", "gro-forwarding.pcap"]
-TYPES = ["Syn", "Syn", "Ack"] * 2
+# --- captures from a real kernel ---
+
+# These were captured on a router. Each has two frames, and each frame holds two Syns and an Ack.
+GRO_CAPTURES = [
+    pytest.param(UNUSUAL_CAPTURES / "gro-list.pcap", id="rx-gro-list, partial checksums"),
+    pytest.param(UNUSUAL_CAPTURES / "gro-list-checksums.pcap", id="rx-gro-list, complete checksums"),
+    pytest.param(UNUSUAL_CAPTURES / "gro-forwarding.pcap", id="rx-udp-gro-forwarding"),
+]
 
 
-def read(*frames: Packet, **options: object) -> tuple[list[bytes], list[str]]:
-    """The messages in frames, and the notes about them."""
+@pytest.mark.parametrize("path", GRO_CAPTURES)
+def test_read_messages_splits_gro_frames_into_messages(path):
     counters = Counters()
-    data = io.BytesIO(timed_pcap_bytes([(0.0, bytes(each)) for each in frames]))
-    found = [each.data for each in read_messages(data, counters=counters, **options)]  # type: ignore[arg-type]
-    return found, list(notes(counters))
+    messages = list(read_messages(path, counters=counters))
+    assert [message.values()["type"] for message in messages] == ["Syn", "Syn", "Ack"] * 2
+    assert [message.frame for message in messages] == [1, 1, 1, 2, 2, 2]
+    assert [message.findings for message in messages] == [[]] * 6
+    assert (counters.frames, counters.datagrams) == (2, 6)
+    assert list(notes(counters)) == []
 
 
-def datagram(data: bytes, *, checksum: int | None = None, ip: Packet | None = None) -> Packet:
-    ip = ip or IP(src="10.0.0.1", dst="10.0.0.2", id=7)
-    return type(ip)(bytes(ip / UDP(sport=7280, dport=7280, chksum=checksum) / Raw(data)))
+@pytest.mark.parametrize("path", GRO_CAPTURES)
+def test_gro_frames_saved_by_read_give_the_same_messages_again(path, tmp_path):
+    saved = tmp_path / "saved.pcapng"
+    expected = run("read", path, "-w", saved).stdout
+    assert run("read", saved).stdout == expected
+    assert run("read", "--jobs", "2", "--dedup", saved).stdout == expected
 
 
-@pytest.mark.parametrize("name", CAPTURES)
-def test_read_messages_splits_gro_frames_into_messages(name: str, tmp_path: Path) -> None:
-    counters = Counters()
-    found = list(read_messages(FOLDER / name, counters=counters))
-    assert [(each.frame, each.values()["type"]) for each in found] == list(zip([1, 1, 1, 2, 2, 2], TYPES, strict=True))
-    assert [each.findings for each in found] == [[]] * 6
-    assert (counters.frames, counters.datagrams, list(notes(counters))) == (2, 6, [])
-    copy = str(tmp_path / "copy.pcapng")
-    shown = run("read", str(FOLDER / name), "-w", copy).stdout
-    assert run("read", copy).stdout == shown
-    assert run("read", "--jobs", "2", "--dedup", copy).stdout == shown
-
-
-@pytest.mark.parametrize("name", CAPTURES)
+@pytest.mark.parametrize("path", GRO_CAPTURES)
 @pytest.mark.parametrize("session", [ChitchatSession, BytesSession])
-def test_sniff_splits_gro_frames_into_messages(name: str, session: type[ChitchatSession]) -> None:
-    messages = [each.data for each in read_messages(FOLDER / name)]
-    for source in ({"offline": str(FOLDER / name)}, {"opened_socket": CaptureSocket(FOLDER / name)}):
+def test_scapy_sniff_splits_gro_frames_into_messages(path, session):
+    expected = [message.data for message in read_messages(path)]
+    for source in ({"offline": str(path)}, {"opened_socket": CaptureSocket(path)}):
         packets = sniff(session=session, quiet=True, **source)
-        assert [bytes(each[UDP].payload) for each in packets] == messages
+        assert [bytes(packet[UDP].payload) for packet in packets] == expected
 
 
-JOINED = SYN + SYN + EMPTY_ACK
+# --- crafted datagrams ---
+
+MESSAGES = [SYN, SYN, EMPTY_ACK]
+COALESCED = b"".join(MESSAGES)
+IPV4 = IP(src="10.0.0.1", dst="10.0.0.2", id=7)
 IPV6 = IPv6(src="fd00::1", dst="fd00::2")
+WRONG_CHECKSUM = 0x1234
 
 
-@pytest.mark.parametrize("ip", [None, IPV6], ids=["IPv4", "IPv6"])
-@pytest.mark.parametrize("signature", [b"", b"\xaa" * 64])
-def test_datagram_with_the_checksum_of_its_first_message_is_split(ip: Packet | None, signature: bytes) -> None:
-    parts = [signature + each for each in (SYN, SYN, EMPTY_ACK)]
-    checksum = datagram(parts[0], ip=ip)[UDP].chksum
-    joined = datagram(b"".join(parts), checksum=checksum, ip=ip)
-    assert read(joined, skip_bytes=len(signature)) == ([SYN, SYN, EMPTY_ACK], [])
+def udp_packet(payload, *, checksum=None, ip=IPV4):
+    """Return a packet with this UDP checksum, or else with the correct one."""
+    return type(ip)(bytes(ip / UDP(sport=7280, dport=7280, chksum=checksum) / payload))
 
 
-def test_messages_that_were_sent_as_one_datagram_are_not_split() -> None:
-    """A node ignores what follows the first message, and so does who reads the capture."""
-    assert read(datagram(JOINED)) == ([JOINED], [])
-    assert read(datagram(JOINED, checksum=0)) == ([JOINED], [])
+def correct_checksum(payload, ip=IPV4):
+    return udp_packet(payload, ip=ip)[UDP].chksum
 
 
-def test_loopback_datagram_is_never_split() -> None:
-    local = IP(src="127.0.0.1", dst="127.0.0.2", id=7)
-    first = datagram(SYN, ip=local)[UDP].chksum
-    assert read(datagram(JOINED, checksum=first, ip=local)) == ([JOINED], [])
+def partial_checksum(payload, ip=IPV4):
+    """Return what Linux writes for the network card to complete: the sum of the addresses, protocol and length."""
+    total = int(IPv4Address(ip.src)) + int(IPv4Address(ip.dst)) + PROTOCOL_UDP + UDP_HEADER_SIZE + len(payload)
+    return total % 0xFFFF or 0xFFFF
 
 
-def test_inconclusive_checksum_gives_a_note_on_turning_gro_off() -> None:
-    found, (note,) = read(datagram(JOINED, checksum=0x1234))
-    assert found == [JOINED]
+def read(*packets, **options):
+    """Return the messages in the packets, and the notes about them."""
+    messages, counters = read_capture_bytes(pcap_bytes(map(bytes, packets)), **options)
+    return messages, list(notes(counters))
+
+
+@pytest.mark.parametrize("ip", [IPV4, IPV6], ids=["IPv4", "IPv6"])
+@pytest.mark.parametrize("signature", [b"", b"\xaa" * 64], ids=["unsigned", "signed"])
+def test_datagram_with_the_checksum_of_its_first_message_is_split(ip, signature):
+    parts = [signature + message for message in MESSAGES]
+    packet = udp_packet(b"".join(parts), checksum=correct_checksum(parts[0], ip), ip=ip)
+    assert read(packet, skip_bytes=len(signature)) == (MESSAGES, [])
+
+
+def test_datagram_with_a_partial_checksum_is_split_even_if_its_messages_are_invalid():
+    invalid = SYN[:-1] + b"\xff"  # the cluster_id isn't UTF-8, but no byte is missing
+    assert read(udp_packet(invalid * 2, checksum=partial_checksum(invalid * 2))) == ([invalid, invalid], [])
+
+
+def test_partial_checksum_that_adds_up_to_zero_is_recognized_as_0xffff():
+    destination = IPv4Address(IPV4.dst) + 0xFFFF - partial_checksum(COALESCED)
+    ip = IP(src=IPV4.src, dst=str(destination))
+    assert partial_checksum(COALESCED, ip) == 0xFFFF
+    assert read(udp_packet(COALESCED, checksum=0xFFFF, ip=ip)) == (MESSAGES, [])
+
+
+@pytest.mark.parametrize("checksum", [None, 0], ids=["correct checksum", "no checksum"])
+def test_messages_that_were_sent_as_one_datagram_are_not_split(checksum):
+    """A node ignores whatever follows the first message in a datagram, so we must too."""
+    assert read(udp_packet(COALESCED, checksum=checksum)) == ([COALESCED], [])
+
+
+@pytest.mark.parametrize(
+    "ip",
+    [IP(src="127.0.0.1", dst="127.0.0.2"), IP(src="10.0.0.1", dst="10.0.0.1"), IPv6(src="::1", dst="::1")],
+    ids=lambda ip: f"{ip.src} to {ip.dst}",
+)
+def test_loopback_datagram_is_never_split(ip):
+    assert read(udp_packet(COALESCED, checksum=correct_checksum(SYN, ip), ip=ip)) == ([COALESCED], [])
+
+
+def test_datagram_reassembled_from_fragments_is_never_split():
+    packet = udp_packet(COALESCED, checksum=correct_checksum(SYN))
+    assert read(*fragment(packet, 64)) == ([COALESCED], [])
+
+
+def test_inconclusive_checksum_gives_a_note_on_turning_gro_off():
+    messages, (note,) = read(udp_packet(COALESCED, checksum=WRONG_CHECKSUM))
+    assert messages == [COALESCED]
     assert note.startswith("1 datagram with several messages, of which only the first was read")
     assert note.endswith(TURN_OFF)
 
 
-def test_datagram_is_not_split_if_its_last_message_is_the_longest() -> None:
-    first = datagram(EMPTY_ACK)[UDP].chksum
-    assert read(datagram(EMPTY_ACK + SYN, checksum=first)) == ([EMPTY_ACK + SYN], [])
+def test_datagram_is_not_split_if_its_last_message_is_the_longest():
+    """GRO only appends a datagram that is no longer than the first one."""
+    assert read(udp_packet(EMPTY_ACK + SYN, checksum=correct_checksum(EMPTY_ACK))) == ([EMPTY_ACK + SYN], [])
 
 
-def test_header_lookalike_inside_a_message_does_not_split_it() -> None:
-    """As captured where it was sent, the checksum is only the sum of addresses and length."""
-    entry = NodeDigest(node_id="n" * 100, generation_id=int.from_bytes(EMPTY_ACK[:4], "little"))
+def test_header_lookalike_inside_a_message_does_not_split_it():
+    header = EMPTY_ACK[:4]
+    entry = NodeDigest(node_id="n" * 100, generation_id=int.from_bytes(header, "little"))
     syn = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[entry]))
-    assert EMPTY_ACK[:4] in syn[4:]
-    packet = datagram(syn)
-    partial = (int.from_bytes(bytes(packet)[12:20], "big") + PROTOCOL_UDP + 8 + len(syn)) % 0xFFFF
-    for checksum in (partial, 0x1234):
-        assert read(datagram(syn, checksum=checksum)) == ([syn], [])
+    assert header in syn
+    assert read(udp_packet(syn, checksum=partial_checksum(syn))) == ([syn], [])
+    assert read(udp_packet(syn, checksum=WRONG_CHECKSUM)) == ([syn], [])

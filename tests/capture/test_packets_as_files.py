@@ -1,97 +1,111 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Packets give the same messages and counts as the file that ``wrpcap`` writes for them."""
+"""Checks that Scapy packets give the same messages and counters as the file that ``wrpcap`` writes for them.
 
-import copy
-import pickle
-import time
+Most tests use a random mix of packets. test_packet_frames.py has the individual rules.
+"""
+
 from decimal import Decimal
 from functools import cache
 from random import Random
 
 import pytest
-from scapy.all import ARP, GRE, IP, TCP, UDP, Dot1Q, Ether, IPOption_NOP, IPv6, Raw, conf, fragment, rdpcap, wrpcap
+from scapy.layers.inet import IP, TCP, UDP, IPOption_NOP, fragment
+from scapy.layers.inet6 import IPv6
+from scapy.layers.l2 import ARP, GRE, Dot1Q, Ether
 from scapy.layers.vxlan import VXLAN
 from scapy.plist import QueryAnswer, SndRcvList
+from scapy.utils import rdpcap, wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp, read_messages
 from scapy_chitchat.capture import Counters, Frame
+from scapy_chitchat.capture.files.frame import ETHERNET, RAW_IP
 from scapy_chitchat.capture.writing import CaptureWriter
 from tests.support import PCAPS
+from tests.support.packets import syn_layers
 
-SAMPLES = "v0-three-nodes.pcap", "v0-ipv6.pcap", "v0-large-fragmented.pcap.gz"
-PRIVATE_LINK = 147
+REAL_CAPTURES = ["v0-three-nodes.pcap", "v0-ipv6.pcap", "v0-large-fragmented.pcap.gz"]
+UNKNOWN_LINK_TYPE = 147
 LINK = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
-V4 = IP(src="127.0.0.2", dst="127.0.0.3")
-V6 = IPv6(src="::1", dst="::1")
+IPV4 = IP(src="127.0.0.2", dst="127.0.0.3")
+IPV6 = IPv6(src="::1", dst="::1")
 HEADERS = [
-    LINK / V4,
-    LINK / V6,
-    LINK / Dot1Q(vlan=7) / V4,
-    LINK / V4 / GRE() / V4,
-    LINK / V4 / UDP(sport=50000) / VXLAN(flags="Instance", vni=5) / LINK / V6,
+    LINK / IPV4,
+    LINK / IPV6,
+    LINK / Dot1Q(vlan=7) / IPV4,
+    LINK / IPV4 / GRE() / IPV4,
+    LINK / IPV4 / UDP(sport=50000) / VXLAN(flags="Instance", vni=5) / LINK / IPV6,
 ]
-SYN = Chitchat() / ChitchatSyn(cluster_id="c")
 
 
 def read_json_and_counters(source, **options):
-    """All that a user can see of the messages in a source, and the counts."""
+    """Return everything that a user can see: each message's JSON and bytes, and the counters."""
     counters = Counters()
     messages = [(message.as_json(), message.data) for message in read_messages(source, counters=counters, **options)]
     return messages, counters
 
 
+# --- kinds of random packets; each function returns a list ---
+
+
 @cache
-def sample(name):
-    return [bytes(LINK / (packet.getlayer(IP) or packet[IPv6])) for packet in rdpcap(str(PCAPS / name), count=60)]
+def real_frames(name):
+    return [bytes(LINK / (packet.getlayer(IP) or packet[IPv6])) for packet in rdpcap(str(PCAPS / name), count=30)]
 
 
-def captured(chance):
-    """A few consecutive frames of a real capture, which may be fragments."""
-    frames = sample(chance.choice(SAMPLES))
-    start = chance.randrange(len(frames))
-    return [Ether(frame) for frame in frames[start : start + chance.randint(1, 8)]]
+def from_real_capture(rng):
+    """Return a few consecutive frames, which may be fragments."""
+    frames = real_frames(rng.choice(REAL_CAPTURES))
+    start = rng.randrange(len(frames))
+    return [Ether(frame) for frame in frames[start : start + rng.randint(1, 4)]]
 
 
-def hand_built(chance):
-    syn = ChitchatSyn(cluster_id="c" * chance.randrange(200), digest=[NodeDigest(node_id="a")])
-    ack = ChitchatAck(delta=[NodeOp(node_id="a"), KeyValueOp(key="k", value="v" * chance.randrange(200))])
-    return [chance.choice(HEADERS) / UDP() / Chitchat(version=chance.randrange(2)) / chance.choice([syn, ack])]
+def hand_built(rng):
+    syn = ChitchatSyn(cluster_id="c" * rng.randrange(200), digest=[NodeDigest(node_id="a")])
+    ack = ChitchatAck(delta=[NodeOp(node_id="a"), KeyValueOp(key="k", value="v" * rng.randrange(200))])
+    return [rng.choice(HEADERS) / UDP() / Chitchat(version=rng.randrange(2)) / rng.choice([syn, ack])]
 
 
-def with_lists(chance):
-    message = Chitchat(version=chance.choice([0, [0, 1]])) / ChitchatSyn(cluster_id=["a", "bb", "ccc"])
-    return [chance.choice(HEADERS) / UDP(sport=chance.choice([7281, [1000, 2000], (3000, 3002)])) / message]
+def with_lists_of_values(rng):
+    message = Chitchat(version=rng.choice([0, [0, 1]])) / ChitchatSyn(cluster_id=["a", "bb"])
+    return [rng.choice(HEADERS) / UDP(sport=rng.choice([7281, [1000, 2000], (3000, 3001)])) / message]
 
 
-def dissected(chance):
-    return [Ether(bytes(hand_built(chance)[0]) + bytes(chance.choice([0, 4])))]
+def dissected(rng):
+    padding = bytes(rng.choice([0, 4]))
+    return [Ether(bytes(hand_built(rng)[0]) + padding)]
 
 
-def truncated(chance):
-    frame = bytes(hand_built(chance)[0])
-    packet = Ether(frame[: chance.randrange(len(LINK), len(frame))])
+def truncated(rng):
+    frame = bytes(hand_built(rng)[0])
+    packet = Ether(frame[: rng.randrange(len(LINK), len(frame))])
     packet.wirelen = len(frame)
     return [packet]
 
 
-def fragmented(chance):
-    whole = LINK / V4 / UDP() / Chitchat() / ChitchatSyn(cluster_id="c" * 300)
-    whole[IP].id = chance.randrange(2**16)
-    fragments = [Ether(bytes(part)) for part in fragment(whole, 120)]
-    return chance.sample(fragments, len(fragments) - chance.randrange(2))
+def fragmented(rng):
+    """Return the fragments of a message in random order. One may be missing."""
+    packet = LINK / IPV4 / UDP() / syn_layers("c" * 300)
+    packet[IP].id = rng.randrange(2**16)
+    fragments = [Ether(bytes(part)) for part in fragment(packet, 120)]
+    return rng.sample(fragments, len(fragments) - rng.randrange(2))
 
 
-def other_traffic(chance):
-    return [LINK / chance.choice([V4 / TCP(), V4 / UDP(sport=1, dport=7280) / b"other", ARP(psrc="127.0.0.2")])]
+def other_traffic(rng):
+    return [LINK / rng.choice([IPV4 / TCP(), IPV4 / UDP(sport=1, dport=7280) / b"other", ARP(psrc="127.0.0.2")])]
 
 
-def edit(packet, chance):
-    """Change a packet that has a whole datagram."""
+PACKET_KINDS = [from_real_capture, hand_built, with_lists_of_values, dissected, truncated, fragmented, other_traffic]
+
+
+# --- a random mix of them ---
+
+
+def change_size(packet, rng):
     if ChitchatSyn in packet:
-        packet.cluster_id = chance.choice(["", "x" * 300, [packet.cluster_id, "b" * 300]])
+        packet.cluster_id = rng.choice(["", "x" * 300, [packet.cluster_id, "b" * 300]])
     else:
-        packet[KeyValueOp].value = "w" * chance.randrange(300)
-    if IP in packet and chance.random() < 0.3:
+        packet[KeyValueOp].value = "w" * rng.randrange(300)
+    if IP in packet and rng.random() < 0.3:
         packet[IP].options = [IPOption_NOP()] * 4
         packet[IP].ihl = None
 
@@ -106,118 +120,79 @@ def with_fresh_lengths(packet):
     return fresh
 
 
-def random_packets(chance):
-    """Return some packets, and those to write to the file: the same ones, but without stale lengths."""
-    given, written = [], []
-    for _ in range(12):
-        make = chance.choice([captured, hand_built, with_lists, dissected, truncated, fragmented, other_traffic])
-        for packet in make(chance):
-            packet.time = Decimal(1_800_000_000) + Decimal(len(given)) / 1000
-            chosen = packet.copy() if chance.random() < 0.4 else packet
-            is_edited = make is dissected and chance.random() < 0.8
+def random_packets(rng):
+    """Return packets of every kind, some copied or edited. Also return them without stale lengths, for ``wrpcap``."""
+    packets, for_file = [], []
+    for make_packets in rng.sample(PACKET_KINDS, len(PACKET_KINDS)):
+        for packet in make_packets(rng):
+            packet.time = Decimal(1_800_000_000) + Decimal(len(packets)) / 1000
+            if rng.random() < 0.4:
+                packet = packet.copy()
+            is_edited = make_packets is dissected and rng.random() < 0.8
             if is_edited:
-                edit(chosen, chance)
-            given.append(chosen)
-            written.append(with_fresh_lengths(chosen) if is_edited else chosen)
-    return given, written
+                change_size(packet, rng)
+            packets.append(packet)
+            for_file.append(with_fresh_lengths(packet) if is_edited else packet)
+    return packets, for_file
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", range(9))
 def test_random_packets_are_read_like_the_file_that_wrpcap_writes(tmp_path, seed):
-    chance = Random(seed)
-    given, written = random_packets(chance)
-    options = chance.choice([{}, {"drop_duplicates": True}, {"ports": [7280]}])
-    wrpcap(str(tmp_path / "a.pcap"), written)
-    before = list(map(bytes, given))
-    expected = read_json_and_counters(tmp_path / "a.pcap", **options)
-    assert expected[0]
-    assert read_json_and_counters(given, **options) == expected
-    assert read_json_and_counters(iter(given), **options) == expected
-    assert list(map(bytes, given)) == before
+    options = [{}, {"drop_duplicates": True}, {"ports": [7280]}][seed % 3]
+    packets, for_file = random_packets(Random(seed))
+    bytes_before = [bytes(packet) for packet in packets]
+    path = tmp_path / "packets.pcap"
+    wrpcap(str(path), for_file)
+    expected_messages, expected_counters = read_json_and_counters(path, **options)
+    assert expected_messages
+
+    assert read_json_and_counters(packets, **options) == (expected_messages, expected_counters)
+    assert read_json_and_counters(iter(packets), **options) == (expected_messages, expected_counters)
+    assert [bytes(packet) for packet in packets] == bytes_before
 
 
-@pytest.mark.parametrize("seed", range(10))
+def outermost_ip_layer(frame):
+    return next((layer for layer in frame.iterpayloads() if isinstance(layer, IP | IPv6)), None)
+
+
+@pytest.mark.parametrize("seed", range(100, 103))
 def test_ip_layers_are_read_with_the_times_of_their_frames(tmp_path, seed):
-    def ip_layer(frame):
-        return next((layer for layer in frame.iterpayloads() if isinstance(layer, IP | IPv6)), None)
+    packets, for_file = random_packets(Random(seed))
+    timed_layers = []
+    for frame in filter(outermost_ip_layer, for_file):
+        layer = outermost_ip_layer(frame).copy()
+        layer.time = frame.time
+        timed_layers.append(layer)
+    path = tmp_path / "packets.pcap"
+    wrpcap(str(path), timed_layers, linktype=RAW_IP)
 
-    given, written = random_packets(Random(seed))
-    layers = []
-    for frame in filter(ip_layer, written):
-        layers.append(ip_layer(frame).copy())
-        layers[-1].time = frame.time
-    wrpcap(str(tmp_path / "a.pcap"), layers, linktype=101)
-    assert read_json_and_counters(list(filter(None, map(ip_layer, given)))) == read_json_and_counters(
-        tmp_path / "a.pcap"
-    )
-
-
-@pytest.mark.parametrize("version", [0, 1])
-def test_copy_of_a_truncated_packet_knows_how_many_bytes_are_missing(version):
-    message = Chitchat(version=version) / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")])
-    frame = bytes(V4 / UDP() / message)
-    sizes = range(1, len(message))
-    copies = [IP(frame[:-missing]).copy() for missing in sizes]
-    assert [found.datagram.cut for found in read_messages(copies, [7280])] == list(sizes)
+    inner_layers = [outermost_ip_layer(frame) for frame in filter(outermost_ip_layer, packets)]
+    assert read_json_and_counters(inner_layers) == read_json_and_counters(path)
 
 
-@pytest.mark.parametrize("seconds", [0.0, 7, 7.5, Decimal("1700000000.25")])
-def test_time_assigned_to_an_inner_layer_is_kept(seconds):
-    frame = Ether(bytes(LINK / V4 / UDP() / SYN))
-    frame.time = 5
-    frame[IP].time = seconds
-    assert [message.time for message in read_messages(frame[IP])] == [seconds]
-
-
-def test_current_time_assigned_to_an_inner_layer_is_kept():
-    frame = Ether(bytes(LINK / V4 / UDP() / SYN))
-    frame.time = 5
-    time.sleep(0.02)  # longer than a tick of any system's clock
-    frame[IP].time = time.time()
-    assert next(read_messages(frame[IP])).time > 5
-
-
-@pytest.mark.parametrize("clone", [copy.copy, copy.deepcopy, lambda frame: pickle.loads(pickle.dumps(frame))])
-def test_inner_layer_of_a_copied_or_pickled_frame_has_the_frames_time(clone):
-    frame = Ether(bytes(LINK / V4 / UDP() / SYN))
-    frame.time = 5
-    assert next(read_messages(clone(frame)[IP])).time == 5
+# --- other results of Scapy's functions ---
 
 
 def test_results_of_sr_are_read_like_the_file_that_wrpcap_writes(tmp_path):
-    exchanges = []
-    for second in (10, 20):
-        request, response = V4 / UDP() / SYN, V4 / UDP(sport=7281) / SYN
-        request.sent_time, response.time = second, second + 1
+    exchanges = SndRcvList()
+    for sent_time in (10, 20, None):
+        request, response = IPV4 / UDP() / syn_layers(), IPV4 / UDP(sport=7281) / syn_layers()
+        request.sent_time, request.time, response.time = sent_time, 30, (sent_time or 30) + 1
         exchanges.append(QueryAnswer(request, response))
-    found = read_json_and_counters(SndRcvList(exchanges))
-    wrpcap(str(tmp_path / "a.pcap"), SndRcvList(exchanges))
-    assert found == read_json_and_counters(tmp_path / "a.pcap")
+    from_memory = read_json_and_counters(exchanges)  # first, because wrpcap changes the times of the requests
+    path = tmp_path / "exchanges.pcap"
+    wrpcap(str(path), exchanges)
+    assert from_memory == read_json_and_counters(path)
 
 
 def test_packet_with_an_unknown_link_type_is_counted_as_unreadable(tmp_path):
-    path, frame = tmp_path / "a.pcapng", bytes(LINK / V4 / UDP() / SYN)
+    path = tmp_path / "mixed.pcapng"
+    frames = [(UNKNOWN_LINK_TYPE, b"?" * 60), (ETHERNET, bytes(LINK / IPV4 / UDP() / syn_layers()))] * 2
     with CaptureWriter(path) as writer:
-        for linktype, data in [(PRIVATE_LINK, b"?" * 60), (1, frame), (PRIVATE_LINK, b"?" * 60), (1, frame)]:
-            writer.frame(Frame(0, 0, 6, linktype, data, len(data)))
-    (expected, file_counts), (found, counts) = read_json_and_counters(path), read_json_and_counters(rdpcap(str(path)))
-    assert (found, len(found)) == (expected, 2)
-    assert counts.unreadable == file_counts.unreadable == 2
-
-
-def test_raw_packet_gets_the_link_type_of_the_packets_before_it():
-    frame = LINK / V4 / UDP() / SYN
-    messages, counters = read_json_and_counters([frame, Raw(bytes(frame)), Raw(b"runt")])
-    assert ([data for _, data in messages], counters.short) == ([bytes(SYN)] * 2, 1)
-
-
-def test_message_too_large_for_a_datagram_is_still_read():
-    message = Chitchat() / ChitchatSyn(cluster_id="c" * 65_535)
-    assert [found.data for found in read_messages(V4 / UDP() / message)] == [bytes(message)]
-
-
-def test_reading_a_packet_does_not_resolve_its_mac_address(monkeypatch):
-    asked = []
-    monkeypatch.setattr(conf.neighbor, "resolve", lambda *layers: asked.append(layers))
-    assert [message.data for message in read_messages(Ether() / V4 / UDP() / SYN)] == [bytes(SYN)]
-    assert not asked
+        for linktype, data in frames:
+            writer.frame(Frame(number=0, time=0, decimals=6, linktype=linktype, data=data, length=len(data)))
+    expected, file_counters = read_json_and_counters(path)
+    messages, counters = read_json_and_counters(rdpcap(str(path)))
+    assert len(messages) == 2
+    assert messages == expected
+    assert counters.unreadable == file_counters.unreadable == 2

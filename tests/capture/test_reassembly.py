@@ -1,135 +1,375 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reassembling IP fragments: wrong times, overlaps, copies and limits."""
+"""Tests the reassembly of IP fragments: order, copies, overlaps, timeouts and limits.
 
-from __future__ import annotations
+The first half reads real IPv4 and IPv6 fragments from a capture. The second half feeds small pieces straight to the
+``Reassembler``, which makes exact sizes and times easier to see.
+"""
 
-import struct
+import io
+import random
 import tracemalloc
-from collections.abc import Callable
 
 import pytest
-from scapy.layers.inet import UDP
-from scapy.packet import Raw
+from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6, IPv6ExtHdrFragment
 
-from scapy_chitchat.capture import Counters, notes
-from scapy_chitchat.capture.reassembly import MAX_REMEMBERED, MAX_WAITING_BYTES, Piece, Reassembler
-from tests.support.capture_files import timed_pcap_bytes
+from scapy_chitchat import read_messages
+from scapy_chitchat.capture import Counters, DatagramReader, Frame, notes, reassembly
+from scapy_chitchat.capture.reassembly import (
+    FRAGMENT_TIMEOUT,
+    MAX_REMEMBERED,
+    MAX_REMEMBERED_PIECES,
+    PACKET_COST,
+    PIECE_COST,
+    Piece,
+    Reassembler,
+)
+from scapy_chitchat.net.packets import PROTOCOL_UDP
+from tests.support.capture_files import RAW_IP, pcap_bytes, timed_pcap_bytes
 from tests.support.encapsulations import IPV4_PACKET
 from tests.support.packets import LARGE_SYN, SYN
 from tests.support.small_captures import ip_fragments, read_capture_bytes
 
+# --- fragments in a capture ---
 
-def test_one_timestamp_far_in_the_future_does_not_expire_fragments() -> None:
+DATAGRAM = bytes(UDP(sport=7280, dport=7281, chksum=0) / LARGE_SYN)
+END = len(DATAGRAM)
+
+
+def ipv4_fragment(start, end, *, more=True):
+    """Return a fragment with these bytes of DATAGRAM. It is padded if ``end`` is beyond the datagram."""
+    header = IP(src="10.0.0.1", dst="10.0.0.2", id=7, proto=PROTOCOL_UDP, frag=start // 8, flags="MF" if more else 0)
+    return bytes(header / DATAGRAM[start:end].ljust(end - start, b"x"))
+
+
+def ipv6_fragment(start, end, *, more=True):
+    header = IPv6(src="fd00::1", dst="fd00::2") / IPv6ExtHdrFragment(id=7, nh=PROTOCOL_UDP, offset=start // 8, m=more)
+    return bytes(header / DATAGRAM[start:end].ljust(end - start, b"x"))
+
+
+both_ip_versions = pytest.mark.parametrize("fragment", [ipv4_fragment, ipv6_fragment], ids=["IPv4", "IPv6"])
+
+
+def all_fragments(fragment):
+    return [fragment(start, min(start + 1400, END), more=start + 1400 < END) for start in range(0, END, 1400)]
+
+
+def at(seconds, *frames):
+    return [(seconds, frame) for frame in frames]
+
+
+def read(timed_frames, **options):
+    return read_capture_bytes(timed_pcap_bytes(timed_frames), **options)
+
+
+@both_ip_versions
+def test_shuffled_and_duplicated_fragments_are_reassembled(fragment):
+    fragments = all_fragments(fragment)
+    for seed in range(8):
+        rng = random.Random(seed)
+        frames = fragments + rng.sample(fragments, 5)
+        rng.shuffle(frames)
+        messages, counters = read(at(0, *frames))
+        assert messages == [LARGE_SYN], f"seed {seed}"
+        assert counters.fragments == len(frames)
+
+
+def test_fragmented_message_has_the_number_of_its_last_frame():
     first, *rest = ip_fragments()
-    ahead = (100.0, IPV4_PACKET)
-    found, counters = read_capture_bytes(timed_pcap_bytes([(0, first), ahead, *((0.001, each) for each in rest)]))
-    assert (found, counters.incomplete) == ([SYN, LARGE_SYN], 0)
-    late = [(0, first), (100.0, rest[0]), *((0.001, each) for each in rest[1:])]
-    assert read_capture_bytes(timed_pcap_bytes(late))[0] == [LARGE_SYN]
+    messages = read_messages(io.BytesIO(pcap_bytes([*rest, IPV4_PACKET, first])))
+    assert {message.data: message.frame for message in messages} == {SYN: len(rest) + 1, LARGE_SYN: len(rest) + 2}
 
 
-def test_late_copy_of_a_fragment_is_not_counted_as_a_loss() -> None:
-    doubled = [(0.0, each) for each in ip_fragments() for _ in range(2)]
-    found, counters = read_capture_bytes(timed_pcap_bytes(doubled))
-    assert (found, counters.incomplete) == ([LARGE_SYN], 0)
+def test_late_copy_of_a_fragment_is_not_counted_as_a_loss():
+    doubled = [frame for frame in ip_fragments() for _ in range(2)]
+    messages, counters = read(at(0, *doubled))
+    assert messages == [LARGE_SYN]
+    assert counters.incomplete == 0
 
 
-def test_reused_ip_id_does_not_mix_two_packets() -> None:
-    other = LARGE_SYN[:-1] + b"\x07"
-    old, new = ip_fragments(), ip_fragments(payload=other)
-    found, counters = read_capture_bytes(timed_pcap_bytes([(0, old[0]), *((60, each) for each in new)]))
-    assert (found, counters.incomplete) == ([other], 1)
+@both_ip_versions
+def test_refragmented_copies_do_not_count_as_overlapping(fragment):
+    """This happens when capturing on both sides of a router whose second link has a smaller MTU."""
+    frames = [fragment(0, 2400), fragment(0, 1200), fragment(1200, 2400), fragment(0, 2400)]
+    messages, counters = read(at(0, *frames, fragment(2400, END, more=False)))
+    assert messages == [LARGE_SYN]
+    assert (counters.overlapping, counters.incomplete) == (0, 0)
 
 
-def ipv4_fragment(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
-    """A fragment of LARGE_SYN in UDP: so many bytes from a place on, or others."""
-    payload = bytes(UDP(sport=7280, dport=7281) / Raw(LARGE_SYN))
-    place = at // 8 | (0x2000 if more else 0)
-    head = struct.pack(">BBHHHBBH", 0x45, 0, 20 + size, 7, place, 64, 17, 0) + bytes([10, 0, 0, 1, 10, 0, 0, 2])
-    return head + (fill * size or payload[at : at + size].ljust(size, b"x"))
-
-
-def ipv6_fragment(at: int, size: int, *, more: bool = True, fill: bytes = b"") -> bytes:
-    """The same in IPv6."""
-    data = ipv4_fragment(at, size, more=more, fill=fill)[20:]
-    head = struct.pack(">IHBB", 0x60000000, 8 + len(data), 44, 64) + bytes(15) + b"\1" + bytes(15) + b"\2"
-    return head + struct.pack(">BBHI", 17, 0, at | more, 7) + data
-
-
-LAST_SIZE = len(LARGE_SYN) + 8 - 2400
-
-
-@pytest.mark.parametrize("made", [ipv4_fragment, ipv6_fragment])
+@both_ip_versions
 @pytest.mark.parametrize(
-    "liar",
+    ("start", "end", "more"),
     [
-        {"at": 800, "size": 2400, "fill": b"x"},
-        {"at": 2392, "size": LAST_SIZE + 8, "more": False},
-        {"at": 2400, "size": LAST_SIZE + 100, "more": False},
-        {"at": 2400, "size": 80, "more": False},
+        pytest.param(800, 3200, True, id="overlaps two fragments"),
+        pytest.param(2392, END, False, id="starts before the last fragment"),
+        pytest.param(2400, END + 100, False, id="claims a later end"),
+        pytest.param(2400, 2480, False, id="claims an earlier end"),
     ],
-    ids=["in the middle", "at the start", "another end behind", "another end before"],
 )
-def test_overlapping_fragments_drop_their_datagram(made: Callable[..., bytes], liar: dict[str, int]) -> None:
-    """As Linux does for both versions (net/ipv4/inet_fragment.c) and RFC 5722 demands."""
-    last = made(2400, LAST_SIZE, more=False)
-    frames = [(0.0, each) for each in (made(0, 1200), last, made(**liar), made(1200, 1200))]
-    found, counters = read_capture_bytes(timed_pcap_bytes(frames))
-    assert (found, counters.overlapping, counters.incomplete) == ([], 1, 0)
+def test_overlapping_fragments_drop_their_datagram(fragment, start, end, more):
+    """Linux does the same for both IP versions (net/ipv4/inet_fragment.c), and RFC 5722 requires it for IPv6."""
+    first, middle, last = fragment(0, 1200), fragment(1200, 2400), fragment(2400, END, more=False)
+    messages, counters = read(at(0, first, last, fragment(start, end, more=more), middle))
+    assert messages == []
+    assert (counters.overlapping, counters.incomplete) == (1, 0)
     assert list(notes(counters)) == ["1 datagram skipped: the fragments overlap, so a node would drop them too"]
-    later = [(60.0, each) for each in (made(0, 1200), made(1200, 1200), last)]
-    assert read_capture_bytes(timed_pcap_bytes([*frames, *later]))[0] == [LARGE_SYN]
 
 
-@pytest.mark.parametrize("made", [ipv4_fragment, ipv6_fragment])
-def test_refragmented_copies_do_not_count_as_overlapping(made: Callable[..., bytes]) -> None:
-    """A router captured on both sides, the second of which takes smaller packets."""
-    last = made(2400, LAST_SIZE, more=False)
-    frames = [made(0, 2400), made(0, 1200), made(1200, 1200), made(0, 2400), last]
-    found, counters = read_capture_bytes(timed_pcap_bytes([(0, each) for each in frames]))
-    assert (found, counters.overlapping, counters.incomplete) == ([LARGE_SYN], 0, 0)
+@both_ip_versions
+def test_ip_id_of_a_dropped_datagram_can_be_reused_after_the_timeout(fragment):
+    overlapping = at(0, fragment(0, 1200), fragment(800, 2400))
+    messages, _ = read(overlapping + at(60, *all_fragments(fragment)))
+    assert messages == [LARGE_SYN]
 
 
-@pytest.mark.parametrize("before", ["whole", "incomplete"])
-def test_reused_ip_id_is_recognized_when_fragments_arrive_in_reverse(before: str) -> None:
-    """No other frame lies between, so nothing but the fragments' own times tells the datagrams apart."""
+@both_ip_versions
+def test_last_fragment_may_arrive_exactly_at_fragment_timeout(fragment):
+    *others, last = all_fragments(fragment)
+    messages, counters = read(at(0, *others) + at(FRAGMENT_TIMEOUT, last))
+    assert messages == [LARGE_SYN]
+    assert (counters.reassembled, counters.incomplete) == (1, 0)
+
+
+@both_ip_versions
+def test_fragments_expire_after_fragment_timeout(fragment):
+    *others, last = all_fragments(fragment)
+    messages, counters = read(at(0, *others) + at(FRAGMENT_TIMEOUT + 1, last))
+    assert messages == []
+    assert (counters.reassembled, counters.incomplete) == (0, 2)  # the late fragment starts a packet of its own
+
+
+def test_unrelated_frame_with_a_future_timestamp_does_not_expire_fragments():
     first, *rest = ip_fragments()
-    changed = bytearray(first)
-    changed[40] ^= 1
-    old = [first, *rest] if before == "whole" else [first]
-    new = [(60 + number / 1000, each) for number, each in enumerate([*reversed(rest), bytes(changed)])]
-    found, counters = read_capture_bytes(timed_pcap_bytes([*((0, each) for each in old), *new]))
-    wanted = bytearray(LARGE_SYN)
-    wanted[40 - 28] ^= 1
-    assert (found[-1], len(found)) == (bytes(wanted), 1 + (before == "whole"))
-    assert counters.incomplete == (before == "incomplete")
+    messages, counters = read(at(0, first) + at(100, IPV4_PACKET) + at(0.001, *rest))
+    assert messages == [SYN, LARGE_SYN]
+    assert counters.incomplete == 0
 
 
-@pytest.mark.long
-def test_memory_use_stays_near_max_waiting_bytes() -> None:
-    counters = Counters()
-    waiting = Reassembler(counters)
+def test_one_fragment_with_a_future_timestamp_does_not_expire_its_packet():
+    first, second, *rest = ip_fragments()
+    messages, _ = read(at(0, first) + at(100, second) + at(0.001, *rest))
+    assert messages == [LARGE_SYN]
+
+
+@pytest.mark.parametrize(
+    "new_payload", [LARGE_SYN[::-1], LARGE_SYN[:-1] + b"x"], ids=["different start", "same first fragments"]
+)
+def test_expired_fragments_are_not_mixed_into_a_new_packet_with_the_same_id(new_payload):
+    old, new = ip_fragments(), ip_fragments(payload=new_payload)
+    messages, counters = read(at(0, *old[:3]) + at(FRAGMENT_TIMEOUT + 1, *new), ports=[7280])
+    assert messages == [new_payload]
+    assert counters.incomplete == 1
+
+
+@pytest.mark.parametrize("was_complete", [True, False], ids=["old packet complete", "old packet incomplete"])
+def test_reused_ip_id_is_recognized_when_fragments_arrive_in_reverse(was_complete):
+    """The packets only differ in the fragment that arrives last, and no other frame confirms that time has passed."""
+    new_payload = LARGE_SYN.replace(b"n0000", b"other")
+    old = ip_fragments() if was_complete else ip_fragments()[:1]
+    messages, counters = read(at(0, *old) + at(60, *reversed(ip_fragments(payload=new_payload))))
+    assert messages == ([LARGE_SYN, new_payload] if was_complete else [new_payload])
+    assert counters.incomplete == (0 if was_complete else 1)
+
+
+@pytest.mark.parametrize(
+    ("frames", "expected"),
+    [
+        pytest.param(ip_fragments()[:1], True, id="first fragment of a message"),
+        pytest.param(ip_fragments()[:2], False, id="two fragments"),
+        pytest.param(ip_fragments(payload=bytes(2000))[:1], False, id="not a message"),
+        pytest.param(ip_fragments() + ip_fragments()[:1], False, id="late copy"),
+    ],
+)
+def test_has_lone_first_fragment_detects_the_effect_of_a_port_filter(frames, expected):
+    reader = DatagramReader()
+    for number, data in enumerate(frames, 1):
+        reader.read(Frame(number, time=10, decimals=0, linktype=RAW_IP, data=data, length=len(data)))
+    assert reader.has_lone_first_fragment(before=11) is expected
+    assert not reader.has_lone_first_fragment(before=10)
+
+
+# --- the Reassembler ---
+
+
+class Fragments:
+    """Feeds fragments to a Reassembler, and collects the payloads that it completes."""
+
+    def __init__(self):
+        self.counters = Counters()
+        self.reassembler = Reassembler(self.counters)
+        self.payloads = []
+
+    def add(self, offset, data, *, last=False, packet=1, time=0, confirmed_time=0, length=None):
+        """``confirmed_time`` is a time that the frame before this one has reached too."""
+        piece = Piece(offset, more=not last, length=length or len(data), data=data, frames=(), time=time)
+        payload = self.reassembler.add(packet, piece, confirmed_time)
+        if payload:
+            self.payloads.append(payload.data)
+
+    def add_whole_packet(self, *, packet=1):
+        self.add(0, A, packet=packet)
+        self.add(8, B, last=True, packet=packet)
+
+    def finish(self):
+        """End the capture, and return how many packets were lost."""
+        self.reassembler.finish()
+        return self.counters.incomplete
+
+
+A, B, C = b"aaaaaaaa", b"bbbbbbbb", b"cccccccc"
+"""Fragment offsets are multiples of eight bytes."""
+TOO_LATE = FRAGMENT_TIMEOUT + 1
+
+
+@pytest.fixture
+def fragments():
+    return Fragments()
+
+
+@pytest.mark.parametrize("tail", [b"b", B, B + b"c"])
+def test_last_fragment_may_have_any_size(fragments, tail):
+    fragments.add(8, tail, last=True)
+    fragments.add(0, A)
+    assert fragments.payloads == [A + tail]
+
+
+def test_payload_ends_where_the_capture_truncated_a_fragment(fragments):
+    fragments.add(0, A[:5], length=8)
+    fragments.add(8, B, last=True)
+    assert fragments.payloads == [A[:5]]
+
+
+def test_copy_of_the_last_fragment_is_not_an_overlap(fragments):
+    fragments.add(8, B, last=True)
+    fragments.add(8, B, last=True)
+    fragments.add(0, A)
+    assert fragments.payloads == [A + B]
+
+
+def test_last_fragment_that_ends_before_known_bytes_drops_the_packet(fragments):
+    fragments.add(16, C)
+    fragments.add(8, B, last=True)
+    assert fragments.counters.overlapping == 1
+
+
+def test_on_loss_gets_the_first_fragment_and_the_time_of_each_lost_packet(fragments):
+    losses = []
+    fragments.reassembler.on_loss = lambda first_fragment, time: losses.append((first_fragment, time))
+    fragments.add(0, A, packet=1, time=5)
+    fragments.add(8, B, packet=2, time=6)
+    fragments.finish()
+    assert losses == [(A, 5), (None, 6)]
+
+
+@pytest.mark.parametrize(("offsets", "first_only"), [([0], 1), ([8], 0), ([0, 8], 0)])
+def test_first_only_counts_lost_packets_that_have_just_their_first_fragment(fragments, offsets, first_only):
+    for offset in offsets:
+        fragments.add(offset, A)
+    assert fragments.finish() == 1
+    assert fragments.counters.first_only == first_only
+
+
+def test_give_up_before_only_drops_packets_that_began_earlier(fragments):
+    for time in (1, 2, 3):
+        fragments.add(0, A, packet=time, time=time)
+    fragments.reassembler.give_up_before(2)
+    assert fragments.counters.incomplete == 1
+
+
+@pytest.mark.parametrize(("confirmed_time", "lost"), [(FRAGMENT_TIMEOUT, 0), (TOO_LATE, 1)])
+def test_late_fragment_expires_its_packet_if_the_previous_frame_was_late_too(fragments, confirmed_time, lost):
+    fragments.add(0, A)
+    fragments.add(8, B, time=TOO_LATE, confirmed_time=confirmed_time)
+    assert fragments.counters.incomplete == lost
+
+
+@pytest.mark.parametrize(
+    ("data", "time", "lost"),
+    [
+        pytest.param(B, TOO_LATE, 1, id="different bytes"),
+        pytest.param(A, TOO_LATE, 0, id="same bytes"),
+        pytest.param(B, FRAGMENT_TIMEOUT, 0, id="different bytes, but just in time"),
+    ],
+)
+def test_late_fragment_expires_its_packet_if_it_has_different_bytes(fragments, data, time, lost):
+    fragments.add(0, A)
+    fragments.add(0, data, time=time)
+    assert fragments.counters.incomplete == lost
+
+
+def test_fragments_that_have_not_expired_move_to_the_restarted_packet(fragments):
+    fragments.add(0, A, time=0)
+    fragments.add(8, B, time=10)
+    fragments.add(0, C, time=10 + FRAGMENT_TIMEOUT)
+    fragments.add(16, C, last=True, time=10 + FRAGMENT_TIMEOUT)
+    assert fragments.payloads == [C + B + C]
+
+
+@pytest.mark.parametrize(
+    ("data", "time", "lost"),
+    [
+        pytest.param(A, FRAGMENT_TIMEOUT, 0, id="copy"),
+        pytest.param(A, TOO_LATE, 1, id="too late to be a copy"),
+        pytest.param(C, 0, 1, id="different bytes"),
+    ],
+)
+def test_fragment_after_its_packet_is_complete_is_a_loss_unless_it_is_a_copy(fragments, data, time, lost):
+    fragments.add_whole_packet()
+    fragments.add(0, data, time=time)
+    assert fragments.finish() == lost
+
+
+def test_new_packet_with_the_same_id_is_not_mixed_with_late_copies(fragments):
+    fragments.add_whole_packet()
+    fragments.add(0, A)  # a late copy
+    fragments.add(8, C, last=True)
+    fragments.add(0, C)
+    assert fragments.payloads == [A + B, C + C]
+
+
+@pytest.mark.parametrize(("completed", "lost"), [(MAX_REMEMBERED, 0), (MAX_REMEMBERED + 1, 1)])
+def test_late_copies_are_recognized_for_max_remembered_packets(fragments, completed, lost):
+    for packet in range(completed):
+        fragments.add_whole_packet(packet=packet)
+    assert fragments.counters.reassembled == completed
+    fragments.add(8, B, last=True, packet=0)
+    assert fragments.finish() == lost
+
+
+@pytest.mark.parametrize(("pieces", "lost"), [(MAX_REMEMBERED_PIECES, 0), (MAX_REMEMBERED_PIECES + 1, 1)])
+def test_late_copies_are_recognized_for_packets_of_up_to_max_remembered_pieces(fragments, pieces, lost):
+    for index in range(pieces):
+        fragments.add(8 * index, A, last=index == pieces - 1)
+    fragments.add(0, A)
+    assert fragments.finish() == lost
+
+
+@pytest.mark.parametrize(
+    ("limit", "value"), [("MAX_WAITING", 10), ("MAX_WAITING_BYTES", 10 * (PACKET_COST + PIECE_COST + len(A)))]
+)
+def test_oldest_incomplete_packets_are_dropped_at_the_limits(fragments, monkeypatch, limit, value):
+    monkeypatch.setattr(reassembly, limit, value)  # room for ten packets
+    for packet in range(12):
+        fragments.add(0, b"packet%02d" % packet, packet=packet)
+    assert fragments.counters.incomplete == 2
+
+    for packet in (2, 11, 1):
+        fragments.add(8, B, last=True, packet=packet)
+    assert fragments.payloads == [b"packet02" + B, b"packet11" + B]
+    assert fragments.finish() == 11  # the other ten, and the lone second half of packet 1
+
+
+def test_memory_use_stays_near_max_waiting_bytes(fragments, monkeypatch):
+    """Tiny fragments are the worst case, because they are almost all overhead."""
+    limit = 500_000
+    monkeypatch.setattr(reassembly, "MAX_WAITING_BYTES", limit)
     tracemalloc.start()
     try:
-        for key in range(600):
-            for offset in range(0, 8 * 500, 8):
-                waiting.add((key,), Piece(offset, True, 8, bytes(8), (), 0.0), 0.0)
-        _, most = tracemalloc.get_traced_memory()
+        for packet in range(16):
+            for index in range(500):
+                fragments.add(8 * index, bytes(8), packet=packet)
+        _, peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert counters.incomplete > 0
-    assert most < 1.5 * MAX_WAITING_BYTES
-
-
-@pytest.mark.parametrize("others", [MAX_REMEMBERED - 1, MAX_REMEMBERED])
-def test_late_copies_are_recognized_for_max_remembered_packets(others: int) -> None:
-    counters = Counters()
-    waiting = Reassembler(counters)
-    halves = (Piece(0, True, 8, b"one half", (), 0.0), Piece(8, False, 9, b"the other", (), 0.0))
-    for key in range(others + 1):
-        for piece in halves:
-            waiting.add(key, piece, 0.0)
-    assert counters.reassembled == others + 1
-    waiting.add(0, halves[1], 0.0)
-    waiting.finish()
-    assert counters.incomplete == (others == MAX_REMEMBERED)
+    assert fragments.counters.incomplete > 0
+    assert peak < 1.5 * limit
