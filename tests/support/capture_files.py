@@ -15,6 +15,7 @@ ETHERNET, RAW_IP, RAW_IPV4 = 1, 101, 228
 """Link types."""
 MICROSECOND_MAGIC, NANOSECOND_MAGIC = 0xA1B2C3D4, 0xA1B23C4D
 SECTION_BLOCK, INTERFACE_BLOCK, PACKET_BLOCK = 0x0A0D0D0A, 1, 6
+CUSTOM_BLOCK, DO_NOT_COPY_BLOCK, APPLE_PROCESS_BLOCK = 0xBAD, 0x40000BAD, 0x80000001
 _BYTE_ORDER_MAGIC = 0x1A2B3C4D
 
 START_SECONDS = 1_700_000_000
@@ -62,7 +63,7 @@ def pcap_bytes(
     nanoseconds: bool = False,
     order: str = "<",
 ) -> bytes:
-    """Return a pcap file. ``seconds`` and ``fraction`` are the first frame's time. Each frame adds ``step``."""
+    """Return a pcap file. The first frame has the given time, and each later one adds ``step`` to ``fraction``."""
     records = (
         pcap_record(frame, seconds=seconds, fraction=fraction + index * step, order=order)
         for index, frame in enumerate(frames)
@@ -142,8 +143,10 @@ def section_block(order: str = "<", options: Options | None = None) -> bytes:
     return pcapng_block(order, SECTION_BLOCK, header + pcapng_options(order, options))
 
 
-def interface_block(order: str = "<", options: Options | None = None, *, linktype: int = ETHERNET) -> bytes:
-    header = struct.pack(order + "HHI", linktype, 0, 0)
+def interface_block(
+    order: str = "<", options: Options | None = None, *, linktype: int = ETHERNET, snap_length: int = 0
+) -> bytes:
+    header = struct.pack(order + "HHI", linktype, 0, snap_length)
     return pcapng_block(order, INTERFACE_BLOCK, header + pcapng_options(order, options))
 
 
@@ -153,3 +156,38 @@ def packet_block(
     """Return an Enhanced Packet Block. ``ticks`` is its time, in the unit of its interface."""
     header = struct.pack(order + "5I", interface, *divmod(ticks, 1 << 32), len(data), len(data))
     return pcapng_block(order, PACKET_BLOCK, header + padded(data) + pcapng_options(order, options))
+
+
+def simple_packet_block(order: str = "<", *, data: bytes, original_length: int | None = None) -> bytes:
+    """Return a Simple Packet Block, which has no timestamp, interface or options."""
+    length = len(data) if original_length is None else original_length
+    return pcapng_block(order, 3, struct.pack(order + "I", length) + data)
+
+
+def obsolete_packet_block(order: str = "<", *, data: bytes, ticks: int, dropped: int) -> bytes:
+    """Return the kind of packet block that old programs wrote. It has a 16-bit count of dropped packets."""
+    header = struct.pack(order + "HH4I", 0, dropped, *divmod(ticks, 1 << 32), len(data), len(data))
+    return pcapng_block(order, 2, header + data)
+
+
+def wireshark_process_block(order: str, process_id: int, options: Options | None = None, *, copy: bool = True) -> bytes:
+    """Return the custom block in which Wireshark 5 describes a process. ``copy``: whether programs may copy it."""
+    header = struct.pack(order + "4I", 32622, 3, 20, process_id)  # Wireshark's enterprise number, and its type 3
+    return pcapng_block(order, CUSTOM_BLOCK if copy else DO_NOT_COPY_BLOCK, header + pcapng_options(order, options))
+
+
+def apple_process_block(order: str, process_id: int, options: Options | None = None) -> bytes:
+    """Return the block in which macOS describes a process."""
+    body = struct.pack(order + "I", process_id) + pcapng_options(order, options)
+    return pcapng_block(order, APPLE_PROCESS_BLOCK, body)
+
+
+def block_bodies(capture: bytes, block_type: int) -> list[bytes]:
+    """Return the body of each block of this type in a little-endian file."""
+    bodies, at = [], 0
+    while at < len(capture):
+        this_type, size = struct.unpack_from("<II", capture, at)
+        if this_type == block_type:
+            bodies.append(capture[at + 8 : at + size - 4])
+        at += size
+    return bodies

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures as a ring of files, cut where it hurts: within fragmented datagrams."""
+"""Splits a capture into rotated files, at the most awkward places: between the fragments of a datagram."""
 
 from __future__ import annotations
 
@@ -10,19 +10,25 @@ from scapy_chitchat.capture.writing import CaptureWriter
 
 
 def split_capture(capture: Path, folder: Path, count: int = 3) -> list[Path]:
-    """The frames of a capture in so many files; each but the last ends within a datagram, if there are fragments."""
-    with CaptureFile(capture) as opened:
-        frames = list(opened)
-    complete = {each.frame for each in read_messages(capture)}
-    cuts = [0]
+    """Write a capture as ``count`` files of about the same size, and return their paths in order.
+
+    If the capture has IP fragments, each file but the last ends in the middle of a datagram.
+    """
+    with CaptureFile(capture) as file:
+        frames = list(file)
+    completes_a_message = {message.frame for message in read_messages(capture)}
+    starts = [0]
     for part in range(1, count):
-        after = max(cuts[-1] + 1, len(frames) * part // count)
-        cuts.append(next((each for each in range(after, len(frames)) if each not in complete), after))
+        even_split = max(starts[-1] + 1, len(frames) * part // count)
+        # Frame numbers start at 1, so the frame after number N has the index N.
+        after_a_fragment = (number for number in range(even_split, len(frames)) if number not in completes_a_message)
+        starts.append(next(after_a_fragment, even_split))
+
     folder.mkdir(exist_ok=True)
     name = capture.name.partition(".")[0]
-    parts = [folder / f"{name}-{number:02}.pcapng" for number in range(count)]
-    for path, start, end in zip(parts, cuts, [*cuts[1:], len(frames)], strict=True):
+    paths = [folder / f"{name}-{part:02}.pcapng" for part in range(count)]
+    for path, start, end in zip(paths, starts, [*starts[1:], len(frames)], strict=True):
         with CaptureWriter(path) as writer:
             for frame in frames[start:end]:
                 writer.frame(frame)
-    return parts
+    return paths

@@ -1,53 +1,115 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reading compressed captures."""
-
-from __future__ import annotations
+"""Reading captures that are compressed with gzip, zstd, xz, lz4 or bzip2."""
 
 import bz2
 import gzip
 import lzma
 import struct
+import sys
 import tracemalloc
-from collections.abc import Callable
+import zlib
+from functools import partial
 
 import lz4.frame
 import pytest
 import zstandard
 
-from scapy_chitchat.capture import CaptureError
-from tests.support.capture_files import timed_pcap_bytes
-from tests.support.encapsulations import IPV4_FRAME, IPV4_PACKET
-from tests.support.small_captures import read_capture_bytes
+from scapy_chitchat.capture import CaptureError, CaptureFile
+from scapy_chitchat.capture.files import compression
+from scapy_chitchat.capture.files.sources import MAX_COMPRESSION_LAYERS
+from tests.support.capture_files import START_SECONDS, pcap_bytes, pcap_header
+from tests.support.small_captures import SlowPipe, frames_and_error, frames_in
 
-COMPRESSORS: list[Callable[[bytes], bytes]] = [
-    gzip.compress,
-    zstandard.compress,
-    lzma.compress,
-    lz4.frame.compress,
-    bz2.compress,
-]
+COMPRESSORS = {
+    "gzip": partial(gzip.compress, compresslevel=1),
+    "zstd": zstandard.compress,
+    "xz": partial(lzma.compress, preset=0),
+    "lz4": lz4.frame.compress,
+    "bzip2": partial(bz2.compress, compresslevel=1),
+}
+every_format = pytest.mark.parametrize("compress", COMPRESSORS.values(), ids=COMPRESSORS)
+
+CAPTURE = pcap_bytes([b"one", b"two", b"three"], step=1)
+MIB = 1 << 20
 
 
-@pytest.mark.parametrize("pack", COMPRESSORS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
-def test_compressed_capture_is_recognized_without_a_file_name(pack: Callable[[bytes], bytes]) -> None:
-    data = timed_pcap_bytes([(0, bytes(IPV4_FRAME))] * 5000, linktype=1)
-    assert len(read_capture_bytes(pack(data))[0]) == 5000
-    assert len(read_capture_bytes(pack(data[:1000]) + pack(data[1000:]))[0]) == 5000, "several streams are one"
+@every_format
+def test_compressed_capture_is_recognized_without_a_file_name(compress):
+    assert frames_in(compress(CAPTURE)) == frames_in(CAPTURE)
+
+
+@every_format
+def test_capture_larger_than_one_piece_is_decompressed_completely(compress):
+    frames = [bytes([number]) * (compression.PIECE // 20) for number in range(50)]
+    assert [frame.data for frame in frames_in(compress(pcap_bytes(frames)))] == frames
+
+
+@every_format
+@pytest.mark.parametrize("chunk_size", [1, 1000])
+def test_concatenated_compressed_streams_are_read_as_one(compress, chunk_size):
+    pipe = SlowPipe(compress(CAPTURE[:50]) + compress(CAPTURE[50:]), chunk_size)
+    assert list(CaptureFile(pipe)) == frames_in(CAPTURE)
+
+
+@every_format
+def test_text_is_skipped_both_outside_and_inside_compression(compress):
+    assert frames_in(b"Welcome\n\n" + compress(b"tcpdump: listening\n" + CAPTURE)) == frames_in(CAPTURE)
+
+
+@every_format
+def test_truncated_compressed_file_is_reported_as_cut_off(compress):
     with pytest.raises(CaptureError, match="is cut off"):
-        read_capture_bytes(pack(data)[:-20])
+        frames_in(compress(CAPTURE)[:-3])
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("pack", COMPRESSORS, ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
-def test_decompression_bomb_is_read_in_bounded_memory(pack: Callable[[bytes], bytes]) -> None:
-    bomb = pack(
-        timed_pcap_bytes([(0, IPV4_PACKET)]) + struct.pack("<IIII", 0, 0, 120 << 20, 120 << 20) + bytes(100 << 20)
-    )
+@every_format
+def test_corrupt_compressed_file_is_reported_as_damaged(compress):
+    longest_magic_number = 6
+    with pytest.raises(CaptureError, match=r"the compressed file is damaged$"):
+        frames_in(compress(CAPTURE)[:longest_magic_number] + b"\xff" * 100)
+
+
+def test_truncated_gzip_file_yields_every_frame_that_zlib_can_recover(monkeypatch):
+    """Zlib may have consumed all of its input, and still hold output that didn't fit in the last piece."""
+    monkeypatch.setattr(compression, "PIECE", 16)
+    compressed = gzip.compress(pcap_bytes([b"frame"] * 50))
+    for size in range(len(compressed)):
+        recovered = zlib.decompressobj(wbits=31).decompress(compressed[:size])
+        expected_frames, _ = frames_and_error(recovered)
+        frames, _ = frames_and_error(compressed[:size])
+        assert frames == expected_frames, size
+
+
+def test_compression_may_be_nested_up_to_max_compression_layers():
+    data = CAPTURE
+    for _ in range(MAX_COMPRESSION_LAYERS):
+        data = gzip.compress(data)
+    assert frames_in(data) == frames_in(CAPTURE)
+    with pytest.raises(CaptureError, match=f"more than {MAX_COMPRESSION_LAYERS} layers"):
+        frames_in(gzip.compress(data))
+
+
+def test_lz4_capture_without_the_lz4_package_says_what_to_install(monkeypatch):
+    compressed = lz4.frame.compress(CAPTURE)
+    monkeypatch.setitem(sys.modules, "lz4.frame", None)
+    with pytest.raises(CaptureError, match=r"compressed with lz4: run .*pip install .*lz4"):
+        frames_in(compressed)
+
+
+@pytest.mark.parametrize(
+    ("name", "bomb_mib", "limit_mib"),
+    # zstd cannot pause, so it produces up to 8 MiB at a time, and a few such pieces are in memory at once
+    [("gzip", 10, 6), ("xz", 10, 6), ("lz4", 10, 6), ("bzip2", 10, 6), ("zstd", 96, 64)],
+)
+def test_decompression_bomb_is_read_in_bounded_memory(name, bomb_mib, limit_mib):
+    claimed_size = 120 * MIB
+    record_header = struct.pack("<4I", START_SECONDS, 0, claimed_size, claimed_size)
+    bomb = COMPRESSORS[name](pcap_header() + record_header + bytes(bomb_mib * MIB))
     tracemalloc.start()
     try:
-        with pytest.raises(CaptureError, match="after frame 1"):
-            read_capture_bytes(bomb)
-        _, most = tracemalloc.get_traced_memory()
+        _, error = frames_and_error(bomb)
+        _, peak_bytes = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert most < 40 << 20
+    assert "cut off after frame 0" in str(error)
+    assert peak_bytes < limit_mib * MIB

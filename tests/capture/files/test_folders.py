@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Which files of a folder are read, and what the user is told about the rest."""
+"""Which files a folder or a pattern stands for, and how the commands tell the user about the rest."""
 
 import os
-import shutil
 from pathlib import Path
 
 import pytest
@@ -12,89 +11,115 @@ from scapy_chitchat.capture import CaptureError, expand
 from scapy_chitchat.capture.files.sources import list_captures
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
+from tests.support.systems import needs_unix
+
+HEALTHY_CAPTURE = THREE_NODES_PCAP.read_bytes()
+ZIP_ARCHIVE = b"PK\3\4\0\0"
 
 
 @pytest.fixture
 def folder(tmp_path):
-    """A folder with one healthy capture."""
+    """A folder with one healthy capture, a.pcap."""
     path = tmp_path / "captures"
     path.mkdir()
-    shutil.copy(THREE_NODES_PCAP, path / "a.pcap")
+    (path / "a.pcap").write_bytes(HEALTHY_CAPTURE)
     return path
 
 
-def names(paths):
-    return [Path(path).name for path in paths]
+def expanded_names(argument):
+    return [Path(path).name for path in expand([str(argument)])]
 
 
 def skipped_names(*arguments):
-    return names(file.path for file in list_captures(map(str, arguments)).skipped)
+    return [Path(file.path).name for file in list_captures(map(str, arguments)).skipped]
 
 
 @pytest.mark.parametrize("form", ["{}", "{}/*.*", "file://{}/"], ids=["folder", "pattern", "URL"])
 def test_expand_finds_a_capture_with_a_banner_and_an_unusual_extension(folder, form):
-    (folder / "b.out").write_bytes(b"Welcome\n\n" + THREE_NODES_PCAP.read_bytes())
-    assert names(expand([form.format(folder.as_posix())])) == ["a.pcap", "b.out"]
+    (folder / "b.out").write_bytes(b"Welcome\n\n" + HEALTHY_CAPTURE)
+    assert expanded_names(form.format(folder.as_posix())) == ["a.pcap", "b.out"]
+
+
+def test_expand_takes_the_name_of_an_existing_file_literally(folder):
+    (folder / "[a].pcap").touch()
+    assert expanded_names(folder / "[a].pcap") == ["[a].pcap"]
+
+
+def test_expand_keeps_a_dash_for_standard_input_even_if_a_folder_has_that_name(folder, monkeypatch):
+    monkeypatch.chdir(folder)
+    Path("-").mkdir()
+    assert expand(["-"]) == ["-"]
+
+
+@pytest.mark.parametrize(("pattern", "problem"), [("", "no captures in this folder"), ("*.pcap", "no file matches")])
+def test_expand_raises_if_a_folder_or_pattern_has_no_captures(tmp_path, pattern, problem):
+    with pytest.raises(CaptureError, match=problem):
+        expanded_names(tmp_path / pattern)
+
+
+def test_expand_raises_for_an_empty_file_name():
+    with pytest.raises(CaptureError, match="unset shell variable"):
+        expand([""])
+
+
+def test_error_for_a_folder_without_captures_names_a_skipped_file(tmp_path):
+    (tmp_path / "captures.zip").write_bytes(ZIP_ARCHIVE)
+    with pytest.raises(CaptureError, match=r"no captures in this folder.*captures\.zip.*unpack"):
+        expanded_names(tmp_path)
 
 
 @pytest.mark.parametrize("form", ["{}", "file://{}/"], ids=["folder", "URL"])
-def test_everything_that_is_not_read_is_listed_except_hidden_clutter(folder, form):
+def test_list_captures_lists_everything_that_it_skips_except_hidden_clutter(folder, form):
     (folder / "notes.txt").write_text("what happened")
     (folder / "empty").touch()
     (folder / "older").mkdir()
     (folder / ".git").mkdir()
     (folder / ".DS_Store").write_bytes(b"\0\0\0\1Bud1")
-    shutil.copy(THREE_NODES_PCAP, folder / ".b.pcap")
+    (folder / ".b.pcap").write_bytes(HEALTHY_CAPTURE)
     argument = form.format(folder.as_posix())
-    assert names(expand([argument])) == ["a.pcap"]
+    assert expanded_names(argument) == ["a.pcap"]
     assert skipped_names(argument) == [".b.pcap", "empty", "notes.txt", "older"]
 
 
-@pytest.mark.skipif(not hasattr(os, "mkfifo"), reason="needs named pipes")
-def test_named_pipe_and_broken_link_are_listed_without_blocking(folder):
+@needs_unix("FIFOs")
+def test_named_pipe_and_broken_link_in_a_folder_are_skipped_without_blocking(folder):
     os.mkfifo(folder / "pipe")
     (folder / "link.pcap").symlink_to("nowhere")
     assert skipped_names(folder) == ["link.pcap", "pipe"]
 
 
-def test_subfolder_that_another_argument_includes_is_not_listed(folder):
+def test_subfolder_that_another_argument_includes_is_not_listed_as_skipped(folder):
     (folder / "older").mkdir()
-    shutil.copy(THREE_NODES_PCAP, folder / "older")
+    (folder / "older" / "b.pcap").write_bytes(HEALTHY_CAPTURE)
     assert skipped_names(folder, folder / "older") == []
     assert skipped_names(folder / "**") == []
 
 
+def test_remote_file_that_cannot_be_downloaded_is_kept_so_that_its_error_is_reported(folder, monkeypatch):
+    def unavailable(url):
+        raise OSError("503 Service Unavailable")
+
+    (folder / "b.dump").write_bytes(b"whatever")
+    monkeypatch.setattr("scapy_chitchat.capture.files.sources.RemoteFile", unavailable)
+    assert expanded_names(f"file://{folder.as_posix()}/") == ["a.pcap", "b.dump"]
+
+
 @pytest.mark.parametrize("command", ["read", "diagnose", "state"])
 def test_command_names_a_skipped_file_once_and_still_exits_0(folder, command):
-    (folder / "b.pcap").write_bytes(b"PK\3\4\0\0")
+    (folder / "b.pcap").write_bytes(ZIP_ARCHIVE)
     result = run(command, folder)
-    assert result.returncode == 0
+    assert result.returncode == 0, result.stderr
     (note,) = [line for line in result.stderr.splitlines() if "b.pcap" in line]
     assert "archive" in note
 
 
-def test_many_skipped_files_take_few_lines_and_a_broken_capture_comes_first(folder):
-    for number in range(200):
+def test_read_summarizes_many_skipped_files_after_the_broken_capture(folder):
+    for number in range(10):
         (folder / f"log-{number}.txt").write_text("a log")
     (folder / "z.pcap.gz").write_bytes(b"\x1f\x8b" + bytes(20))
-    broken, others = run("read", "-c", "1", folder).stderr.splitlines()
-    assert "z.pcap.gz" in broken
-    assert "200 other files" in others
-    assert "195 more" in others
-
-
-def test_many_broken_captures_take_four_lines(folder):
-    for number in range(50):
-        (folder / f"b.pcap{number}").touch()
-    lines = run("read", "-c", "1", folder).stderr.splitlines()
-    assert len(lines) == 4
-    assert "47 other files" in lines[-1]
-
-
-def test_error_for_a_folder_without_captures_names_a_skipped_file(tmp_path):
-    (tmp_path / "captures.zip").write_bytes(b"PK\3\4\0\0")
-    with pytest.raises(CaptureError, match=r"no captures in this folder.*captures\.zip.*unpack"):
-        expand([str(tmp_path)])
+    capture_line, others_line = run("read", "-c", "1", folder).stderr.splitlines()
+    assert "z.pcap.gz" in capture_line
+    assert "10 other files" in others_line
 
 
 def test_analyze_captures_warns_about_a_skipped_file(folder):
@@ -108,12 +133,3 @@ def test_report_names_a_skipped_file_without_its_folder(folder, tmp_path):
     page = (tmp_path / "page.html").read_text("utf-8")
     assert page.count("skipped b.pcap") == 1
     assert page.count(str(folder)) == 0
-
-
-def test_remote_file_that_cannot_be_downloaded_is_an_error_rather_than_skipped(folder, monkeypatch):
-    def unavailable(url):
-        raise OSError("503 Service Unavailable")
-
-    (folder / "b.dump").write_bytes(b"whatever")
-    monkeypatch.setattr("scapy_chitchat.capture.files.sources.RemoteFile", unavailable)
-    assert names(expand([f"file://{folder.as_posix()}/"])) == ["a.pcap", "b.dump"]

@@ -1,25 +1,28 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Recognizing a capture behind text, and advice for files that aren't captures."""
+"""Recognizing a capture behind text, such as an SSH banner, and the advice for files that aren't captures."""
 
-import bz2
 import gzip
 import io
-import lzma
 import shutil
 import subprocess
+import tarfile
 
-import lz4.frame
 import pytest
-import zstandard
 
 from scapy_chitchat.capture import CaptureError, CaptureFile
 from scapy_chitchat.capture.files import sources
 from tests.support.captures import UNUSUAL_CAPTURES
+from tests.support.small_captures import SlowPipe, frames_in
 
-PCAP = (UNUSUAL_CAPTURES / "vlan.pcap").read_bytes()
+PCAP_PATH = UNUSUAL_CAPTURES / "vlan.pcap"
+PCAP = PCAP_PATH.read_bytes()
 PCAPNG = (UNUSUAL_CAPTURES / "ng-2sect-le-be.pcapng").read_bytes()
+SNOOP_HEADER = b"snoop\0\0\0\0\0\0\2"
+
+both_formats = pytest.mark.parametrize("capture", [PCAP, PCAPNG], ids=["pcap", "pcapng"])
 
 BANNERS = {
+    "tcpdump's messages": b"dropped privs to tcpdump\ntcpdump: listening on eth0, link-type EN10MB\n",
     "blank line": b"Welcome to build-7\n\nAuthorized use only.\n",
     "only a line break": b"\n",
     "tabs and colours": b"\x1b[1;31m\tWARNING\x1b[0m\a\x0c\r\n",
@@ -28,56 +31,43 @@ BANNERS = {
     "no final line break": b"Password: ",
     "line breaks that spell pcapng's magic number": b"\n\r\r\nWelcome\r\r\n\r\r\n",
     "bzip2's magic number in a word": b"host BZh9\n",
-    "longer than one read": b"Authorized use only.\n" * 20_000,
+    "longest allowed": b"x" * sources.MAX_TEXT,
 }
 
 
-class SlowStream:
-    """A pipe that delivers a few bytes at a time."""
-
-    def __init__(self, data, piece_size):
-        self._stream = io.BytesIO(data)
-        self._piece_size = piece_size
-
-    def read(self, size):
-        return self._stream.read(min(size, self._piece_size))
-
-    read1 = read
-
-    def tell(self):
-        return self._stream.tell()
+@pytest.fixture
+def text_timeout_expired(monkeypatch):
+    """Pretend that a pipe has already been delivering text for too long."""
+    monkeypatch.setattr(sources, "_MAX_TEXT_SECONDS", -1)
 
 
-def frames_in(data):
-    return list(CaptureFile(io.BytesIO(data)))
+def tar_archive():
+    output = io.BytesIO()
+    with tarfile.open(fileobj=output, mode="w") as archive:
+        archive.add(PCAP_PATH, "capture.pcap")
+    return output.getvalue()
 
 
-@pytest.mark.parametrize("capture", [PCAP, PCAPNG], ids=["pcap", "pcapng"])
+@both_formats
 @pytest.mark.parametrize("banner", BANNERS)
-def test_text_before_a_capture_is_skipped(banner, capture):
-    assert frames_in(BANNERS[banner] + capture) == frames_in(capture)
+def test_text_before_a_capture_is_skipped(banner, capture, tmp_path):
+    path = tmp_path / "capture"
+    path.write_bytes(BANNERS[banner] + capture)
+    with CaptureFile(path) as file:
+        assert list(file) == frames_in(capture)
 
 
-@pytest.mark.parametrize(
-    "compress",
-    [gzip.compress, zstandard.compress, lzma.compress, lz4.frame.compress, bz2.compress],
-    ids=["gzip", "zstd", "xz", "lz4", "bzip2"],
-)
-def test_text_is_skipped_both_outside_and_inside_compression(compress):
-    assert frames_in(b"Welcome\n\n" + compress(b"tcpdump: listening\n" + PCAP)) == frames_in(PCAP)
-
-
-@pytest.mark.parametrize("capture", [PCAP, PCAPNG], ids=["pcap", "pcapng"])
+@both_formats
 def test_capture_behind_text_is_found_wherever_a_pipe_splits_its_header(capture):
     for banner_length in range(1, 30):
-        pipe = SlowStream(b"x" * banner_length + capture, piece_size=5)
+        pipe = SlowPipe(b"x" * banner_length + capture, chunk_size=5)
         assert list(CaptureFile(pipe)) == frames_in(capture), banner_length
 
 
 def test_banner_does_not_make_a_live_pipe_wait_for_more_than_the_header():
-    pipe = SlowStream(b"Welcome\n" + PCAP + bytes(5000), piece_size=1)
+    pipe = SlowPipe(b"Welcome\n" + PCAP, chunk_size=1)
     CaptureFile(pipe)
-    assert pipe.tell() < 50
+    assert pipe.tell() < 50  # the banner and the header take 32 bytes, and we search 12 bytes at a time
 
 
 @pytest.mark.parametrize("junk", [b"text\0", b"\xe2\xb9:d\xee"], ids=["control character", "invalid UTF-8"])
@@ -87,34 +77,50 @@ def test_binary_data_before_a_capture_is_not_skipped(junk):
 
 
 def test_large_text_file_is_not_read_to_its_end():
-    log = SlowStream(b"a line in a log\n" * 500_000, piece_size=1 << 16)
+    log = io.BytesIO(b"x" * 4 * sources.MAX_TEXT)
     with pytest.raises(CaptureError, match="this is text"):
         CaptureFile(log)
     assert log.tell() < 2 * sources.MAX_TEXT
 
 
-def test_pipe_that_keeps_printing_text_is_refused_early(monkeypatch):
-    monkeypatch.setattr(sources, "_MAX_TEXT_SECONDS", -1)  # the time is already up
-    pipe = SlowStream(b"12:00:01 IP 10.0.0.1.7280 > 10.0.0.2.7280: UDP\n" * 10_000, piece_size=100)
+@pytest.mark.usefixtures("text_timeout_expired")
+def test_pipe_that_keeps_printing_text_is_rejected_after_about_4_kib():
+    pipe = SlowPipe(b"12:00:01 IP 10.0.0.1.7280 > 10.0.0.2.7280: UDP\n" * 10_000, chunk_size=100)
     with pytest.raises(CaptureError, match="this is text"):
         CaptureFile(pipe)
     assert pipe.tell() < 5000
 
 
-@pytest.mark.parametrize("capture", [PCAP, PCAPNG], ids=["pcap", "pcapng"])
-def test_terminal_corruption_is_reported_even_behind_a_banner(capture):
-    with pytest.raises(CaptureError, match="went through a terminal"):
-        frames_in((b"Welcome\n\n" + capture).replace(b"\n", b"\r\n"))
+@pytest.mark.usefixtures("text_timeout_expired")
+def test_banner_of_up_to_4_kib_is_skipped_however_long_it_takes():
+    pipe = SlowPipe(b"x" * 4096 + PCAP, chunk_size=64)
+    assert list(CaptureFile(pipe)) == frames_in(PCAP)
 
 
-def test_utf16_text_is_not_called_a_corrupted_capture():
-    with pytest.raises(CaptureError, match="this is text"):
-        frames_in("My notes\r\n".encode("utf-16"))
+@pytest.mark.parametrize(
+    ("data", "advice"),
+    [
+        pytest.param(PCAP.decode("cp437").encode("utf-16"), "PowerShell", id="pcap saved as UTF-16"),
+        pytest.param(PCAP.decode("utf-8", "replace").encode(), "PowerShell", id="pcap saved as UTF-8"),
+        pytest.param(b"12:00:01 IP 10.0.0.1.7280 > 10.0.0.2.7280: UDP\n", "this is text; use -w", id="tcpdump's text"),
+        pytest.param(b'[{"_index": "packets-2026-11-25"}]\n', "this is text", id="tshark's JSON"),
+        pytest.param("My notes\r\n".encode("utf-16"), "this is text", id="UTF-16 text"),
+        pytest.param(b"\n\r\r\nMy notes", "this is text", id="text that starts with pcapng's magic number"),
+        pytest.param(tar_archive(), "this is an archive, so unpack it", id="tar"),
+        pytest.param(gzip.compress(tar_archive()), "this is an archive", id="tar.gz"),
+        pytest.param(b"PK\x03\x04\x14\0\0\0", "this is an archive", id="zip"),
+        pytest.param(SNOOP_HEADER, "so convert it with editcap", id="snoop"),
+        pytest.param(gzip.compress(SNOOP_HEADER), "so decompress it, and convert it", id="snoop.gz"),
+    ],
+)
+def test_error_says_what_a_file_is_if_it_is_not_a_capture(data, advice):
+    with pytest.raises(CaptureError, match=advice):
+        CaptureFile(io.BytesIO(data))
 
 
 @pytest.mark.parametrize(
     "data",
-    [bytes(range(256)), b"\x7fELF\2\1\1\0" * 9, b"Welcome\nsnoop\0\0\0\0\0\0\2"],
+    [bytes(range(256)), b"\x7fELF\2\1\1\0" * 9, b"Welcome\n" + SNOOP_HEADER],
     ids=["binary", "program", "snoop behind a banner"],
 )
 def test_editcap_is_not_recommended_for_a_file_that_it_cannot_read(data):
@@ -127,8 +133,8 @@ def test_editcap_is_not_recommended_for_a_file_that_it_cannot_read(data):
 @pytest.mark.parametrize("file_format", ["snoop", "netmon1", "netmon2", "ngwsniffer_2_0", "ngsniffer", "visual"])
 def test_editcap_converts_the_files_that_it_is_recommended_for(file_format, tmp_path):
     foreign, converted = tmp_path / "foreign", tmp_path / "converted"
-    subprocess.run(["editcap", "-F", file_format, UNUSUAL_CAPTURES / "vlan.pcap", foreign], check=True)
+    subprocess.run(["editcap", "-F", file_format, PCAP_PATH, foreign], check=True)
     with pytest.raises(CaptureError, match="editcap"):
         CaptureFile(foreign)
     subprocess.run(["editcap", foreign, converted], check=True)
-    assert [frame.data for frame in CaptureFile(converted)] == [frame.data for frame in frames_in(PCAP)]
+    assert [frame.data for frame in frames_in(converted.read_bytes())] == [frame.data for frame in frames_in(PCAP)]

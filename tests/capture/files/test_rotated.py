@@ -1,34 +1,163 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The newest of rotated files may end within a frame, whichever digits of the name count the files."""
+"""Choosing the rotated files that cover a period, and recognizing the one that is still being written.
+
+Times are in seconds after START_SECONDS.
+"""
 
 import os
-import shutil
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from scapy_chitchat.capture.files.reader import first_time
-from scapy_chitchat.capture.files.rotated import within
-from tests.support import PCAPS
+from scapy_chitchat.capture.files import rotated
+from scapy_chitchat.capture.files.rotated import is_being_written, last_time, within
+from tests.support.capture_files import START_SECONDS, timed_pcap_bytes
 from tests.support.commands import run
-from tests.support.rotated import split_capture
+from tests.support.encapsulations import IPV4_PACKET
+
+every_naming_scheme = pytest.mark.parametrize(
+    ("older_name", "newer_name"),
+    [
+        ("g.pcap", "g.pcap1"),
+        ("eth0.pcap", "eth0.pcap1"),
+        ("g-19-18-50.pcap", "g-19-19-15.pcap"),
+        ("g-09-59.pcap", "g-10-00.pcap"),
+        ("1-eth0.pcap", "2-eth0.pcap"),
+        ("g-31.12.2026.pcap", "g-01.01.2027.pcap"),
+    ],
+)
+
+
+@pytest.fixture(autouse=True)
+def in_tmp_path(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def capture(name, *, times):
+    """Write a capture with a message at each of these times, and return its name."""
+    Path(name).write_bytes(timed_pcap_bytes([(time, IPV4_PACKET) for time in times]))
+    return name
+
+
+def cut_off(name):
+    os.truncate(name, os.path.getsize(name) - 1)
+    return name
+
+
+def files_within(files, *, start, end=1000):
+    return within(files, START_SECONDS + start, START_SECONDS + end)
+
+
+# --- last_time ---
+
+
+def test_last_time_is_the_latest_of_the_readable_frames():
+    assert last_time(cut_off(capture("a.pcap", times=[1, 3, 2, 4]))) == START_SECONDS + 3
+
+
+def test_last_time_of_a_missing_file_is_0():
+    assert last_time("missing.pcap") == 0
+
+
+# --- within ---
+
+
+@every_naming_scheme
+def test_within_drops_a_file_that_ends_before_the_period(older_name, newer_name):
+    files = [capture(older_name, times=[0, 9]), capture(newer_name, times=[10, 19])]
+    assert files_within(files, start=11) == [newer_name]
+
+
+def test_within_keeps_only_the_rotated_files_that_overlap_the_period():
+    files = [capture(f"g.pcap{number}", times=[10 * number, 10 * number + 9]) for number in range(6)]
+    assert files_within(files, start=20, end=40) == ["g.pcap2", "g.pcap3", "g.pcap4"]
+
+
+def test_within_keeps_a_file_whose_last_frame_is_exactly_at_the_start():
+    files = [capture("a.pcap", times=[0, 20]), capture("b.pcap", times=[0, 19]), capture("c.pcap", times=[0, 30])]
+    assert files_within(files, start=20) == ["a.pcap", "c.pcap"]
+
+
+def test_within_keeps_numbered_files_that_overlap_like_those_of_different_hosts():
+    files = [capture("host1.pcap", times=[0, 100]), capture("host2.pcap", times=[1, 100])]
+    assert files_within(files, start=50) == files
+
+
+def test_within_keeps_an_unreadable_file_so_that_its_error_is_reported():
+    files = [capture("a.pcap", times=[0, 100]), "missing.pcap"]
+    assert files_within(files, start=50) == files
+
+
+def test_within_returns_the_earliest_file_if_none_overlaps_the_period():
+    files = [capture("a.pcap", times=[20, 29]), capture("b.pcap", times=[10, 19])]
+    assert files_within(files, start=0, end=5) == ["b.pcap"]
 
 
 @pytest.mark.parametrize(
-    "names",
-    [
-        "g.pcap g.pcap1",
-        "eth0.pcap eth0.pcap1",
-        "g-19-18-50.pcap g-19-19-15.pcap",
-        "g-09-59.pcap g-10-00.pcap",
-        "1-eth0.pcap 2-eth0.pcap",
-        "g-31.12.2026.pcap g-01.01.2027.pcap",
-    ],
+    ("gap", "expected_files_read"),
+    [(0, ["g.pcap2"]), (10, ["g.pcap2"]), (11, ["g.pcap2", "g.pcap1", "g.pcap0"])],
+    ids=["no gap", "longest gap", "too long"],
 )
-def test_read_accepts_a_cut_off_file_only_if_it_follows_the_others(tmp_path, names):
-    parts = split_capture(PCAPS / "guide.pcapng.gz", tmp_path, 2)
-    older, newer = (part.rename(tmp_path / name) for part, name in zip(parts, names.split(), strict=True))
-    assert within([str(older), str(newer)], first_time(newer) + 1, 2**40) == [str(newer)]
-    os.truncate(newer, newer.stat().st_size - 10)
-    assert run("read", older, newer).returncode == 0
-    shutil.copy(PCAPS / "guide.pcapng.gz", older)  # now they overlap, as the captures of two hosts do
-    assert run("read", older, newer).returncode == 1
+def test_within_does_not_read_older_files_once_a_short_gap_proves_rotation(gap, expected_files_read, monkeypatch):
+    files_read = []
+
+    def recording_last_time(file):
+        files_read.append(file)
+        return last_time(file)
+
+    monkeypatch.setattr(rotated, "last_time", recording_last_time)
+    files = [capture(f"g.pcap{number}", times=[100 * number, 100 * (number + 1) - gap]) for number in range(5)]
+    assert files_within(files, start=350) == ["g.pcap3", "g.pcap4"]
+    assert files_read == expected_files_read
+
+
+# --- is_being_written ---
+
+
+@every_naming_scheme
+def test_is_being_written_is_true_only_for_the_newest_of_rotated_files(older_name, newer_name):
+    files = [capture(older_name, times=[0, 10]), capture(newer_name, times=[10, 19])]
+    assert is_being_written(newer_name, files, was_named=True)
+    assert not is_being_written(older_name, files, was_named=True)
+
+
+@every_naming_scheme
+def test_is_being_written_is_false_for_named_files_that_overlap(older_name, newer_name):
+    files = [capture(older_name, times=[0, 11]), capture(newer_name, times=[10, 19])]
+    assert not is_being_written(newer_name, files, was_named=True)
+
+
+def test_is_being_written_is_false_for_a_named_file_that_follows_an_unrelated_one():
+    files = [capture("a.pcap", times=[0, 9]), capture("b.pcap", times=[10, 19])]
+    assert not is_being_written("b.pcap", files, was_named=True)
+
+
+def test_is_being_written_is_false_for_a_named_file_that_only_follows_an_empty_one():
+    files = [capture("g.pcap0", times=[]), capture("g.pcap1", times=[10, 19])]
+    assert not is_being_written("g.pcap1", files, was_named=True)
+
+
+def test_is_being_written_is_false_for_standard_input():
+    assert not is_being_written("-", ["-"], was_named=False)
+
+
+@pytest.mark.parametrize(("age", "expected"), [(59, True), (60, False)])
+def test_file_found_in_a_folder_is_being_written_for_a_minute_after_its_last_change(age, expected, monkeypatch):
+    file = capture("g.pcap", times=[0, 9])
+    os.utime(file, (START_SECONDS, START_SECONDS))
+    monkeypatch.setattr(rotated, "time", SimpleNamespace(time=lambda: START_SECONDS + age))
+    assert is_being_written(file, [file], was_named=False) == expected
+
+
+def test_recently_changed_file_is_not_being_written_if_the_next_one_has_started():
+    files = [capture("g.pcap0", times=[0, 10]), capture("g.pcap1", times=[10, 19])]
+    assert not is_being_written("g.pcap0", files, was_named=False)
+
+
+@pytest.mark.parametrize(("older_end", "exit_code"), [(9, 0), (19, 1)], ids=["rotated", "overlapping"])
+def test_read_accepts_a_cut_off_file_only_if_it_follows_the_others(older_end, exit_code):
+    older = capture("g.pcap", times=[0, older_end])
+    newer = cut_off(capture("g.pcap1", times=[10, 19]))
+    result = run("read", older, newer)
+    assert result.returncode == exit_code, result.stderr

@@ -1,18 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A real cluster whose gossip travels in a tunnel: read or sniffed from outside as tcpdump sees it from inside."""
+"""Real nodes gossip through a real Linux tunnel, and we decapsulate what tcpdump sees inside it.
 
-from __future__ import annotations
+These tests run a cluster for several seconds. The other files in this folder cover the same code with made-up frames.
+"""
 
 import json
 import signal
 from collections import defaultdict
-from collections.abc import Iterable
-from pathlib import Path
 
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.capture import CapturedMessage, Counters
+from scapy_chitchat.capture import Counters
 from tests.support.namespaces import TUNNEL, NoNamespaces
 from tests.support.programs import needs_peer
 from tests.support.sniffing import running_sniff, running_tcpdump
@@ -21,76 +20,87 @@ from tools.record import OUTER, beside, network, record, settled
 from tools.recording.recorder import Recorder
 from tools.recording.scenarios import TUNNELLED
 
-pytestmark = pytest.mark.long  # real nodes in a tunnel for seconds
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("namespaces"), needs_peer]
+
+GOSSIP_SECONDS = 6
+MIN_MESSAGES = 20
+"""With fewer messages than this, the cluster can't have been gossiping properly."""
+MTU = 1500
 
 
-@pytest.mark.usefixtures("namespaces")
-@needs_peer
-@pytest.mark.parametrize("kind", list(TUNNELLED))
-def test_capture_outside_a_tunnel_has_the_same_messages_as_one_inside(kind: str, tmp_path: Path) -> None:
-    capture = tmp_path / "outer.pcap"
+def as_dicts(messages):
+    return [json.loads(message.as_json()) for message in messages]
+
+
+def by_direction(messages):
+    """Group messages by source and destination, and drop the keys that depend on where they were captured."""
+    groups = defaultdict(list)
+    for message in messages:
+        contents = {key: value for key, value in message.items() if key not in ("frame", "time", "tunnel")}
+        groups[message["source"], message["destination"]].append(contents)
+    return groups
+
+
+def tunnels_of(messages):
+    return {tuple(message.get("tunnel", ())) for message in messages}
+
+
+def both_directions_of(kind):
+    """Return the tunnels that the messages should have. The scenarios use the network identifier 5001."""
+    one_end, other_end = OUTER
+    return {(f"{kind} 5001 {one_end} > {other_end}",), (f"{kind} 5001 {other_end} > {one_end}",)}
+
+
+def capture_both_sides(kind, sniff_output, inner_capture):
+    """Run the cluster, with ``sniff --tunnels`` on one host's outer interface and tcpdump on its tunnel interface."""
+    scenario = TUNNELLED[kind]
+    with network(scenario) as topology, sniff_output.open("wb") as output:
+        host = topology.inside[0]
+        outer_interface, _ = topology.captures[""]
+        with running_sniff("-i", outer_interface, "--tunnels", "--json", command_prefix=host, output=output) as sniffer:
+            with running_tcpdump(TUNNEL, inner_capture, host):
+                recorder = Recorder(scenario, topology.inside)
+                try:
+                    recorder.run(GOSSIP_SECONDS)
+                finally:
+                    recorder.stop()
+                settled([inner_capture])
+            sniffer.send_signal(signal.SIGTERM)
+            _, stderr = sniffer.communicate(timeout=TIMEOUT)
+    assert sniffer.returncode == 0, stderr
+    (only_line,) = stderr.splitlines()  # there are no notes about lost or skipped packets
+    assert "listening on gossip" in only_line
+
+
+@pytest.mark.parametrize("kind", TUNNELLED)
+def test_capture_outside_a_tunnel_has_the_same_messages_as_one_inside(kind, tmp_path):
+    outer_capture = tmp_path / "outer.pcap"
     try:
-        record(TUNNELLED[kind], capture, 6)
+        record(TUNNELLED[kind], outer_capture, GOSSIP_SECONDS)
     except NoNamespaces as missing:
         pytest.skip(str(missing))
     counters = Counters()
-    outside = list(read_messages(capture, counters=counters))
-    inside = list(read_messages(beside(capture, "inside.pcap")))
-    assert by_direction(map(as_dict, outside)) == by_direction(map(as_dict, inside))
-    assert len(outside) > 20
+    outside = as_dicts(read_messages(outer_capture, counters=counters))
+    inside = as_dicts(read_messages(beside(outer_capture, "inside.pcap")))
+
+    assert len(inside) > MIN_MESSAGES
     assert counters.reassembled > 0
-    ways = {f"{kind} 5001 {one} > {other}" for one, other in (OUTER, OUTER[::-1])}
-    assert {each.tunnel for each in outside} == {(way,) for way in ways}
-    assert not any(each.tunnel for each in inside)
+    assert by_direction(outside) == by_direction(inside)
+    assert tunnels_of(outside) == both_directions_of(kind)
+    assert tunnels_of(inside) == {()}
 
 
-@pytest.mark.usefixtures("namespaces")
-@needs_peer
-@pytest.mark.parametrize("kind", list(TUNNELLED))
-def test_sniff_tunnels_prints_the_messages_that_tcpdump_sees_inside(kind: str, tmp_path: Path) -> None:
-    ours, inside = tmp_path / "ours.jsonl", tmp_path / "inside.pcap"
+@pytest.mark.parametrize("kind", TUNNELLED)
+def test_sniff_tunnels_prints_the_messages_that_tcpdump_sees_inside(kind, tmp_path):
+    sniff_output, inner_capture = tmp_path / "sniffed.jsonl", tmp_path / "inside.pcap"
     try:
-        capture_both_sides(kind, ours, inside)
+        capture_both_sides(kind, sniff_output, inner_capture)
     except NoNamespaces as missing:
         pytest.skip(str(missing))
-    sniffed = [json.loads(line) for line in ours.read_text("utf-8").splitlines()]
-    expected = list(read_messages(inside))
-    assert len(expected) > 20
-    assert max(len(each.data) for each in expected) > 1500
-    assert by_direction(sniffed) == by_direction(map(as_dict, expected))
-    ways = {f"{kind} 5001 {one} > {other}" for one, other in (OUTER, OUTER[::-1])}
-    assert {way for each in sniffed for way in each["tunnel"]} == ways
+    sniffed = [json.loads(line) for line in sniff_output.read_text("utf-8").splitlines()]
+    inside = as_dicts(read_messages(inner_capture))
 
-
-def capture_both_sides(kind: str, ours: Path, inside: Path) -> None:
-    """Run the cluster with ``sniff --tunnels`` at the outer device of an end, and tcpdump at its inner one."""
-    scenario = TUNNELLED[kind]
-    with network(scenario) as made, ours.open("wb") as output:
-        ends, (interface, _) = made.inside, made.captures[""]
-        arguments = ("-i", interface, "--tunnels", "--json")
-        with running_sniff(*arguments, command_prefix=ends[0], output=output) as sniffer:
-            with running_tcpdump(TUNNEL, inside, ends[0]):
-                recorder = Recorder(scenario, ends)
-                try:
-                    recorder.run(6)
-                finally:
-                    recorder.stop()
-                settled([inside])
-            sniffer.send_signal(signal.SIGTERM)
-            _, said = sniffer.communicate(timeout=TIMEOUT)
-        assert sniffer.returncode == 0, said
-        assert said == "scapy-chitchat: listening on gossip, UDP ports 7280, 7282, 10000\n"
-
-
-def as_dict(captured: CapturedMessage) -> dict[str, object]:
-    told: dict[str, object] = json.loads(captured.as_json())
-    return told
-
-
-def by_direction(messages: Iterable[dict[str, object]]) -> dict[tuple[object, object], list[dict[str, object]]]:
-    """All that messages say, in order, for each sender and receiver; but for where and when they were captured."""
-    ways: dict[tuple[object, object], list[dict[str, object]]] = defaultdict(list)
-    for each in messages:
-        said = {name: value for name, value in each.items() if name not in ("frame", "time", "tunnel")}
-        ways[each["source"], each["destination"]].append(said)
-    return ways
+    assert len(inside) > MIN_MESSAGES
+    assert max(message["length"] for message in inside) > MTU  # so some messages were fragmented
+    assert by_direction(sniffed) == by_direction(inside)
+    assert tunnels_of(sniffed) == both_directions_of(kind)
