@@ -17,7 +17,7 @@ def as_lines(results):
 
 
 @pytest.mark.parametrize("until", [None, "+2", "+20"])
-def test_it_agrees_with_the_commands(capture, until):
+def test_analyze_captures_matches_diagnose_and_state_json(capture, until):
     analysis = analyze_captures(capture, until=until)
     diagnosed = run("diagnose", "--json", *["--until", until] * bool(until), capture)
     assert as_lines(analysis.problems) == diagnosed.stdout.splitlines()
@@ -27,7 +27,7 @@ def test_it_agrees_with_the_commands(capture, until):
     )
 
 
-def test_what_cannot_be_judged_gets_no_all_clear(tmp_path):
+def test_capture_that_cannot_be_judged_is_not_ok_and_says_why(tmp_path):
     (tmp_path / "cut.pcap.gz").write_bytes(HEALTHY.read_bytes()[:-500])
     (tmp_path / "empty.pcap").touch()
     assert analyze_captures(HEALTHY).ok
@@ -43,7 +43,7 @@ def test_what_cannot_be_judged_gets_no_all_clear(tmp_path):
         assert not analysis.ok
 
 
-def test_an_earlier_time_in_each_form():
+def test_until_accepts_a_string_nanoseconds_or_a_datetime():
     seconds = int(next(read_messages(GUIDE)).time) + 5
     for until in (str(seconds), seconds * 10**9, datetime.fromtimestamp(seconds, timezone.utc)):
         assert [state.time for state in analyze_captures(GUIDE, until=until).states] == [seconds * 10**9]
@@ -56,11 +56,11 @@ def test_an_earlier_time_in_each_form():
 @pytest.mark.parametrize(
     ("name", "value"), [("until", 30), ("until", 1.5), ("until", "soon"), ("settings", {}), ("cluster_id", ["a"])]
 )
-def test_a_wrong_argument_is_named(name, value):
+def test_invalid_argument_raises_an_error_that_names_it(name, value):
     with pytest.raises((TypeError, ValueError), match=name):
         analyze_captures(GUIDE, **{name: value})
 
 
-def test_a_missing_capture_is_an_error():
+def test_missing_file_raises_capture_error():
     with pytest.raises(CaptureError, match="missing"):
         analyze_captures([GUIDE, "missing.pcap"])

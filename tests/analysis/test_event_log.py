@@ -34,7 +34,7 @@ def story() -> tuple[Event, ...]:
     return tuple(Cluster().events(read_messages(STORY_PCAP)))
 
 
-def test_every_event_of_the_story_is_in_an_entry() -> None:
+def test_merging_a_real_captures_events_halves_their_number_and_loses_none() -> None:
     parts = [story()[at : at + MAX_ENTRIES] for at in range(0, len(story()), MAX_ENTRIES)]
     entries = [entry for part in parts for entry in logged(*part)]
     assert sum(entry.times for entry in entries) == len(story())
@@ -43,27 +43,27 @@ def test_every_event_of_the_story_is_in_an_entry() -> None:
     assert len(entries) < len(story()) / 2
 
 
-def test_a_death_is_one_entry_whoever_tells_of_it() -> None:
+def test_dead_verdicts_about_one_node_are_merged() -> None:
     [entry] = logged(*(event("dead", "a", at, f"n{at}") for at in range(3)))
     assert together(entry.events) == "a is considered dead by 3 nodes: n0, n1, n2"
 
 
-def test_who_wakes_and_calls_all_others_dead_is_one_entry() -> None:
+def test_dead_verdicts_by_one_observer_are_merged() -> None:
     [entry] = logged(event("dead", "a", 1, "x"), event("dead", "b", 1, "x"), event("dead", "c", 1, "x"))
     assert together(entry.events) == "x considers 3 nodes dead: a, b, c"
 
 
-def test_verdicts_without_a_common_end_stay_apart() -> None:
+def test_entry_about_one_observer_does_not_take_another_observers_verdict() -> None:
     assert len(logged(event("dead", "a", 1, "x"), event("dead", "b", 1, "x"), event("dead", "a", 1, "y"))) == 2
     assert len(logged(event("dead", "a", 1, "x"), event("alive", "a", 1, "x"))) == 2
 
 
-def test_a_verdict_that_comes_back_or_comes_late_is_told_anew() -> None:
+def test_verdict_that_flips_back_and_forth_gets_an_entry_each_time() -> None:
     assert len(logged(event("dead", "a", 1, "x"), event("alive", "a", 2, "x"), event("dead", "a", 3, "x"))) == 3
     assert len(logged(event("dead", "a", 1, "x"), event("dead", "a", 7, "y"))) == 2
 
 
-def test_what_goes_on_counts_where_it_stands_and_rises_with_what_is_new() -> None:
+def test_repeated_event_is_counted_without_moving_its_entry() -> None:
     asked = [event("unanswered", "a", at, to="b:1", type="Syn") for at in range(1, 5)]
     entries = logged(asked[0], event("joined", "c", 1), *asked[1:])
     assert [(entry.events[0].event, entry.times) for entry in entries] == [("unanswered", 4), ("joined", 1)]
@@ -72,7 +72,7 @@ def test_what_goes_on_counts_where_it_stands_and_rises_with_what_is_new() -> Non
     assert together(entries[1].events) == "b:1 did not answer 2 nodes: a, d"
 
 
-def test_the_log_is_bounded() -> None:
+def test_log_keeps_max_entries_and_drops_the_topics_of_older_ones() -> None:
     log = Log()
     for number in range(MAX_ENTRIES * 3):
         log.add(event("dead", f"a{number}", number * 10, f"x{number}"))

@@ -15,17 +15,17 @@ def uses(window: ReadingWindow) -> list[str]:
     return [window.use_of(second * SECOND) for second in (100, 115, 125, 135, 116)]
 
 
-def test_a_window_closes_at_the_first_later_message() -> None:
+def test_reading_window_skips_everything_after_the_first_message_past_until() -> None:
     assert uses(ReadingWindow(TimeRange("+10", "+20"))) == ["counted", "counted", "skipped", "skipped", "skipped"]
 
 
-def test_context_is_read_for_as_long_as_it_is_needed() -> None:
+def test_window_with_context_reads_past_until_while_keep_reading_is_true() -> None:
     window = WindowWithContext(TimeRange("+10", "+20"), keep_reading=lambda time: time < 130 * SECOND)
     assert uses(window) == ["context", "counted", "context", "skipped", "skipped"]
     assert not window.counts_final_events
 
 
-def test_the_diagnosis_sees_the_events_of_the_engine_and_of_a_probe() -> None:
+def test_engine_feed_passes_both_engine_and_probe_events_to_the_diagnosis() -> None:
     diagnosis, learned = Mock(), Mock()
     feed = EngineFeed(Cluster(), diagnosis, poll=lambda cluster: [learned])
     events = feed.take_all(read_messages(THREE_NODES_PCAP)) + feed.finish()

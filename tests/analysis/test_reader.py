@@ -67,7 +67,7 @@ TWO_STRANGERS = [NodeDigest(node_id=name, ip=f"127.0.9.{index}", heartbeat=5) fo
         pytest.param(lambda: bytes(Chitchat() / ChitchatSyn(digest=TWO_STRANGERS))[:-1], id="invalid after the digest"),
     ],
 )
-def test_state_does_not_deny_a_node_that_a_message_lists(tmp_path, message, options):
+def test_state_says_unknown_rather_than_no_nodes_if_a_message_lists_one(tmp_path, message, options):
     with CaptureWriter(tmp_path / "one.pcapng") as writer:
         writer.datagram(("127.0.0.1:7280", "127.0.0.2:7280"), message(), START)
     result = run("state", *options, tmp_path / "one.pcapng")

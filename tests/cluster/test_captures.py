@@ -50,7 +50,7 @@ def certain(state: ClusterState) -> dict[tuple[str, str, str], tuple[int, int, s
 
 
 @pytest.mark.parametrize("name", ORDINARY)
-def test_every_digest_entry_of_a_whole_capture_is_predicted(name: str) -> None:
+def test_every_digest_entry_in_a_complete_capture_is_predicted(name: str) -> None:
     cluster, events = played(list(read_messages(PCAPS / name)))
     (told,) = cluster.estimates()
     assert told.entries > 500
@@ -61,7 +61,7 @@ def test_every_digest_entry_of_a_whole_capture_is_predicted(name: str) -> None:
 
 @pytest.mark.parametrize("name", ORDINARY)
 @pytest.mark.parametrize("missing", [0.05, 0.3])
-def test_losses_make_nothing_false_certain(name: str, missing: float) -> None:
+def test_values_marked_certain_in_a_lossy_capture_match_the_complete_one(name: str, missing: float) -> None:
     messages = list(read_messages(PCAPS / name))
     (whole,) = played(messages)[0].at()
     drawn = random.Random(7)
@@ -78,7 +78,7 @@ def test_losses_make_nothing_false_certain(name: str, missing: float) -> None:
     assert lossy.predicted < 1, "what is missing shows"
 
 
-def test_shuffled_doubled_and_cut_streams_are_borne() -> None:
+def test_shuffled_and_duplicated_messages_still_give_a_valid_state() -> None:
     messages = list(read_messages(PCAPS / "v0-gc-resets.pcap.gz"))[:600]
     drawn = random.Random(3)
     for _ in range(5):
@@ -88,7 +88,7 @@ def test_shuffled_doubled_and_cut_streams_are_borne() -> None:
             assert state.as_json()
 
 
-def test_feeding_again_holds_no_more() -> None:
+def test_feeding_the_same_capture_repeatedly_does_not_use_more_memory() -> None:
     messages = list(read_messages(THREE_NODES_PCAP))
     cluster = Cluster()
     held = []
@@ -108,7 +108,7 @@ def test_feeding_again_holds_no_more() -> None:
     assert held[1:] == held[:1] * 3
 
 
-def test_settings_show_in_the_traffic() -> None:
+def test_estimates_find_the_gossip_interval_and_tombstone_grace_period() -> None:
     (told,) = played(list(read_messages(PCAPS / "v0-gc-resets.pcap.gz")))[0].estimates()
     assert told.gossip_interval is not None
     assert told.gossip_interval.seconds == pytest.approx(0.2, rel=0.02)
@@ -116,7 +116,7 @@ def test_settings_show_in_the_traffic() -> None:
     assert told.tombstone_grace.seconds == pytest.approx(2.0, rel=0.02)
 
 
-def test_asking_changes_nothing() -> None:
+def test_calling_at_after_every_message_does_not_change_the_final_state() -> None:
     messages = list(read_messages(FIVE_NODES_PCAP))
     cluster = Cluster()
     for message in messages:

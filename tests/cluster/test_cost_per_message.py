@@ -54,7 +54,7 @@ def appears(engine: ScriptedEngine, number: int) -> None:
 
 
 @pytest.mark.parametrize("happens", [restarts, appears])
-def test_messages_cost_the_same_after_hundreds_of_runs_and_clusters(
+def test_cost_of_feed_does_not_grow_with_the_number_of_generations(
     happens: Callable[[ScriptedEngine, int], None],
 ) -> None:
     engine = ScriptedEngine()
@@ -71,7 +71,7 @@ def test_messages_cost_the_same_after_hundreds_of_runs_and_clusters(
 
 @pytest.mark.parametrize("happens", [restarts, appears])
 @pytest.mark.parametrize("asks", [lambda cluster: cluster.at(), lambda cluster: cluster.coverage()])
-def test_a_state_costs_as_much_as_there_are_runs_and_clusters(
+def test_cost_of_at_and_coverage_is_linear_in_the_number_of_generations(
     happens: Callable[[ScriptedEngine, int], None], asks: Callable[[object], object]
 ) -> None:
     engine = ScriptedEngine()

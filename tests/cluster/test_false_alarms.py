@@ -17,7 +17,7 @@ def engine(capture: Path) -> tuple[Cluster, list[Event]]:
     return cluster, list(cluster.events(read_messages(capture)))
 
 
-def test_far_nodes_are_answered_and_their_response_time_is_known() -> None:
+def test_slow_link_causes_no_unanswered_or_not_read_events() -> None:
     cluster, events = engine(CAPTURES / "far-nodes.pcap.gz")
     assert not {event.event for event in events} & {"unanswered", "not-read", "contradiction"}
     (coverage,) = cluster.coverage()
@@ -26,7 +26,7 @@ def test_far_nodes_are_answered_and_their_response_time_is_known() -> None:
     assert (times["node-2", "node-1"] or 1) < 0.001
 
 
-def test_two_living_nodes_with_one_name_are_no_restart() -> None:
+def test_two_live_nodes_with_one_name_are_same_name_rather_than_restarted() -> None:
     cluster, events = engine(DIAGNOSIS_CAPTURES / "one-name-two-living.pcap.gz")
     assert [event.node_id for event in events if event.event == "same-name"] == ["indexer-0"]
     assert "restarted" not in {event.event for event in events}
@@ -34,7 +34,7 @@ def test_two_living_nodes_with_one_name_are_no_restart() -> None:
     assert {node.run for node in state.nodes} == {"current"}
 
 
-def test_a_restart_with_a_clock_that_was_set_back() -> None:
+def test_restart_with_a_lower_generation_id_replaces_the_higher_one() -> None:
     cluster, events = engine(CAPTURES / "clock-back-at-restart.pcap.gz")
     (restarted,) = (event for event in events if event.event == "restarted")
     assert (restarted.generation_id or 0) < (restarted.earlier_generation_id or 0)
@@ -43,7 +43,7 @@ def test_a_restart_with_a_clock_that_was_set_back() -> None:
     assert [node.generation_id for node in state.nodes if node.run == "earlier"] == [restarted.earlier_generation_id]
 
 
-def test_a_node_that_is_cut_off_stays_dead_without_a_new_heartbeat() -> None:
+def test_nodes_behind_a_partition_are_declared_dead_once_and_stay_dead() -> None:
     _, events = engine(CAPTURES / "one-host-in-a-split.pcap.xz")
     host = [event for event in events if event.observer and event.observer.node_id == "quickwit-searcher-1"]
     dead = [event.node_id for event in host if event.event == "dead"]

@@ -70,7 +70,7 @@ def life(engine: ScriptedEngine, generation: int) -> None:
 
 
 @pytest.mark.parametrize("forgets", [True, False])
-def test_nodes_that_come_and_go_leave_nothing_behind(forgets: bool) -> None:
+def test_forget_keeps_memory_nearly_constant_as_nodes_come_and_go(forgets: bool) -> None:
     engine = ScriptedEngine()
     sizes = []
     for generation in range(1, 31):
@@ -84,7 +84,7 @@ def test_nodes_that_come_and_go_leave_nothing_behind(forgets: bool) -> None:
     assert (grown < 12) == forgets, f"{grown:.0f} objects a run; its number and its name stay"
 
 
-def test_what_is_gone_is_in_no_state_and_joins_anew() -> None:
+def test_forget_drops_nodes_that_have_not_been_mentioned_since_the_cutoff() -> None:
     engine = engine_after_handshake()
     engine.wait(2 * 3600 * 1000)
     engine.syn(C, A, {C: Entry(heartbeat=2)})
@@ -96,7 +96,7 @@ def test_what_is_gone_is_in_no_state_and_joins_anew() -> None:
     assert ("n1", 1) in runs(engine.cluster)
 
 
-def test_who_is_named_is_not_forgotten_though_silent() -> None:
+def test_forget_keeps_a_silent_node_that_a_recent_digest_lists() -> None:
     engine = engine_after_handshake()
     engine.wait(2 * 3600 * 1000)
     engine.syn(A, C, {A: Entry(heartbeat=7200, max_version=1), B: Entry(heartbeat=3)})
@@ -105,7 +105,7 @@ def test_who_is_named_is_not_forgotten_though_silent() -> None:
     assert engine.keys(A, A) == {"k": ("v", 1, True)}
 
 
-def test_what_waits_to_be_read_does_not_bring_it_back() -> None:
+def test_unread_digest_does_not_bring_back_a_forgotten_node() -> None:
     engine = engine_after_handshake()
     engine.wait(2 * 3600 * 1000)
     said = {A: Entry(heartbeat=7200, max_version=1), C: Entry(heartbeat=2)}
@@ -117,14 +117,14 @@ def test_what_waits_to_be_read_does_not_bring_it_back() -> None:
     assert "n2" not in {each.node_id for state in engine.cluster.at() for o in state.observers for each in o.replicas}
 
 
-def test_nothing_is_forgotten_too_early() -> None:
+def test_forget_changes_nothing_if_all_messages_are_newer_than_the_cutoff() -> None:
     engine = engine_after_handshake()
     before = engine.cluster.at()
     engine.cluster.forget(engine.now - HOUR)
     assert engine.cluster.at() == before
 
 
-def test_a_dead_node_that_others_still_name_keeps_no_replicas() -> None:
+def test_dead_node_that_is_still_listed_loses_its_replicas_and_inbox() -> None:
     engine = engine_after_handshake()
     engine.syn(A, B, {A: Entry(heartbeat=5, max_version=1), B: Entry(heartbeat=3)})
     engine.wait(110_000)
@@ -140,14 +140,14 @@ def test_a_dead_node_that_others_still_name_keeps_no_replicas() -> None:
     assert len(engine.cluster._peers.at("127.0.0.2", 7280).inbox.waiting) == 0, "nobody reads it any more"
 
 
-def test_an_address_where_nothing_arrived_is_forgotten_too() -> None:
+def test_forget_copes_with_an_address_that_has_never_received_a_message() -> None:
     engine = engine_after_handshake()
     engine.ack(ScriptedNode(9), B)
     engine.cluster.forget(START)
     assert engine.cluster.runs()["c"]
 
 
-def test_the_addresses_of_forgotten_runs_are_forgotten() -> None:
+def test_forget_drops_the_addresses_of_forgotten_nodes() -> None:
     engine = engine_after_handshake()
     engine.wait(2 * 3600 * 1000)
     engine.syn(C, A, {C: Entry(heartbeat=2)})
@@ -156,7 +156,7 @@ def test_the_addresses_of_forgotten_runs_are_forgotten() -> None:
 
 
 @pytest.mark.parametrize(("milliseconds", "observers"), [(119_500, ["n1", "n2", "n3"]), (120_500, ["n3"])])
-def test_what_a_node_knew_is_freed_after_two_minutes(milliseconds: int, observers: list[str]) -> None:
+def test_forget_drops_observers_after_two_minutes_of_silence(milliseconds: int, observers: list[str]) -> None:
     engine = engine_after_handshake()
     engine.wait(milliseconds)
     engine.syn(C, A, {C: Entry(heartbeat=2)})
@@ -164,7 +164,7 @@ def test_what_a_node_knew_is_freed_after_two_minutes(milliseconds: int, observer
     assert [each.node_id for each in engine.cluster.at()[0].observers] == observers
 
 
-def test_requests_without_an_answer_are_forgotten_after_two_minutes() -> None:
+def test_forget_drops_unanswered_requests_after_two_minutes() -> None:
     engine = engine_after_handshake()
     engine.syn(A, B, {A: Entry(heartbeat=9, max_version=1)})
     engine.wait(121_000)
@@ -173,7 +173,7 @@ def test_requests_without_an_answer_are_forgotten_after_two_minutes() -> None:
     assert [len(each.open_requests) for each in engine.cluster._peers._pairs.values() if each.open_requests] == [1]
 
 
-def test_who_was_heard_at_that_very_time_still_names_others() -> None:
+def test_forget_keeps_nodes_listed_in_a_digest_sent_exactly_at_the_cutoff() -> None:
     engine = engine_after_handshake()
     engine.wait(1000)
     engine.syn(A, B, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=3)})

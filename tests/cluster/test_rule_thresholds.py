@@ -30,7 +30,7 @@ from tests.support.scripted_messages import (
 )
 
 
-def test_a_run_that_speaks_again_has_its_name_back() -> None:
+def test_replaced_generation_becomes_current_again_if_it_sends_a_new_digest() -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=0)
     engine.syn(again, B, {again: Entry(heartbeat=2)})
@@ -41,7 +41,7 @@ def test_a_run_that_speaks_again_has_its_name_back() -> None:
     assert current == {A.generation}
 
 
-def test_an_interval_of_more_than_half_an_hour_is_kept() -> None:
+def test_interval_of_40_minutes_is_recorded_without_overflow() -> None:
     detector = DetectorSettings.of(Settings(max_interval=7200))
     window = Window()
     window.report(SECOND, detector)
@@ -49,14 +49,14 @@ def test_an_interval_of_more_than_half_an_hour_is_kept() -> None:
     assert window.total == 2400 * SECOND
 
 
-def test_a_subject_is_dead_since_the_first_verdict() -> None:
+def test_judged_dead_is_the_time_of_the_first_dead_verdict() -> None:
     window = Window()
     window.die(30)
     window.die(40)
     assert window.judged_dead == 30
 
 
-def test_a_guess_is_the_median_as_round_as_can_be() -> None:
+def test_guess_is_a_round_number_near_the_median_sample() -> None:
     samples = Samples()
     assert samples.guess == 0
     for value in (990, 1001, 5000):
@@ -66,21 +66,21 @@ def test_a_guess_is_the_median_as_round_as_can_be() -> None:
 
 
 @pytest.mark.parametrize(("statements", "events"), [(4, 0), (5, 1), (6, 1)])
-def test_five_statements_from_elsewhere_show_a_loopback_address(statements: int, events: int) -> None:
+def test_loopback_address_is_reported_once_after_five_syns_between_hosts(statements: int, events: int) -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 2 + statements):
         engine.syn(A, B, {A: Entry(heartbeat=heartbeat)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
     assert len(engine.events_of("odd-address")) == events
 
 
-def test_a_version_with_another_key_is_contested() -> None:
+def test_add_returns_a_known_version_with_different_contents_as_contested() -> None:
     history = History()
     for key in "kl":
         news = history.add(ReadSection(("n", 1, "127.0.0.1:7280"), 0, 0, [KeyValueOp(key, "v", 1, "Set")], 1), 1, 0)
     assert [each.version for each in news[1]] == [1]
 
 
-def test_nobody_is_patient_for_a_whole_window_of_heartbeats() -> None:
+def test_patience_is_negative_if_the_whole_window_could_be_replaced() -> None:
     detector = DetectorSettings.of(Settings(window=10))
     window = Window(alive=True)
     for second in range(1, 20):
@@ -89,7 +89,7 @@ def test_nobody_is_patient_for_a_whole_window_of_heartbeats() -> None:
     assert window.patience(detector, 10) == -1
 
 
-def test_a_node_that_spoke_once_and_began_again() -> None:
+def test_lower_heartbeat_11_seconds_after_a_nodes_only_digest_is_a_restart() -> None:
     engine = ScriptedEngine()
     engine.syn(A, B, {A: Entry(heartbeat=50)})
     engine.wait(11_000)
@@ -97,14 +97,14 @@ def test_a_node_that_spoke_once_and_began_again() -> None:
     assert len(engine.events_of("restarted")) == 1
 
 
-def test_stretches_of_known_versions_are_kept_apart() -> None:
+def test_covered_ranges_are_merged_only_if_they_touch_or_overlap() -> None:
     history = History()
     for start, reached in ((0, 2), (8, 9), (4, 5), (3, 4), (8, 10)):
         history.add(ReadSection(("n", 1, "127.0.0.1:7280"), 0, start, [], reached), reached, 0)
     assert history.covered == [(0, 2, 2), (3, 5, 5), (8, 10, 10)]
 
 
-def test_a_state_can_be_asked_for_at_a_later_time() -> None:
+def test_at_a_later_time_gives_a_higher_phi() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         engine.wait(1000)
@@ -116,7 +116,7 @@ def test_a_state_can_be_asked_for_at_a_later_time() -> None:
     assert later > now + 0.1
 
 
-def test_a_state_is_json_with_its_nodes_and_observers() -> None:
+def test_state_json_lists_nodes_and_observers() -> None:
     state = json.loads(engine_after_handshake().cluster.at()[0].as_json())
     assert [(node["node_id"], node["max_version"], node["run"]) for node in state["nodes"]] == [
         ("n1", 1, "current"),
@@ -125,7 +125,7 @@ def test_a_state_is_json_with_its_nodes_and_observers() -> None:
     assert [each["node_id"] for each in state["observers"]] == ["n1", "n2"]
 
 
-def test_a_node_that_was_not_dead_shows_no_grace_period() -> None:
+def test_dead_grace_is_not_estimated_from_a_node_that_is_dropped_while_alive() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         engine.wait(1000)
@@ -135,7 +135,7 @@ def test_a_node_that_was_not_dead_shows_no_grace_period() -> None:
     assert engine.cluster.estimates()[0].dead_grace is None
 
 
-def test_who_claims_too_much_is_named_once() -> None:
+def test_lasting_contradiction_is_reported_only_once() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=7), B: Entry(heartbeat=5)})
     for heartbeat in (20, 30, 40):
@@ -144,7 +144,7 @@ def test_who_claims_too_much_is_named_once() -> None:
     assert len(engine.events_of("contradiction")) == 1
 
 
-def test_a_node_that_answers_first_has_read_all_that_its_heartbeat_allows() -> None:
+def test_gap_event_is_emitted_for_a_section_read_before_the_first_digest() -> None:
     engine = ScriptedEngine()
     engine.syn(C, B, {C: Entry(heartbeat=2, max_version=6)})
     engine.ack(C, B, Section(C, [kv("k", version=6)], from_version=5))
@@ -155,13 +155,13 @@ def test_a_node_that_answers_first_has_read_all_that_its_heartbeat_allows() -> N
     ]
 
 
-def test_who_said_nothing_for_long_is_no_observer() -> None:
+def test_figures_do_not_count_observers_that_have_been_silent_for_an_hour() -> None:
     engine = engine_after_handshake()
     counts = [engine.cluster.figures(time)[0].observers for time in (None, engine.now + 3600 * SECOND)]
     assert counts == [2, 0]
 
 
-def test_old_versions_are_looked_for_when_there_are_twice_as_many(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_history_is_first_tidied_when_it_exceeds_128_versions(monkeypatch: pytest.MonkeyPatch) -> None:
     sizes: list[int] = []
     tidy = KeyValues.tidy
 
@@ -176,13 +176,13 @@ def test_old_versions_are_looked_for_when_there_are_twice_as_many(monkeypatch: p
     assert sizes == [129]
 
 
-def test_the_defaults_are_those_of_the_crate() -> None:
+def test_default_settings_match_the_chitchat_crate() -> None:
     settings = Settings()
     assert (settings.threshold, settings.window, settings.max_interval) == (8.0, 1000, 10.0)
 
 
 @pytest.mark.parametrize(("size", "events"), [(58_955, 0), (58_957, 1)])
-def test_a_digest_near_the_limit_is_told_of_once(size: int, events: int) -> None:
+def test_digest_that_fills_90_percent_of_a_datagram_is_reported_once(size: int, events: int) -> None:
     said: list[object] = []
     anomalies = Anomalies([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
     digest = engine_after_handshake().cluster._trackers["c"].observers[0].last_digest
@@ -191,7 +191,7 @@ def test_a_digest_near_the_limit_is_told_of_once(size: int, events: int) -> None
     assert len(said) == events
 
 
-def test_a_key_that_fits_no_datagram_is_stuck_only_while_others_lack_it() -> None:
+def test_stuck_is_emitted_only_once_while_it_lasts() -> None:
     said: list[object] = []
     anomalies = Anomalies([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
     empty = ReadSection(ChitchatId("n1", 1, ""), 0, 5, [], 0)
@@ -205,7 +205,7 @@ def test_a_key_that_fits_no_datagram_is_stuck_only_while_others_lack_it() -> Non
     assert said == [{"from_version_excluded": 5, "behind": 1}]
 
 
-def test_a_subject_is_alive_at_the_threshold_itself() -> None:
+def test_subject_is_still_alive_when_phi_equals_the_threshold() -> None:
     detector = DetectorSettings.of(Settings(initial_interval=1.0))
     window = Window()
     for second in (1, 2):

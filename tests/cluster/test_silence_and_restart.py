@@ -11,7 +11,7 @@ from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 
 
-def test_a_silence_says_who_was_silent_and_for_how_long() -> None:
+def test_report_silence_emits_how_long_the_subject_was_silent() -> None:
     said = []
     owners = Owners(
         [ChitchatId("n", 1, "127.0.0.1:7280")] * 3, lambda event, run, **added: said.append((event, run, added))
@@ -30,7 +30,7 @@ def test_a_silence_says_who_was_silent_and_for_how_long() -> None:
     ]
 
 
-def test_a_section_is_read_again_after_its_node_restarted() -> None:
+def test_restart_makes_the_history_forget_which_sections_it_already_has() -> None:
     history = History()
     section = ReadSection(("n", 1, "127.0.0.1:7280"), 0, 0, [KeyValueOp("k", "v", 1, "Set")], 1)
     history.add(section, 1, 0)

@@ -63,7 +63,7 @@ def watched(path: Path) -> Snapshot:
     ],
     ids=lambda path: path.name,
 )
-def test_all_commands_show_the_same_problems(path: Path) -> None:
+def test_report_lists_the_same_problems_as_diagnose(path: Path) -> None:
     check(path)
 
 
@@ -99,7 +99,7 @@ def check(path: Path) -> None:
         assert set(ill) == {name for each in lasting for name in each.affected} & {each.plain[0] for each in members}
 
 
-def test_all_commands_say_the_same_of_each_node() -> None:
+def test_state_watch_and_report_show_the_same_figures_for_each_node() -> None:
     """How many observers consider it alive, versions behind, phi, and its keys without the deleted ones."""
     cluster = Cluster()
     for _ in cluster.events(read_messages(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")):
@@ -118,7 +118,7 @@ def test_all_commands_say_the_same_of_each_node() -> None:
     assert len(node.key_values) == 18
 
 
-def test_timeline_and_diagnose_name_the_sides_of_a_split_alike() -> None:
+def test_timeline_and_diagnose_describe_the_sides_of_a_split_the_same_way() -> None:
     path = DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"
     (problem,) = [each for each in diagnosed(path) if each["kind"] == "split"]
     sides = [side(each) for each in problem["sides"]]

@@ -17,7 +17,7 @@ from tests.support.captures import DIAGNOSIS_CAPTURES
 
 
 @pytest.mark.parametrize("seed", range(15))
-def test_random_damage_stops_nothing(seed):
+def test_capture_with_random_bytes_overwritten_is_still_diagnosed(seed):
     chance = random.Random(seed)
     data = bytearray(gzip.decompress((DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz").read_bytes()))
     for _ in range(chance.choice((20, 60, 200))):

@@ -32,7 +32,7 @@ from tools.diagnose_picture import PICTURE
 SPLIT = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
 
 
-def test_the_answer_is_short_and_the_worst_stands_first() -> None:
+def test_diagnose_exits_3_and_lists_the_most_severe_problems_first() -> None:
     done = run("diagnose", STORY_PCAP)
     lines = done.stdout.splitlines()
     assert done.returncode == 3
@@ -46,7 +46,7 @@ def test_the_answer_is_short_and_the_worst_stands_first() -> None:
 
 
 @pytest.mark.long
-def test_each_problem_has_a_command_that_shows_more() -> None:
+def test_each_suggested_command_succeeds_and_starts_with_the_affected_node() -> None:
     problems = list(map(json.loads, run("diagnose", "--json", STORY_PCAP).stdout.splitlines()))
     assert len(problems) > 3
     for problem in problems:
@@ -61,7 +61,7 @@ def test_each_problem_has_a_command_that_shows_more() -> None:
         assert is_about_it, problem["next"]
 
 
-def test_json_has_the_names_that_others_rely_on() -> None:
+def test_json_output_has_the_documented_keys() -> None:
     dead, split = map(json.loads, run("diagnose", "--json", SPLIT).stdout.splitlines())
     names = {"kind", "severity", "cluster_id", "nodes", "since", "until", "text", "evidence", "next", "from_start"}
     assert dead.keys() == names | {"check"}
@@ -70,7 +70,7 @@ def test_json_has_the_names_that_others_rely_on() -> None:
     assert split["since"] < split["until"]
 
 
-def test_without_a_problem_the_exit_code_is_0() -> None:
+def test_healthy_cluster_exits_0_with_an_all_clear() -> None:
     done = run("diagnose", THREE_NODES_PCAP)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith(
@@ -90,7 +90,9 @@ def test_without_a_problem_the_exit_code_is_0() -> None:
         (["--port", "9", THREE_NODES_PCAP], 1, "no traffic to or from port 9"),
     ],
 )
-def test_what_cannot_be_judged_is_no_healthy_cluster(arguments: list[object], code: int, says: str) -> None:
+def test_capture_that_cannot_be_judged_exits_1_without_an_all_clear(
+    arguments: list[object], code: int, says: str
+) -> None:
     done = run("diagnose", *arguments)
     assert done.returncode == code
     assert says in done.stderr + done.stdout
@@ -98,13 +100,13 @@ def test_what_cannot_be_judged_is_no_healthy_cluster(arguments: list[object], co
 
 
 @needs_linux("/proc")
-def test_ctrl_c_prints_the_answer_so_far() -> None:
+def test_ctrl_c_exits_130_and_says_that_the_result_is_incomplete() -> None:
     code, said = run_and_interrupt("diagnose", "-")
     assert code == 130
     assert "interrupted: the result only covers what was read so far" in said
 
 
-def test_the_command_reads_as_this_one_did() -> None:
+def test_capture_words_repeats_the_reading_options_and_quotes_the_file() -> None:
     options = FileOptions(ports=[7281, 7283], dedup=True, skip_bytes=4)
     assert (
         capture_words(["a b.pcap"], options).replace('"', "'")
@@ -113,7 +115,7 @@ def test_the_command_reads_as_this_one_did() -> None:
     assert capture_words(["-"], FileOptions()) == "FILE"
 
 
-def test_state_begins_with_the_worst_problem_that_lasts() -> None:
+def test_state_begins_with_the_worst_ongoing_problem() -> None:
     first, second, *_ = run("state", SPLIT).stdout.splitlines()
     assert first.startswith("warning: quickwit-searcher-1 (10.244.1.13:7280) has been gone")
     assert second.startswith("Cluster quickwit-prod")
@@ -124,7 +126,7 @@ def test_state_begins_with_the_worst_problem_that_lasts() -> None:
 
 @pytest.mark.long
 @needs_root
-def test_an_interface_is_listened_to(tmp_path: Path) -> None:
+def test_diagnose_i_captures_for_the_given_seconds_and_saves_with_w(tmp_path: Path) -> None:
     kept, port = tmp_path / "kept.pcapng", free_port()
     wish = ["-i", "lo", "--port", port, "--seconds", 4, "--user", "root", "-w", kept]
     command = list(map(str, [*COMMAND, "diagnose", *wish]))
@@ -140,7 +142,7 @@ def test_an_interface_is_listened_to(tmp_path: Path) -> None:
     assert messages[-1].datagram.nanoseconds - messages[0].datagram.nanoseconds < 4.5 * 10**9
 
 
-def test_a_capture_that_is_cut_off_is_judged_as_far_as_it_goes(tmp_path: Path) -> None:
+def test_truncated_capture_is_diagnosed_up_to_the_cut_with_a_warning(tmp_path: Path) -> None:
     whole = gzip.decompress(STORY_PCAP.read_bytes())
     cut = tmp_path / "cut.pcap"
     cut.write_bytes(whole[:900_000])

@@ -60,7 +60,7 @@ def taken_back_at(simulation, after):
 @pytest.mark.parametrize(
     ("nodes", "grace"), [(4, 86400), (4, 40), pytest.param(25, 86400, marks=pytest.mark.long)], ids=str
 )
-def test_an_ignored_node_is_an_open_problem(tmp_path, host, begin, nodes, grace):
+def test_node_that_its_peers_ignore_is_an_ongoing_problem(tmp_path, host, begin, nodes, grace):
     simulation = simulate(restart(110), 200, nodes, grace)
     assert taken_back_at(simulation, 130) is None
     (problem,) = problems(simulation, tmp_path, host, begin)
@@ -72,7 +72,7 @@ def test_an_ignored_node_is_an_open_problem(tmp_path, host, begin, nodes, grace)
 
 @VIEWS
 @pytest.mark.parametrize("begin", [0, 70], ids=["with the restart", "after it"])
-def test_the_problem_ends_when_the_peers_take_the_node_back(tmp_path, host, begin):
+def test_problem_ends_when_the_peers_accept_the_node_again(tmp_path, host, begin):
     simulation = simulate(restart(50), 200)
     (problem,) = problems(simulation, tmp_path, host, begin)
     assert (problem.severity, problem.nodes) == ("warning", ["n3"])
@@ -81,7 +81,7 @@ def test_the_problem_ends_when_the_peers_take_the_node_back(tmp_path, host, begi
 
 
 @VIEWS
-def test_an_ignored_node_that_stops_is_gone(tmp_path, host):
+def test_ignored_node_that_then_stops_is_no_longer_said_to_keep_sending(tmp_path, host):
     found = problems(simulate([*restart(110), kill(160)], 200), tmp_path, host, 130)
     assert found
     assert not any("keeps sending" in problem.text for problem in found)
@@ -91,7 +91,7 @@ def test_an_ignored_node_that_stops_is_gone(tmp_path, host):
 
 @VIEWS
 @pytest.mark.parametrize("grace", [40, 100])
-def test_a_node_that_returns_from_a_long_partition_is_not_ignored(tmp_path, host, grace):
+def test_node_that_returns_from_a_long_partition_is_not_called_ignored(tmp_path, host, grace):
     victim, others = [address(VICTIM)], [address(number) for number in (1, 2, 4)]
     cut = {"since": 60, "until": 130, "loss": 1.0, "delay": 0, "mtu": 0}
     links = [{**cut, "sources": victim, "destinations": others}, {**cut, "sources": others, "destinations": victim}]
@@ -100,19 +100,19 @@ def test_a_node_that_returns_from_a_long_partition_is_not_ignored(tmp_path, host
     assert not any("ignored" in problem.text for problem in problems(simulation, tmp_path, host))
 
 
-def test_the_downtime_before_a_node_is_ignored_is_reported_too(tmp_path):
+def test_downtime_before_the_node_was_ignored_is_part_of_the_same_problem(tmp_path):
     (problem,) = problems(simulate([kill(100), start(VICTIM, 160)], 200), tmp_path, None)
     assert re.search(r"^n3 keeps sending.* Before that, n3 restarted after 6\d\.\d s of silence", problem.text)
 
 
-def test_a_peers_restart_does_not_end_the_problem(tmp_path):
+def test_restart_of_a_peer_does_not_end_or_repeat_the_problem(tmp_path):
     steps = [*restart(110), {**kill(150), "host": address(PEER)}, {**start(PEER, 152), "generation": 1}]
     (problem,) = [problem for problem in problems(simulate(steps, 200), tmp_path, PEER, 130) if problem.nodes == ["n3"]]
     assert problem.until is None
     assert not re.search("times|twice", problem.text)
 
 
-def test_late_messages_from_a_dead_node_do_not_make_it_look_ignored(tmp_path):
+def test_delayed_messages_from_a_dead_node_do_not_make_it_look_ignored(tmp_path):
     slow = {"since": 60, "until": 200, "loss": 0, "delay": 15, "mtu": 0}
     links = [{**slow, "sources": [address(VICTIM)], "destinations": [address(PEER)]}]
     found = problems(simulate([kill(100)], 114, links=links), tmp_path, PEER, 90)

@@ -40,13 +40,13 @@ def problems_in(path: Path) -> list[Problem]:
         ),
     ],
 )
-def test_one_host_shows_the_fault(name: str, node: str, words: str) -> None:
+def test_fault_on_one_host_is_blamed_on_that_node_alone(name: str, node: str, words: str) -> None:
     (problem,) = problems_in(DIAGNOSIS_CAPTURES / f"{name}.pcap.xz")
     assert problem.nodes == [node]
     assert words in problem.text
 
 
-def test_an_answer_that_the_snap_length_has_cut_is_no_loss() -> None:
+def test_answers_truncated_by_the_snap_length_are_not_reported_as_lost() -> None:
     assert problems_in(DIAGNOSIS_CAPTURES / "snap-length-1400.pcapng.xz") == []
 
 
@@ -88,37 +88,37 @@ OTHERS = [link(one + other, FAST) for one in "wxyz" for other in "wxyz" if one !
     ],
     ids=["ten losses", "nine", "a few seconds", "over"],
 )
-def test_ten_recent_losses_are_a_problem(requests: list[float | None], found: list[str]) -> None:
+def test_link_is_lossy_after_ten_recent_losses(requests: list[float | None], found: list[str]) -> None:
     assert accused(link("ab", requests), *OTHERS) == found
 
 
-def test_less_than_a_tenth_is_no_problem() -> None:
+def test_loss_rate_below_10_percent_is_not_reported() -> None:
     assert accused(*(link("a" + other, [*[0.4] * 11, None] * 8) for other in "bc")) == []
 
 
-def test_single_losses_on_a_few_of_many_links_are_no_problem() -> None:
+def test_single_losses_are_weighed_against_a_nodes_healthy_links() -> None:
     peers = [chr(0x100 + number) for number in range(60)]
     losing = [link("a" + peer, [None, *[0.4] * age]) for age, peer in enumerate(peers[:12])]
     assert accused(*losing) == ["lossy a"]
     assert accused(*losing, *(link("a" + peer, FAST[:6]) for peer in peers[12:])) == []
 
 
-def test_a_node_that_loses_on_most_links_is_named_alone() -> None:
+def test_node_with_losses_from_all_its_peers_is_blamed_alone() -> None:
     assert accused(*(link(other + "a", [None, 0.4] * 20) for other in "wxyz"), *OTHERS) == ["lossy a"]
 
 
-def test_syns_that_only_old_nodes_ignore_are_of_another_version() -> None:
+def test_link_that_loses_only_v1_syns_is_reported_as_ignored() -> None:
     assert accused(link("ab", [None, 0.4] * 20, is_v1=True)) == ["ignored b"]
     assert accused(link("ab", [None] * 20, is_v1=True)) == ["lossy ab"], "it answers nothing at all"
 
 
 @pytest.mark.parametrize(("ends", "reach"), [("ab", {"lags": {"b": 9}}), ("ba", {"starved": frozenset("b")})])
-def test_the_end_whose_keys_do_not_arrive_anywhere_is_named(ends: str, reach: dict[str, object]) -> None:
+def test_lossy_link_is_blamed_on_the_end_whose_keys_are_not_spreading(ends: str, reach: dict[str, object]) -> None:
     assert accused(link(ends, [None] * 20), *OTHERS, **reach) == ["lossy b"]
 
 
 @pytest.mark.parametrize(("are_large", "way"), [(True, "from a to b"), (False, "from b to a")])
-def test_large_messages_are_not_said_to_come_from_a_node_that_sent_none(are_large: bool, way: str) -> None:
+def test_lost_large_messages_are_the_answers_if_the_requests_were_small(are_large: bool, way: str) -> None:
     losing = link("ab", [None] * 20)
     for outcome in losing.outcomes[:8] + losing.outcomes[12:]:
         outcome.is_large = are_large
@@ -127,7 +127,7 @@ def test_large_messages_are_not_said_to_come_from_a_node_that_sent_none(are_larg
 
 
 @pytest.mark.parametrize(("later", "ending"), [([], "unknown"), ([None], "unknown"), ([0.4], "recovered")])
-def test_only_an_answer_shows_the_end_of_a_loss(later: list[float | None], ending: str) -> None:
+def test_lossy_link_counts_as_recovered_only_after_an_answer(later: list[float | None], ending: str) -> None:
     losing, log = link("ab", [None] * 20), EpisodeLog()
     losing.outcomes.pop()
     log.update(failing_links(cluster_facts(links=[losing])), cluster_facts())
@@ -136,7 +136,7 @@ def test_only_an_answer_shows_the_end_of_a_loss(later: list[float | None], endin
 
 
 @pytest.mark.parametrize(("later", "is_over"), [([0.4] * 5 + [None] + [0.4] * 2, False), ([0.4] * 25, True)])
-def test_a_loss_is_not_over_while_requests_keep_failing(later: list[float | None], is_over: bool) -> None:
+def test_lossy_episode_stays_open_while_occasional_losses_continue(later: list[float | None], is_over: bool) -> None:
     requests = [*[0.4, None] * 20, *later]
     losing, log = link("ab", requests), EpisodeLog()
     del losing.outcomes[-len(later) :]
@@ -147,30 +147,32 @@ def test_a_loss_is_not_over_while_requests_keep_failing(later: list[float | None
 
 
 @pytest.mark.parametrize(("before", "may_be_older"), [([], True), (FAST, False)])
-def test_the_start_of_a_loss_is_only_known_after_a_time_without_one(before: list[float], may_be_older: bool) -> None:
+def test_losses_may_be_older_than_the_capture_unless_the_link_was_healthy(
+    before: list[float], may_be_older: bool
+) -> None:
     (episode,) = failing_links(cluster_facts(links=[link("ab", [*before, *[0.4, None] * 15])]))
     assert episode.may_be_older == may_be_older
 
 
-def test_slow_answers_are_stated_only_of_captured_links() -> None:
+def test_slow_warning_names_only_the_peers_whose_answers_were_slow() -> None:
     links = [link("a" + other, [90] * 9 if other in "bc" else FAST) for other in "bcxyz"]
     (episode,) = failing_links(cluster_facts(links=links))
     assert episode.words(episode).text.startswith("Answers from 2 nodes (b and c) to a are slow")
 
 
-def test_late_answers_are_blamed_on_what_their_links_have_in_common() -> None:
+def test_bursts_of_late_answers_are_blamed_on_what_the_links_have_in_common() -> None:
     assert accused(link("ab", BURSTS), link("ac", FAST), link("ad", FAST)) == ["slow b"]
     assert accused(link("ab", BURSTS), link("ac", BURSTS), link("ad", BURSTS)) == ["slow a"]
     assert accused(link("ab", BURSTS), link("ac", FAST), link("bc", FAST)) == ["slow ab"]
 
 
-def test_one_slow_direction_is_enough() -> None:
+def test_link_is_reported_even_if_only_one_direction_is_slow() -> None:
     """On the host of a node, its own answers are seen at once."""
     assert accused(*(link("a" + other, [200] * 9) for other in "wxyz"), link("wa", FAST), *OTHERS) == ["slow a"]
     assert accused(link("ab", [200] * 9), link("ba", FAST), *OTHERS) == ["slow ab"]
 
 
-def test_a_capturing_host_that_delays_all_links_is_no_slow_link() -> None:
+def test_bursts_on_every_link_are_not_reported() -> None:
     assert accused(*(link(one + other, BURSTS) for one in "abcde" for other in "abcde" if one != other)) == []
 
 
@@ -179,10 +181,12 @@ def test_a_capturing_host_that_delays_all_links_is_no_slow_link() -> None:
     [([0, 1000] * 30, FAST), ([0, 100] * 30, FAST), ([90, 180] * 30, [90]), ([0.4, 250] * 9, FAST), ([40] * 60, FAST)],
     ids=["whole seconds", "tenths of seconds", "all are far", "too few", "no round notices it"],
 )
-def test_these_response_times_are_not_slow(milliseconds: list[float], others: list[float]) -> None:
+def test_harmless_or_inconclusive_delays_are_not_reported_as_slow(
+    milliseconds: list[float], others: list[float]
+) -> None:
     assert accused(link("ab", milliseconds), link("ac", others)) == []
 
 
-def test_large_requests_must_be_late_for_some_time() -> None:
+def test_late_large_requests_are_lossy_only_if_they_last_8_seconds() -> None:
     assert "lossy ab" not in accused(link("ab", [*FAST, *[800] * 5], large_above=1))
     assert accused(link("ab", [2, *[0.4, 0.4, 800] * 5], large_above=1)) == ["lossy ab"]

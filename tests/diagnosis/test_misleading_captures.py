@@ -22,7 +22,7 @@ SAID = {
 
 
 @pytest.mark.parametrize("name", SAID)
-def test_only_what_was_seen_is_said(name):
+def test_fault_is_reported_with_the_right_nodes_counts_and_direction(name):
     code, words = SAID[name]
     done = run("diagnose", DIAGNOSIS_CAPTURES / "observations" / f"{name}.pcap.xz")
     assert done.returncode == code

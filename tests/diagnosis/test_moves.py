@@ -89,19 +89,19 @@ DEATHS = {"before the capture": -30, "during the capture": 20}
 @pytest.mark.parametrize("has_timestamps", [True, False])
 @pytest.mark.parametrize("death", DEATHS.values(), ids=DEATHS)
 @pytest.mark.parametrize("namesake_start", [-900, -100, -10, 10, 22, 60])
-def test_namesake_does_not_change_the_verdict_on_a_dead_node(namesake_start, death, has_timestamps):
+def test_node_that_dies_is_still_dead_if_another_cluster_has_a_namesake(namesake_start, death, has_timestamps):
     prod = [*PROD, Pod("prod", "db-1", 2, end=death)]
     expected = in_prod(prod, has_timestamps=has_timestamps)
     assert expected in ([("dead", ["db-1"])], [("unreachable", ["db-1"])])
     assert in_prod([*prod, *TEST, Pod("test", "db-1", 12, namesake_start)], has_timestamps=has_timestamps) == expected
 
 
-def test_namesake_does_not_explain_a_slow_restart():
+def test_namesake_that_starts_during_a_slow_restart_is_not_a_move():
     pods = [*PROD, Pod("prod", "db-1", 2, end=10), Pod("prod", "db-1", 4, 60), *TEST, Pod("test", "db-1", 12, 20)]
     assert in_prod(pods) == [("restarted", ["db-1"])]
 
 
-def test_namesake_that_restarts_at_the_dead_nodes_address_has_not_moved():
+def test_namesake_that_restarts_at_the_dead_nodes_address_is_not_a_move():
     namesakes = [Pod("test", "db-1", 12, end=25), Pod("test", "db-1", 2, 30)]
     assert in_prod([*PROD, Pod("prod", "db-1", 2, end=20), *TEST, *namesakes]) == [("dead", ["db-1"])]
 
@@ -121,12 +121,12 @@ def test_move_to_a_second_installation_is_recognized_by_the_seeds(host):
     assert in_prod([*PROD, Pod("prod", "db-1", 2, end=20), *TEST, moved]) == [("other-cluster", ["db-1"])]
 
 
-def test_another_nodes_wrong_seed_does_not_make_a_namesake_a_move():
+def test_wrong_seed_on_a_different_node_does_not_make_a_namesake_a_move():
     test = [Pod("test", "db-0", 11, foreign_seeds=[1]), Pod("test", "db-1", 12, 30)]
     assert in_prod([*PROD, Pod("prod", "db-1", 2, end=20), *test]) == [("dead", ["db-1"])]
 
 
-def test_the_same_address_in_another_network_is_not_a_move():
+def test_same_name_and_address_on_another_vlan_is_not_a_move():
     test = [Pod("test", "db-0", 1), Pod("test", "db-2", 3), Pod("test", "db-1", 2, 30)]
     networks = {"prod": "vlan 1", "test": "vlan 2"}
     assert in_prod([*PROD, Pod("prod", "db-1", 2, end=20), *test], networks=networks) == [("dead", ["db-1"])]
@@ -135,7 +135,7 @@ def test_the_same_address_in_another_network_is_not_a_move():
 @pytest.mark.parametrize("death", DEATHS.values(), ids=DEATHS)
 @pytest.mark.parametrize("existing", [[], [Pod("test", "web", 11)]], ids=["new cluster", "existing cluster"])
 @pytest.mark.parametrize(("host", "seeds"), [(2, []), (12, [1])], ids=["same address", "same seeds"])
-def test_changed_cluster_id_is_recognized(host, seeds, existing, death):
+def test_restart_with_a_new_cluster_id_is_a_move_if_address_or_seeds_match(host, seeds, existing, death):
     moved = Pod("test", "db-1", host, death + 3, foreign_seeds=seeds)
     assert in_prod([*PROD, Pod("prod", "db-1", 2, end=death), *existing, moved]) == [("other-cluster", ["db-1"])]
 
@@ -146,14 +146,14 @@ def test_move_is_recognized_when_the_old_clusters_seeds_lead_to_the_node():
 
 
 @pytest.mark.parametrize("has_timestamps", [True, False])
-def test_only_one_node_of_a_rollout_needs_to_have_contacted_the_old_cluster(has_timestamps):
+def test_rollout_is_a_move_for_all_nodes_if_one_has_contacted_the_old_cluster(has_timestamps):
     old = [*PROD, Pod("prod", "db-1", 2, end=20), Pod("prod", "db-3", 4, end=40)]
     new = [Pod("test", "db-1", 12, 23, foreign_seeds=[1]), Pod("test", "db-3", 14, 43)]
     assert in_prod(old + new, has_timestamps=has_timestamps) == [("other-cluster", ["db-1", "db-3"])]
 
 
 @pytest.mark.parametrize(("namesake", "options"), [("db-1", ["--cluster-id", "prod"]), ("web", [])])
-def test_suggested_command_leaves_out_namesakes(namesake, options):
+def test_suggested_command_has_cluster_id_only_if_there_is_a_namesake(namesake, options):
     (problem,) = problems([*PROD, Pod("prod", "db-1", 2, end=-30), *TEST, Pod("test", namesake, 12)])
     words = shlex.split(problem.next)
     assert words[words.index("--node") :] == ["--node", "db-1", *options, "FILE"]

@@ -50,7 +50,7 @@ SAID = {
 
 
 @pytest.mark.parametrize("name", SAID)
-def test_each_fault_is_named_once_and_nobody_else_accused(name: str) -> None:
+def test_each_fault_gets_exactly_one_entry_and_exits_3(name: str) -> None:
     done = run("diagnose", "--json", FAULTS / f"{name}.pcap.xz")
     problems = {
         f"{each['severity']} {each['kind']}": each["text"] for each in map(json.loads, done.stdout.splitlines())
@@ -62,9 +62,9 @@ def test_each_fault_is_named_once_and_nobody_else_accused(name: str) -> None:
     assert done.returncode == (0 if all(kind.startswith("note") for kind in problems) else 3)
 
 
-def test_every_capture_of_a_fault_is_judged() -> None:
+def test_every_capture_in_the_faults_folder_has_an_expected_result() -> None:
     assert {path.name.removesuffix(".pcap.xz") for path in FAULTS.iterdir()} == SAID.keys()
 
 
-def test_what_began_before_the_capture_has_no_other_beginning() -> None:
+def test_fault_older_than_the_capture_is_shown_as_since_before_the_capture() -> None:
     assert "(since before the capture)" in run("diagnose", FAULTS / "gone-before-the-capture.pcap.xz").stdout

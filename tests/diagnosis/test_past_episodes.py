@@ -47,7 +47,7 @@ OVER = {
 
 
 @pytest.mark.parametrize("name", OVER)
-def test_an_outage_that_is_over_is_one_warning(name):
+def test_outage_that_is_over_is_one_warning_with_its_start_and_end(name):
     kind, node, since, until, words = OVER[name]
     first, problems = diagnose_capture(EPISODES / f"{name}.pcap.xz")
     (problem,) = [each for each in problems if each.severity != "note"]
@@ -56,7 +56,7 @@ def test_an_outage_that_is_over_is_one_warning(name):
     assert words in problem.text
 
 
-def test_leaving_the_digests_is_no_recovery_but_for_the_metrics():
+def test_dead_node_dropped_from_the_digests_is_reported_unless_with_dropped_is_off():
     cluster = Cluster()
     diagnosis = Diagnosis(cluster)
     for event in cluster.events(read_messages(EPISODES / "quickwit-crash-in-a-long-capture.pcap.xz")):
@@ -71,7 +71,7 @@ def test_leaving_the_digests_is_no_recovery_but_for_the_metrics():
     assert diagnosis.problems(with_dropped=False) == []
 
 
-def test_a_calm_rollout_is_a_note_with_its_downtime():
+def test_normal_rolling_restart_is_a_note_that_gives_the_downtime():
     _, (problem,) = diagnose_capture(EPISODES / "quickwit-calm-rolling-restart.pcap.xz")
     assert (problem.severity, "to 16.8 s of silence." in problem.text) == ("note", True)
 
@@ -81,7 +81,7 @@ ALL = sorted(path for folder in (DIAGNOSIS_CAPTURES, PCAPS) for path in folder.r
 
 @pytest.mark.long
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.name)
-def test_no_verdict_of_half_a_minute_vanishes_and_asking_changes_nothing(path):
+def test_polling_keeps_30_second_warnings_and_does_not_change_the_result(path):
     cluster, named = Cluster(), Counter()
     diagnosis = Diagnosis(cluster)
 
@@ -137,7 +137,7 @@ class Watched(GossipingCluster):
 @pytest.mark.parametrize(
     ("times", "severity"), [((10,), "note"), ((10, 10), "note"), ((12, 12, 12), "warning"), ((35,), "warning")]
 )
-def test_short_episodes_add_up(times, severity):
+def test_not_ready_spells_become_a_warning_once_they_add_up_to_30_seconds(times, severity):
     gossip = Watched(A, B, C)
     gossip.run(3)
     gossip.set(C, "readiness", "READY")
@@ -152,7 +152,7 @@ def test_short_episodes_add_up(times, severity):
 @pytest.mark.parametrize(
     ("downtimes", "severity"), [((25,), "note"), ((35,), "warning"), ((11, 11), "note"), ((16, 16), "warning")]
 )
-def test_a_long_downtime_is_a_warning(downtimes, severity):
+def test_restarts_become_a_warning_once_the_downtime_adds_up_to_30_seconds(downtimes, severity):
     gossip, who = Watched(A, B, C), C
     gossip.run(20)
     for downtime in downtimes:
@@ -160,7 +160,7 @@ def test_a_long_downtime_is_a_warning(downtimes, severity):
     assert {(each.severity, each.kind) for each in gossip.problems()} == {(severity, "restarted")}
 
 
-def test_a_node_that_stays_not_ready_after_the_metastore_is_back_has_its_own_entry():
+def test_node_that_stays_not_ready_after_the_metastore_returns_gets_its_own_entry():
     gossip = Watched(A, B, METASTORE)
     gossip.run(20)
     gossip.live.remove(METASTORE)
@@ -171,7 +171,7 @@ def test_a_node_that_stays_not_ready_after_the_metastore_is_back_has_its_own_ent
     assert gossip.problem_summaries() == [("problem", "not-ready", ["n1"]), ("warning", "paused", ["metastore-0"])]
 
 
-def test_turning_ready_proves_an_outage_from_before_the_capture():
+def test_node_that_becomes_ready_is_reported_as_not_ready_until_then():
     gossip = Watched(A, B, C)
     gossip.versions[C] = 6
     gossip.run(40)
@@ -180,7 +180,7 @@ def test_turning_ready_proves_an_outage_from_before_the_capture():
     assert gossip.problem_summaries() == [("warning", "not-ready", ["n3"])]
 
 
-def test_a_gap_of_the_capture_accuses_nobody():
+def test_gap_in_the_capture_is_not_reported_as_an_outage():
     gossip = Watched(A, B, C)
     gossip.run(20)
     gossip.wait(100_000)
@@ -191,7 +191,7 @@ def test_a_gap_of_the_capture_accuses_nobody():
     assert len(gossip.cluster.reach()["c"].gaps) == 1
 
 
-def test_memory_is_bounded_if_old_episodes_are_forgotten():
+def test_forget_keeps_the_log_of_past_episodes_from_growing():
     gossip, sizes = Watched(A, B, C), []
     for _ in range(12):
         gossip.run(5)
@@ -211,17 +211,17 @@ def cut(capture, tmp_path, *times, name="cut.pcapng"):
     return tmp_path / name
 
 
-def test_a_node_that_is_silent_at_the_end_is_named_beside_the_all_clear(tmp_path):
+def test_all_clear_mentions_a_node_that_has_just_gone_silent(tmp_path):
     code, text = said(cut(PCAPS / "guide.pcapng.gz", tmp_path, "--until", "+16"))
     assert (code, "carol had been silent for" in text, "throughout" in text) == (0, True, False)
 
 
-def test_a_node_that_all_peers_consider_dead_is_gone_however_long_a_round_takes(tmp_path):
+def test_node_that_all_peers_consider_dead_is_gone_before_ten_slow_rounds_pass(tmp_path):
     code, text = said(cut(EPISODES / "dead-for-all-peers-at-slow-rounds.pcap.xz", tmp_path, "--until", "+105"))
     assert (code, "n4 (127.0.0.1:7284) has been gone" in text) == (3, True)
 
 
-def test_readiness_is_a_caveat_only_where_the_nodes_may_be_quickwit():
+def test_unknown_readiness_is_empty_if_the_cluster_is_not_quickwit():
     gossip = GossipingCluster(A, B)
     gossip.versions[A] = 9
     gossip.run(15)
@@ -230,12 +230,12 @@ def test_readiness_is_a_caveat_only_where_the_nodes_may_be_quickwit():
     assert "readiness is unknown" in said(PCAPS / "quickwit-healthy.pcap.gz")[1]
 
 
-def test_a_dual_stack_node_is_one_node():
+def test_coverage_note_counts_a_node_with_ipv4_and_ipv6_addresses_once():
     _, text = said(EPISODES / "dual-stack-half-moved-node.pcap.xz")
     assert text.startswith("This capture shows the traffic of 1 of 6 nodes.")
 
 
-def test_follow_names_a_node_that_joined_too_late_for_a_key():
+def test_follow_command_lists_a_node_that_joined_after_the_owner_died():
     done = run("follow", "--json", "indexer.shard_positions*", EPISODES / "joins-after-the-owner-died.pcap.gz")
     observers = json.loads(done.stdout.splitlines()[-1])["observers"]
     assert [each["node_id"] for each in observers if each["time"] is None] == ["qw-control-plane-0"]
@@ -263,14 +263,14 @@ def ring(tmp_path_factory):
     return folder
 
 
-def test_the_newest_file_may_be_cut_off_and_no_other(ring, tmp_path):
+def test_truncated_newest_file_of_a_rotation_is_not_an_error(ring, tmp_path):
     assert run("read", "--stats", ring).returncode == 0
     for path in ring.iterdir():
         (tmp_path / path.name).write_bytes(path.read_bytes()[: -7 if path.name == "gossip3.pcapng" else None])
     assert run("read", "--stats", tmp_path).returncode == 1
 
 
-def test_far_files_are_not_read_and_commands_have_dates(ring, tmp_path):
+def test_diagnose_does_not_read_rotated_files_far_from_the_period(ring, tmp_path):
     for path in ring.iterdir():
         is_far = path.name in ("gossip0.pcapng", "gossip8.pcapng")
         (tmp_path / path.name).write_bytes(path.read_bytes()[:20_000] + b"\xff" * 99 if is_far else path.read_bytes())
@@ -281,24 +281,24 @@ def test_far_files_are_not_read_and_commands_have_dates(ring, tmp_path):
     assert run(*shlex.split(problem["next"])[1:-1], ring).stdout
 
 
-def test_captures_of_several_hosts_are_no_rotated_files(tmp_path):
+def test_within_keeps_a_long_capture_that_overlaps_files_from_other_hosts(tmp_path):
     whole = cut(AWAY, tmp_path, name="host1.pcapng")
     short = [cut(AWAY, tmp_path, "--since", f"+{at}", "--until", "+20", name=f"host{at}.pcapng") for at in (2, 3)]
     start = next(read_messages(AWAY)).nanoseconds / SECOND
     assert str(whole) in within([str(each) for each in (whole, *short)], start + 300, start + 400)
 
 
-def test_a_part_that_the_capture_does_not_fill_is_said_to_be_shorter():
+def test_diagnose_says_so_if_the_capture_ends_before_until():
     _, text = said("--since", "+2", "--until", "+80", PCAPS / "quickwit-healthy.pcap.gz")
     assert "only cover part of the requested period: +2.0" in text
     assert "only cover part" not in said("--since", "+2", "--until", "+40", PCAPS / "quickwit-healthy.pcap.gz")[1]
 
 
-def test_an_all_clear_for_a_time_of_day_names_the_date():
+def test_all_clear_for_since_with_a_time_of_day_shows_the_full_date():
     assert "(2026-12-25 19:19:00." in said("--since", "19:19", PCAPS / "quickwit-healthy.pcap.gz")[1]
 
 
-def test_a_stray_syn_gets_a_line_and_no_table(tmp_path):
+def test_state_prints_one_line_for_a_cluster_with_only_an_empty_syn(tmp_path):
     with CaptureWriter(tmp_path / "stray.pcapng") as writer:
         writer.datagram(
             Endpoints("127.0.0.9", 9, "127.0.0.1", 7280), encode(Syn(0, cluster_id="other", digest=())), SECOND
@@ -308,7 +308,7 @@ def test_a_stray_syn_gets_a_line_and_no_table(tmp_path):
     )
 
 
-def test_a_twin_that_ends_is_not_a_node_that_is_gone():
+def test_duplicate_node_that_stops_is_a_past_same_name_rather_than_an_outage():
     twin = replace(C, number=4, name=C.node_id, generation=2)
     gossip = Watched(A, B, C, twin)
     gossip.run(40)

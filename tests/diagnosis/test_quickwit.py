@@ -17,7 +17,7 @@ from tests.support.scripted_messages import START, A, B, C, ScriptedNode, Sectio
     ("key", "value", "severity"),
     [("ingester.status", "decommissioning", "note"), ("readiness", "NOT_READY", "problem")],
 )
-def test_only_the_status_of_an_ingester_announces_an_end(key: str, value: str, severity: str) -> None:
+def test_shutdown_is_announced_by_ingester_status_but_not_by_readiness(key: str, value: str, severity: str) -> None:
     gossip = GossipingCluster(A, B, C)
     gossip.run(10)
     gossip.set(C, key, value)
@@ -27,7 +27,7 @@ def test_only_the_status_of_an_ingester_announces_an_end(key: str, value: str, s
     assert [(each.severity, each.nodes) for each in gossip.problems()] == [(severity, ["n3"])]
 
 
-def test_a_missing_node_has_its_address_and_something_to_check() -> None:
+def test_problem_for_a_stopped_node_has_its_address_and_advice() -> None:
     gossip = GossipingCluster(A, B, C)
     gossip.run(10)
     gossip.live.remove(C)
@@ -38,7 +38,9 @@ def test_a_missing_node_has_its_address_and_something_to_check() -> None:
 
 
 @pytest.mark.parametrize(("seconds", "severities"), [(15, []), (25, ["note"]), (35, ["problem"])])
-def test_a_node_that_stays_not_ready_is_a_problem(seconds: int, severities: list[str]) -> None:
+def test_not_ready_at_startup_is_a_note_after_20_seconds_and_a_problem_after_30(
+    seconds: int, severities: list[str]
+) -> None:
     gossip = GossipingCluster(A, B, C)
     gossip.run(3)
     gossip.set(C, "readiness", "NOT_READY")
@@ -46,7 +48,7 @@ def test_a_node_that_stays_not_ready_is_a_problem(seconds: int, severities: list
     assert gossip.problem_summaries() == [(severity, "not-ready", ["n3"]) for severity in severities]
 
 
-def test_a_later_version_that_the_capture_lacks_may_be_ready() -> None:
+def test_not_ready_is_not_reported_if_an_uncaptured_version_may_have_changed_it() -> None:
     gossip = GossipingCluster(A, B, C)
     gossip.run(3)
     gossip.set(C, "readiness", "NOT_READY")
@@ -55,7 +57,7 @@ def test_a_later_version_that_the_capture_lacks_may_be_ready() -> None:
     assert gossip.problem_summaries() == []
 
 
-def test_nodes_that_turn_not_ready_without_the_metastore_belong_to_its_problem() -> None:
+def test_nodes_that_become_not_ready_without_a_metastore_are_part_of_its_problem() -> None:
     gossip = GossipingCluster(A, B, C, METASTORE)
     gossip.run(10)
     gossip.live.remove(METASTORE)
@@ -72,7 +74,7 @@ def test_nodes_that_turn_not_ready_without_the_metastore_belong_to_its_problem()
     ("ago", "loops"),
     [((90_000, 80, 60, 30, 5), True), ((80, 60, 30, 5), False), ((90_000, 70_000, 50_000, 30_000, 5), False)],
 )
-def test_four_recent_restarts_in_the_digests_are_a_crash_loop(ago: tuple[int, ...], loops: bool) -> None:
+def test_four_recent_restarts_before_the_capture_are_a_crash_loop_problem(ago: tuple[int, ...], loops: bool) -> None:
     *earlier, current = (ScriptedNode(3, START - seconds * SECOND) for seconds in ago)
     gossip = GossipingCluster(A, B, current, others=dict.fromkeys(earlier, 40))
     gossip.run(15)
@@ -80,16 +82,14 @@ def test_four_recent_restarts_in_the_digests_are_a_crash_loop(ago: tuple[int, ..
 
 
 @pytest.mark.parametrize(("heartbeat", "found"), [(0, []), (7, [("problem", "unreachable", ["n4"])])])
-def test_a_generation_with_heartbeat_0_is_not_missing(heartbeat: int, found: list) -> None:
+def test_silent_node_in_the_digests_is_reported_unless_its_heartbeat_is_0(heartbeat: int, found: list) -> None:
     gossip = GossipingCluster(A, B, C, others={ScriptedNode(4): heartbeat})
     gossip.run(20)
     assert gossip.problem_summaries() == found
 
 
 @pytest.mark.parametrize(("refuses", "is_wrong"), [(ScriptedNode(4), False), (ScriptedNode(9), True)])
-def test_bad_cluster_from_the_address_of_a_former_member_is_no_wrong_seed(
-    refuses: ScriptedNode, is_wrong: bool
-) -> None:
+def test_bad_cluster_from_a_former_members_address_is_not_other_cluster(refuses: ScriptedNode, is_wrong: bool) -> None:
     gossip = GossipingCluster(A, B, C, others={ScriptedNode(4): 7})
 
     def ask() -> None:
@@ -101,7 +101,7 @@ def test_bad_cluster_from_the_address_of_a_former_member_is_no_wrong_seed(
 
 
 @pytest.mark.parametrize(("nodes", "found"), [((A, B), ["alone"]), ((A, B, C, ScriptedNode(4), ScriptedNode(5)), [])])
-def test_a_few_nodes_whose_other_seeds_never_answer_are_alone(
+def test_seed_that_never_answers_is_reported_as_alone_only_in_a_tiny_cluster(
     nodes: tuple[ScriptedNode, ...], found: list[str]
 ) -> None:
     gossip = GossipingCluster(*nodes)
@@ -110,7 +110,7 @@ def test_a_few_nodes_whose_other_seeds_never_answer_are_alone(
 
 
 @pytest.mark.parametrize(("lives_on", "is_named"), [(0, True), (15, False)])
-def test_a_fatal_message_is_named_if_the_node_falls_silent_with_it(lives_on: int, is_named: bool) -> None:
+def test_fatal_message_is_blamed_if_the_node_stops_right_after_it(lives_on: int, is_named: bool) -> None:
     gossip = GossipingCluster(A, B, C)
     gossip.run(10)
     gossip.ack(A, C, Section(B, [kv("", version=1), kv("é", version=2)]))
@@ -122,7 +122,7 @@ def test_a_fatal_message_is_named_if_the_node_falls_silent_with_it(lives_on: int
 
 
 @pytest.mark.parametrize(("name", "code"), [("healthy", 0), ("rolling-restart", 0), ("metastore-killed", 3)])
-def test_real_quickwit_gets_a_short_answer(name: str, code: int) -> None:
+def test_healthy_quickwit_exits_0_with_at_most_20_lines(name: str, code: int) -> None:
     done = run("diagnose", PCAPS / f"quickwit-{name}.pcap.gz")
     assert done.returncode == code
     assert len((done.stdout + done.stderr).splitlines()) <= 20
@@ -143,7 +143,7 @@ def test_real_quickwit_gets_a_short_answer(name: str, code: int) -> None:
         ("nine-restarts", "indexer-2", "restarted 9 times, with 15.8 s"),
     ],
 )
-def test_real_faults_are_problems_with_true_words(capture: str, node: str, words: str) -> None:
+def test_ongoing_fault_is_the_first_problem_and_names_the_faulty_node(capture: str, node: str, words: str) -> None:
     _, (problem, *others) = diagnose_capture(DIAGNOSIS_CAPTURES / f"{capture}.pcap.xz")
     assert (problem.severity, problem.nodes, problem.until) == ("problem", [node], None)
     assert words in problem.text
@@ -151,7 +151,7 @@ def test_real_faults_are_problems_with_true_words(capture: str, node: str, words
 
 
 @pytest.mark.parametrize("length", [20, 46, 47, 52, 57, 58, 60])
-def test_pods_are_recognised_whose_names_kubernetes_has_cut(length: int) -> None:
+def test_replacement_pod_is_recognized_when_kubernetes_truncates_its_name(length: int) -> None:
     deployment = ("observability-prod-eu-west-1-quickwit-control-plane" + "-blue" * 2)[: length - 1] + "a"
     old, new = (
         ScriptedNode(number, name=f"{deployment}-{replica_set}-"[:58] + pod)
@@ -164,14 +164,14 @@ def test_pods_are_recognised_whose_names_kubernetes_has_cut(length: int) -> None
     assert gossip.problem_summaries() == [("note", "removed", [old.name])]
 
 
-def test_a_node_that_was_gone_before_is_a_problem() -> None:
+def test_metastore_that_stopped_before_the_capture_is_an_unreachable_problem() -> None:
     gossip = GossipingCluster(A, B, others={METASTORE: 7})
     gossip.run(60)
     assert gossip.problem_summaries() == [("problem", "unreachable", ["metastore-0"])]
 
 
 @pytest.mark.parametrize(("capture", "is_open"), [("quickwit-healthy.pcap.gz", True), ("v1-five-nodes.pcap", False)])
-def test_an_all_clear_says_if_the_readiness_is_unknown(capture: str, is_open: bool) -> None:
+def test_all_clear_for_quickwit_suggests_probe_if_readiness_is_unknown(capture: str, is_open: bool) -> None:
     done = run("diagnose", PCAPS / capture)
     assert "No problem found" in done.stdout
     assert ("--probe" in done.stdout) == is_open

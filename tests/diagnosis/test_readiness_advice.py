@@ -28,24 +28,24 @@ def not_ready_entry(*members):
 
 
 @pytest.mark.parametrize("service", ["indexer", "janitor", "compactor"])
-def test_the_advice_names_a_control_plane_that_is_gone(service):
+def test_not_ready_advice_names_a_control_plane_that_is_gone(service):
     assert "boss was gone" in not_ready_entry(lifetime("new", 900, services=service), DEAD_CONTROL_PLANE).check
 
 
 @pytest.mark.parametrize("others", [[CONTROL_PLANE], [DEAD_CONTROL_PLANE, lifetime("spare", services="control_plane")]])
-def test_a_live_control_plane_is_mentioned_but_not_blamed(others):
+def test_not_ready_advice_mentions_a_live_control_plane_without_blaming_it(others):
     advice = not_ready_entry(lifetime("new", 900, services="indexer"), *others).check
     assert "control plane" in advice
     assert "gone" not in advice
 
 
 @pytest.mark.parametrize("services", ["searcher", "indexer,control_plane"])
-def test_other_nodes_do_not_wait_for_the_control_plane(services):
+def test_not_ready_advice_omits_the_control_plane_if_the_node_does_not_wait(services):
     assert "control plane" not in not_ready_entry(lifetime("new", 900, services=services), DEAD_CONTROL_PLANE).check
 
 
 @pytest.mark.parametrize(("since", "is_lower_bound"), [(0, True), (900, False)])
-def test_the_length_is_a_lower_bound_if_the_node_is_older_than_the_capture(since, is_lower_bound):
+def test_not_ready_duration_is_a_lower_bound_if_the_node_predates_the_capture(since, is_lower_bound):
     entry = not_ready_entry(lifetime("new", since))
     assert entry.since == since * SECOND
     assert ("at least" in entry.text) == is_lower_bound

@@ -14,7 +14,7 @@ BEHIND_NAT = Path(__file__).parent / "captures" / "stall-behind-nat.pcap.gz"
 """Captured in the container of node c, which sends from 172.17.0.2 but advertises 10.0.0.3. It stalls for 8 s."""
 
 
-def test_the_command_for_a_stall_behind_nat_prints_only_that_nodes_messages() -> None:
+def test_command_for_a_stall_behind_nat_prints_only_that_nodes_messages() -> None:
     (stall,) = map(json.loads, run("diagnose", "--json", BEHIND_NAT).stdout.splitlines())
     options = stall["next"].partition(" --since")[0]
     assert options == "scapy-chitchat read --from c --from 172.17.0.2:7280"
@@ -22,6 +22,6 @@ def test_the_command_for_a_stall_behind_nat_prints_only_that_nodes_messages() ->
     assert {line.split()[2] for line in lines} == {"172.17.0.2:7280"}
 
 
-def test_only_the_node_behind_nat_gets_its_address_added() -> None:
+def test_with_source_addresses_matches_whole_node_ids_only() -> None:
     command = with_source_addresses("read --from node-10 --to node-1", [("node-1", "172.17.0.2:7280")])
     assert command == "read --from node-10 --to node-1 --to 172.17.0.2:7280"

@@ -21,7 +21,7 @@ CHANGING = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
         (["--kind", "bad-cluster", STORY_PCAP], 62),
     ],
 )
-def test_what_comes_again_and_again_is_folded(arguments: list[object], times: int) -> None:
+def test_timeline_shows_the_first_three_and_the_last_of_repeated_events(arguments: list[object], times: int) -> None:
     shown = run("timeline", *arguments).stdout.splitlines()
     every = run("timeline", "--all", *arguments).stdout.splitlines()
     assert len(every) == times
@@ -32,14 +32,14 @@ def test_what_comes_again_and_again_is_folded(arguments: list[object], times: in
     assert len(objects) == times
 
 
-def test_a_key_is_left_out() -> None:
+def test_timeline_not_key_drops_only_the_events_about_matching_keys() -> None:
     everything = list(map(json.loads, run("timeline", "--json", STORY_PCAP).stdout.splitlines()))
     without = list(map(json.loads, run("timeline", "--json", "--not-key", "*task*", STORY_PCAP).stdout.splitlines()))
     assert without == [each for each in everything if "task" not in each.get("key", "")]
     assert len(without) < len(everything)
 
 
-def test_values_of_dead_nodes_are_marked() -> None:
+def test_state_key_marks_the_values_of_dead_nodes() -> None:
     lines = run("state", "--key", "readiness", CHANGING).stdout.splitlines()
     marked = {re.split(r"\s{2,}", line.strip())[0] for line in lines if "READY" in line and "(dead)" in line}
     assert marked == {"quickwit-searcher-1 (dead)"}

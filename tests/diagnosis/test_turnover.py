@@ -22,7 +22,7 @@ def long_gone(name, started=-900):
     return replace(searcher(name, started), last=0, lived=False, is_gone=True)
 
 
-def test_a_rollout_in_progress_only_casts_doubt_on_the_nodes_that_ended_before_the_capture():
+def test_ongoing_rollout_warns_only_about_the_nodes_that_left_before_the_capture():
     old = [long_gone("a"), long_gone("b"), searcher("c", -900, 40), searcher("d", -900, 112)]
     new = [searcher(f"new{started}", started) for started in (-172, -100, -28, 44)]
     doubt, replaced = diagnose_lifetimes(*old, *new)
@@ -32,17 +32,17 @@ def test_a_rollout_in_progress_only_casts_doubt_on_the_nodes_that_ended_before_t
     assert "2 searcher nodes left and 2 joined" in replaced.text
 
 
-def test_an_earlier_death_does_not_take_the_successor_of_a_later_end():
+def test_node_that_joins_during_the_capture_excuses_the_node_seen_leaving():
     members = long_gone("a"), searcher("b", -900, 40), searcher("new", 10)
     assert problem_summaries(*members) == ["problem unreachable a", "note removed b"]
 
 
-def test_a_crash_soon_after_a_rollout_is_reported():
+def test_crash_soon_after_a_rollout_is_not_excused_by_the_same_new_node():
     members = long_gone("a"), searcher("b", -900, 40), searcher("new", -50)
     assert any("b" in entry.nodes for entry in diagnose_lifetimes(*members) if entry.severity != "note")
 
 
-def test_a_rollout_that_stops_each_node_first_stays_calm():
+def test_rollout_that_stops_each_node_before_replacing_it_is_only_a_note():
     members = long_gone("a"), searcher("new-a", -10), searcher("b", -900, 50), searcher("new-b", 55)
     assert problem_summaries(*members) == ["note removed a,b"]
 
@@ -51,7 +51,7 @@ def test_a_rollout_that_stops_each_node_first_stays_calm():
     ("younger", "severity", "words"),
     [(2, "problem", "With only 2 younger nodes"), (3, "warning", "3 younger nodes have replaced them")],
 )
-def test_a_rollout_needs_a_younger_node_for_each_end(younger, severity, words):
+def test_three_missing_nodes_are_a_problem_unless_there_are_three_younger_ones(younger, severity, words):
     new = [searcher(f"new{number}", -300) for number in range(younger)]
     (entry,) = diagnose_lifetimes(*map(long_gone, "abc"), *new)
     assert (entry.severity, entry.nodes) == (severity, ["a", "b", "c"])
@@ -60,7 +60,7 @@ def test_a_rollout_needs_a_younger_node_for_each_end(younger, severity, words):
 
 @pytest.mark.parametrize("started", [-400, -50])
 @pytest.mark.parametrize("peers", ["ab", "abcd"])
-def test_a_capturing_node_that_receives_nothing_is_named(peers, started):
+def test_capturing_node_that_hears_from_nobody_is_blamed_instead_of_its_peers(peers, started):
     engine = StubEngine([])
     engine.past = engine.past._replace(members=[*map(long_gone, peers), searcher("own", started, is_captured=True)])
     (entry,) = Diagnosis(engine).problems()
@@ -68,6 +68,6 @@ def test_a_capturing_node_that_receives_nothing_is_named(peers, started):
     assert entry.text.startswith("own has not heard from a")
 
 
-def test_a_gap_that_began_before_the_capture_has_no_exact_length():
+def test_shortage_that_began_before_the_capture_is_given_as_a_lower_bound():
     (entry,) = diagnose_lifetimes(long_gone("a"), searcher("new", 40))
     assert "For at least 40.0 s" in entry.text

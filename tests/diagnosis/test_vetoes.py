@@ -25,31 +25,31 @@ def burst(at, count=10, apart=SECOND // 2):
     return [(at * SECOND + number * apart, f"well-{number % 3}", "a") for number in range(count)]
 
 
-def test_restarts_count_even_if_the_rules_excuse_everything(monkeypatch):
+def test_three_restarts_are_a_warning_even_if_no_other_rule_reports_them(monkeypatch):
     monkeypatch.setattr(diagnosis, "incidents_of", lambda *_: [])
     assert problem_summaries(*restarted_lifetimes("a", (100, 102), (200, 202), (300, 302))) == ["warning restarted a"]
     assert problem_summaries(*restarted_lifetimes("a", (100, 102), (200, 202))) == []
 
 
-def test_two_short_silences_are_a_warning_and_one_is_a_doubt():
+def test_two_short_silences_are_a_warning():
     (entry,) = diagnose_lifetimes(HOST, silent("a", 100, 500))
     assert (entry.severity, entry.text) == ("warning", "a went silent twice, for 7.0 s at a time.")
     assert problem_summaries(HOST, silent("a", 100)) == []
     assert list(doubts(StubEngine([silent("a", 100)]).facts(True)["c"], 1)) == ["There was no sign of a for 7.0 s."]
 
 
-def test_the_fault_of_another_node_hides_no_count():
+def test_short_silences_are_still_reported_while_another_node_is_down():
     assert problem_summaries(HOST, silent("a", 100, 500), lifetime("b", until=50)) == [
         "problem unreachable b",
         "warning unreachable a",
     ]
 
 
-def test_a_host_that_misses_most_nodes_is_named_instead_of_them():
+def test_capturing_node_is_blamed_if_most_of_its_peers_go_silent_together():
     assert problem_summaries(HOST, *(silent(name, 100, 500) for name in "abcde")) == ["warning unreachable host"]
 
 
-def test_short_and_long_silences_of_a_node_are_one_entry():
+def test_short_silences_are_merged_with_a_longer_outage_of_the_same_node():
     (entry,) = diagnose_lifetimes(HOST, silent("a", 100, 200, 300, absences=[(200, 212)]))
     assert (entry.since, "3 times" in entry.text) == (100 * SECOND, True)
 
@@ -64,7 +64,7 @@ def test_short_and_long_silences_of_a_node_are_one_entry():
     ],
     ids=["twice", "too few", "too far apart", "longer rounds"],
 )
-def test_two_bursts_of_losses_are_a_warning(losses, interval, entries):
+def test_two_bursts_of_ten_losses_within_five_rounds_are_a_warning(losses, interval, entries):
     assert problem_summaries(lifetime("a"), losses=losses, interval=interval) == entries
 
 
@@ -72,7 +72,7 @@ def test_two_bursts_of_losses_are_a_warning(losses, interval, entries):
 @pytest.mark.parametrize(
     ("taken", "interval", "named"), [(260, 1000, ["a"]), (240, 1000, []), (260, 2000, []), (60, 200, ["a"])]
 )
-def test_a_median_answer_of_a_quarter_round_is_slow_even_if_all_are(ends, taken, interval, named):
+def test_slow_answers_reports_a_median_above_a_quarter_of_a_round(ends, taken, interval, named):
     outcomes = [Outcome(at * SECOND, taken * MILLISECOND, True, False, False, 0) for at in range(70, 100)]
     now = cluster_facts(links=[Link(*each, outcomes, response_time=taken * MILLISECOND) for each in ends])
     now = now._replace(reach=now.reach._replace(interval=interval * MILLISECOND))
@@ -87,5 +87,5 @@ def test_a_median_answer_of_a_quarter_round_is_slow_even_if_all_are(ends, taken,
         (lifetime("a", 50), "4 members were seen, and 4 were live at the end"),
     ],
 )
-def test_the_all_clear_counts_all_that_gossiped(member, said):
+def test_proof_counts_the_members_seen_and_those_live_at_the_end(member, said):
     assert proof([StubEngine([member]).facts(True)["c"]]) == said

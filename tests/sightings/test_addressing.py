@@ -24,14 +24,14 @@ from tests.support.scripted_gossip import (
 from tests.support.scripted_messages import Entry, ScriptedNode, digest_records
 
 
-def test_a_tag_that_only_one_direction_has_makes_no_other_nodes():
+def test_vlan_tag_in_only_one_direction_is_ignored():
     sent = ScriptedGossip().rounds(3)
     tagged = [sighting_of(each, network="vlan 7" if each.source == A.address else "") for each in sent]
     found, _ = correct_sightings(tagged)
     assert {each.datagram.network for each in found} == {""}
 
 
-def test_a_routed_datagram_is_one_on_two_vlans():
+def test_datagram_routed_between_two_vlans_counts_once():
     sent = ScriptedGossip().rounds(3)
     found, _ = correct_sightings(
         sorted_by_time(
@@ -44,7 +44,7 @@ def test_a_routed_datagram_is_one_on_two_vlans():
     assert {each.datagram.network for each in found} == {"vlan 7"}
 
 
-def test_equal_addresses_on_two_vlans_are_other_nodes():
+def test_different_nodes_with_the_same_address_on_two_vlans_stay_separate():
     ours = [sighting_of(each, network="vlan 7") for each in ScriptedGossip().rounds(6)]
     others = ScriptedGossip(
         tuple(ScriptedNode(number, generation=2, name=f"other-{number}") for number in (1, 2, 3)), "d"
@@ -56,7 +56,7 @@ def test_equal_addresses_on_two_vlans_are_other_nodes():
     assert not troubles(found)
 
 
-def test_a_file_whose_second_half_is_older_is_named():
+def test_file_whose_second_half_is_older_gets_advice_to_use_reordercap():
     sent = ScriptedGossip().rounds(12)
     half = len(sent) // 2
     _, corrections = correct_sightings([*sent[half:], *sent[:half]])
@@ -78,7 +78,7 @@ def through_a_service(sent):
 
 
 @pytest.mark.parametrize("at_one_host", [False, True])
-def test_an_address_that_leads_to_a_node_is_that_node(at_one_host):
+def test_service_address_is_replaced_by_the_node_behind_it_and_reported(at_one_host):
     sent = ScriptedGossip(tuple(map(ScriptedNode, range(1, 10)))).rounds(4)
     if at_one_host:
         sent = [each for each in sent if A.address in (each.source, each.destination)]
@@ -89,14 +89,14 @@ def test_an_address_that_leads_to_a_node_is_that_node(at_one_host):
     assert corrections == [f"10.96.0.10:7280 is a translated address (NAT) for {B.address}"]
 
 
-def test_a_translated_address_is_reported_once_however_many_clients_use_it():
+def test_translated_address_is_reported_once_however_many_clients_use_it():
     endpoints = NodeEndpoints()
     service, node = NetworkPlace("10.96.0.10", 7280, ""), NetworkPlace("10.0.0.9", 7280, "")
     endpoints.translated = {(NetworkPlace(f"10.0.0.{number}", 7280, ""), service): node for number in (1, 2, 3)}
     assert list(endpoints.corrections()) == ["10.96.0.10:7280 is a translated address (NAT) for 10.0.0.9:7280"]
 
 
-def test_one_answer_tells_who_answers_if_it_knows_more_of_one_node_than_it_was_told():
+def test_single_syn_ack_identifies_the_node_behind_a_service():
     gossip = ScriptedGossip()
     gossip.round(A, B)
     gossip.now = gossip.now // 10**9 * 10**9 + 10**9
@@ -104,7 +104,7 @@ def test_one_answer_tells_who_answers_if_it_knows_more_of_one_node_than_it_was_t
     assert endpoints_and_data(correct_sightings(through_a_service(gossip.sent))[0]) == endpoints_and_data(gossip.sent)
 
 
-def test_a_message_before_and_after_its_address_is_translated_is_one():
+def test_message_captured_both_before_and_after_nat_counts_once():
     sent = ScriptedGossip().rounds(3)
     service, port = split_address("10.96.0.10:7280")
     captured = []
@@ -118,7 +118,7 @@ def test_a_message_before_and_after_its_address_is_translated_is_one():
     assert endpoints_and_data(found) == endpoints_and_data(sent)
 
 
-def test_who_is_spoken_to_is_not_the_one_who_speaks() -> None:
+def test_syn_from_a_translated_address_is_not_attributed_to_its_receiver() -> None:
     gossip = ScriptedGossip((A, B))
     gossip.round(A, B)
     gossip.syn(B, A)
@@ -127,7 +127,7 @@ def test_who_is_spoken_to_is_not_the_one_who_speaks() -> None:
     assert endpoints_and_data(correct_sightings(captured)[0]) == endpoints_and_data(gossip.sent)
 
 
-def test_of_two_runs_at_one_address_the_younger_speaks_until_the_other_one_rises() -> None:
+def test_entry_as_sender_prefers_the_newer_generation_until_the_older_advances() -> None:
     endpoint, again = Endpoint(NetworkPlace("127.0.0.1", 7280, "")), ScriptedNode(1, generation=2)
     peers = []
     for heartbeat in (7, 8):

@@ -37,7 +37,7 @@ def two_hosts(request, tmp_path):
 
 
 @pytest.mark.parametrize("options", [[], ["--dedup"]])
-def test_two_hosts_are_read_as_one_capture(two_hosts, options):
+def test_timeline_merges_two_hosts_without_false_events(two_hosts, options):
     files, clock = two_hosts
     done = run("timeline", "--json", *options, *files)
     kinds = [json.loads(line)["event"] for line in done.stdout.splitlines()]
@@ -47,14 +47,14 @@ def test_two_hosts_are_read_as_one_capture(two_hosts, options):
         assert clock in done.stderr.splitlines()
 
 
-def test_read_shows_what_is_in_the_files(two_hosts):
+def test_read_prints_every_frame_without_corrections(two_hosts):
     files, _ = two_hosts
     done = run("read", "--json", *files)
     assert done.stderr == ""
     assert [json.loads(line)["frame"] for line in done.stdout.splitlines()] == [m.frame for m in read_messages(files)]
 
 
-def test_exports_by_one_and_by_several_are_equal(two_hosts, tmp_path):
+def test_export_makes_the_same_corrections_with_one_job_and_with_three(two_hosts, tmp_path):
     files, clock = two_hosts
     one = run("export", "--jobs", 1, *files, "-o", tmp_path / "one")
     several = run("export", "--jobs", 3, *files, "-o", tmp_path / "several")
@@ -63,7 +63,7 @@ def test_exports_by_one_and_by_several_are_equal(two_hosts, tmp_path):
     assert read_tables(tmp_path / "several") == read_tables(tmp_path / "one")
 
 
-def test_an_export_in_parts_goes_on_with_what_was_found_out(two_hosts, tmp_path):
+def test_distributed_export_carries_clock_corrections_from_part_to_part(two_hosts, tmp_path):
     files, _ = two_hosts
     ring = [part for file in files for part in split_capture(file, tmp_path / f"ring-{file.stem}", 3)]
     run("export", "--jobs", 1, *ring, "-o", tmp_path / "one")

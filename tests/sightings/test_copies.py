@@ -32,21 +32,21 @@ def doubled(messages, number, direction=None):
 
 
 @pytest.mark.parametrize("number", [2, 3, 5])
-def test_copies_are_one_message(number):
+def test_copies_of_every_message_are_dropped_and_counted(number):
     sent = ScriptedGossip().rounds(4)
     found, corrections = correct_sightings(doubled(sent, number))
     assert endpoints_and_data(found) == endpoints_and_data(sent)
     assert corrections == [f"skipped {(number - 1) * len(sent)} duplicate messages"]
 
 
-def test_each_direction_has_its_own_number_of_copies():
+def test_copies_in_only_one_direction_are_dropped():
     sent = ScriptedGossip().rounds(4)
     found, _ = correct_sightings(doubled(sent, 3, (A.address, B.address)))
     assert endpoints_and_data(found) == endpoints_and_data(sent)
 
 
 @pytest.mark.parametrize("number", [1, 3])
-def test_nodes_send_equal_syns_and_acks_in_a_round(number):
+def test_two_identical_syns_in_one_round_are_both_kept(number):
     gossip = ScriptedGossip()
     gossip.rounds(2)
     gossip.round(A, B, B)
@@ -56,7 +56,7 @@ def test_nodes_send_equal_syns_and_acks_in_a_round(number):
 
 
 @pytest.mark.parametrize("number", [2, 3])
-def test_a_node_that_wakes_sends_many_equal_acks(number):
+def test_burst_of_20_identical_acks_is_kept(number):
     gossip = ScriptedGossip()
     gossip.rounds(2)
     gossip.round(A, *[B] * 20)
@@ -65,7 +65,7 @@ def test_a_node_that_wakes_sends_many_equal_acks(number):
     assert endpoints_and_data(found) == endpoints_and_data(gossip.sent)
 
 
-def test_what_the_network_doubles_was_received_twice():
+def test_syn_ack_that_the_network_duplicates_after_3_ms_is_kept_twice():
     sent = ScriptedGossip().rounds(4)
     place = next(place for place, each in enumerate(sent) if place > 20 and each.data[3] == 1)
     twice = sorted_by_time([*sent, sighting_of(sent[place], delay_ms=3)])
@@ -74,7 +74,7 @@ def test_what_the_network_doubles_was_received_twice():
     assert len(correct_sightings(copied)[0]) == len(sent) + 1
 
 
-def test_what_the_network_doubles_shows_no_copies():
+def test_network_duplicate_does_not_make_later_identical_syns_look_like_copies():
     gossip = ScriptedGossip()
     gossip.rounds(3)
     doubled_one = next(each for each in gossip.sent if (each.source, each.data[3]) == (A.address, 1))
@@ -85,7 +85,7 @@ def test_what_the_network_doubles_shows_no_copies():
     assert len(correct_sightings(sightings)[0]) == len(gossip.sent) + 1
 
 
-def test_copies_of_what_goes_first_are_copies():
+def test_copy_of_a_message_that_had_to_be_reordered_is_still_dropped():
     gossip = ScriptedGossip()
     gossip.rounds(4)
     sent = list(gossip.sent)
@@ -95,7 +95,7 @@ def test_copies_of_what_goes_first_are_copies():
     assert len(found) == len(sent)
 
 
-def test_a_node_whose_clock_was_set_back_is_the_run_whose_heartbeat_rises():
+def test_sender_is_the_generation_whose_heartbeat_rises_even_if_its_id_is_lower():
     old, new = ScriptedNode(1, 9), ScriptedNode(1, 3)
     gossip = ScriptedGossip((old, B))
     gossip.rounds(2)
@@ -110,7 +110,7 @@ def test_a_node_whose_clock_was_set_back_is_the_run_whose_heartbeat_rises():
     assert speaker.generation.generation_id == 3
 
 
-def test_what_was_expected_and_never_came_hides_nothing_later():
+def test_identical_ack_a_second_later_is_not_taken_for_a_missing_copy():
     gossip = ScriptedGossip()
     gossip.round(A, B)
     direction = NodeEndpoints().direction(gossip.sent[2].datagram)

@@ -23,7 +23,7 @@ from tests.support.scripted_messages import MS
 
 
 @pytest.mark.parametrize("first", [1, 2, 4, 5])
-def test_messages_that_can_only_have_been_sent_in_another_order_are_put_in_order(first):
+def test_answer_captured_before_its_request_is_moved_behind_it(first):
     gossip = ScriptedGossip()
     gossip.round(A, B)
     gossip.round(B, A)
@@ -33,14 +33,14 @@ def test_messages_that_can_only_have_been_sent_in_another_order_are_put_in_order
     assert all(one.datagram.time <= other.datagram.time for one, other in pairwise(found))
 
 
-def test_what_was_sent_at_one_time_to_several_may_be_in_any_order():
+def test_syns_from_the_same_round_stay_in_the_captured_order():
     gossip = ScriptedGossip()
     gossip.round(A, B, C)
     turned = swap_with_next(gossip.sent, 0)
     assert endpoints_and_data(correct_sightings(turned)[0]) == endpoints_and_data(turned)
 
 
-def test_the_heartbeats_of_a_sender_rise():
+def test_messages_from_one_sender_are_ordered_by_its_heartbeat():
     gossip = ScriptedGossip()
     gossip.round(A, B)
     gossip.sent.pop()  # the Ack
@@ -49,7 +49,7 @@ def test_the_heartbeats_of_a_sender_rise():
     assert endpoints_and_data(correct_sightings(swap_with_next(gossip.sent, 1))[0]) == endpoints_and_data(gossip.sent)
 
 
-def test_a_node_acknowledges_no_more_than_it_has_read():
+def test_ack_is_moved_behind_a_syn_ack_whose_heartbeat_leaves_no_room_for_it():
     gossip = ScriptedGossip()
     gossip.syn(B, A)
     gossip.syn(C, B)
@@ -59,7 +59,7 @@ def test_a_node_acknowledges_no_more_than_it_has_read():
     assert endpoints_and_data(correct_sightings(swap_with_next(gossip.sent, 3))[0]) == endpoints_and_data(gossip.sent)
 
 
-def test_a_refusal_follows_its_syn():
+def test_bad_cluster_captured_before_its_syn_is_moved_behind_it():
     gossip = ScriptedGossip()
     for _ in range(2):
         gossip.syn(A, B)
@@ -67,7 +67,7 @@ def test_a_refusal_follows_its_syn():
     assert endpoints_and_data(correct_sightings(swap_with_next(gossip.sent, 2))[0]) == endpoints_and_data(gossip.sent)
 
 
-def test_an_ack_follows_its_syn_ack_after_others_were_lost():
+def test_ack_is_moved_behind_its_syn_ack_even_if_an_older_one_is_unanswered():
     gossip = ScriptedGossip()
     gossip.syn(A, B)
     gossip.syn_ack(B, A)  # lost
@@ -76,7 +76,7 @@ def test_an_ack_follows_its_syn_ack_after_others_were_lost():
     assert endpoints_and_data(correct_sightings(swap_with_next(gossip.sent, 3))[0]) == endpoints_and_data(gossip.sent)
 
 
-def test_late_datagrams_stay_late():
+def test_datagram_that_is_300_ms_late_is_not_moved():
     gossip = ScriptedGossip()
     sent = gossip.rounds(3, 400)
     late = sorted_by_time([sighting_of(each, delay_ms=300 * (place == 4)) for place, each in enumerate(sent)])
@@ -84,7 +84,7 @@ def test_late_datagrams_stay_late():
 
 
 @pytest.mark.parametrize("depth", [0, 1])
-def test_messages_wait_for_each_other_to_a_bounded_depth(monkeypatch: pytest.MonkeyPatch, depth: int) -> None:
+def test_max_nested_limits_how_many_messages_are_released_early(monkeypatch: pytest.MonkeyPatch, depth: int) -> None:
     monkeypatch.setattr(ordering, "MAX_NESTED", depth)
     gossip = ScriptedGossip()
     gossip.round(A, B)

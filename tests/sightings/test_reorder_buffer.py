@@ -26,12 +26,12 @@ from tests.support.scripted_messages import MS
 
 
 @pytest.mark.parametrize("name", ["v1-five-nodes.pcap", "v0-bad-cluster.pcap", "story.pcap.gz"])
-def test_a_whole_capture_in_order_stays_as_it_is(name):
+def test_clean_capture_passes_through_as_the_same_message_objects(name):
     read = list(read_messages(PCAPS / name))
     assert list(map(id, sent_messages(read))) == list(map(id, read))
 
 
-def test_live_nothing_waits_for_the_next_message():
+def test_live_buffer_releases_messages_after_20_ms_without_further_input():
     gossip = ScriptedGossip()
     gossip.round(A, B)
     stage = Sightings(live=True)
@@ -41,7 +41,7 @@ def test_live_nothing_waits_for_the_next_message():
 
 
 @pytest.mark.parametrize("after", [7, 40, 90])
-def test_it_goes_on_in_another_process(after):
+def test_pickling_the_buffer_midway_does_not_change_its_output(after):
     sent = ScriptedGossip().rounds(12)
     captures = captures_at_two_hosts(sent, {A.address}, lambda _: 40)
     sightings = sorted_by_time([*captures[0], *captures[1]])
@@ -57,13 +57,13 @@ def test_it_goes_on_in_another_process(after):
     assert stage.corrections() == corrections
 
 
-def test_a_message_can_be_pickled():
+def test_captured_message_survives_pickling():
     (message,) = ScriptedGossip().sent[:1] or [next(read_messages(FIVE_NODES_PCAP))]
     assert pickle.loads(pickle.dumps(message)).datagram == message.datagram
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_whatever_is_captured_each_sighting_is_released_or_a_copy(seed):
+def test_every_damaged_sighting_is_either_released_or_counted_as_a_copy(seed):
     choice = random.Random(seed)
     sightings = []
     for each in ScriptedGossip().rounds(choice.randint(1, 12)):
@@ -83,7 +83,9 @@ def test_whatever_is_captured_each_sighting_is_released_or_a_copy(seed):
 
 
 @pytest.mark.parametrize(("bound", "most"), [("MAX_BYTES", 2000), ("MAX_HELD", 20)])
-def test_no_more_is_held_than_may_be(monkeypatch: pytest.MonkeyPatch, bound: str, most: int) -> None:
+def test_buffer_releases_messages_early_to_stay_within_its_memory_limits(
+    monkeypatch: pytest.MonkeyPatch, bound: str, most: int
+) -> None:
     monkeypatch.setattr(reorder_buffer, bound, most)
     sightings, sent = Sightings(["a.pcap", "b.pcap"]), ScriptedGossip().rounds(3)
     held, released = 0, 0
@@ -98,7 +100,7 @@ def test_no_more_is_held_than_may_be(monkeypatch: pytest.MonkeyPatch, bound: str
 
 
 @pytest.mark.parametrize("put_aside", [False, True])
-def test_what_went_before_its_turn_is_not_released_again_after_a_pause(put_aside: bool) -> None:
+def test_message_released_early_is_not_released_again_when_its_turn_comes(put_aside: bool) -> None:
     gossip = ScriptedGossip()
     gossip.round(A, B)
     gossip.now += 60 * MS

@@ -143,7 +143,7 @@ def test_rotation_changes_neither_messages_nor_diagnosis_of_faulty_clusters(capt
     check_rotation(capture, setup, range(2), tmp_path)
 
 
-def test_rotation_does_not_change_which_copies_are_dropped_without_ip_identifications(tmp_path):
+def test_rotation_does_not_change_what_drop_duplicates_drops_in_ipv6(tmp_path):
     captures = [every_frame_three_times(PCAPS / "v0-ipv6.pcap")[0][:300]]
     write(tmp_path / "whole.pcap", captures[0])
     expected = contents(read_messages(tmp_path / "whole.pcap", drop_duplicates=True))
@@ -187,12 +187,12 @@ def test_file_continues_another_only_if_name_and_times_fit(tmp_path, second_name
     assert found == {"part1.pcap": [0], second_name: [expected_capture]}
 
 
-def test_host_whose_clock_is_ahead_by_the_length_of_the_capture_is_not_a_continuation(tmp_path):
+def test_same_traffic_with_a_later_clock_is_not_a_continuation(tmp_path):
     files = {"host1.pcap": between(0, 10), "host2.pcap": shifted(between(0, 10), 11_000 * MILLISECOND)}
     assert captures_of(tmp_path, files) == {"host1.pcap": [0], "host2.pcap": [1]}
 
 
-def test_file_that_was_only_silent_is_separated_from_its_supposed_continuation(tmp_path):
+def test_joined_files_are_separated_if_the_first_resumes_after_a_silence(tmp_path):
     files = {"host1.pcap": between(0, 3) + between(18, 22), "host2.pcap": between(4, 22)}
     assert captures_of(tmp_path, files) == {"host1.pcap": [0], "host2.pcap": [0, 1]}
 
@@ -212,7 +212,7 @@ def test_host_that_starts_capturing_when_another_stops_is_not_a_continuation(tmp
     assert captures_of(tmp_path, files) == {"host1.pcap": [0], "host2.pcap": [1]}
 
 
-def test_files_are_not_joined_once_they_turn_out_not_to_be_merged_by_time(tmp_path):
+def test_files_read_out_of_time_order_are_not_joined(tmp_path):
     periods = {"a.pcap1": (0, 4), "a.pcap10": (14, 18), "a.pcap2": (4, 8)}
     for name, period in periods.items():
         write(tmp_path / name, between(*period))

@@ -10,12 +10,12 @@ from tests.support.trust.aftermath import Aftermath
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("peer"), pytest.mark.parametrize("seed", range(20))]
 
 
-def test_a_death_is_never_excused(seed, tmp_path):
+def test_death_before_the_capture_is_always_reported(seed, tmp_path):
     story = Aftermath(seed, is_rollout=False)
     assert [each.nodes for each in story.warnings(tmp_path)] == [[story.victim.name]]
 
 
-def test_a_rollout_warns_only_without_proof_and_then_is_one_of_the_readings(seed, tmp_path):
+def test_earlier_rollout_gets_no_warning_if_proven_and_is_suggested_otherwise(seed, tmp_path):
     story = Aftermath(seed, is_rollout=True)
     first_start = min(pod.since for each in story.machines for pod in each.pods[1:])
     has_roles = story.is_probed or story.naming == "deployment"

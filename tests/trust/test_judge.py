@@ -35,11 +35,11 @@ def verdict_of(cluster, after, event, node, **more):
         ("healthy", 6, "changed", "searcher-0", {}, False),
     ],
 )
-def test_a_claim_is_true_if_a_fault_explains_it(cluster, after, event, node, more, false):
+def test_event_that_a_real_fault_explains_is_accepted(cluster, after, event, node, more, false):
     assert bool(verdict_of(cluster, after, event, node, **more).false) == false
 
 
-def test_a_split_is_named_by_its_sides():
+def test_split_event_with_the_right_sides_counts_as_naming_the_fault():
     sides = [["control-plane-0", "metastore-0"], ["janitor-0", "searcher-0"]]
     right = verdict_of("split", 14, "split", None, sides=sides)
     assert list(right.named) == ["split"]
@@ -52,7 +52,7 @@ def test_a_split_is_named_by_its_sides():
     assert wrong.false == {"split": 1}
 
 
-def test_a_problem_must_not_name_a_node_that_is_well():
+def test_problem_that_also_names_a_healthy_node_is_counted_as_false():
     start = epoch_seconds(load_recording("killed").frames[0])
     problem = {"kind": "dead", "severity": "problem", "cluster_id": "search", "since": start + 8, "until": None}
     truth = load_recording("killed").truth
@@ -61,13 +61,13 @@ def test_a_problem_must_not_name_a_node_that_is_well():
         assert compare_claims(claims, claims, truth, lambda shown: (shown,), 0.75).false.total() == false
 
 
-def test_notes_are_no_accusations():
+def test_warning_is_an_accusation_but_a_note_is_not():
     problem = {"kind": "restarted", "cluster_id": "search", "nodes": ["searcher-0"], "since": 1, "until": None}
     [note, warning] = claims_of_problems({**problem, "severity": severity} for severity in ("note", "warning"))
     assert (note.is_accusation, warning.is_accusation) == (False, True)
 
 
-def test_a_host_sees_what_arrives_there_when_it_arrives():
+def test_capture_on_a_slow_host_has_incoming_frames_late_and_outgoing_on_time():
     slow = load_recording("slow")
     host = slow.faulty
     sent = {datagram_key(frame): epoch_seconds(frame) for frame in CAPTURE_METHODS["whole"](slow).files[0]}
@@ -79,6 +79,6 @@ def test_a_host_sees_what_arrives_there_when_it_arrives():
     assert all(epoch_seconds(frame) == sent[datagram_key(frame)] for frame in frames if source(frame) == host)
 
 
-def test_all_ways_give_the_same_frames_again():
+def test_capture_method_gives_the_same_frames_every_time():
     healthy = load_recording("healthy")
     assert all(way(healthy).files == way(healthy).files for way in CAPTURE_METHODS.values())

@@ -27,19 +27,19 @@ KEPT = Path(gettempdir()) / "chitchat-trust"
 SEEDS = (1, 3, 4, 21, 22, 26, 38, 62, 69, 82, 85, 89, 138, 10087, 10214, 20072, 20076, 20079, 20121, 30079)
 
 
-def test_the_seeds_have_all_kinds_of_faults_and_routine():
+def test_seeds_cover_every_kind_of_fault_and_routine_change():
     kinds = {incident.kind for story in map(Story, SEEDS) for incident in (*story.faults, *story.routine)}
     assert kinds >= {*FAULTS, "rollout", "scale-down", "scale-up"}
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_story_is_diagnosed_truly(seed):
+def test_diagnosis_of_a_random_story_matches_what_really_happened(seed):
     wrong = [str(result) for result in try_seed(seed, KEPT) if result.mistakes]
     assert not wrong, "\n".join(wrong)
 
 
 @pytest.mark.parametrize("seed", [3, 7, 11])
-def test_short_faults_that_repeat_are_diagnosed_truly(seed):
+def test_diagnosis_of_short_recurring_faults_matches_what_really_happened(seed):
     wrong = [str(result) for result in try_seed(seed, KEPT, ShortFaultsStory) if result.mistakes]
     assert not wrong, "\n".join(wrong)
 
@@ -55,7 +55,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("check", BROKEN)
-def test_the_judge_notices_a_broken_rule(check, monkeypatch, tmp_path):
+def test_judge_notices_a_bug_planted_in_a_rule_and_keeps_the_captures(check, monkeypatch, tmp_path):
     seed, *change = BROKEN[check]
     monkeypatch.setattr(*change)
     assert check in {name for result in try_seed(seed, tmp_path) for name, _ in result.mistakes}

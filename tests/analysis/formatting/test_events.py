@@ -47,18 +47,18 @@ def named(text: str) -> list[str]:
         ([event("not-read", source="bert", type="Ack"), event("not-read", source="carl", type="Ack")], list(NAMES[:3])),
     ],
 )
-def test_events_of_one_kind_are_told_in_one_sentence(events: list[Event], names: list[str]) -> None:
+def test_together_names_each_node_of_several_events_exactly_once(events: list[Event], names: list[str]) -> None:
     said = sentences.together(events)
     assert sorted(named(said)) == sorted(names)
     assert "None" not in said
 
 
-def test_an_event_names_who_saw_it() -> None:
+def test_sentence_names_the_subject_and_the_observer() -> None:
     assert named(sentences.sentence(event("joined", "anna"))) == ["anna"]
     assert named(sentences.sentence(event("dropped", "anna", "bert"))) == ["anna", "bert"]
 
 
-def test_times_are_shown_in_one_zone() -> None:
+def test_times_zone_is_start_unless_utc_or_local_is_given() -> None:
     assert [Times(**options).zone for options in ({}, {"utc": True}, {"local": True})] == ["start", "utc", "local"]
     with pytest.raises(WrongUsage):
         Times(utc=True, local=True)
@@ -68,7 +68,7 @@ def test_times_are_shown_in_one_zone() -> None:
     assert [generation_text(generation_id) for generation_id in (7, 1_420_070_399)] == ["7", "1420070399"]
 
 
-def test_what_is_left_out_is_counted_if_there_is_any() -> None:
+def test_print_omitted_prints_a_line_with_the_count_unless_it_is_0() -> None:
     said: list[str] = []
     for number in (0, 1, 1200):
         _print_omitted(said.append, number, "key")
@@ -76,11 +76,11 @@ def test_what_is_left_out_is_counted_if_there_is_any() -> None:
     assert (counted(1, "key"), counted(0, "key"), counted(2, "entry", "entries")) == ("1 key", "0 keys", "2 entries")
 
 
-def test_values_that_are_right_are_taken_as_they_are() -> None:
+def test_check_output_and_check_cluster_id_return_valid_values_unchanged() -> None:
     assert (check_output("a.pcap"), check_cluster_id(None), check_cluster_id("prod")) == ("a.pcap", None, "prod")
 
 
-def test_the_worst_problem_that_lasts_is_printed_first(capsys: pytest.CaptureFixture[str]) -> None:
+def test_print_worst_prints_the_worst_ongoing_problem_and_counts_the_others(capsys: pytest.CaptureFixture[str]) -> None:
     found = [
         Problem(kind="dead", severity=severity, nodes=[name], since=1, until=until, text=name, evidence=[], next="look")
         for name, severity, until in (("dora", "problem", 5), ("anna", "problem", None), ("bert", "warning", None))
@@ -94,6 +94,6 @@ def test_the_worst_problem_that_lasts_is_printed_first(capsys: pytest.CaptureFix
     assert problems.count_by_severity(cast(Any, found)) == "2 problems, 1 warning"
 
 
-def test_replay_counts_what_wants_an_answer() -> None:
+def test_replay_summary_counts_both_syns_and_syn_acks_as_requests() -> None:
     lines = summary(Tally(sent=Counter(Syn=2, SynAck=1)), to_file=False, to_node=True, is_timed=True)
     assert any(re.findall(r"\d+", line) == ["0", "3"] for line in lines)

@@ -62,18 +62,18 @@ def tokyo() -> Iterator[None]:
         ("+500ms", "+0.5"),
     ],
 )
-def test_forms_of_the_same_time(text: str, same: str) -> None:
+def test_parse_moment_gives_the_same_result_for_equivalent_notations(text: str, same: str) -> None:
     assert parse_moment(text) == parse_moment(same)
 
 
 @pytest.mark.parametrize("text", ["Z", "+10mZ", "-10x", "24:00Z", "+inf", "2026-11-24T02:00+02:00Z", "0001-01-01"])
 @pytest.mark.usefixtures("tokyo")
-def test_what_is_no_time(text: str) -> None:
+def test_parse_moment_raises_value_error_for_an_invalid_time(text: str) -> None:
     with pytest.raises(ValueError, match="is not a valid time"):
         parse_moment(text)
 
 
-def test_a_duration_is_answered_with_the_time_to_write() -> None:
+def test_since_with_a_bare_duration_exits_2_and_suggests_a_plus_sign() -> None:
     done = run("read", "--since", "10m", THREE_NODES_PCAP)
     assert done.returncode == 2
     assert "write +10m for 10m after the first message" in done.stderr
@@ -98,20 +98,22 @@ def test_a_duration_is_answered_with_the_time_to_write() -> None:
         (50, "2026-11-25 10:00Z", "11:30", range(26, 28)),
     ],
 )
-def test_the_date_of_a_time_of_day(tmp_path: Path, hours: int, since: str, until: str, selected: range) -> None:
+def test_time_range_picks_the_date_for_a_time_of_day_from_the_capture(
+    tmp_path: Path, hours: int, since: str, until: str, selected: range
+) -> None:
     path, times = hourly(tmp_path, hours)
     period = TimeRange(since, until, [str(path)])
     assert [hour for hour, each in enumerate(times) if period.holds(each)] == list(selected)
     assert period.note().startswith("no messages are selected") == (not selected)
 
 
-def test_a_pipe_that_reaches_the_time_of_day_after_all_gets_a_note(tmp_path: Path) -> None:
+def test_note_gives_the_guessed_date_if_a_pipe_reaches_the_time_of_day_later(tmp_path: Path) -> None:
     period = TimeRange("22:00", files=["-"])
     assert all(map(period.holds, hourly(tmp_path, 20)[1]))
     assert "--since 22:00 means 2026-11-23 22:00:00.000Z; include the date" in period.note()
 
 
-def test_the_time_that_read_prints_selects_that_message(tmp_path: Path) -> None:
+def test_time_printed_by_read_selects_that_message_with_or_without_its_date(tmp_path: Path) -> None:
     path, _ = hourly(tmp_path, 2)
     for line in run("read", path).stdout.splitlines():
         date = line.split()[1]
@@ -119,18 +121,18 @@ def test_the_time_that_read_prints_selects_that_message(tmp_path: Path) -> None:
             assert run("read", "--since", text, "--until", text, path).stdout == f"{line}\n"
 
 
-def test_commands_take_the_minute_in_which_the_capture_begins() -> None:
+def test_since_the_minute_in_which_the_capture_begins_selects_everything() -> None:
     assert run("read", "--since", "06:24", THREE_NODES_PCAP).stdout.count("\n") == 564
     assert run("timeline", "--since", "06:24", THREE_NODES_PCAP).stdout == run("timeline", THREE_NODES_PCAP).stdout
     assert "no messages by that time" in run("state", "--at", "06:24:56", THREE_NODES_PCAP).stderr
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_read_takes_the_time_of_day_in_a_long_capture(tmp_path: Path, jobs: int) -> None:
+def test_read_since_finds_a_time_of_day_late_in_a_long_capture(tmp_path: Path, jobs: int) -> None:
     assert run("read", "--jobs", jobs, "--since", "22:30", hourly(tmp_path, 20)[0]).stdout.count("\n") == 6
 
 
-def test_state_takes_the_time_of_day_in_a_long_capture(tmp_path: Path) -> None:
+def test_state_at_finds_a_time_of_day_late_in_a_long_capture(tmp_path: Path) -> None:
     done = run("state", "--json", "--at", "22:30", hourly(tmp_path, 20)[0])
     assert json.loads(done.stdout)["messages"] == 15
 
@@ -147,7 +149,7 @@ COMMANDS = [
 
 @pytest.mark.usefixtures("tokyo")
 @pytest.mark.parametrize("command", COMMANDS)
-def test_the_zone_is_named_if_a_local_date_selects_all_or_nothing(command: str) -> None:
+def test_time_zone_is_mentioned_only_if_a_local_date_selects_all_or_nothing(command: str) -> None:
     def said(date: str) -> str:
         return run(*command.split(), date, THREE_NODES_PCAP).stderr
 

@@ -20,7 +20,7 @@ from tests.support.scripted_messages import (
 )
 
 
-def test_empty_sections_again_and_again_are_stuck() -> None:
+def test_third_empty_section_in_a_row_emits_stuck() -> None:
     engine = engine_after_handshake()
     for turn in range(3):
         assert engine.events_of("stuck") == []
@@ -35,7 +35,7 @@ def test_empty_sections_again_and_again_are_stuck() -> None:
     assert (stuck.node_id, stuck.behind) == ("n1", 8)
 
 
-def test_no_answer_in_time_is_said_once() -> None:
+def test_syn_without_an_answer_emits_one_unanswered_event() -> None:
     engine = engine_after_handshake()
     engine.syn(B, C, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.wait(5000)
@@ -44,7 +44,7 @@ def test_no_answer_in_time_is_said_once() -> None:
     assert (waited.node_id, waited.to, waited.type) == ("n2", C.address, "Syn")
 
 
-def test_odd_addresses() -> None:
+def test_advertising_0_0_0_0_or_port_0_emits_odd_address() -> None:
     engine = ScriptedEngine()
     nowhere, portless = ScriptedNode(4, advertised="0.0.0.0:7280"), ScriptedNode(5, advertised="10.0.0.1:0")
     engine.syn(A, B, {A: Entry(heartbeat=2), nowhere: Entry(heartbeat=1), portless: Entry(heartbeat=1)})
@@ -54,7 +54,7 @@ def test_odd_addresses() -> None:
     }
 
 
-def test_loopback_seen_from_another_host() -> None:
+def test_odd_address_event_for_loopback_names_the_real_source_address() -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 8):
         engine.syn(A, B, {A: Entry(heartbeat=heartbeat)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
@@ -62,14 +62,14 @@ def test_loopback_seen_from_another_host() -> None:
     assert odd.why == "a loopback address; it sends from 10.0.0.7:7280"
 
 
-def test_on_one_host_a_loopback_address_can_be_reached() -> None:
+def test_loopback_address_is_not_reported_if_the_peer_is_on_loopback_too() -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 8):
         engine.syn(A, B, {A: Entry(heartbeat=heartbeat)}, source="10.0.0.7:7280")
     assert engine.event_kinds() == ["joined"]
 
 
-def test_loopback_behind_address_translation_is_reached() -> None:
+def test_loopback_address_is_not_reported_if_some_syns_really_come_from_it() -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 20, 2):
         engine.syn(A, B, {A: Entry(heartbeat=heartbeat)}, source="10.0.0.7:7280")
@@ -77,7 +77,7 @@ def test_loopback_behind_address_translation_is_reached() -> None:
     assert not engine.events_of("odd-address")
 
 
-def test_behind_address_translation_the_peer_is_the_entry_that_rises() -> None:
+def test_sender_behind_nat_is_identified_by_its_increasing_heartbeat() -> None:
     engine = engine_after_handshake()
     mover = ScriptedNode(7, advertised="10.0.0.7:7280")
     for turn in range(3):
@@ -90,7 +90,7 @@ def test_behind_address_translation_the_peer_is_the_entry_that_rises() -> None:
     assert engine.replica(mover, A).max_version == 1
 
 
-def test_a_datagram_that_is_late_contradicts_nothing() -> None:
+def test_late_datagrams_are_neither_a_contradiction_nor_a_restart() -> None:
     engine = engine_after_handshake()
     engine.syn(A, B, {A: Entry(heartbeat=50, max_version=9), B: Entry(heartbeat=3)})
     engine.syn(B, A, {A: Entry(heartbeat=60, max_version=9), B: Entry(heartbeat=5)})
@@ -99,7 +99,7 @@ def test_a_datagram_that_is_late_contradicts_nothing() -> None:
     assert engine.events_of("contradiction") == engine.events_of("restarted") == []
 
 
-def test_an_owner_that_goes_back_contradicts_itself() -> None:
+def test_own_max_version_that_falls_in_a_later_round_is_a_contradiction() -> None:
     engine = engine_after_handshake()
     engine.syn(A, B, {A: Entry(heartbeat=50, max_version=9), B: Entry(heartbeat=3)})
     engine.syn(A, C, {A: Entry(heartbeat=50, max_version=8), B: Entry(heartbeat=3)})
@@ -109,7 +109,7 @@ def test_an_owner_that_goes_back_contradicts_itself() -> None:
     assert going_back.what == "its max_version was 8 (frame 5), now 7"
 
 
-def test_nobody_knows_more_of_a_run_than_itself_for_long() -> None:
+def test_peer_that_stays_ahead_of_the_owner_for_10_seconds_is_a_contradiction() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=7), B: Entry(heartbeat=5)})
     engine.syn(A, B, {A: Entry(heartbeat=5, max_version=6), B: Entry(heartbeat=3)})
@@ -124,7 +124,7 @@ def _crowd(count: int) -> dict[ScriptedNode, Entry]:
     return {ScriptedNode(9, name=f"{number:0>200}"): Entry(heartbeat=5) for number in range(count)}
 
 
-def test_a_syn_acks_digest_is_measured_without_its_delta() -> None:
+def test_large_delta_in_a_syn_ack_does_not_count_towards_the_digest_limit() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.syn_ack(
@@ -141,7 +141,7 @@ def test_a_syn_acks_digest_is_measured_without_its_delta() -> None:
     assert (near.node_id, near.entries) == ("n1", 252)
 
 
-def test_an_answer_that_fits_no_datagram_is_never_sent() -> None:
+def test_rule_5_answer_size_adds_up_all_values_that_the_peer_is_missing() -> None:
     for size, oversized in ((100, 0), (40_000, 1)):
         engine = engine_after_handshake()
         engine.syn(C, A, {C: Entry(heartbeat=2)})
@@ -160,7 +160,7 @@ def test_an_answer_that_fits_no_datagram_is_never_sent() -> None:
         assert [event.to for event in engine.events_of("oversized-answer")] == [B.address] * oversized
 
 
-def test_equal_syn_acks_prove_doubled_frames() -> None:
+def test_repeated_syn_ack_makes_a_repeated_ack_count_as_a_copy_too() -> None:
     engine = engine_after_handshake()
     for _ in range(2):
         engine.syn_ack(A, B, {A: Entry(heartbeat=5, max_version=1), B: Entry(heartbeat=3)})
@@ -170,7 +170,7 @@ def test_equal_syn_acks_prove_doubled_frames() -> None:
     assert engine.cluster.at()[0].messages == 5
 
 
-def test_equal_acks_alone_prove_nothing() -> None:
+def test_repeated_ack_is_not_a_copy_if_no_syn_ack_was_repeated() -> None:
     engine = engine_after_handshake()
     for _ in range(2):
         engine.ack(B, A)
@@ -178,7 +178,7 @@ def test_equal_acks_alone_prove_nothing() -> None:
     assert engine.cluster.at()[0].messages == 5
 
 
-def test_a_datagram_that_the_network_doubled_is_read_twice() -> None:
+def test_one_repeated_syn_ack_among_many_single_ones_is_not_a_copy() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         engine.syn_ack(A, B, {A: Entry(heartbeat=5 + turn, max_version=1), B: Entry(heartbeat=3)})
@@ -188,7 +188,7 @@ def test_a_datagram_that_the_network_doubled_is_read_twice() -> None:
     assert engine.cluster.estimates()[0].doubled == 0
 
 
-def test_a_capture_before_and_behind_a_slow_link_has_copies() -> None:
+def test_syn_acks_captured_at_both_ends_of_a_slow_link_are_copies() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         for _ in range(2):
@@ -197,7 +197,7 @@ def test_a_capture_before_and_behind_a_slow_link_has_copies() -> None:
     assert engine.cluster.estimates()[0].doubled == 4
 
 
-def test_a_followed_key_shows_its_way_and_who_is_behind() -> None:
+def test_followed_lists_who_has_each_version_and_why_the_others_do_not() -> None:
     engine = engine_after_handshake(Settings(follow=("k*", "n1")))
     engine.syn(C, B, {C: Entry(heartbeat=2)})
     engine.syn_ack(
@@ -224,7 +224,7 @@ def test_a_followed_key_shows_its_way_and_who_is_behind() -> None:
     ]
 
 
-def test_a_version_that_its_owner_has_not_stated_yet_spreads_from_its_first_message():
+def test_owner_time_is_shortly_before_the_version_is_first_sent():
     cluster = Cluster(Settings(follow=("readiness", "*")))
     list(cluster.events(read_messages(PCAPS / "quickwit-metastore-killed.pcap.gz")))
     steps = cluster.followed()
@@ -232,7 +232,7 @@ def test_a_version_that_its_owner_has_not_stated_yet_spreads_from_its_first_mess
     assert all(0 <= step.first_time - step.owner_time < 2 * 10**9 for step in steps)
 
 
-def test_events_and_states_are_json_with_the_captures_decimals() -> None:
+def test_json_times_have_as_many_decimals_as_the_capture() -> None:
     engine = engine_after_handshake()
     assert engine.events[0].as_json().startswith(b'{"time":1800000000.001000000,"frame":1,"event":"joined"')
     assert b'"time":1800000000.003000000' in engine.cluster.at()[0].as_json()

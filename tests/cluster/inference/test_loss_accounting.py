@@ -59,14 +59,14 @@ def message(kind: str) -> Delivered:
 
 
 @pytest.mark.parametrize(("read", "has_traffic"), [(79, False), (80, True)])
-def test_rule_1_most_messages_are_the_traffic(read: int, has_traffic: bool) -> None:
+def test_rule_1_has_traffic_of_needs_80_percent_of_the_messages(read: int, has_traffic: bool) -> None:
     nodes = TwoNodes()
     nodes.settle(read=read, unexplained=100 - read)
     assert nodes.losses.has_traffic_of(RECEIVER) == has_traffic
 
 
 @pytest.mark.parametrize(("uncaptured", "has_traffic"), [(0, True), (1, True), (4, True), (20, False)])
-def test_rule_1_a_few_probes_do_not_hide_that_a_node_receives_nothing(uncaptured: int, has_traffic: bool) -> None:
+def test_rule_1_has_traffic_of_is_true_if_a_node_reads_almost_nothing(uncaptured: int, has_traffic: bool) -> None:
     nodes = TwoNodes()
     nodes.receiver.rounds.count = 20
     nodes.settle(unexplained=uncaptured)
@@ -77,7 +77,7 @@ def test_rule_1_a_few_probes_do_not_hide_that_a_node_receives_nothing(uncaptured
 @pytest.mark.parametrize(
     ("missing", "since", "is_whole"), [(0, 0, True), (1, 99, False), (1, 100, True), (2, 100, False)]
 )
-def test_rule_2_a_capture_is_whole_again_long_after_a_small_gap(missing: int, since: int, is_whole: bool) -> None:
+def test_rule_2_is_whole_again_100_messages_after_a_small_gap(missing: int, since: int, is_whole: bool) -> None:
     nodes = TwoNodes()
     nodes.settle(read=100, unexplained=missing)
     nodes.settle(read=since)
@@ -85,7 +85,7 @@ def test_rule_2_a_capture_is_whole_again_long_after_a_small_gap(missing: int, si
 
 
 @pytest.mark.parametrize(("known", "not_captured"), [(ASKER, 7), (EARLIER, 1)])
-def test_rule_3_a_restarted_node_gossips_with_itself(known: int, not_captured: int) -> None:
+def test_rule_3_handshakes_of_a_node_with_itself_do_not_count_as_not_captured(known: int, not_captured: int) -> None:
     nodes = TwoNodes()
     nodes.receiver.last_digest = Digest({known: 0}, array("Q", [1]), array("Q", [0]), array("Q", [0]))
     nodes.settle(unexplained=7)
@@ -93,21 +93,21 @@ def test_rule_3_a_restarted_node_gossips_with_itself(known: int, not_captured: i
 
 
 @pytest.mark.parametrize(("unexplained", "events"), [(0, ["not-read"]), (1, ["not-captured"])])
-def test_rule_4_a_skipped_message_is_not_read_unless_it_explains_a_rise(unexplained: int, events: list[str]) -> None:
+def test_rule_4_skipped_message_is_not_read_only_without_unexplained_steps(unexplained: int, events: list[str]) -> None:
     nodes = TwoNodes()
     nodes.settle(skipped=1, unexplained=unexplained)
     assert nodes.events == events
 
 
 @pytest.mark.parametrize(("size", "events"), [(MAX_DATAGRAM, []), (MAX_DATAGRAM + 1, ["oversized-answer"])])
-def test_rule_5_an_answer_must_fit_a_datagram(size: int, events: list[str]) -> None:
+def test_rule_5_unanswered_syn_is_oversized_answer_above_max_datagram(size: int, events: list[str]) -> None:
     nodes = TwoNodes(answer_size=size)
     nodes.settle(read=1, kind="Syn")
     assert nodes.events == events
 
 
 @pytest.mark.parametrize(("milliseconds", "not_captured"), [(1874, 1), (1875, 0)])
-def test_rule_6_rounds_without_a_syn_are_no_messages(milliseconds: int, not_captured: int) -> None:
+def test_rule_6_rounds_without_a_syn_do_not_count_as_not_captured(milliseconds: int, not_captured: int) -> None:
     nodes = TwoNodes()
     nodes.receiver.rounds.began(2, "10.0.0.1:1", START, last_stall=(0, 0))
     nodes.clock.message_captured(START + milliseconds * MILLISECOND, frame=2, decimals=6)
@@ -116,7 +116,9 @@ def test_rule_6_rounds_without_a_syn_are_no_messages(milliseconds: int, not_capt
 
 
 @pytest.mark.parametrize(("seconds", "unexplained", "events"), [(2, 0, ["unanswered"]), (1, 0, []), (2, 1, [])])
-def test_rule_7_a_later_digest_proves_that_no_answer_came(seconds: int, unexplained: int, events: list[str]) -> None:
+def test_rule_7_unanswered_needs_a_later_digest_from_the_sender(
+    seconds: int, unexplained: int, events: list[str]
+) -> None:
     nodes = TwoNodes()
     nodes.asker.last_digest_at = START + seconds * SECOND
     nodes.asker.inbox.heartbeat_rose_unexplained(unexplained)
@@ -125,7 +127,7 @@ def test_rule_7_a_later_digest_proves_that_no_answer_came(seconds: int, unexplai
 
 
 @pytest.mark.parametrize(("seconds", "is_lost"), [(1, False), (2, True)])
-def test_rule_8_only_a_request_to_a_live_node_is_lost(seconds: int, is_lost: bool) -> None:
+def test_rule_8_request_is_lost_only_if_the_receiver_outlives_it_by_a_round(seconds: int, is_lost: bool) -> None:
     nodes = TwoNodes()
     nodes.asker.last_digest_at = START + 2 * SECOND
     nodes.life.heartbeat_rose(9, START + seconds * SECOND, interval=SECOND, capture_resumed=0)

@@ -10,7 +10,7 @@ from scapy_chitchat.cluster.nodes.observer import Observer
 OWNER, AT_WORK, KILLED = range(3)
 
 
-def test_nobody_waits_for_an_observer_that_lies_dead_until_it_speaks_again() -> None:
+def test_version_does_not_wait_for_an_observer_that_was_declared_dead() -> None:
     propagation = Propagation(Settings(), "c", [], lambda *_, **fields: None)
     at_work, killed = observers = [Observer(run, None) for run in (AT_WORK, KILLED)]
     for each in observers:
@@ -24,7 +24,7 @@ def test_nobody_waits_for_an_observer_that_lies_dead_until_it_speaks_again() -> 
     assert [each.version for each in propagation.note_replica(OWNER, killed.generation, 2, 11)] == [2]
 
 
-def test_what_only_a_dead_observer_lacks_is_everywhere_since_the_others_had_it() -> None:
+def test_give_up_observer_completes_a_version_as_of_its_last_real_arrival() -> None:
     propagation = Propagation(Settings(), "c", [], lambda *_, **fields: None)
     observers = [Observer(run, None) for run in (AT_WORK, KILLED)]
     for each in observers:

@@ -9,7 +9,7 @@ from scapy_chitchat.cluster.inference.timing import Timing
 from scapy_chitchat.cluster.nodes.rounds import Rounds
 
 
-def test_rounds_show_the_gossip_interval() -> None:
+def test_gossip_interval_is_estimated_from_the_time_between_rounds() -> None:
     timing, rounds = Timing(Settings(), []), Rounds()
     for second in (2, 4, 6):
         timing.round_began(rounds, second * SECOND)

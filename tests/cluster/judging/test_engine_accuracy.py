@@ -36,7 +36,7 @@ def judged(capture: Path, variant: str) -> Score:
 
 
 @pytest.mark.parametrize("capture", CAPTURES, ids=lambda path: path.name.partition(".")[0])
-def test_a_whole_capture_shows_all_but_what_cannot_be_known(capture: Path) -> None:
+def test_engine_matches_the_real_nodes_on_a_complete_capture(capture: Path) -> None:
     score = judged(capture, "whole")
     assert not score.false, score.examples
     assert not score.contradictions, score.examples
@@ -45,7 +45,7 @@ def test_a_whole_capture_shows_all_but_what_cannot_be_known(capture: Path) -> No
 
 
 @pytest.mark.parametrize("variant", [name for name in CAPTURE_VARIANTS if name != "whole"])
-def test_nothing_certain_is_false_where_messages_are_missing(variant: str) -> None:
+def test_values_marked_certain_are_correct_even_if_messages_are_missing(variant: str) -> None:
     score = judged(STORY_PCAP, variant)
     assert not score.false, score.examples
     assert score.certain > 0
@@ -64,13 +64,13 @@ class Careless(EngineAdapter):
             yield state
 
 
-def test_the_reservations_are_needed() -> None:
+def test_ignoring_the_uncertainty_marks_gives_wrong_values_on_a_lossy_capture() -> None:
     messages, truth = material(STORY_PCAP)
     some = CAPTURE_VARIANTS["30 % missing"](messages)
     assert Judge(Careless(truth), truth, some, messages).run().false > 0
 
 
-def test_mutated_messages_are_borne() -> None:
+def test_engine_survives_randomly_mutated_messages_without_false_values() -> None:
     outcome = runs([material(STORY_PCAP)], 1, range(1, 60))
     assert not outcome.wrong
     assert outcome.losses > 1

@@ -81,7 +81,7 @@ def replicas(state: State) -> list[State]:
     return [replica for observer in state["observers"] for replica in observer["replicas"]]
 
 
-def test_who_knows_the_truth_is_right_in_all(truth: Truth, messages: Messages) -> None:
+def test_engine_that_copies_the_truth_gets_a_perfect_score(truth: Truth, messages: Messages) -> None:
     score = judged(truth, messages)
     assert score.pairs == score.pairs_equal > 40
     assert score.key_values == score.key_values_equal == score.certain > 400
@@ -116,7 +116,7 @@ def a_forgotten_node(state: State) -> None:
 
 
 @pytest.mark.parametrize("spoil", [another_value, an_older_version, a_deleted_key, a_forgotten_node])
-def test_a_false_key_value_that_is_shown_as_certain_is_found(
+def test_wrong_value_marked_as_certain_is_counted_as_false(
     spoil: Callable[[State], None], truth: Truth, messages: Messages
 ) -> None:
     assert judged(truth, messages, spoil).false >= len(truth.states) > 10
@@ -132,7 +132,7 @@ def unsure(replica: State) -> None:
 
 
 @pytest.mark.parametrize("reserve", [presumed, unsure])
-def test_what_is_shown_with_a_reservation_is_not_called_certain(
+def test_wrong_value_marked_as_uncertain_is_not_counted_as_false(
     reserve: Callable[[State], None], truth: Truth, messages: Messages
 ) -> None:
     def reserved(state: State) -> None:
@@ -146,7 +146,7 @@ def test_what_is_shown_with_a_reservation_is_not_called_certain(
     assert not score.key_values_equal
 
 
-def test_a_max_version_that_nothing_explains_is_said_so(truth: Truth, messages: Messages) -> None:
+def test_max_version_that_is_too_high_is_counted_as_unexplained(truth: Truth, messages: Messages) -> None:
     def ahead(state: State) -> None:
         for replica in replicas(state):
             replica["max_version"] = replica["max_version"] and replica["max_version"] + 1
@@ -156,7 +156,7 @@ def test_a_max_version_that_nothing_explains_is_said_so(truth: Truth, messages: 
     assert score.reasons["max_version", UNEXPLAINED] == score.pairs - score.pairs_equal
 
 
-def test_a_verdict_turned_round_is_found(truth: Truth, messages: Messages) -> None:
+def test_dead_node_shown_as_alive_is_counted_as_unexplained(truth: Truth, messages: Messages) -> None:
     def all_alive(state: State) -> None:
         for replica in replicas(state):
             replica["alive"] = True
@@ -168,7 +168,7 @@ def test_a_verdict_turned_round_is_found(truth: Truth, messages: Messages) -> No
     assert score.reasons["liveness", UNEXPLAINED] == dead
 
 
-def test_a_verdict_that_is_not_known_is_open(truth: Truth, messages: Messages) -> None:
+def test_unknown_liveness_is_counted_as_open_rather_than_equal(truth: Truth, messages: Messages) -> None:
     def unknown(state: State) -> None:
         replicas(state)[0]["alive"] = None
 
@@ -177,12 +177,12 @@ def test_a_verdict_that_is_not_known_is_open(truth: Truth, messages: Messages) -
     assert not score.samples_equal
 
 
-def test_a_contradiction_is_counted(truth: Truth, messages: Messages) -> None:
+def test_only_contradiction_events_are_counted_as_contradictions(truth: Truth, messages: Messages) -> None:
     assert judged(truth, messages, a_contradiction).contradictions == 1
     assert judged(truth, messages, another_value).contradictions == 0
 
 
-def test_variants_leave_out_what_they_say(messages: Messages) -> None:
+def test_capture_variants_drop_the_messages_that_their_names_say(messages: Messages) -> None:
     left = {name: some(messages) for name, some in CAPTURE_VARIANTS.items()}
     assert left["whole"] == messages
     assert 0.93 < len(left["5 % missing"]) / len(messages) < 0.97

@@ -26,13 +26,13 @@ def datagrams(messages: Messages) -> list[Datagram]:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_a_loss_takes_away_and_changes_nothing(seed: int, messages: Messages) -> None:
+def test_drop_messages_keeps_the_remaining_messages_unchanged_and_in_order(seed: int, messages: Messages) -> None:
     kept = drop_messages(messages, random.Random(seed))
     places = [messages.index(message) for message in kept]
     assert places == sorted(set(places))
 
 
-def test_losses_take_more_or_less(messages: Messages) -> None:
+def test_drop_messages_ranges_from_light_to_heavy_loss_across_seeds(messages: Messages) -> None:
     shares = [len(drop_messages(messages, random.Random(seed))) / len(messages) for seed in range(50)]
     assert min(shares) < 0.3
     assert max(shares) > 0.8
@@ -40,18 +40,18 @@ def test_losses_take_more_or_less(messages: Messages) -> None:
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS)
-def test_each_mutation_changes_a_stream(mutation: object, messages: Messages) -> None:
+def test_each_mutation_changes_the_datagrams(mutation: object, messages: Messages) -> None:
     assert callable(mutation)
     before = datagrams(messages)
     assert any(mutation(list(before), random.Random(seed)) != before for seed in range(3))
 
 
-def test_a_mutated_stream_is_the_same_for_the_same_seed(messages: Messages) -> None:
+def test_mutate_messages_is_deterministic_for_a_seed(messages: Messages) -> None:
     first, again, other = (datagrams(mutate_messages(messages, random.Random(seed))) for seed in (1, 1, 2))
     assert first == again != other
 
 
-def test_many_mutated_messages_can_still_be_read(messages: Messages) -> None:
+def test_most_but_not_all_mutated_messages_can_still_be_decoded(messages: Messages) -> None:
     read = [
         message.message is not None for seed in range(20) for message in mutate_messages(messages, random.Random(seed))
     ]

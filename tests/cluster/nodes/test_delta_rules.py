@@ -45,11 +45,13 @@ def section(gc: int, start: int, reached: int, *key_values: KeyValue) -> ReadSec
         ),
     ],
 )
-def test_outcomes(rules: str, numbers: tuple[int, int, int], told: ReadSection, kind: str, after: object) -> None:
+def test_section_that_starts_at_the_replicas_max_version_is_applied(
+    rules: str, numbers: tuple[int, int, int], told: ReadSection, kind: str, after: object
+) -> None:
     assert outcome(RULES[rules], numbers, told) == (kind, after)  # type: ignore[index]
 
 
-def test_a_reset_that_only_0_9_makes_tells_the_rules() -> None:
+def test_node_that_resets_on_a_section_above_0_is_identified_as_0_9() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.syn_ack(
@@ -67,7 +69,7 @@ def test_a_reset_that_only_0_9_makes_tells_the_rules() -> None:
     assert engine.keys(B, A) == {"l": ("v", 2, True)}, "what was below the section's start is lost for good"
 
 
-def test_a_set_max_version_that_is_taken_rules_0_9_out() -> None:
+def test_applied_set_max_version_is_predicted_but_identifies_no_version() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.syn_ack(
@@ -83,7 +85,7 @@ def test_a_set_max_version_that_is_taken_rules_0_9_out() -> None:
     assert nodes["n2"].rules is None, "0.10.0 and 0.10.1 do the same here"
 
 
-def test_of_how_many_forgotten_runs_the_heartbeat_is_kept() -> None:
+def test_max_forgotten_matches_each_chitchat_version() -> None:
     assert {name: rules.max_forgotten for name, rules in RULES.items()} == {
         "0.9": 0,
         "0.10.0": 500,
@@ -92,13 +94,13 @@ def test_of_how_many_forgotten_runs_the_heartbeat_is_kept() -> None:
     }
 
 
-def test_versions_that_no_section_tells_apart_are_shown_by_the_oldest() -> None:
+def test_identify_version_returns_the_oldest_candidate_if_all_behave_alike() -> None:
     assert identify_version({"0.11.2", "0.10.1"}) == "0.10.1"
     assert identify_version({"0.11.2", "0.10.0"}) is None
     assert identify_version({"0.9"}) == "0.9"
 
 
-def test_the_option_takes_the_place_of_guessing() -> None:
+def test_rules_setting_of_0_9_predicts_that_set_max_version_is_ignored() -> None:
     engine = engine_after_handshake(Settings(rules="0.9"))
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.syn_ack(
@@ -112,7 +114,7 @@ def test_the_option_takes_the_place_of_guessing() -> None:
     assert engine.cluster.at()[0].predicted == 1
 
 
-def test_a_gap_and_an_inapplicable_section_are_said() -> None:
+def test_section_that_starts_above_the_replica_emits_a_gap_event() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.syn_ack(
@@ -137,7 +139,7 @@ def test_a_gap_and_an_inapplicable_section_are_said() -> None:
     assert engine.cluster.at()[0].predicted == 1
 
 
-def test_only_a_replica_that_held_something_counts_as_reset() -> None:
+def test_reset_emits_an_event_and_replaces_the_replicas_keys() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.syn_ack(

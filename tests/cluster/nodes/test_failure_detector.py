@@ -13,7 +13,7 @@ from tests.support.scripted_messages import A, B, Entry, ScriptedNode, engine_af
 _DETECTOR = DetectorSettings.of(Settings())
 
 
-def test_two_heartbeats_that_are_news_make_an_interval() -> None:
+def test_subject_is_not_alive_until_there_is_one_interval() -> None:
     window = Window()
     window.report(SECOND, _DETECTOR)
     assert window.verdict(SECOND, _DETECTOR) is False
@@ -22,7 +22,7 @@ def test_two_heartbeats_that_are_news_make_an_interval() -> None:
     assert window.phi(4 * SECOND, _DETECTOR) == pytest.approx(2 * 6 / 26)
 
 
-def test_death_comes_at_the_threshold_and_forgets_the_intervals() -> None:
+def test_subject_is_dead_once_phi_exceeds_the_threshold() -> None:
     window = Window()
     for second in range(1, 12):
         window.report(second * SECOND, _DETECTOR)
@@ -33,7 +33,7 @@ def test_death_comes_at_the_threshold_and_forgets_the_intervals() -> None:
     assert (window.count, window.last, window.judged_dead) == (0, 11 * SECOND, 30 * SECOND)
 
 
-def test_a_full_window_lets_the_oldest_interval_go() -> None:
+def test_full_window_drops_its_oldest_intervals() -> None:
     detector = DetectorSettings.of(Settings(window=3))
     window = Window()
     now = SECOND
@@ -44,7 +44,7 @@ def test_a_full_window_lets_the_oldest_interval_go() -> None:
     assert (window.count, window.total) == (3, (2 + 3 + 4) * SECOND)
 
 
-def test_a_heartbeat_that_rose_unseen_was_heard() -> None:
+def test_heartbeats_seen_only_in_the_observers_digests_make_a_subject_alive() -> None:
     engine = engine_after_handshake()
     for turn in range(3):
         assert engine.replica(B, A).alive is not True
@@ -54,7 +54,7 @@ def test_a_heartbeat_that_rose_unseen_was_heard() -> None:
     assert engine.replica(B, A).alive is True
 
 
-def test_a_heartbeat_that_did_not_rise_was_never_heard() -> None:
+def test_heartbeat_that_the_observer_did_not_adopt_does_not_lower_phi() -> None:
     phis = []
     for stated in (12, 30):
         engine = engine_after_handshake()
@@ -74,14 +74,14 @@ def test_a_heartbeat_that_did_not_rise_was_never_heard() -> None:
     assert unheard > heard
 
 
-def test_intervals_over_the_longest_are_not_recorded() -> None:
+def test_interval_longer_than_max_interval_is_not_recorded() -> None:
     window = Window()
     window.report(SECOND, _DETECTOR)
     window.report(12 * SECOND, _DETECTOR)
     assert window.count == 0
 
 
-def test_a_full_window_keeps_its_mean() -> None:
+def test_total_stays_correct_after_the_window_has_wrapped_many_times() -> None:
     window = Window()
     detector = DetectorSettings.of(Settings(window=10))
     for second in range(1, 100):
@@ -89,7 +89,7 @@ def test_a_full_window_keeps_its_mean() -> None:
     assert (window.count, window.total) == (10, 10 * SECOND)
 
 
-def test_a_late_capture_does_not_know_until_there_is_an_interval() -> None:
+def test_verdict_is_none_if_it_depends_on_intervals_from_before_the_capture() -> None:
     window = Window(incomplete_since=SECOND)
     assert window.verdict(2 * SECOND, _DETECTOR) is None
     window.report(2 * SECOND, _DETECTOR)
@@ -102,11 +102,11 @@ def test_a_late_capture_does_not_know_until_there_is_an_interval() -> None:
 @pytest.mark.parametrize(
     ("low", "high", "value"), [(0.7, 1.08, 1.0), (0.07, 0.48, 0.2), (3.76, 4.0068, 4.0), (1.999, 2.2, 2.0)]
 )
-def test_guesses_are_as_round_as_they_can_be(low: float, high: float, value: float) -> None:
+def test_roundest_picks_a_round_number_of_seconds_in_the_range(low: float, high: float, value: float) -> None:
     assert roundest(round(low * SECOND), round(high * SECOND)) == round(value * SECOND)
 
 
-def test_a_subject_is_alive_after_the_round_that_judges_it() -> None:
+def test_steadily_increasing_heartbeat_emits_exactly_one_alive_event() -> None:
     engine = engine_after_handshake()
     heartbeat = 3
     for turn in range(4):

@@ -12,7 +12,7 @@ from scapy_chitchat.cluster.traffic.digests import Replicas
 OWN, OTHER = range(2)
 
 
-def test_batches_of_heartbeats_become_intervals() -> None:
+def test_window_of_includes_heartbeats_that_are_still_queued() -> None:
     replicas = Replicas()
     replicas[OTHER] = (1, 0, 0)
     detector = FailureDetector(OWN, replicas)

@@ -38,14 +38,14 @@ def held(made: History, gc: int, stands_at: int, extra: Gaps | None = None) -> d
     return {version.key: (version.version, certain) for version, certain in found}
 
 
-def test_a_replica_between_two_versions_holds_the_older() -> None:
+def test_replica_holds_the_newest_version_up_to_its_max_version() -> None:
     made = history((0, 0, 1, [kv("k", version=1)], 1), (0, 1, 5, [kv("k", version=5)], 5))
     assert held(made, 0, 4) == {"k": (1, True)}
     assert held(made, 0, 5) == {"k": (5, True)}
     assert held(made, 0, 0) == {}
 
 
-def test_a_tombstone_replaces_its_value_and_goes_when_it_is_collected() -> None:
+def test_tombstone_replaces_the_value_until_it_is_garbage_collected() -> None:
     made = history((0, 0, 1, [kv("k", version=1)], 1), (0, 1, 2, [kv("k", version=2, value="", status="Delete")], 2))
     assert held(made, 0, 2) == {"k": (2, True)}
     assert held(made, 2, 2) == {}
@@ -53,7 +53,7 @@ def test_a_tombstone_replaces_its_value_and_goes_when_it_is_collected() -> None:
     assert held(made, 2, 2) == {}, "the value does not come back when the tombstone is forgotten"
 
 
-def test_what_a_section_should_have_listed_and_did_not_is_gone() -> None:
+def test_key_that_a_later_section_skips_is_gone_from_replicas_that_are_as_new() -> None:
     made = history(
         (0, 0, 2, [kv("k", version=1), kv("l", version=2)], 2), (5, 0, 6, [kv("l", version=2), kv("m", version=6)], 6)
     )
@@ -61,7 +61,7 @@ def test_what_a_section_should_have_listed_and_did_not_is_gone() -> None:
     assert held(made, 0, 2) == {"k": (1, True), "l": (2, True)}
 
 
-def test_a_section_cut_short_leaves_out_what_its_sender_had_replaced() -> None:
+def test_replica_filled_by_a_truncated_section_misses_overwritten_keys() -> None:
     made = history(
         (0, 0, 1, [kv("k", version=1)], 1), (0, 1, 9, [kv("k", version=9)], 9), (4, 0, 3, [kv("l", version=3)], 9)
     )
@@ -70,29 +70,29 @@ def test_a_section_cut_short_leaves_out_what_its_sender_had_replaced() -> None:
     assert held(made, 0, 3) == {"k": (1, True), "l": (3, True)}
 
 
-def test_nothing_is_certain_where_nobody_knows_where_the_sender_stood() -> None:
+def test_key_is_uncertain_after_a_truncated_section_from_an_unknown_sender() -> None:
     made = history((0, 0, 1, [kv("k", version=1)], 1))
     assert held(made, 9, 1, Gaps(cuts=(Cut(0, NEVER),))) == {"k": (1, False)}
 
 
-def test_unknown_versions_above_make_uncertain_unless_a_sender_above_them_listed_it() -> None:
+def test_key_below_unknown_versions_is_uncertain_until_a_newer_sender_has_it() -> None:
     made = history((0, 0, 1, [kv("k", version=1)], 1))
     assert held(made, 0, 7, Gaps(unknown=((3, 7),))) == {"k": (1, False)}
     made.add(ReadSection(ChitchatId(*A.identity()), 8, 0, [KeyValueOp(*kv("k", version=1))], 1), 9, 2)
     assert held(made, 0, 7, Gaps(unknown=((3, 7),))) == {"k": (1, True)}
 
 
-def test_two_contents_of_a_version_are_never_certain() -> None:
+def test_version_sent_with_two_different_values_is_uncertain() -> None:
     made = history((0, 0, 1, [kv("k", version=1, value="a")], 1), (0, 0, 1, [kv("k", version=1, value="b")], 1))
     assert held(made, 0, 1) == {"k": (1, False)}
 
 
-def test_versions_below_a_collection_may_hide_a_tombstone() -> None:
+def test_versions_up_to_a_sections_last_gc_version_remain_unknown() -> None:
     made = history((0, 0, 1, [kv("k", version=1)], 1), (4, 2, 6, [kv("m", version=6)], 6))
     assert made.unknown(((1, 6),), 6) == ((1, 4),), "only what is above the sender's last_gc_version is told"
 
 
-def test_tidying_keeps_what_some_replica_holds() -> None:
+def test_tidy_discards_only_the_versions_that_no_replica_holds() -> None:
     made = history(
         (0, 0, 1, [kv("k", version=1)], 1), (0, 1, 2, [kv("k", version=2)], 2), (0, 2, 3, [kv("k", version=3)], 3)
     )
@@ -101,7 +101,7 @@ def test_tidying_keeps_what_some_replica_holds() -> None:
     assert held(made, 0, 1) == {"k": (1, True)}
 
 
-def test_ranges_are_bounded_and_joined_to_the_unknown_side() -> None:
+def test_add_range_merges_the_lowest_ranges_to_stay_within_max_ranges() -> None:
     ranges: tuple[tuple[int, int], ...] = ()
     for low in range(0, 10 * MAX_RANGES, 4):
         ranges = add_range(ranges, low, low + 1)
@@ -111,7 +111,7 @@ def test_ranges_are_bounded_and_joined_to_the_unknown_side() -> None:
     assert subtract_range(((0, 2**64 - 1),), 5, 6) == ((0, 5), (6, 2**64 - 1))
 
 
-def test_memory_does_not_grow_with_the_versions_of_a_key() -> None:
+def test_history_stays_small_when_a_key_is_overwritten_500_times() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     heard = 5
@@ -128,7 +128,7 @@ def test_memory_does_not_grow_with_the_versions_of_a_key() -> None:
     assert engine.keys(B, A)["k"][:2] == ("v", 999)
 
 
-def test_a_constant_generation_is_contested_and_never_certain() -> None:
+def test_restart_with_the_same_generation_id_makes_earlier_keys_uncertain() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.wait(20_000)
@@ -150,7 +150,7 @@ def test_a_constant_generation_is_contested_and_never_certain() -> None:
     assert engine.events_of("contradiction") == []
 
 
-def test_a_low_heartbeat_is_a_late_datagram_until_the_node_goes_on_from_there() -> None:
+def test_recent_low_heartbeat_is_a_restart_only_if_the_node_counts_on_from_it() -> None:
     engine = engine_after_handshake()
     engine.wait(3000)
     engine.syn(A, B, {A: Entry(heartbeat=40, max_version=1), B: Entry(heartbeat=5)})
@@ -165,7 +165,7 @@ def test_a_low_heartbeat_is_a_late_datagram_until_the_node_goes_on_from_there() 
     assert engine.events_of("contradiction") == []
 
 
-def test_two_clusters_do_not_mix() -> None:
+def test_each_cluster_id_gets_a_state_with_only_its_own_nodes() -> None:
     engine = ScriptedEngine()
     engine.syn(A, B, {A: Entry(heartbeat=2, max_version=1)}, "one")
     engine.syn(C, B, {C: Entry(heartbeat=2, max_version=1)}, "two")
@@ -177,7 +177,7 @@ def test_two_clusters_do_not_mix() -> None:
     assert states == {"one": {"n1", "n2"}, "two": {"n3"}}
 
 
-def test_a_refusal_from_behind_a_translated_address_is_an_answer() -> None:
+def test_bad_cluster_from_a_translated_address_counts_as_an_answer() -> None:
     engine, service = ScriptedEngine(), ScriptedNode(99)
     engine.syn(B, A, {B: Entry(heartbeat=2, max_version=1)}, "one")
     for heartbeat in range(2, 22, 2):  # one for the round, one for the answer that it read

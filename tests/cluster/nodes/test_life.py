@@ -10,7 +10,7 @@ from scapy_chitchat.cluster.nodes.life import Absence, Life
 
 
 @pytest.mark.parametrize(("heartbeat", "has_stalled"), [(11, True), (30, False)])
-def test_a_low_heartbeat_after_a_pause_proves_a_stall(heartbeat: int, has_stalled: bool) -> None:
+def test_silence_is_a_stall_only_if_the_heartbeat_barely_increased(heartbeat: int, has_stalled: bool) -> None:
     life = Life.first_named(SECOND)
     life.came_alive(SECOND)
     life.heartbeat_rose(10, SECOND, interval=SECOND, capture_resumed=0)

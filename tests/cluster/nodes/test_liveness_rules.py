@@ -26,7 +26,9 @@ from scapy_chitchat.cluster.nodes.liveness_rules import (
         (Votes(alive=1, dead=1), 10, ["state", "metrics", "diagnosis"]),
     ],
 )
-def test_when_a_silent_node_is_dead(votes: Votes, seconds: int, dead_in: list[str]) -> None:
+def test_state_metrics_and_diagnosis_need_different_evidence_of_death(
+    votes: Votes, seconds: int, dead_in: list[str]
+) -> None:
     silence = seconds * SECOND
     answers = {
         "state": is_dead_in_state(lambda: votes, last_spoke=0, now=silence),
@@ -39,6 +41,6 @@ def test_when_a_silent_node_is_dead(votes: Votes, seconds: int, dead_in: list[st
 @pytest.mark.parametrize(
     ("seconds", "in_state", "in_summaries"), [(5, True, True), (10, False, True), (11, False, False)]
 )
-def test_summaries_keep_a_silent_observer_longer(seconds: int, in_state: bool, in_summaries: bool) -> None:
+def test_silent_observer_counts_in_summaries_for_ten_seconds(seconds: int, in_state: bool, in_summaries: bool) -> None:
     assert counts_in_state(0, seconds * SECOND, SECOND) == in_state
     assert counts_in_summaries(0, seconds * SECOND, SECOND) == in_summaries

@@ -22,7 +22,7 @@ def gossip(engine: ScriptedEngine, seconds: int, *peers: ScriptedNode, since: in
 
 
 @pytest.mark.parametrize("generation", [5, 0])
-def test_a_run_that_speaks_where_another_spoke_is_a_restart(generation: int) -> None:
+def test_new_generation_at_the_same_address_is_reported_as_restarted(generation: int) -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=generation)
     engine.syn(again, B, {again: Entry(heartbeat=2)})
@@ -32,7 +32,7 @@ def test_a_run_that_speaks_where_another_spoke_is_a_restart(generation: int) -> 
     assert engine.events_of("contradiction") == []
 
 
-def test_a_restarted_node_stays_the_peer_when_it_hears_of_its_earlier_run() -> None:
+def test_restarted_node_stays_current_when_its_digest_lists_its_old_generation() -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=0)
     engine.syn(again, B, {again: Entry(heartbeat=2)})
@@ -42,7 +42,7 @@ def test_a_restarted_node_stays_the_peer_when_it_hears_of_its_earlier_run() -> N
     assert len(engine.events_of("restarted")) == 1
 
 
-def test_a_restarted_node_may_know_a_higher_heartbeat_of_its_earlier_run_than_the_capture() -> None:
+def test_uncaptured_last_heartbeats_of_the_old_generation_are_no_contradiction() -> None:
     engine = engine_after_handshake()
     again = ScriptedNode(1, generation=5)
     engine.syn(again, B, {again: Entry(heartbeat=4), A: Entry(heartbeat=40), B: Entry(heartbeat=9)})
@@ -51,7 +51,7 @@ def test_a_restarted_node_may_know_a_higher_heartbeat_of_its_earlier_run_than_th
     assert runs(engine)["n1", 5] == "current"
 
 
-def test_a_capture_without_digests_does_not_show_that_a_run_ended() -> None:
+def test_period_without_digests_does_not_turn_a_namesake_into_a_restart() -> None:
     engine = ScriptedEngine(Settings(interval=1.0))
     engine.syn(A, B, {A: Entry(heartbeat=2)})
     for _ in range(20):
@@ -63,7 +63,7 @@ def test_a_capture_without_digests_does_not_show_that_a_run_ended() -> None:
     assert engine.event_kinds() == ["joined", "joined"]
 
 
-def test_a_seed_that_restarts_answers_first() -> None:
+def test_restart_is_detected_if_the_first_message_is_a_syn_ack() -> None:
     engine = engine_after_handshake()
     engine.syn(A, B, {A: Entry(heartbeat=9, max_version=1), B: Entry(heartbeat=3)})
     again = ScriptedNode(1, generation=0)
@@ -72,7 +72,7 @@ def test_a_seed_that_restarts_answers_first() -> None:
     assert [event.generation_id for event in engine.events_of("restarted")] == [0]
 
 
-def test_a_restart_elsewhere_is_known_when_the_earlier_run_is_silent() -> None:
+def test_restart_at_a_new_address_is_reported_after_five_silent_rounds() -> None:
     engine = ScriptedEngine(Settings(interval=1.0))
     gossip(engine, 5, A, B)
     moved = ScriptedNode(7, name="n1", generation=2)
@@ -83,7 +83,7 @@ def test_a_restart_elsewhere_is_known_when_the_earlier_run_is_silent() -> None:
     assert (restarted.node_id, restarted.generation_id, restarted.earlier_generation_id) == ("n1", 2, 1)
 
 
-def test_two_living_nodes_with_one_name() -> None:
+def test_two_live_nodes_with_one_node_id_emit_same_name_and_both_stay_current() -> None:
     engine = ScriptedEngine(Settings(interval=1.0))
     namesake = ScriptedNode(7, name="n1", generation=2)
     gossip(engine, 5, A, B)
@@ -94,7 +94,7 @@ def test_two_living_nodes_with_one_name() -> None:
     assert runs(engine) == {("n1", 1): "current", ("n1", 2): "current", ("n2", 1): "current"}
 
 
-def test_an_address_that_another_node_has_taken_over() -> None:
+def test_new_node_at_the_address_of_a_stopped_one_emits_address_taken() -> None:
     engine = ScriptedEngine(Settings(interval=1.0))
     gossip(engine, 5, A, B)
     heir = ScriptedNode(1, name="heir")
@@ -104,7 +104,7 @@ def test_an_address_that_another_node_has_taken_over() -> None:
     assert engine.events_of("odd-address") == engine.events_of("restarted") == []
 
 
-def test_an_address_that_two_living_nodes_advertise() -> None:
+def test_two_live_nodes_that_advertise_one_address_emit_odd_address() -> None:
     engine = ScriptedEngine(Settings(interval=1.0))
     other = ScriptedNode(7, advertised=A.address)
     gossip(engine, 12, A, other, B)
@@ -113,7 +113,7 @@ def test_an_address_that_two_living_nodes_advertise() -> None:
     assert engine.events_of("address-taken") == []
 
 
-def test_a_silence_needs_a_capture_that_would_have_shown_a_sign_of_life() -> None:
+def test_dead_node_is_reported_silent_only_if_its_traffic_was_captured() -> None:
     for missing, silences in ((0, ["n1"]), (9, [])):
         engine = ScriptedEngine(Settings(interval=1.0, initial_interval=1.0))
         for second in range(10):

@@ -17,7 +17,7 @@ def digest(heartbeat: int, version: int = 0) -> Digest:
     return Digest({OWN: 0, OTHER: 1}, array("Q", [1, heartbeat]), array("Q", [0, 0]), array("Q", [0, version]))
 
 
-def test_a_version_that_no_message_carried_is_a_gap() -> None:
+def test_correct_returns_a_misprediction_and_marks_unseen_versions_unknown() -> None:
     model = ReplicaModel.empty(OWN, None)
     model.read_digest(digest(5), SECOND)
     wrong = model.correct(digest(5, version=3), [OTHER], is_first=False)
@@ -25,7 +25,7 @@ def test_a_version_that_no_message_carried_is_a_gap() -> None:
     assert model.gaps[OTHER].unknown == ((0, 3),)
 
 
-def test_a_trial_leaves_the_model_as_it_was() -> None:
+def test_reading_a_digest_in_a_trial_leaves_the_model_unchanged() -> None:
     model = ReplicaModel.empty(OWN, None)
     model.read_digest(digest(5), SECOND)
     assert model.trial().read_digest(digest(6), 2 * SECOND)

@@ -38,7 +38,7 @@ WAYS = {
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_what_a_capture_of_a_healthy_cluster_lacks_is_said_and_accuses_nobody(way: str) -> None:
+def test_partial_capture_is_described_in_the_coverage_and_blames_no_node(way: str) -> None:
     holds, captured, text = WAYS[way]
     messages = [each for place, each in enumerate(read_messages(FIVE_NODES_PCAP)) if holds(place, each)]
     cluster = Cluster()
@@ -48,7 +48,7 @@ def test_what_a_capture_of_a_healthy_cluster_lacks_is_said_and_accuses_nobody(wa
     assert (len(coverage.captured), coverage.text) == (captured, text)
 
 
-def test_pairs_have_their_share_and_their_response_time() -> None:
+def test_coverage_has_message_count_share_and_response_time_per_direction() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.wait(120)
@@ -62,7 +62,7 @@ def test_pairs_have_their_share_and_their_response_time() -> None:
     assert b'"response_time":' in coverage.as_json()
 
 
-def test_without_an_answer_the_heartbeat_decides_whether_one_came() -> None:
+def test_syn_is_not_unanswered_if_its_sender_read_an_uncaptured_message() -> None:
     for read, unanswered in ((0, 1), (1, 0)):
         engine = engine_after_handshake()
         engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
@@ -73,7 +73,7 @@ def test_without_an_answer_the_heartbeat_decides_whether_one_came() -> None:
         assert len(engine.events_of("unanswered")) == unanswered
 
 
-def test_without_time_stamps_nobody_is_dead_or_alive() -> None:
+def test_capture_without_timestamps_gives_no_liveness_verdicts_and_says_why() -> None:
     engine = ScriptedEngine()
     for heartbeat in range(2, 40):
         engine.now = 0
@@ -87,7 +87,7 @@ def test_without_time_stamps_nobody_is_dead_or_alive() -> None:
     assert coverage.text == "The frames have no timestamps, so there is no way to tell which nodes are alive."
 
 
-def test_an_observer_that_is_silent_judges_nobody() -> None:
+def test_alive_and_phi_become_unknown_when_the_observer_goes_silent() -> None:
     engine = engine_after_handshake()
     for turn in range(4):
         engine.wait(1000)
@@ -100,7 +100,7 @@ def test_an_observer_that_is_silent_judges_nobody() -> None:
     assert (engine.replica(B, A).alive, engine.replica(B, A).phi) == (None, None)
 
 
-def test_an_answer_that_may_belong_to_a_message_that_is_not_captured_is_not_measured() -> None:
+def test_response_time_is_not_measured_if_the_request_may_be_uncaptured() -> None:
     engine = ScriptedEngine()
     engine.syn(B, C, {B: Entry(heartbeat=10, max_version=1)})
     engine.syn(A, B, {A: Entry(heartbeat=10, max_version=1), B: Entry(heartbeat=10, max_version=1)})

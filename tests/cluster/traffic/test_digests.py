@@ -23,7 +23,7 @@ def digest(said: dict[int, Numbers]) -> Digest:
 
 
 @pytest.mark.parametrize("arranged", [True, False])
-def test_what_a_digest_has_higher_or_other_is_found_in_any_order(arranged: bool) -> None:
+def test_differing_subjects_returns_every_mismatch_except_the_observer(arranged: bool) -> None:
     replicas = Replicas()
     for run in (OWN, 1, 4, 2):
         replicas[run] = (10, 0, 7)
@@ -42,7 +42,7 @@ def test_what_a_digest_has_higher_or_other_is_found_in_any_order(arranged: bool)
 
 
 @pytest.mark.parametrize("size", [5, 40, 1000])
-def test_heartbeats_that_are_entered_late_give_the_same_window(size: int) -> None:
+def test_report_all_has_the_same_effect_as_repeated_calls_to_report(size: int) -> None:
     chance = random.Random(size)
     detector = DetectorSettings(5 * SECOND, 8.0, size, 10 * SECOND)
     for _ in range(100):
@@ -55,7 +55,7 @@ def test_heartbeats_that_are_entered_late_give_the_same_window(size: int) -> Non
             assert one == many
 
 
-def test_whoever_is_patient_would_not_judge_otherwise() -> None:
+def test_subject_stays_alive_for_the_patience_however_fast_heartbeats_follow() -> None:
     chance = random.Random(1)
     sure = 0
     for turn in range(2000):
@@ -76,7 +76,7 @@ def test_whoever_is_patient_would_not_judge_otherwise() -> None:
     assert sure > 1000
 
 
-def test_a_subject_is_judged_when_its_time_is_over_and_no_earlier() -> None:
+def test_subjects_to_judge_includes_a_subject_only_after_its_deadline() -> None:
     replicas = Replicas()
     replicas[7] = (1, 0, 0)
     assert replicas.subjects_to_judge(1) == [7]

@@ -11,7 +11,7 @@ from scapy_chitchat.cluster.traffic.requests import Pair
 
 
 @pytest.mark.parametrize("start", [0, 1000 * SECOND])
-def test_a_message_whose_copy_has_arrived_expires_whatever_its_timestamp(start):
+def test_copy_filter_treats_a_third_identical_syn_as_a_new_message(start):
     pair = Pair(None, None, repeated_syn_acks=1)
     pair.back = Pair(None, None)
     copies = CopyFilter()

@@ -26,7 +26,7 @@ from tests.support.scripted_messages import (
 )
 
 
-def test_what_was_delivered_is_presumed_until_the_heartbeat_proves_it() -> None:
+def test_replica_is_presumed_until_the_heartbeat_shows_the_ack_was_read() -> None:
     engine = engine_after_handshake()
     assert engine.replica(B, A).max_version == 1
     assert engine.replica(B, A).presumed
@@ -37,7 +37,7 @@ def test_what_was_delivered_is_presumed_until_the_heartbeat_proves_it() -> None:
     assert engine.cluster.at()[0].predicted == 1
 
 
-def test_a_node_that_only_an_unread_digest_names_is_presumed() -> None:
+def test_replica_of_a_node_in_an_unanswered_syn_is_presumed_until_the_answer() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=4), C: Entry(heartbeat=9)})
     assert (engine.replica(A, C).heartbeat, engine.replica(A, C).presumed) == (9, True)
@@ -45,14 +45,14 @@ def test_a_node_that_only_an_unread_digest_names_is_presumed() -> None:
     assert not engine.replica(A, C).presumed
 
 
-def test_a_statement_wins_over_what_was_presumed() -> None:
+def test_presumed_keys_are_withdrawn_if_the_next_digest_does_not_have_them() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=4)})  # a round only: the Ack was not read
     assert engine.replica(B, A).max_version == 0
     assert engine.keys(B, A) == {}
 
 
-def test_a_message_that_others_overtook_long_ago_is_lost() -> None:
+def test_overtaken_message_is_reported_as_not_read_only_after_a_second() -> None:
     engine = engine_after_handshake()
     engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
     engine.syn_ack(
@@ -68,7 +68,7 @@ def test_a_message_that_others_overtook_long_ago_is_lost() -> None:
     assert engine.replica(B, A).max_version == 0
 
 
-def test_a_datagram_that_others_overtook_is_read_later() -> None:
+def test_overtaken_message_that_is_read_later_is_not_reported() -> None:
     engine = engine_after_handshake()
     engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
     engine.syn_ack(
@@ -83,7 +83,7 @@ def test_a_datagram_that_others_overtook_is_read_later() -> None:
     assert engine.events_of("not-read") == engine.events_of("not-captured") == []
 
 
-def test_an_overtaken_request_without_an_answer_does_not_count_as_read() -> None:
+def test_overtaken_syn_without_an_answer_never_counts_as_read() -> None:
     engine = engine_after_handshake()
     engine.syn(C, B, {C: Entry(heartbeat=2)})
     engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
@@ -96,7 +96,7 @@ def test_an_overtaken_request_without_an_answer_does_not_count_as_read() -> None
     assert [each.count for each in engine.events_of("not-captured")] == [1]
 
 
-def test_what_was_read_and_not_captured_is_counted() -> None:
+def test_unexplained_heartbeat_increase_is_counted_as_not_captured() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=8)})  # the Ack, a round, and three more
     (missing,) = engine.events_of("not-captured")
@@ -104,7 +104,7 @@ def test_what_was_read_and_not_captured_is_counted() -> None:
     assert engine.cluster.estimates()[0].not_captured == 3
 
 
-def test_rounds_without_a_syn_are_no_messages() -> None:
+def test_heartbeat_increase_is_attributed_to_elapsed_rounds_before_messages() -> None:
     for seconds, missing in ((5, 0), (3, 2)):
         engine = engine_after_handshake(Settings(interval=1.0))
         engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
@@ -113,7 +113,7 @@ def test_rounds_without_a_syn_are_no_messages() -> None:
         assert engine.cluster.estimates()[0].not_captured == missing
 
 
-def test_equal_syns_of_one_round_are_one_round() -> None:
+def test_identical_syns_to_several_peers_count_as_one_round() -> None:
     engine = engine_after_handshake()
     for to in (A, C, A):
         engine.syn(B, to, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
@@ -124,7 +124,7 @@ def test_equal_syns_of_one_round_are_one_round() -> None:
     assert engine.events_of("not-read") == []
 
 
-def test_what_came_unseen_is_unknown_and_never_certain() -> None:
+def test_versions_from_uncaptured_messages_make_older_keys_uncertain() -> None:
     engine = engine_after_handshake()
     engine.syn(
         B, A, {A: Entry(heartbeat=2, max_version=9), B: Entry(heartbeat=5)}
@@ -135,7 +135,7 @@ def test_what_came_unseen_is_unknown_and_never_certain() -> None:
     assert engine.cluster.at()[0].predicted == 0
 
 
-def test_others_sections_make_unknown_versions_known() -> None:
+def test_section_sent_to_another_node_fills_in_unknown_versions() -> None:
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=9), B: Entry(heartbeat=5)})
     engine.syn(C, A, {C: Entry(heartbeat=2)})
@@ -149,7 +149,7 @@ def test_others_sections_make_unknown_versions_known() -> None:
     assert engine.keys(B, A) == {"k": ("v", 1, True), "l": ("v", 9, True)}
 
 
-def test_a_node_that_is_not_yet_stated_takes_nothing() -> None:
+def test_keys_in_an_ack_captured_before_the_first_syn_are_not_lost() -> None:
     engine = ScriptedEngine()
     engine.ack(A, B, Section(A, [kv("k", version=6)], from_version=5))
     engine.syn(B, A, {A: Entry(heartbeat=900, max_version=6), B: Entry(heartbeat=800, max_version=3)})
@@ -159,7 +159,7 @@ def test_a_node_that_is_not_yet_stated_takes_nothing() -> None:
     assert engine.cluster.at()[0].predicted is None
 
 
-def test_versions_are_never_counted_through() -> None:
+def test_highest_possible_max_version_does_not_hang_the_engine() -> None:
     engine = engine_after_handshake()
     most = 2**64 - 1
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=most), B: Entry(heartbeat=5, max_version=most)})
@@ -167,7 +167,7 @@ def test_versions_are_never_counted_through() -> None:
     assert engine.replica(B, A).unknown_versions == [(1, most)]
 
 
-def test_times_of_messages_and_events_can_be_compared() -> None:
+def test_event_time_equals_the_time_of_its_message_in_both_units() -> None:
     engine = ScriptedEngine()
     message = engine.next_message(
         Syn(cluster_id="c", digest=digest_records({A: Entry(heartbeat=2)})), A.address, B.address
@@ -178,7 +178,7 @@ def test_times_of_messages_and_events_can_be_compared() -> None:
     assert message.time == joined.epoch_seconds == Decimal("1800000000.001000000")
 
 
-def test_messages_of_an_unknown_type_accuse_nobody() -> None:
+def test_messages_of_an_unknown_type_cause_no_extra_events() -> None:
     """A later chitchat may send them: its nodes read them, and earlier ones do not."""
     messages = list(read_messages(THREE_NODES_PCAP))
     later = []
@@ -206,7 +206,7 @@ def test_messages_that_were_never_read_are_counted() -> None:
 
 
 @pytest.mark.parametrize(("length", "has_room"), [(MAX_BYTES - 1, True), (MAX_BYTES, False)])
-def test_a_socket_is_full_of_a_mebibyte(length: int, has_room: bool) -> None:
+def test_put_refuses_messages_once_max_bytes_are_waiting(length: int, has_room: bool) -> None:
     inbox = Inbox()
     first = delivered_message(1)
     first.length = length
@@ -214,7 +214,7 @@ def test_a_socket_is_full_of_a_mebibyte(length: int, has_room: bool) -> None:
     assert inbox.put(delivered_message(2)) == has_room
 
 
-def test_who_has_read_nothing_has_read_no_share() -> None:
+def test_share_is_the_fraction_of_read_messages_that_were_captured() -> None:
     inbox = Inbox()
     assert inbox.share == 0
     inbox.add_uncaptured(1)
@@ -224,7 +224,7 @@ def test_who_has_read_nothing_has_read_no_share() -> None:
 
 
 @pytest.mark.parametrize("left", [0, 1])
-def test_a_socket_has_room_again_for_as_much_as_was_read(left: int) -> None:
+def test_settle_frees_the_space_of_messages_that_were_read(left: int) -> None:
     inbox = Inbox()
     for time in range(1, 2 * MAX_BYTES // 10_000):
         assert inbox.put(delivered_message(time))

@@ -23,7 +23,7 @@ def pair() -> Pair:
 
 
 @pytest.mark.parametrize(("answers", "delay"), [(4, 0), (5, 20)])
-def test_five_slow_answers_show_that_a_node_is_far(answers: int, delay: int) -> None:
+def test_delay_is_the_fastest_of_the_last_five_response_times(answers: int, delay: int) -> None:
     far = pair()
     answered(far, *((1000 * number, 20) for number in range(1, answers + 1)))
     assert far.delay == delay * MILLISECOND
@@ -33,13 +33,13 @@ def test_five_slow_answers_show_that_a_node_is_far(answers: int, delay: int) -> 
     assert far.delay == 20 * MILLISECOND, "the last five count"
 
 
-def test_of_many_answers_at_once_the_first_is_measured() -> None:
+def test_only_one_response_time_is_measured_per_50_ms() -> None:
     woken = pair()
     answered(woken, (1000, 10), (1001, 58), (1002, 58), (1003, 60))
     assert [each // MILLISECOND for each in woken.response_times] == [10, 58]
 
 
-def test_an_answer_that_fit_no_message_is_that_of_one_captured_later() -> None:
+def test_unmatched_answer_can_be_claimed_once_by_an_earlier_request() -> None:
     late = pair()
     assert late.match_syn(9, 50) is None
     assert late.missing == 1
@@ -49,14 +49,14 @@ def test_an_answer_that_fit_no_message_is_that_of_one_captured_later() -> None:
     assert late.missing == 0
 
 
-def test_an_answer_that_may_be_to_another_message_is_not_measured() -> None:
+def test_response_time_is_not_measured_unless_the_heartbeat_matches_exactly() -> None:
     unsure = pair()
     unsure.open_requests.append(delivered_message(MILLISECOND, "Syn", heartbeat=5))
     assert unsure.match_syn(7, 30 * MILLISECOND) is not None
     assert not unsure.response_times
 
 
-def test_a_higher_heartbeat_answers_the_latest_syn_below_it() -> None:
+def test_syn_ack_with_an_unknown_heartbeat_matches_the_latest_lower_syn() -> None:
     pair = Pair(Peer("127.0.0.1:7280", ""), Peer("127.0.0.2:7280", ""))
     syns = [delivered_message(time, "Syn", heartbeat=time) for time in (5, 7, 11)]
     pair.open_requests.extend(syns)

@@ -31,13 +31,13 @@ QUICK = {
 @pytest.mark.parametrize(
     "way", [pytest.param(way, marks=[] if way in QUICK else [pytest.mark.long]) for way in CAPTURE_METHODS]
 )
-def test_no_healthy_node_is_accused(way):
+def test_healthy_cluster_gets_no_false_claims_however_it_is_captured(way):
     verdict = judge_recording(CAPTURE_METHODS[way], load_recording("healthy"))
     assert not verdict.false, verdict.examples
 
 
 @pytest.mark.parametrize("fault", ["split", "killed", "paused", "slow"])
-def test_a_fault_is_named_once_and_nobody_else_accused(fault):
+def test_complete_capture_reports_the_fault_once_and_makes_no_false_claims(fault):
     verdict = judge_recording(CAPTURE_METHODS["whole"], load_recording(fault))
     assert not verdict.false, verdict.examples
     assert not verdict.missed
@@ -46,6 +46,6 @@ def test_a_fault_is_named_once_and_nobody_else_accused(fault):
 
 @pytest.mark.parametrize("fault", ["split", "killed", "paused", "slow"])
 @pytest.mark.parametrize("way", ["the faulty host", "another host"])
-def test_nothing_false_is_said_of_what_one_host_shows(fault, way):
+def test_capture_of_a_fault_from_one_host_gives_no_false_claims(fault, way):
     verdict = judge_recording(CAPTURE_METHODS[way], load_recording(fault))
     assert not verdict.false, verdict.examples

@@ -24,7 +24,7 @@ def splits(name: str) -> tuple[int, list[Event]]:
     return messages[0].datagram.nanoseconds, [each for each in events if each.event == "split"]
 
 
-def test_a_split_is_named_at_its_beginning_and_at_its_end() -> None:
+def test_split_events_list_both_sides_and_leave_out_a_dead_node() -> None:
     """One node was killed at +10 and is on no side; two were cut off from +30.2 to +60.2."""
     first, (begun, ended) = splits("one-dead-and-a-split.pcap.xz")
     assert begun.sides == [
@@ -39,7 +39,7 @@ def test_a_split_is_named_at_its_beginning_and_at_its_end() -> None:
     assert 60.2 <= (ended.until - first) / SECOND <= 63
 
 
-def test_a_split_that_does_not_end_has_no_end() -> None:
+def test_partition_that_never_heals_has_one_split_event_without_until() -> None:
     first, (begun,) = splits("split-in-two.pcap.gz")
     assert begun.sides == [["indexer-0", "indexer-1"], ["searcher-0", "searcher-1"]]
     assert 3.6 < (begun.since - first) / SECOND < 4
@@ -48,7 +48,7 @@ def test_a_split_that_does_not_end_has_no_end() -> None:
     assert float(said["since"]) == pytest.approx(begun.since / SECOND)
 
 
-def test_a_node_that_nobody_hears_is_a_side_of_its_own() -> None:
+def test_node_whose_messages_are_all_lost_is_a_side_of_its_own() -> None:
     """In the story nobody hears indexer-0 from +33 to +49.5. Two others are paused, wake and restart: no splits."""
     first, (begun, ended) = splits(str(STORY_PCAP))
     others, alone = begun.sides
@@ -58,7 +58,7 @@ def test_a_node_that_nobody_hears_is_a_side_of_its_own() -> None:
     assert (ended.until - first) / SECOND == pytest.approx(50.5, abs=1.5)
 
 
-def test_the_timeline_names_a_split() -> None:
+def test_timeline_has_a_line_for_the_start_and_the_end_of_a_split() -> None:
     capture = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
     begun, ended = run("timeline", "--kind", "split", capture).stdout.splitlines()
     assert "the cluster has been partitioned for 11." in begun
