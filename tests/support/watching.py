@@ -21,7 +21,8 @@ from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.screens import TableScreen
 from scapy_chitchat.watch.sources import WatchedFiles
 from scapy_chitchat.watch.table_widget import RowView
-from scapy_chitchat.watch.watcher import Watcher
+from scapy_chitchat.watch.watcher import Snapshot, Watcher
+from tests.support.waiting import wait_until
 
 OPTIONS = WatchOptions()
 """The command's default options."""
@@ -40,6 +41,17 @@ def async_test(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., 
 def watcher_of(path: Path, speed: float = 1.0) -> Watcher:
     """Return a watcher for a capture file, set up in the same way as by the command."""
     return Watcher(WatchedFiles(CaptureSet([path]), OPTIONS.reading_settings), settings_of(OPTIONS), speed=speed)
+
+
+def last_watch_snapshot(path: Path) -> Snapshot:
+    """Play a whole file at full speed, and return what ``watch`` would show at the end."""
+    watcher = watcher_of(path, speed=1e9)
+    watcher.start()
+    # Asking for a snapshot can shift the times of later verdicts, so don't ask until the file has been read.
+    wait_until(lambda: watcher.at_end and watcher.ask().ended, evidence=lambda: watcher.latest)
+    watcher.stop()
+    watcher.join()
+    return watcher.latest
 
 
 @asynccontextmanager
