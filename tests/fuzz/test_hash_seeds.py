@@ -45,7 +45,7 @@ def print_members_of_a_given_case() -> None:
     print(as_finding(messages, target).deviations)
 
 
-def test_findings_are_the_same_for_every_hash_seed() -> None:
+def test_findings_do_not_depend_on_pythonhashseed() -> None:
     command = [sys.executable, "-m", __name__]
     first, second = (
         subprocess.check_output(command, cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": seed}, text=True)

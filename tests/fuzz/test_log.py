@@ -27,19 +27,19 @@ TRACING = {"message": "A panic occurred", "panic.payload": 'bad "port"', "panic.
         'ERROR The application panicked (crashed).\\nMessage:  bad "port"\\nLocation: src/a.rs:27\\n',
     ],
 )
-def test_a_panic_has_its_place_and_text(log):
+def test_find_panic_reads_location_and_message_in_each_log_format(log):
     later = "thread 'main' panicked at src/b.rs:1:1:\nthe task has ended"
     assert find_panic(f"INFO started\n{log}\n{later}") == ("src/a.rs", 27, 'bad "port"')
 
 
 @pytest.mark.parametrize("log", ["all is well", "INFO src/main.rs:10: no panic so far", "location=src/a.rs:3"])
-def test_other_lines_are_no_panic(log):
+def test_find_panic_ignores_ordinary_log_lines(log):
     assert find_panic(log) is None
 
 
 @pytest.mark.parametrize("before", [0, CHUNK - 20, 3 * CHUNK])
 @needs_spawn
-def test_a_panic_is_found_in_a_large_coloured_log(before):
+def test_node_log_finds_a_coloured_panic_in_a_large_log(before):
     log = NodeLog()
     with closing(log.file):
         log.begin_test()
@@ -51,14 +51,14 @@ def test_a_panic_is_found_in_a_large_coloured_log(before):
         assert find_panic(log.text()).place == "app/src/a.rs:27"
 
 
-def test_the_reason_of_a_crash_has_nothing_of_the_case():
+def test_crash_reason_leaves_out_details_that_vary_between_cases():
     assert crash_reason("thread 'w' has overflowed its stack\nfatal runtime error: stack overflow") == "stack overflow"
     assert crash_reason("memory allocation of 70368744177664 bytes failed") == "memory allocation failed"
     assert crash_reason('Error: shard 17 is invalid: "x"') == crash_reason("Error: shard 4 is invalid: y") != ""
     assert crash_reason("INFO all is well") == ""
 
 
-def test_a_line_without_a_reason_still_accepts_each_crash():
+def test_known_pattern_without_a_reason_matches_crashes_with_any_reason():
     overflow, allocation = (
         f"ended with signal SIGABRT: {why}" for why in ("stack overflow", "memory allocation failed")
     )
@@ -66,7 +66,7 @@ def test_a_line_without_a_reason_still_accepts_each_crash():
     assert list(map(Known(["The node ends with signal SIGABRT: stack*"]).has, (overflow, allocation))) == [True, False]
 
 
-def test_a_failed_start_is_explained():
+def test_last_words_picks_the_error_out_of_a_failed_start():
     assert last_words("error: unexpected argument '--x'\n\nUsage: node\n").startswith("error: unexpected argument")
     assert last_words("INFO go\nError: cannot bind\n\nCaused by:\n  in use") == "Error: cannot bind Caused by: in use"
     assert "node.toml" in last_words("panicked at src/main.rs:1:1:\nno node.toml\nnote: run with `RUST_BACKTRACE=1`")
@@ -84,24 +84,24 @@ def test_a_failed_start_is_explained():
         "a message to one node makes another panic that never got it: src/main.rs:3",
     ],
 )
-def test_nothing_else_is_taken_for_a_failure_of_the_crate(group):
+def test_known_crate_does_not_match_other_lines_releases_or_crates(group):
     assert is_of_crate("chitchat-0.13.0/src/state.rs:237")
     assert not is_of_crate(group)
     assert not Known("crate").has(group)
 
 
-def test_a_path_may_have_spaces():
+def test_find_panic_allows_spaces_in_the_path():
     found = find_panic("panicked at /home/a b/.cargo/registry/src/x/chitchat-0.13.0/src/state.rs:5:9:\nno")
     assert found.place == "chitchat-0.13.0/src/state.rs:5"
 
 
-def test_a_panic_in_the_standard_library_has_its_caller():
+def test_caller_in_finds_the_caller_of_a_standard_library_panic():
     frames = "  3: a\n     at /rustc/f00/library/core/src/panicking.rs:75:14\n  4: b\n     at ./src/plan.rs:12:5\n"
     assert caller_in(f"panicked at library/alloc/src/raw_vec.rs:24:5:\nx\n{frames}")[:2] == ("src/plan.rs", 12)
     assert caller_in(f"panicked at src/main.rs:24:5:\nx\n{frames}") is None
 
 
-def test_a_vendored_crate_is_known_by_its_manifest(tmp_path):
+def test_vendored_release_is_read_from_cargo_toml(tmp_path):
     release, file = min(PANICS).removeprefix("chitchat-").split("/", 1)
     for folder, expected in (("vendor", release), ("patched", "")):
         package = tmp_path / folder / "chitchat"
@@ -120,7 +120,7 @@ def test_a_vendored_crate_is_known_by_its_manifest(tmp_path):
         ("panicked: invalid port*", False),
     ],
 )
-def test_a_panic_is_known_by_its_message(line, is_known):
+def test_known_matches_a_panic_by_its_message(line, is_known):
     group, symptom = "src/a.rs:7", "panicked: invalid [address]: x"
     assert Known([line]).has(group, symptom) is is_known
     assert Known([line]).unmet([group], [symptom]) == ([] if is_known else [line])

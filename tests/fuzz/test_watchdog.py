@@ -16,7 +16,7 @@ from tests.support.systems import needs_linux
 
 @needs_linux("/proc")
 @pytest.mark.parametrize(("knows_group", "expected"), [(True, "SIGTERM"), (False, "SIGKILL")])
-def test_it_stops_the_node_without_any_other_program(knows_group: bool, expected: str) -> None:
+def test_watchdog_stops_the_node_when_its_stdin_closes(knows_group: bool, expected: str) -> None:
     mark = uuid.uuid4().hex
     node_command = [sys.executable, "-I", "-S", "-c", "print(flush=True); input()"]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}

@@ -78,7 +78,7 @@ FORMS = {
 @needs_spawn
 @pytest.mark.long
 @pytest.mark.parametrize("form", FORMS)
-def test_a_finding_fails_until_it_is_fixed(start, folder, form):
+def test_finding_in_any_form_fails_until_the_node_is_fixed(start, folder, form):
     with start(3) as node, pytest.raises(AssertionError, match="exit code 7"):
         FORMS[form](node, folder)
     with start("inf") as node:
@@ -87,7 +87,7 @@ def test_a_finding_fails_until_it_is_fixed(start, folder, form):
 
 @needs_spawn
 @pytest.mark.long
-def test_a_finding_that_never_failed_proves_no_fix(start, folder):
+def test_assert_survives_raises_for_a_finding_that_has_never_failed(start, folder):
     with start("inf") as node:
         with pytest.raises(TargetDownError, match="doesn't prove that the bug is fixed"):
             node.assert_survives(read_finding(folder))
@@ -96,7 +96,7 @@ def test_a_finding_that_never_failed_proves_no_fix(start, folder):
 
 @needs_spawn
 @pytest.mark.long
-def test_a_finding_of_an_earlier_release_is_a_test(start):
+def test_assert_survives_accepts_a_finding_from_an_earlier_release(start):
     finding = read_finding(ROOT / "tests/released/finding")
     with start(0) as node:
         with pytest.raises(AssertionError, match="exit code 7"):
@@ -106,7 +106,7 @@ def test_a_finding_of_an_earlier_release_is_a_test(start):
         node.assert_survives(finding)
 
 
-def test_the_script_has_the_steps_of_its_finding(folder):
+def test_as_finding_restores_the_steps_of_a_case_script(folder):
     (case,), (without_pauses,) = read_cases(script(folder)), read_cases(script(folder, "MESSAGES"))
     with closing(Target("127.0.0.1:7280")) as target:
         assert list(steps_of(as_finding(case.messages, target).messages)) == [(JOIN, pytest.approx(0.3)), ((ACK,), 0)]
@@ -114,7 +114,7 @@ def test_the_script_has_the_steps_of_its_finding(folder):
             assert isinstance(as_finding(without_pauses.messages, target).messages[-2], Pause)
 
 
-def test_a_case_without_members_keeps_its_pauses(tmp_path):
+def test_read_cases_keeps_the_pauses_of_a_case_without_members(tmp_path):
     messages = (ACK, Pause(250), ACK)
     write_finding(sample_finding(messages), tmp_path)
     for given in (script(tmp_path), script(tmp_path, "MESSAGES"), messages, [map(bytes, messages)]):
@@ -122,7 +122,7 @@ def test_a_case_without_members_keeps_its_pauses(tmp_path):
         assert list(steps_of(case.messages)) == [((ACK,), 0.25), ((ACK,), 0)]
 
 
-def test_the_capture_of_a_finding_is_told_from_others():
+def test_is_case_capture_tells_findings_from_ordinary_captures():
     assert is_case_capture(ROOT / "tests/released/finding/case.pcapng")
     assert not any(map(is_case_capture, (ROOT / "pcaps").iterdir()))
 
@@ -137,7 +137,7 @@ WRONG = [
 
 
 @pytest.mark.parametrize(("function", "right", "wrong"), WRONG)
-def test_a_wrong_argument_is_named(function, right, wrong):
+def test_error_for_an_invalid_argument_names_it(function, right, wrong):
     for name, value in wrong.items():
         with pytest.raises((TypeError, ValueError), match=f"{name}( must be|:) "):
             function(**{**right, name: value})
@@ -158,7 +158,7 @@ input()
 @needs_linux("setsid and /proc")
 @pytest.mark.long
 @pytest.mark.parametrize(("name", "wrapper"), [("SIGTERM", "env -i"), ("SIGKILL", 'trap "" TERM; setsid')])
-def test_a_killed_program_leaves_no_node(tmp_path, name, wrapper):
+def test_node_is_stopped_if_the_program_that_started_it_is_killed(tmp_path, name, wrapper):
     os.mkfifo(pipe := tmp_path / "pipe")
     command = f"""sh -c '{wrapper} sh -c "exec > {pipe}; sleep 60; echo survived" & wait'"""
     words = [sys.executable, "-c", STARTER, command]
@@ -182,13 +182,13 @@ with NodeUnderTest(sys.executable + " -S node.py {listen} 0", cluster_id="c") as
 
 @needs_spawn
 @pytest.mark.long
-def test_a_failure_is_raised_when_python_skips_assert_statements(tmp_path):
+def test_assert_survives_raises_even_under_python_optimize(tmp_path):
     (tmp_path / "node.py").write_text(NODE)
     assert "exit code 7" in run_python(OPTIMIZED % ACK, tmp_path, PYTHONOPTIMIZE="1")
 
 
 @needs_spawn
-def test_skipping_one_of_several_given_cases_warns(start):
+def test_assert_survives_warns_if_it_skips_some_of_the_cases(start):
     unreadable = ACK[:-1] + block_bytes(1, frame_of_version(1, bytes(NodeOp(ip="127.0.0.1")))) + b"\0"
     with start("inf") as node, pytest.warns(UserWarning, match="skipped 1 case"):
         progress = node.assert_survives([[ACK], [unreadable]])

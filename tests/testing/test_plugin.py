@@ -20,7 +20,7 @@ def command(peer: Path) -> str:
 
 
 @pytest.mark.long
-def test_the_example_passes_with_a_real_node(peer: Path, tmp_path: Path) -> None:
+def test_example_suite_passes_with_a_real_node(peer: Path, tmp_path: Path) -> None:
     code, output = run_pytest(tmp_path, EXAMPLE, "--chitchat-node", command(peer))
     assert code == 0, output
     assert "3 passed" in output
@@ -45,7 +45,7 @@ def test_without(chitchat_node):
 
 
 @pytest.mark.long
-def test_what_makes_a_node_fail_is_named_with_its_smallest_case(peer: Path, tmp_path: Path) -> None:
+def test_pytest_output_names_the_panic_and_the_saved_case(peer: Path, tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(SUITE)
     (tmp_path / "pytest.ini").write_text(f"[pytest]\nchitchat_node = {command(peer)}\n")
     code, output = run_pytest(tmp_path, "--chitchat-findings", "here")
@@ -62,7 +62,7 @@ def test_what_makes_a_node_fail_is_named_with_its_smallest_case(peer: Path, tmp_
 
 @pytest.mark.parametrize("arguments", [("--collect-only",), ()])
 @pytest.mark.long
-def test_a_suite_without_nodes_pays_nothing_for_the_plugin(tmp_path: Path, arguments: tuple[str, ...]) -> None:
+def test_plugin_does_not_import_scapy_unless_a_test_uses_it(tmp_path: Path, arguments: tuple[str, ...]) -> None:
     (tmp_path / "test_it.py").write_text("import sys\ndef test_it():\n    assert 'scapy' not in sys.modules\n")
     code, output = run_pytest(tmp_path, *arguments)
     assert code == 0, output
@@ -85,7 +85,7 @@ def check_settings(pytestconfig):
 
 @pytest.mark.parametrize("is_in_environment", [False, True])
 @pytest.mark.long
-def test_an_option_whose_value_is_an_existing_path_does_not_hide_the_ini_file(
+def test_existing_path_as_option_value_does_not_hide_the_ini_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_in_environment: bool
 ) -> None:
     project, artifacts = tmp_path / "project", tmp_path / "artifacts"

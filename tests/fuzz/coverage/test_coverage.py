@@ -101,7 +101,7 @@ def line(text: str) -> int:
 
 
 @needs_linux("/proc and ELF")
-def test_the_lines_of_a_program_that_runs(program: Path, port: int) -> None:
+def test_code_coverage_tracks_the_lines_that_a_running_program_reaches(program: Path, port: int) -> None:
     with closing(CodeCoverage()) as coverage, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as opened:
         opened.settimeout(5)
         process = subprocess.Popen([program, f"127.0.0.1:{port}"], env={**os.environ, **coverage.environment})
@@ -149,7 +149,7 @@ def answered(opened: socket.socket, data: bytes) -> None:
 
 
 @needs_linux("/proc and ELF")
-def test_a_campaign_keeps_what_reaches_new_code(program: Path, port: int, tmp_path: Path) -> None:
+def test_run_with_coverage_saves_cases_that_reach_new_code(program: Path, port: int, tmp_path: Path) -> None:
     target = ("--to", f"127.0.0.1:{port}", "--spawn", f"{program} 127.0.0.1:{port}")
     folder = tmp_path / "corpus"
     more = ("--coverage", "--corpus", folder, "--findings", tmp_path, "--strategy", "truncation", "--strategy", "order")
@@ -166,7 +166,7 @@ def test_a_campaign_keeps_what_reaches_new_code(program: Path, port: int, tmp_pa
 
 
 @needs_spawn
-def test_a_program_without_counters_is_told_of(tmp_path: Path, port: int) -> None:
+def test_coverage_of_an_uninstrumented_program_exits_3(tmp_path: Path, port: int) -> None:
     echo = tmp_path / "echo.py"
     echo.write_text(
         "import socket\n"
@@ -180,7 +180,7 @@ def test_a_program_without_counters_is_told_of(tmp_path: Path, port: int) -> Non
     assert "does not write coverage data: build it with -C instrument-coverage" in done.stderr
 
 
-def test_a_corpus_is_for_nobody_in_particular(tmp_path: Path) -> None:
+def test_corpus_cases_can_be_readdressed_to_any_node(tmp_path: Path) -> None:
     messages = (encode(syn_ack([entry(CONTEXT.receiver)], ())),)
     corpus = Corpus(tmp_path)
     corpus.add((*messages, Pause(20), b"no message"), CONTEXT, "said")
@@ -193,7 +193,7 @@ def test_a_corpus_is_for_nobody_in_particular(tmp_path: Path) -> None:
     assert readdress(kept, ANY_NODE, CONTEXT)[: len(messages)] == messages
 
 
-def test_a_corpus_is_made_small() -> None:
+def test_minimize_corpus_drops_redundant_cases_and_messages() -> None:
     def reaches(messages: CaseMessages) -> set[Place]:
         return {Place("f", (message[0], 1), (message[0], 2), False) for message in messages if message}
 
@@ -201,7 +201,7 @@ def test_a_corpus_is_made_small() -> None:
     assert minimize_corpus(cases, reaches, 9.0) == [(b"c", b"d", b"a"), (b"b",)]
 
 
-def test_no_file_of_a_corpus_is_lost_in_silence(tmp_path: Path) -> None:
+def test_unreadable_corpus_file_exits_2_and_is_named(tmp_path: Path) -> None:
     (tmp_path / "x.pcapng").write_bytes(b"no capture")
     done = run("fuzz", "run", "--to", "127.0.0.1:9", "--corpus", tmp_path)
     assert done.returncode == 2

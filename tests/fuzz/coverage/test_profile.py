@@ -28,7 +28,7 @@ def raw_profile(version: int) -> bytes:
 
 
 @pytest.mark.parametrize("version", [10, 11])
-def test_the_counters_of_each_function_are_found(tmp_path: Path, version: int) -> None:
+def test_profile_finds_the_counters_of_each_function(tmp_path: Path, version: int) -> None:
     (path := tmp_path / "a.profraw").write_bytes(raw_profile(version))
     with closing(Profile(path)) as profile:
         assert (profile.first_counters(), list(profile.counters())) == ({10: [0], 11: [2]}, [7, 0, 9])
@@ -44,13 +44,13 @@ def test_the_counters_of_each_function_are_found(tmp_path: Path, version: int) -
     ],
     ids=["old", "new", "no version", "short header"],
 )
-def test_other_files_are_refused(tmp_path: Path, data: bytes, error: str) -> None:
+def test_profile_rejects_unsupported_versions_and_truncated_files(tmp_path: Path, data: bytes, error: str) -> None:
     (path := tmp_path / "a.profraw").write_bytes(data)
     with pytest.raises(ProfileError, match=error):
         Profile(path)
 
 
-def test_an_empty_profile_means_that_a_build_option_is_missing() -> None:
+def test_empty_profile_error_names_the_missing_build_option() -> None:
     with closing(CodeCoverage()) as coverage:
         Path(coverage.environment["LLVM_PROFILE_FILE"]).touch()
         with pytest.raises(ProfileError, match="-runtime-counter-relocation"):

@@ -51,7 +51,7 @@ def titles_in_outputs(finding: CampaignFinding, folder: Path) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("group", GROUPS)
-def test_a_pasted_title_matches_its_own_finding_and_no_other(group: str, tmp_path: Path) -> None:
+def test_pasted_title_matches_its_own_finding_and_no_other(group: str, tmp_path: Path) -> None:
     findings = [caused_by(deviation, group) for deviation in DEVIATIONS]
     findings.append(replace(findings[0], subject=""))
     for finding in findings[:-1]:
@@ -64,12 +64,12 @@ def test_a_pasted_title_matches_its_own_finding_and_no_other(group: str, tmp_pat
         assert [other.title for other in findings if not accepts(Known.of(title), other)] == [], (output, title)
 
 
-def test_a_title_with_a_key_matches_a_finding_whose_cause_is_unknown() -> None:
+def test_title_with_a_key_matches_a_finding_whose_cause_is_unknown() -> None:
     explained = caused_by(Deviation("role"))
     assert accepts(Known([explained.title]), replace(explained, subject="", unfinished=True))
 
 
-def test_a_logged_reason_that_looks_like_a_key_still_matches() -> None:
+def test_title_matches_if_the_logged_reason_looks_like_a_key() -> None:
     finding = replace(sample_finding(()), group="ended with exit code 1: bad input (key too long)")
     assert accepts(Known([finding.title]), finding)
 
@@ -89,7 +89,7 @@ def run(known: list[str], folder: Path) -> Report:
 
 
 @pytest.mark.parametrize("listed", [["role"], ["zone"], ["role", "zone"], ["url"]])
-def test_a_run_only_fails_for_the_keys_that_are_not_listed(listed: list[str], tmp_path: Path) -> None:
+def test_campaign_only_fails_for_keys_that_are_not_listed_as_known(listed: list[str], tmp_path: Path) -> None:
     titles = {key: caused_by(Deviation(key)).title for key in ("role", "zone", "url")}
     report = run([titles[key] for key in listed], tmp_path)
     outcomes = sorted((finding.title, finding.fails) for finding in report.findings)
@@ -99,7 +99,7 @@ def test_a_run_only_fails_for_the_keys_that_are_not_listed(listed: list[str], tm
 
 
 @pytest.mark.parametrize("pattern", ['* (key "role")', "no * (key *)", 'The node * (key "role")'])
-def test_a_wildcard_before_a_key_does_not_match_a_finding_without_that_text(pattern: str) -> None:
+def test_wildcard_before_a_key_does_not_match_the_subject_of_a_finding(pattern: str) -> None:
     known = Known.of(pattern)
     assert not known.has(HANG)
     assert known.unmet([HANG]) == [pattern]

@@ -38,7 +38,7 @@ def lowers(messages: tuple[bytes, ...]) -> bool:
     return False
 
 
-def test_a_case_is_narrowed_to_messages_operations_and_values() -> None:
+def test_reducer_drops_messages_and_operations_and_simplifies_values() -> None:
     noise = [encode(syn_ack([entry(node, 9, 2, 3) for node in FAKE_NODES], ())) for _ in range(30)]
     ops = [KeyValueOp(f"key{index}", "long value", index + 5, "Delete") for index in range(6)]
     who = FAKE_NODES[3]._replace(node_id="somebody")
@@ -54,7 +54,7 @@ def test_a_case_is_narrowed_to_messages_operations_and_values() -> None:
     assert smallest.delta[2].max_version in (0, smallest.delta[1].version - 1)
 
 
-def test_the_values_of_the_first_entry_become_simple_too() -> None:
+def test_reducer_simplifies_every_digest_entry_including_the_first() -> None:
     """Here the target fails after any two entries of a digest, so each of them can be as simple as can be."""
 
     def fails(messages: tuple[bytes, ...]) -> bool:
@@ -66,7 +66,7 @@ def test_the_values_of_the_first_entry_become_simple_too() -> None:
         assert (smallest.node_id, smallest.heartbeat, smallest.last_gc_version, smallest.max_version) == ("", 0, 0, 0)
 
 
-def test_what_fits_no_datagram_is_not_tried() -> None:
+def test_reducer_never_tries_a_message_too_large_for_a_datagram() -> None:
     digest = [entry(FAKE_NODES[0]._replace(node_id="n" * 1500, generation_id=index)) for index in range(60)]
     wide = encode(syn_ack(digest, (), 1))
     assert len(wide) < MAX_DATAGRAM < len(encode(structs.replace(decode(wide), version=0)))
@@ -81,7 +81,7 @@ def test_what_fits_no_datagram_is_not_tried() -> None:
     assert max(tried) <= MAX_DATAGRAM
 
 
-def test_when_time_is_up_nothing_is_even_written(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reducer_stops_encoding_candidates_when_time_is_up(monkeypatch: pytest.MonkeyPatch) -> None:
     case_of_many = encode(ack(section(FAKE_NODES[0], [SetMaxVersionOp(version) for version in range(1, 3000)])))
     left = iter(range(20))
     written = []
@@ -95,7 +95,7 @@ def test_when_time_is_up_nothing_is_even_written(monkeypatch: pytest.MonkeyPatch
     assert 5 < len(written) < 30
 
 
-def test_a_case_is_compressed_where_that_makes_it_short() -> None:
+def test_reducer_switches_to_v1_if_compression_shortens_the_message() -> None:
     long = encode(syn_ack([entry(FAKE_NODES[0]._replace(node_id="a" * 60_000))], ()))
 
     def fails(messages: tuple[bytes, ...]) -> bool:
@@ -106,7 +106,7 @@ def test_a_case_is_compressed_where_that_makes_it_short() -> None:
     assert len(data) < 200
 
 
-def test_fewest_keeps_what_is_needed_and_its_order() -> None:
+def test_fewest_keeps_only_the_needed_items_in_order() -> None:
     asked = []
 
     def fails(items: Any) -> bool:
@@ -140,11 +140,11 @@ def tries_until_narrowed(culprits: set[int], count: int) -> int:
         pytest.param({2997, 3000}, 28, id="two that are close"),
     ],
 )
-def test_halving_finds_where_a_case_fails(culprits: set[int], most: int) -> None:
+def test_reducer_finds_culprits_among_4096_messages_in_few_tries(culprits: set[int], most: int) -> None:
     assert tries_until_narrowed(culprits, 4096) <= most, "leaving out ever smaller pieces alone takes half as many more"
 
 
-def test_nothing_is_left_out_when_there_is_no_time() -> None:
+def test_fewest_stops_trying_when_time_is_up() -> None:
     """Of 100,000 operations that alone would take minutes."""
     left = iter(range(3))
     tried: list[int] = []

@@ -98,7 +98,7 @@ MAKERS: dict[Failure, Callable[[Context], Message]] = {
 
 
 @pytest.mark.parametrize("version", ["0.9", "0.10", "0.13"])
-def test_each_poisoning_of_a_real_node_is_seen(peer: Path, version: str) -> None:
+def test_oracles_detect_each_kind_of_corrupted_state(peer: Path, version: str) -> None:
     with started(peer, version) as target:
         for failure, make in MAKERS.items():
             assert verdicts_after(target) == set(), "a fresh node is well"
@@ -106,7 +106,7 @@ def test_each_poisoning_of_a_real_node_is_seen(peer: Path, version: str) -> None
             target.start()
 
 
-def test_each_failure_is_explained() -> None:
+def test_reference_lists_every_failure_with_its_kind() -> None:
     """With its kind, and whether the protocol allows it."""
     text = (ROOT / "docs" / "reference" / "fuzzing.md").read_text("utf-8")
     known = [each.failure for each in catalogue.ENTRIES.values()]
@@ -127,7 +127,7 @@ SPREADING: dict[Failure, Callable[[Context], Message]] = {
 """A message to one node that makes each failure of another, or of all."""
 
 
-def test_what_goes_on_to_nodes_that_got_no_case_is_seen(peer: Path) -> None:
+def test_oracles_detect_corruption_that_spreads_to_neighbours(peer: Path) -> None:
     with started(peer, "0.13", nodes=3) as target:
         assert len(target.neighbours) == 2
         for failure, make in SPREADING.items():
@@ -135,7 +135,7 @@ def test_what_goes_on_to_nodes_that_got_no_case_is_seen(peer: Path) -> None:
             target.start()
 
 
-def test_what_a_case_has_written_is_no_loss_of_the_node(peer: Path) -> None:
+def test_losing_a_forged_key_is_not_reported_as_own_dropped(peer: Path) -> None:
     plain = f"{peer} node --version 0.13 --node-id own --listen {{listen}} --cluster-id c"
     with closing(watched_target(("127.0.0.1", free_port()), plain, "c")) as target:
         target.start()
@@ -157,7 +157,7 @@ def bomb(blocks: int) -> bytes:
 
 
 @pytest.mark.long
-def test_a_message_that_takes_much_memory_and_time_is_seen(peer: Path) -> None:
+def test_costs_oracle_detects_the_memory_and_cpu_use_of_a_bomb(peer: Path) -> None:
     with started(peer, "0.13") as target:
         for blocks, expected in {
             2: set(),
@@ -170,7 +170,7 @@ def test_a_message_that_takes_much_memory_and_time_is_seen(peer: Path) -> None:
             assert expected <= set(target.verdicts()) <= expected | on_a_busy_machine, blocks
 
 
-def test_an_answer_that_is_far_larger_than_the_question_is_seen(peer: Path) -> None:
+def test_amplification_oracle_reports_huge_answers_to_tiny_requests(peer: Path) -> None:
     """A Syn of nine bytes, and a SynAck of seven, which needs no cluster_id."""
     value = "".join(random.Random(1).choices("abcdefghijklmnopqrstuvwxyz0123456789", k=9000))
     with started(peer, "0.13", f"--key large={value}") as target:
@@ -211,7 +211,7 @@ def findings_of(target: Target, folder: Path, monkeypatch: pytest.MonkeyPatch, s
         pytest.param(("--workload 200 --interval 50", "--generation 0"), id="constant-generation"),
     ],
 )
-def test_a_busy_node_is_no_finding(
+def test_busy_node_causes_no_findings(
     peer: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, more: tuple[str, ...]
 ) -> None:
     # what a node has before the campaign counts as amplification, and on a busy machine it has written much by then
@@ -267,7 +267,7 @@ def relay_allowed(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.long
 @pytest.mark.usefixtures("relay_allowed")
-def test_loss_is_no_finding(peer: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_packet_loss_causes_no_findings(peer: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     node = free_port()
     with lossy(node, 0.05) as port:
         plain = f"{peer} node --version 0.13 --node-id own --cluster-id c --key color=red --workload 100"
@@ -277,7 +277,7 @@ def test_loss_is_no_finding(peer: Path, tmp_path: Path, monkeypatch: pytest.Monk
 
 @pytest.mark.long
 @pytest.mark.usefixtures("relay_allowed")
-def test_a_lossy_network_neither_blames_the_node_nor_hides_what_is_wrong(peer: Path) -> None:
+def test_witness_is_accurate_despite_heavy_packet_loss(peer: Path) -> None:
     """The owner of the witness tells again what was lost, as often as it takes."""
     node = free_port()
     with lossy(node, 0.25) as port:
@@ -320,7 +320,7 @@ def stopped(target: Target, on: float, off: float) -> Iterator[None]:
 
 @pytest.mark.long
 @pytest.mark.parametrize(("on", "off"), [(0.01, 0.05), (1.5, 1.0)], ids=["throttled", "a-pause-of-a-second"])
-def test_a_node_that_is_stopped_is_no_finding(
+def test_node_paused_by_sigstop_causes_no_findings(
     peer: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, on: float, off: float
 ) -> None:
     target = watched_target(("127.0.0.1", free_port()), command(peer, "0.13", "--workload 100"), "c")
@@ -329,7 +329,7 @@ def test_a_node_that_is_stopped_is_no_finding(
 
 
 @pytest.mark.long
-def test_a_node_that_starts_anew_by_itself_is_no_finding(
+def test_node_that_restarts_by_itself_causes_no_findings(
     peer: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     script = tmp_path / "supervisor.sh"
@@ -339,7 +339,7 @@ def test_a_node_that_starts_anew_by_itself_is_no_finding(
 
 
 @pytest.mark.long
-def test_an_end_that_a_supervisor_hides_is_found(peer: Path, tmp_path: Path) -> None:
+def test_crash_hidden_by_a_supervisor_is_reported_as_a_restart(peer: Path, tmp_path: Path) -> None:
     script = tmp_path / "supervisor.sh"
     script.write_text('while true; do "$@" 2>/dev/null; done\n')
     node = command(peer, "0.13", "--exit-on-panic")
@@ -354,7 +354,7 @@ def test_an_end_that_a_supervisor_hides_is_found(peer: Path, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("generation", ["", "--generation 5"], ids=["another-run", "the-same-run"])
-def test_an_end_below_a_supervisor_of_somebody_else_is_a_finding(
+def test_crash_under_an_external_supervisor_is_reported_as_a_restart(
     peer: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, generation: str
 ) -> None:
     """The node is not started by the fuzzer, so its panic cannot be read: what can be seen is that it starts again."""
@@ -388,7 +388,7 @@ def test_an_end_below_a_supervisor_of_somebody_else_is_a_finding(
     assert finding.tries
 
 
-def test_what_answers_like_no_node_is_not_judged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oracles_report_nothing_about_an_echo_server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as echo:
         echo.bind(("127.0.0.1", 0))
 
@@ -402,7 +402,7 @@ def test_what_answers_like_no_node_is_not_judged(tmp_path: Path, monkeypatch: py
 
 
 @pytest.mark.long
-def test_a_failure_that_comes_with_the_next_write_is_reproduced(peer: Path, tmp_path: Path) -> None:
+def test_narrow_finding_reproduces_a_panic_that_needs_the_next_write(peer: Path, tmp_path: Path) -> None:
     """At the highest version of all the node fails when it writes, and it writes by itself."""
     port = free_port()
     plain = command(peer, "0.13", "--workload 20")
@@ -423,7 +423,7 @@ def test_a_failure_that_comes_with_the_next_write_is_reproduced(peer: Path, tmp_
 
 
 @pytest.mark.long
-def test_what_ends_by_itself_while_a_try_goes_on_is_not_reproduced(peer: Path, tmp_path: Path) -> None:
+def test_narrow_finding_does_not_confirm_a_restart_that_happens_anyway(peer: Path, tmp_path: Path) -> None:
     """On a busy machine a try takes longer than the node lives. Here the case pauses for as long."""
     script = tmp_path / "supervisor.sh"
     script.write_text('while true; do timeout 0.3 "$@"; done\n')
@@ -442,7 +442,7 @@ def test_what_ends_by_itself_while_a_try_goes_on_is_not_reproduced(peer: Path, t
 
 
 @pytest.mark.parametrize("method", ["ask_all", "question", "cpu_seconds"])
-def test_the_oracles_call_a_method_that_a_user_has_overridden(peer: Path, method: str) -> None:
+def test_oracles_call_overridden_target_methods(peer: Path, method: str) -> None:
     with started(peer, "0.13") as target:
         if method == "cpu_seconds" and not target.shows_costs:
             pytest.skip("this system doesn't report the node's CPU time")

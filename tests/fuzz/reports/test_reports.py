@@ -56,33 +56,33 @@ def report(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Report:
     return Report.of(campaign, "nothing answers")
 
 
-def test_the_place_of_a_panic_has_crate_version_file_and_line() -> None:
+def test_source_of_splits_a_group_into_crate_version_file_and_line() -> None:
     assert source_of(PANIC) == SourceLine("chitchat", "0.13.0", "src/state.rs", 237)
     assert source_of("tokio-1.2.3-rc.1/src/a/b.rs:1") == SourceLine("tokio", "1.2.3-rc.1", "src/a/b.rs", 1)
     assert source_of("my-node/src/main.rs:2") == SourceLine("my-node", "", "src/main.rs", 2)
     assert source_of("no longer answers a Syn") is None
 
 
-def test_known_findings_are_named_by_place_or_symptom_with_wildcards() -> None:
+def test_known_file_allows_comments_blank_lines_and_wildcards() -> None:
     known = Known.of(f"# mended in 0.14\n\n  {PANIC}  \nchitchat-*/src/delta.rs:*\nsays [so]\n")
     assert [known.has(group) for group in (PANIC, "chitchat-0.9.0/src/delta.rs:3", "says [so]")] == [True] * 3
     assert not known.has(f"{PANIC}8")
     assert known.unmet([PANIC]) == ["chitchat-*/src/delta.rs:*", "says [so]"]
 
 
-def test_a_spreadsheet_may_have_saved_the_known_findings() -> None:
+def test_known_file_may_have_spreadsheet_quotes_and_separators() -> None:
     text = f'"# mended, in our fork";\r\n{PANIC};;\r\n;;\r\n"says ""so"", there too",\r\n'
     assert Known.of(text).patterns == (PANIC, 'says "so", there too')
 
 
-def test_json_says_for_what_the_run_fails(report: Report) -> None:
+def test_report_marks_only_new_findings_as_failing(report: Report) -> None:
     assert [finding.fails for finding in report.findings] == [True, False, False, True]
     first = report.findings[0]
     assert (first.crate, first.crate_version, first.file, first.line) == ("chitchat", "0.13.0", "src/state.rs", 237)
     assert report.unmet == ["mended"]
 
 
-def test_junit_has_a_test_for_each_finding_and_each_quiet_strategy(report: Report) -> None:
+def test_junit_has_a_test_per_finding_and_per_strategy_without_findings(report: Report) -> None:
     suites = ElementTree.fromstring(as_junit(report))
     assert "skipped" not in suites.attrib, "Jenkins' xUnit plugin refuses it"
     suite = suites[0]
@@ -102,7 +102,9 @@ def test_junit_has_a_test_for_each_finding_and_each_quiet_strategy(report: Repor
 @pytest.mark.parametrize(
     ("spawn", "why", "option"), [("node", "ran out of time", "--trust"), ("", "needs --spawn", "--spawn")]
 )
-def test_a_finding_without_a_try_is_unconfirmed(report: Report, tmp_path: Path, spawn: str, why: str, option: str):
+def test_untried_finding_is_marked_unconfirmed_in_every_report(
+    report: Report, tmp_path: Path, spawn: str, why: str, option: str
+):
     finding = a_finding("x", spawn=spawn)
     finding.tries = finding.reproduced = 0
     write_finding(finding, tmp_path)
@@ -144,7 +146,7 @@ def sarif_results(report: Report, *findings: CampaignFinding) -> list[dict[str, 
     return json.loads(as_sarif(report))["runs"][0]["results"]
 
 
-def test_an_alert_stays_the_same_in_the_next_run(report: Report) -> None:
+def test_sarif_fingerprint_is_stable_across_runs_and_differs_by_subject(report: Report) -> None:
     first, again, other = sarif_results(
         report,
         a_finding("fails its check", folder="findings/1/01-x", subject="key a"),
@@ -156,20 +158,20 @@ def test_an_alert_stays_the_same_in_the_next_run(report: Report) -> None:
     assert hashes[0] == hashes[1] != hashes[2]
 
 
-def test_github_computes_the_fingerprint_for_a_file_of_the_repository(report: Report, tmp_path: Path) -> None:
+def test_sarif_leaves_the_line_hash_to_github_for_a_repository_file(report: Report, tmp_path: Path) -> None:
     (tmp_path / "main.rs").touch()
     (result,) = sarif_results(report, a_finding("main.rs:2", kind="panic", path="main.rs"))
     assert result["partialFingerprints"] == {"group/v1": "main.rs:2"}
 
 
-def test_a_panic_in_rusts_library_is_shown_at_its_caller(report: Report) -> None:
+def test_sarif_locates_a_standard_library_panic_at_its_caller(report: Report) -> None:
     log = "panicked at library/std/src/time.rs:7:1:\noverflow\n   at /cargo/timer-1.0.0/src/lib.rs:3:1\n"
     (result,) = sarif_results(report, a_finding("std/src/time.rs:7", kind="panic", stderr=log))
     assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == "timer-1.0.0/src/lib.rs"
     assert "called at /cargo/timer-1.0.0/src/lib.rs:3" in result["message"]["text"]
 
 
-def test_both_reports_have_the_panic_and_its_cause_in_the_text(report: Report) -> None:
+def test_junit_and_sarif_texts_include_the_panic_and_its_cause(report: Report) -> None:
     more = {"symptom": "panicked: Error { kind: Empty }", "deviations": {"m": 'the key "port" = ""'}}
     (joining,) = joining_of([MadeUpMember(FAKE_NODES[0], {"port": ""}, PLAIN)])
     finding = a_finding("src/main.rs:2", kind="panic", messages=(joining,), reproduced=5, tries=5, **more)
@@ -184,7 +186,7 @@ def test_both_reports_have_the_panic_and_its_cause_in_the_text(report: Report) -
     assert result["message"]["text"] == text.replace("{ kind: Empty }", "{{ kind: Empty }}")
 
 
-def test_junit_says_in_the_text_why_a_test_is_skipped_or_broken(report: Report) -> None:
+def test_junit_says_why_a_test_was_skipped_or_had_an_error(report: Report) -> None:
     suites = ElementTree.fromstring(as_junit(report))
     assert [(skipped.text or "").splitlines()[1] for skipped in suites.iter("skipped")] == [
         "known, so it does not fail the run",
@@ -194,7 +196,7 @@ def test_junit_says_in_the_text_why_a_test_is_skipped_or_broken(report: Report) 
     assert "--known crate" in suites.findtext(".//failure", "")
 
 
-def test_a_node_that_runs_already_needs_no_trust(tmp_path: Path) -> None:
+def test_retry_against_a_running_node_needs_no_trust(tmp_path: Path) -> None:
     write_finding(a_finding("x", spawn="node"), tmp_path)
     options = RetryOptions(to="127.0.0.1:7280")
     with closing(options.target(options.read(tmp_path))) as target:
@@ -209,7 +211,7 @@ def test_a_node_that_runs_already_needs_no_trust(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("known", ["", "ended with exit code *\n", "something else\n"])
 @pytest.mark.long
-def test_the_exit_code_tells_new_findings_from_known_ones(tmp_path: Path, known: str) -> None:
+def test_run_exits_1_for_a_new_finding_and_0_for_a_known_one(tmp_path: Path, known: str) -> None:
     fake, listed, port = tmp_path / "fake.py", tmp_path / "known.txt", free_port()
     fake.write_text(FAKE_NODE_SCRIPT)
     listed.write_text(known)
@@ -227,7 +229,7 @@ def test_the_exit_code_tells_new_findings_from_known_ones(tmp_path: Path, known:
 
 
 @pytest.mark.long
-def test_a_folder_that_somebody_sent_starts_nothing(tmp_path: Path) -> None:
+def test_stored_spawn_command_only_runs_with_trust(tmp_path: Path) -> None:
     met = tmp_path / "met"
     write_finding(a_finding("x", to="127.0.0.1:9", spawn=f"touch {met}"), tmp_path / "sent")
     for command in ("reproduce", "minimize"):
@@ -240,7 +242,7 @@ def test_a_folder_that_somebody_sent_starts_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_the_exit_code_tells_a_target_that_is_not_there_from_wrong_usage(tmp_path: Path) -> None:
+def test_run_exits_3_for_a_missing_target_and_2_for_a_missing_file(tmp_path: Path) -> None:
     to = ("run", "--to", f"127.0.0.1:{free_port()}", "-o", tmp_path / "found", "--time", "1", "--patience", "0.2")
     assert run("fuzz", *to).returncode == 3
     assert run("fuzz", *to, "--spawn", "false").returncode == 3
@@ -252,7 +254,7 @@ def test_the_exit_code_tells_a_target_that_is_not_there_from_wrong_usage(tmp_pat
 
 
 @pytest.mark.parametrize(("deviations", "messages", "heartbeats"), [({}, 3, 0), ({"a": "a member joins"}, 1, 2)])
-def test_all_reports_count_messages_as_the_text_does(
+def test_junit_and_sarif_count_heartbeats_separately_from_messages(
     report: Report, deviations: dict[str, str], messages: int, heartbeats: int
 ) -> None:
     joining = joining_of([MadeUpMember(FAKE_NODES[0], {"key": "value"}, PLAIN)])

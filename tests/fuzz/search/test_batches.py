@@ -14,7 +14,7 @@ from scapy_chitchat.fuzz.strategies.draw import DEFAULT_RECEIVER
 CHOSEN = ("order", "liar", "strings", "numbers")
 
 
-def test_batches_come_in_the_order_in_which_they_were_chosen() -> None:
+def test_batch_queue_returns_batches_in_the_order_chosen() -> None:
     """And who wants to know what the target holds is told when the batch before runs, not earlier."""
     now = 0
     names = cycle(CHOSEN)
@@ -34,7 +34,7 @@ def test_batches_come_in_the_order_in_which_they_were_chosen() -> None:
     assert ahead == {name: 1 if name == "liar" else BATCHES_AHEAD for name in CHOSEN}
 
 
-def test_there_are_as_many_cases_as_wanted() -> None:
+def test_batch_queue_makes_exactly_the_requested_number_of_cases() -> None:
     wanted = {"truncation": 90, "room": 4}  # of the second, a socket has room for one at a time
     counts = Counter()
     with closing(BatchQueue((3, (), False), lambda names: (names[-1], 30), lambda _: Context(), wanted)) as supply:

@@ -4,7 +4,7 @@
 from scapy_chitchat.fuzz.search.bisection import first_culprit
 
 
-def test_a_slow_start_makes_fewer_tests_fail():
+def test_first_culprit_runs_fewer_failing_tests_if_the_node_starts_slowly():
     def failures(culprit, start):
         results = []
         found = first_culprit(list(range(128)), lambda part: results.append(culprit in part) or results[-1], 0.5, start)

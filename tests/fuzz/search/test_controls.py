@@ -47,18 +47,18 @@ def assert_all_explained(application, found):
 
 
 @pytest.mark.parametrize(("delay", "start"), [(1, 0.05), (10, 0.05), (5, 9)])
-def test_a_missing_late_key_is_the_cause_and_hides_no_other_bug(clock, delay, start):
+def test_missing_late_key_is_named_as_the_cause_and_hides_no_other_bug(clock, delay, start):
     application = replace(NEEDS_ROLE, late_keys={"role": delay}, start=start)
     assert_all_explained(application, findings(application, clock, 400))
 
 
-def test_a_run_that_stops_at_its_first_finding_waits_for_late_keys(clock):
+def test_stop_on_first_waits_for_late_keys_before_naming_a_cause(clock):
     application = replace(NEEDS_ROLE, late_keys={"role": 5})
     (finding,) = findings(application, clock, 120, stop_on_first=True)
     assert finding.cause == 'a member joins without the key "role"'
 
 
-def test_a_key_that_arrives_after_the_verdict_withdraws_it(clock, monkeypatch):
+def test_key_that_appears_after_a_cause_was_named_retracts_that_cause(clock, monkeypatch):
     monkeypatch.setattr(controls, "LONGEST_START", 0.0)
     application = replace(NEEDS_ROLE, late_keys={"role": 3})
     assert_all_explained(application, findings(application, clock, 200))
@@ -69,7 +69,7 @@ def test_plain_members_are_still_blamed_if_the_late_key_makes_no_difference(cloc
     assert_all_explained(application, findings(application, clock, 120))
 
 
-def test_earlier_keys_are_outdated_by_a_new_key_or_shape_but_not_by_a_new_number():
+def test_outdated_in_reports_new_keys_and_shapes_but_not_new_numbers():
     real, latest = RealKeys(), {"state": "ready", "uptime": "9", "cache": "warm"}
     real.learn(KeyValueOp(key, value, 1, "Set") for key, value in latest.items())
     assert list(map(str, real.outdated_in({"state": "loading", "uptime": "1"}))) == [
@@ -85,7 +85,7 @@ def test_minimize_does_not_blame_members_that_are_missing_a_late_key(clock):
     assert (minimization.finding.cause, minimization.missing_keys) == ("", ["role"])
 
 
-def test_a_cause_says_which_hosts_were_rewritten(clock):
+def test_cause_names_the_keys_whose_hosts_were_rewritten(clock):
     application = replace(ANY_MEMBER, keys={"database": "db.example:5432"}, start=2)
     assert [finding.cause for finding in findings(application, clock, 120)] == [REWRITTEN]
     (unexplained,) = findings(application, clock, 2)
@@ -93,12 +93,12 @@ def test_a_cause_says_which_hosts_were_rewritten(clock):
     assert minimized(application, clock, unexplained).finding.cause == REWRITTEN
 
 
-def test_hosts_from_a_capture_count_as_rewritten(clock):
+def test_cause_names_rewritten_hosts_in_keys_from_a_capture(clock):
     captured = [encode(ack(section(FAKE_NODES[0], [KeyValueOp("database", "db.example:5432", 1, "Set")])))]
     assert [finding.cause for finding in findings(ANY_MEMBER, clock, 120, captured=captured)] == [REWRITTEN]
 
 
-def test_a_rewritten_key_that_is_enough_on_its_own_is_not_called_real():
+def test_only_key_cause_says_that_its_value_was_rewritten():
     cause = Deviation("database", "localhost:5432", life="only-key").described(dies=False, rewritten=["database"])
     assert cause == (
         'a member joins with the key "database" = "localhost:5432", in which the fuzzer replaced hosts with loopback '

@@ -56,17 +56,17 @@ def judge(seed, seconds=SECONDS):
 
 
 @pytest.mark.parametrize("seed", [*range(1, 7), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(7, 61))])
-def test_a_bug_gets_its_true_cause_and_does_not_pass(seed):
+def test_campaign_finds_a_planted_bug_and_its_true_cause(seed):
     assert judge(seed) == {"found", "true cause"}
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(64, 73))
-def test_minimizing_finishes_a_short_campaign(seed):
+def test_minimize_finds_the_true_cause_after_a_short_campaign(seed):
     assert judge(seed, 60) == {"found", "true cause"}
 
 
-def test_a_fixed_bug_passes_only_if_its_case_has_failed_before():
+def test_reproduce_only_passes_a_fix_if_the_case_has_failed_before():
     application = Application.with_one_bug(1)
     with virtual_time() as clock:
         (finding,) = campaign_findings(application, clock, 1, SECONDS)
@@ -83,7 +83,7 @@ def test_a_fixed_bug_passes_only_if_its_case_has_failed_before():
         ("unfixed bug passes", (reproduction, "patient_trials", lambda target, finding: [Trial(target, finding)])),
     ],
 )
-def test_the_judge_notices_a_missing_precaution(verdict, change, monkeypatch):
+def test_judge_notices_if_a_safeguard_of_the_fuzzer_is_removed(verdict, change, monkeypatch):
     monkeypatch.setattr(*change)
     assert any(each.startswith(verdict) for seed in range(1, 200) for each in judge(seed))
 

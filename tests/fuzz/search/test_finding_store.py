@@ -9,7 +9,7 @@ from scapy_chitchat.fuzz import CampaignFinding, CampaignProgress, Context, Plan
 from scapy_chitchat.fuzz.search.finding_store import Findings
 
 
-def test_later_folders_move_up_when_a_finding_is_withdrawn(tmp_path: Path) -> None:
+def test_withdraw_renumbers_the_folders_of_later_findings(tmp_path: Path) -> None:
     findings = Findings(None, Plan(), CampaignProgress(), tmp_path, print)
     first, second = (
         CampaignFinding(group, group, "order", 1, 0, "127.0.0.1:7280", "", "c", Context().receiver, messages=(b"x",))

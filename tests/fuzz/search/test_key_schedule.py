@@ -5,7 +5,7 @@ from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
 from scapy_chitchat.fuzz.strategies.deviations import Deviation
 
 
-def test_a_culprit_does_not_hide_the_other_parts_of_its_value():
+def test_defer_similar_does_not_hold_back_other_parts_of_the_value():
     culprit, alike, other = (
         Deviation("k", value, part=part) for value, part in (("a", "/2"), ("b", "/2"), ("c", "/1"))
     )

@@ -13,7 +13,7 @@ NODE = ChitchatId("host-2f9c", 7, "127.0.0.1:7280")
 KEYS = {"node_id": "2f9c", "name": "host-2f9c", "grpc": "127.0.0.1:7281", "slots": "4"}
 
 
-def test_values_follow_the_name_and_the_address_of_each_member():
+def test_each_member_gets_its_own_name_and_address_in_its_values():
     members = MemberFactory(NODE, []).members(KEYS, [PLAIN, PLAIN])
     assert len({NODE.node_id, *(member.id.node_id for member in members)}) == 3
     for member in members:
@@ -24,7 +24,7 @@ def test_values_follow_the_name_and_the_address_of_each_member():
 
 
 @pytest.mark.parametrize("node_id", ["17", "web-17", "web"])
-def test_an_id_in_json_follows_the_member(node_id):
+def test_each_member_gets_its_own_id_in_a_json_value(node_id):
     members = MemberFactory(NODE._replace(node_id=node_id), []).members(
         {"meta": '{"id": 17, "cores": 17}'}, [PLAIN] * 30
     )
@@ -36,7 +36,7 @@ def test_an_id_in_json_follows_the_member(node_id):
     )
 
 
-def test_members_take_the_name_and_the_addresses_of_the_node():
+def test_life_deviations_reuse_the_name_and_addresses_of_the_node():
     members = {each.deviation.life: each for each in MemberFactory(NODE, []).members(KEYS, life_deviations(NODE, KEYS))}
     assert members["node-name"].id[:2] == (NODE.node_id, 8)
     assert members["gossip-address"].id.gossip_advertise_addr == NODE.gossip_advertise_addr

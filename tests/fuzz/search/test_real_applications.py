@@ -20,7 +20,7 @@ NO_SLOTS = r'a member joins with the key "slots" = "\D.*"'
 linux_only = pytest.mark.skipif(sys.platform != "linux", reason="costs are measured only on Linux")
 
 
-def test_a_random_seed_is_printed_and_repeats_the_cases(tmp_path):
+def test_generate_prints_a_random_seed_that_repeats_the_cases(tmp_path):
     first = run("fuzz", "generate", "--seed", "random", "-c", 20, "-w", tmp_path / "a.pcapng")
     seed = re.search(r"--seed (\d+)", first.stderr)[1]
     run("fuzz", "generate", "--seed", seed, "-c", 20, "-w", tmp_path / "b.pcapng")
@@ -46,7 +46,7 @@ def fuzz(command, folder, *options):
         pytest.param("memory", "growth", 'a member joins with(out)? the key "zone"( = "")?', marks=linux_only),
     ],
 )
-def test_a_bug_is_found_with_its_cause(peer, tmp_path, bug, kind, cause):
+def test_run_finds_the_kind_and_cause_of_an_application_bug(peer, tmp_path, bug, kind, cause):
     (finding,) = fuzz(application(peer, bug), tmp_path, "--seconds", 300, "--stop-on-first")["findings"]
     assert finding["kind"] == kind
     assert re.fullmatch(cause, finding["cause"])
@@ -54,13 +54,13 @@ def test_a_bug_is_found_with_its_cause(peer, tmp_path, bug, kind, cause):
 
 @pytest.mark.long
 @pytest.mark.parametrize("bug", ["library", "errors"])
-def test_bugs_that_look_alike_are_told_apart_by_their_keys(peer, tmp_path, bug):
+def test_bugs_with_the_same_symptom_are_told_apart_by_their_keys(peer, tmp_path, bug):
     report = fuzz(application(peer, bug), tmp_path, "--strategy", "keys", "-c", 30)
     assert {each["subject"] for each in report["findings"]} == {'key "slots"', 'key "zone"'}
 
 
 @pytest.mark.long
-def test_no_findings_says_what_was_tried(peer, tmp_path):
+def test_report_without_findings_lists_what_was_and_was_not_tried(peer, tmp_path):
     report = fuzz(application(peer, "none"), tmp_path, "--strategy", "keys", "-c", 60)
     assert (report["findings"], sorted(report["keys"])) == ([], ["name", "ready", "slots", "zone"])
     assert report["unvaried"] == []
@@ -70,7 +70,7 @@ def test_no_findings_says_what_was_tried(peer, tmp_path):
 
 
 @pytest.mark.long
-def test_a_failing_check_is_a_finding_that_runs_only_with_trust(peer, tmp_path):
+def test_failing_check_is_a_finding_that_reproduces_only_with_trust(peer, tmp_path):
     status = tmp_path / "status"
     command, check = application(peer, "check", status), f"grep -qx ok {status}"
     options = ("--check", check, "--timeout", 1, "--strategy", "keys", "-c", 300, "--stop-on-first")
@@ -83,14 +83,14 @@ def test_a_failing_check_is_a_finding_that_runs_only_with_trust(peer, tmp_path):
 
 
 @pytest.mark.long
-def test_pytest_waits_for_the_check(peer, tmp_path):
+def test_node_under_test_waits_until_the_check_passes(peer, tmp_path):
     status = tmp_path / "status"
     with NodeUnderTest(application(peer, "late", status), check=f"grep -qx ok {status}"):
         assert status.read_text() == "ok"
 
 
 @pytest.mark.long
-def test_a_check_that_hangs_once_is_tried_again(peer, tmp_path):
+def test_check_that_hangs_once_is_tried_again(peer, tmp_path):
     with NodeUnderTest(
         application(peer, "none"), check=f"sh -c 'mkdir {tmp_path}/hung && sleep 60; true'", start_timeout=4
     ):
@@ -98,7 +98,7 @@ def test_a_check_that_hangs_once_is_tried_again(peer, tmp_path):
 
 
 @pytest.mark.long
-def test_reproduce_shows_the_log_and_reaches_a_node_that_runs_already(peer, tmp_path):
+def test_reproduce_shows_the_log_and_works_on_a_running_node(peer, tmp_path):
     command = f"{peer.with_name('job-runner')} --listen {{listen}} --interval 100"
     (finding,) = fuzz(command, tmp_path, "-c", 100, "--stop-on-first")["findings"]
     assert (

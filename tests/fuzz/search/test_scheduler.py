@@ -31,7 +31,7 @@ def judge(seed, seconds=60):
 
 
 @pytest.mark.long
-def test_three_quarters_are_found_and_none_passes():
+def test_one_minute_run_finds_three_quarters_of_the_bugs():
     counts = sum(map(judge, range(1, 16)), Counter())
     assert 4 * counts["found"] >= 3 * counts["bugs"]
     assert counts["wrong cause"] == counts["reproduce: passes"] == 0
@@ -43,7 +43,7 @@ def first_findings(seconds, *bugs, **settings):
 
 
 @pytest.mark.parametrize("symptom", ["panic", "request"])
-def test_members_outlive_a_quick_failure_detector_until_a_timer_sees_them(symptom):
+def test_members_stay_live_until_a_slow_timer_sees_them(symptom):
     application = Application((Bug("key", symptom),), KEYS, timer=5, is_punctual=True, initial_interval=0.1)
     with virtual_time() as clock:
         (finding,) = campaign_findings(application, clock, 1, 20, stop_on_first=True)
@@ -51,13 +51,13 @@ def test_members_outlive_a_quick_failure_detector_until_a_timer_sees_them(sympto
         assert reproduce_outcome(application, clock, 1, finding) == "fails"
 
 
-def test_a_check_that_needs_reachable_members_counts_only_after_their_death():
+def test_check_that_fails_while_any_member_is_live_is_not_a_finding():
     assert first_findings(60, Bug("url", "check"), routes_requests=True) == [], "it has no such key"
     (finding,) = first_findings(600, Bug("twin", "check"), routes_requests=True)
     assert "two generations" in finding.cause
 
 
-def test_a_failure_is_reported_although_the_time_ends_its_test():
+def test_failure_is_reported_even_if_time_runs_out_during_its_test():
     assert [each.kind for each in first_findings(2, Bug("key", "check"))] == ["check"]
 
 

@@ -16,13 +16,13 @@ def findings(application, clock, seconds):
     return run_campaign(application, clock, 1, seconds).progress.findings
 
 
-def test_a_run_explains_a_failure_of_a_slow_node():
+def test_campaign_finds_the_cause_on_a_node_that_starts_slowly():
     with virtual_time() as clock:
         (finding,) = findings(SLOW, clock, 150)
     assert SLOW.bugs[0].is_described_by(finding.cause)
 
 
-def test_minimize_says_how_long_it_needs_and_spares_starts():
+def test_minimize_finds_the_cause_in_the_advised_time_with_few_restarts():
     with virtual_time() as clock, closing(ModelTarget(SLOW, clock, 1)) as target:
         (finding,) = findings(SLOW, clock, 3)
         assert len(finding.deviations) > 100
@@ -36,14 +36,14 @@ def test_minimize_says_how_long_it_needs_and_spares_starts():
 
 
 @pytest.mark.parametrize("loading", [0.8, 13])
-def test_a_value_is_varied_again_when_its_shape_changes(loading):
+def test_value_is_varied_again_when_its_shape_changes(loading):
     application = Application((Bug("ready field", "panic"),), {}, loading=loading)
     with virtual_time() as clock:
         (finding,) = findings(application, clock, 90)
     assert application.bugs[0].is_described_by(finding.cause)
 
 
-def test_a_value_that_expires_gets_no_other_key_blamed():
+def test_expiring_value_does_not_get_another_key_blamed():
     application = Application((Bug("expired", "hang"),), KEYS, lease=20)
     with virtual_time() as clock:
         causes = [each.cause for each in findings(application, clock, 400) if each.cause]
@@ -52,7 +52,7 @@ def test_a_value_that_expires_gets_no_other_key_blamed():
 
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 10))])
-def test_the_advised_seconds_finish_the_plan(seed):
+def test_run_of_the_advised_length_finishes_the_planned_tests(seed):
     application = replace(Application.with_changing_values(seed, (0.1, 2, 9)[seed % 3]), bugs=())
     with virtual_time() as clock:
         advised = run_campaign(application, clock, seed, 20).seconds_needed

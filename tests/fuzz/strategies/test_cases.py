@@ -27,7 +27,7 @@ from tests.support.commands import run
 from tests.support.fuzzing import CONTEXT
 
 
-def test_the_same_seed_gives_the_same_cases() -> None:
+def test_same_seed_gives_the_same_cases() -> None:
     assert list(islice(cases(3, (), CONTEXT), 200)) == list(islice(cases(3, (), CONTEXT), 200))
     assert list(islice(cases(3, (), CONTEXT), 200)) != list(islice(cases(4, (), CONTEXT), 200))
     later = next(cases(3, (), CONTEXT, first=150))
@@ -35,7 +35,7 @@ def test_the_same_seed_gives_the_same_cases() -> None:
 
 
 @pytest.mark.long
-def test_neither_hashing_nor_what_ran_before_changes_a_case() -> None:
+def test_generate_does_not_depend_on_pythonhashseed() -> None:
     digests = set()
     for hash_seed in ("1", "2"):
         done = run(
@@ -45,7 +45,7 @@ def test_neither_hashing_nor_what_ran_before_changes_a_case() -> None:
     assert len(digests) == 1
 
 
-def test_a_draw_is_the_same_in_every_python() -> None:
+def test_draw_gives_the_same_values_in_every_python_version() -> None:
     draw = Draw(1, CONTEXT)
     drawn = [
         draw.below(1000),
@@ -60,7 +60,7 @@ def test_a_draw_is_the_same_in_every_python() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", STRATEGIES)
-def test_every_strategy_makes_messages_that_fit_into_a_datagram(name: str) -> None:
+def test_every_strategy_makes_messages_that_fit_in_a_datagram(name: str) -> None:
     count = 12 if name == "limit" else 100
     for number in range(count):
         generated = case(name, 1, number, CONTEXT)
@@ -69,7 +69,7 @@ def test_every_strategy_makes_messages_that_fit_into_a_datagram(name: str) -> No
 
 
 @pytest.mark.parametrize(("cluster", "node"), [(1, 1), (48, 48), (200, 5), (2000, 2000), (5, 30_000), (60_000, 60_000)])
-def test_cases_fit_into_a_datagram_whatever_the_names_of_the_target_are(cluster: int, node: int) -> None:
+def test_cases_fit_in_a_datagram_even_with_long_cluster_and_node_ids(cluster: int, node: int) -> None:
     context = Context("c" * cluster, ChitchatId("n" * node, 7, "127.0.0.1:7280"))
     for name, strategy in STRATEGIES.items():
         for number in range(strategy.single_cases or 6):
@@ -77,7 +77,7 @@ def test_cases_fit_into_a_datagram_whatever_the_names_of_the_target_are(cluster:
             assert all(len(message) <= MAX_DATAGRAM for message in generated.messages), generated.name
 
 
-def test_a_giant_name_fills_what_a_long_cluster_id_leaves() -> None:
+def test_giant_node_id_trap_leaves_room_for_a_long_cluster_id() -> None:
     """It would be cut otherwise, and a node reads no message that is cut."""
     context = Context("c" * 200, CONTEXT.receiver)
     traps = [case("traps", 1, number, context) for number in range(STRATEGIES["traps"].single_cases)]
@@ -87,7 +87,7 @@ def test_a_giant_name_fills_what_a_long_cluster_id_leaves() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", [strategy.name for strategy in STRATEGIES.values() if strategy.structured])
-def test_structured_cases_get_past_header_and_digest(name: str) -> None:
+def test_most_messages_of_a_structured_strategy_have_a_valid_header_and_digest(name: str) -> None:
     count = 12 if name == "limit" else 200
     past = total = 0
     for message in (message for number in range(count) for message in case(name, 2, number, CONTEXT).messages):
@@ -102,23 +102,23 @@ def test_structured_cases_get_past_header_and_digest(name: str) -> None:
     assert past >= 0.6 * total
 
 
-def test_a_message_is_cut_at_every_byte() -> None:
+def test_truncation_strategy_cuts_a_message_at_every_byte() -> None:
     sizes = {len(case("truncation", 1, number, CONTEXT).messages[0]) for number in range(256)}
     assert sizes == set(range(max(sizes) + 1))
 
 
-def test_captured_messages_are_changed() -> None:
+def test_mutation_strategy_starts_from_captured_messages() -> None:
     captured = tuple(message.data for message in islice(read_messages(THREE_NODES_PCAP), 20))
     mutated = [case("mutation", 1, number, Context("prod", captured=captured)).messages[0] for number in range(100)]
     assert sum(b"node-0\x3e" in data or b"node-1" in data or b"prod" in data for data in mutated) > 40
 
 
-def test_the_receivers_own_id_is_used() -> None:
+def test_receiver_strategy_uses_the_node_id_of_the_target() -> None:
     data = b"".join(b"".join(case("receiver", 1, number, CONTEXT).messages) for number in range(50))
     assert b"own" in data
 
 
-def test_cases_that_would_make_a_node_gossip_elsewhere_are_known() -> None:
+def test_names_elsewhere_flags_every_address_except_loopback() -> None:
     for address, elsewhere in {
         "10.0.0.1:1": True,
         "8.8.8.8:1": True,
@@ -154,7 +154,7 @@ def test_cases_that_would_make_a_node_gossip_elsewhere_are_known() -> None:
 
 
 @pytest.mark.long
-def test_generated_cases_as_a_capture_and_as_json(tmp_path: Path) -> None:
+def test_generate_writes_the_same_cases_as_pcapng_and_as_json(tmp_path: Path) -> None:
     path = tmp_path / "cases.pcapng"
     assert run("fuzz", "generate", "--seed", "4", "-n", "40", "-w", path).returncode == 0
     lines = [
@@ -170,18 +170,18 @@ def test_generated_cases_as_a_capture_and_as_json(tmp_path: Path) -> None:
     assert "sequences" in run("fuzz", "list").stdout
 
 
-def test_a_seed_keeps_its_released_bytes() -> None:
+def test_seed_1_still_generates_the_released_bytes() -> None:
     done = run("fuzz", "generate", "--json", "-c", "500", "--seed", "1")
     assert hashlib.sha256(done.stdout.encode()).hexdigest()[:16] == "e6e225d267b2ce58"
 
 
-def test_the_order_of_strategies_does_not_follow_that_of_imports(monkeypatch) -> None:
+def test_order_of_strategies_does_not_depend_on_import_order(monkeypatch) -> None:
     monkeypatch.setattr(registry, "STRATEGIES", {})
     for each in reversed(STRATEGIES.values()):
         registry.strategy(share=each.share)(each.make)
     assert list(registry.STRATEGIES) == list(STRATEGIES)
 
 
-def test_all_strategies_count_as_built_in_so_that_another_process_makes_their_cases() -> None:
+def test_is_built_in_is_true_only_for_strategies_of_the_package() -> None:
     assert all(map(registry.is_built_in, STRATEGIES.values()))
     assert not registry.is_built_in(registry.Strategy("own", "", 1, True, lambda draw, number: (b"x",)))

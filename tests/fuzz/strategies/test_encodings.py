@@ -29,22 +29,22 @@ def decode_unpadded(text):
         (base64.urlsafe_b64encode(KEY).decode().rstrip("="), decode_unpadded),
     ],
 )
-def test_other_lengths_are_valid_in_the_same_encoding(value, decode):
+def test_with_other_lengths_keeps_the_encoding_valid(value, decode):
     assert {len(decode(text)) for text in with_other_lengths(value)} == {1, 29, 31, 33, 35, 64}
 
 
 @pytest.mark.parametrize("value", ["", "ready", "searcher-pool-a", "abcdef1", "a=", "Ready", "===="])
-def test_ordinary_words_are_not_resized(value):
+def test_with_other_lengths_ignores_ordinary_words(value):
     assert not list(with_other_lengths(value))
 
 
 @pytest.mark.parametrize("wrap", [str, "ed25519:{}".format, lambda text: json.dumps({"key": text}).replace(" ", "")])
-def test_a_shorter_and_a_longer_value_are_among_the_first_that_a_campaign_sends(wrap):
+def test_shorter_and_longer_values_are_among_the_likeliest_deviations(wrap):
     deviations = RealKeys().learn([KeyValueOp("public_key", wrap(KEY.hex()), 1, "Set")])
     likely = {deviation.value for deviation in deviations if deviation.rank < 2}
     assert {wrap(KEY[:-3].hex()), wrap((KEY + bytes(3)).hex())} <= likely
 
 
-def test_generated_cases_do_not_get_other_lengths():
+def test_fixed_real_keys_do_not_get_other_lengths():
     deviations = RealKeys(is_fixed=True).learn([KeyValueOp("public_key", KEY.hex(), 1, "Set")])
     assert {deviation.value for deviation in deviations}.isdisjoint(with_other_lengths(KEY.hex()))

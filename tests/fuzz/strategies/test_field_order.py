@@ -19,7 +19,7 @@ REORDERED = [
 
 
 @pytest.mark.parametrize(("first", "second"), REORDERED)
-def test_a_reordered_value_gets_no_new_deviations(first, second):
+def test_reordered_json_value_gets_no_new_deviations(first, second):
     real = RealKeys()
     assert real.learn([KeyValueOp("meta", first, 1, "Set")])
     assert real.learn([KeyValueOp("meta", second, 1, "Set")]) == []
@@ -28,7 +28,7 @@ def test_a_reordered_value_gets_no_new_deviations(first, second):
 
 
 @pytest.mark.parametrize(("first", "second"), REORDERED)
-def test_a_late_key_is_recognized_in_another_order(first, second):
+def test_late_key_is_recognized_with_its_fields_in_another_order(first, second):
     startup = Startup()
     watch = StartupWatch(startup, {})
     assert watch.see({"meta": first}, 2.0)
@@ -46,21 +46,21 @@ def test_a_late_key_is_recognized_in_another_order(first, second):
         ('{"a":{"b":1},"c":1}', '{"a":{"b":1,"c":1}}'),
     ],
 )
-def test_other_changes_still_count(first, second):
+def test_with_sorted_fields_keeps_different_values_different(first, second):
     assert with_sorted_fields(first) != with_sorted_fields(second)
 
 
 @pytest.mark.parametrize("text", ["{", "}{", '{"a', '{"{\\', "{" * 10_000])
-def test_invalid_json_is_unchanged(text):
+def test_with_sorted_fields_leaves_invalid_json_unchanged(text):
     assert with_sorted_fields(text) == text
 
 
-def test_ids_are_matched_by_their_field():
+def test_translator_matches_ids_by_field_name():
     old, new = '{"run":"01JAAAAAAA","disk":"01JBBBBBBB"}', '{"disk":"01JDDDDDDD","run":"01JCCCCCCC"}'
     assert translator({"meta": old}, {"meta": new})(old) == '{"run":"01JCCCCCCC","disk":"01JDDDDDDD"}'
 
 
-def test_a_stored_shape_with_unsorted_fields_still_matches():
+def test_stored_late_key_with_unsorted_fields_still_matches():
     assert Startup({'meta={"b":0,"a":0}': 5.0}).is_over({"meta": '{"b":1,"a":2}'}, 1.0)
 
 

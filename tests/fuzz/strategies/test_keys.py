@@ -40,7 +40,7 @@ from tests.support.peers import PEER_FOLDER, free_port
         ("localhost", ["é?"]),
     ],
 )
-def test_values_are_wrong_for_what_they_look_like(value, wrong):
+def test_wrong_values_depend_on_the_type_of_the_real_value(value, wrong):
     assert set(wrong) <= {each.text for each in wrong_values(value)}
 
 
@@ -58,7 +58,7 @@ def test_values_are_wrong_for_what_they_look_like(value, wrong):
         ('{"host":"db","url":"https://example.org/a"}', '{"host":"localhost","url":"https://localhost/a"}'),
     ],
 )
-def test_a_host_in_a_value_is_kept_back_or_moved(value, moved):
+def test_remote_host_in_a_value_is_detected_and_moved_to_loopback(value, moved):
     def message(text, times=1):
         return encode(ack(section(FAKE_NODES[0], [KeyValueOp("k", text, 1, "Set")]) * times))
 
@@ -81,11 +81,11 @@ def test_a_host_in_a_value_is_kept_back_or_moved(value, moved):
         "logs:01JX:source:123456789:1,2",
     ],
 )
-def test_other_texts_stay(text):
+def test_has_other_host_ignores_values_that_only_resemble_addresses(text):
     assert not has_other_host("shard:2048", text)
 
 
-def test_no_value_for_an_address_is_a_host_name():
+def test_deviations_of_an_address_contain_no_other_host_names():
     real = RealKeys()
     deviations = real.learn(KeyValueOp(*pair, 1, "Set") for pair in (("db_host", "db-1"), ("api", "10.0.0.1:80")))
     assert real.values == {"db_host": "localhost", "api": "127.66.0.1:80"}
@@ -93,7 +93,7 @@ def test_no_value_for_an_address_is_a_host_name():
     assert names == {"localhost", "127.66.0.1"}
 
 
-def test_each_field_gets_its_likeliest_values_before_any_gets_further_ones():
+def test_zero_is_among_the_likeliest_deviations_of_every_json_field():
     value = json.dumps({f"field{number}": 4 for number in range(40)})
     deviations = RealKeys().learn([KeyValueOp("meta", value, 1, "Set")])
     likely = {each.part for each in deviations if each.rank < 2 and ":0" in (each.value or "")}
@@ -116,11 +116,11 @@ def test_each_field_gets_its_likeliest_values_before_any_gets_further_ones():
     ],
     ids=["nested", "another type", "absent", "short", "no JSON", "long text"],
 )
-def test_a_cause_shows_what_has_changed(real, wrong, said):
+def test_difference_describes_the_part_that_changed(real, wrong, said):
     assert difference(real, wrong) == said
 
 
-def test_generated_cases_of_keys_keep_their_bytes():
+def test_keys_strategy_still_generates_the_released_values():
     value = json.dumps({"host": "db", "empty": [], **{f"field{number}": [4, "a"] for number in range(9)}})
     captured = (encode(ack(section(FAKE_NODES[0], [KeyValueOp("meta", value, 1, "Set")]))),)
     made = (
@@ -131,7 +131,7 @@ def test_generated_cases_of_keys_keep_their_bytes():
     assert hashlib.sha256("".join(made).encode()).hexdigest()[:16] == "90bcc36d611a639b"
 
 
-def test_cases_have_the_keys_of_a_capture_and_stay_on_this_machine():
+def test_keys_cases_change_one_captured_key_and_use_only_loopback():
     captured = tuple(message.data for message in read_messages(PCAPS / "quickwit-rolling-restart.pcap.gz"))
     made = [case.messages for case in islice(cases(1, ["keys"], Context(captured=captured)), 300)]
     plain = {op.key: op.value for op in keys_in(made[0])}
@@ -142,7 +142,7 @@ def test_cases_have_the_keys_of_a_capture_and_stay_on_this_machine():
         assert not any(map(names_elsewhere, messages))
 
 
-def test_without_a_capture_no_generated_case_is_of_keys():
+def test_cases_leaves_out_the_keys_strategy_without_a_capture():
     assert "keys" not in {case.strategy for case in islice(cases(1), 200)}
 
 
@@ -164,7 +164,7 @@ def fuzz(peer, folder, name, *options):
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["job-runner", "cache-node"])
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_the_planted_bugs_are_found_with_their_keys(peer, tmp_path, name):
+def test_run_finds_the_planted_bugs_and_their_causes(peer, tmp_path, name):
     done = fuzz(peer, tmp_path, name, "--strategy", "keys", "-c", 400)
     findings = json.loads(done.stdout)["findings"]
     found = {each["group"] for each in findings}
@@ -178,7 +178,7 @@ def test_the_planted_bugs_are_found_with_their_keys(peer, tmp_path, name):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_minimize_finds_the_member_of_an_unfinished_finding(peer, tmp_path):
+def test_minimize_finds_the_cause_of_an_unfinished_finding(peer, tmp_path):
     (first, *_) = json.loads(fuzz(peer, tmp_path, "job-runner", "--seconds", 0.001).stdout)["findings"]
     assert first["unfinished"]
     assert not read_finding(Path(first["folder"])).cause
@@ -189,7 +189,7 @@ def test_minimize_finds_the_member_of_an_unfinished_finding(peer, tmp_path):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_sarif_points_into_the_repository(peer, tmp_path, monkeypatch):
+def test_sarif_points_to_the_planted_bug_in_the_repository(peer, tmp_path, monkeypatch):
     monkeypatch.chdir(PEER_FOLDER.parent.parent)
     fuzz(peer, tmp_path, "job-runner", "-c", 100, "--stop-on-first", "--sarif", tmp_path / "a.sarif")
     (result,) = json.loads((tmp_path / "a.sarif").read_text("utf-8"))["runs"][0]["results"]
@@ -202,7 +202,7 @@ def test_sarif_points_into_the_repository(peer, tmp_path, monkeypatch):
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(1, 11))
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_the_plain_node_passes_once_the_crate_is_known(peer, tmp_path, seed):
+def test_assert_survives_passes_a_plain_node_if_crate_bugs_are_known(peer, tmp_path, seed):
     command = f"{peer} node --version 0.13 --node-id n --cluster-id c --listen {{listen}} --key a=1 --interval 50"
     with NodeUnderTest(command, findings=tmp_path) as node:
         progress = node.assert_survives(500, seed=seed, known="crate", state=True)
@@ -211,7 +211,7 @@ def test_the_plain_node_passes_once_the_crate_is_known(peer, tmp_path, seed):
 
 
 @pytest.mark.long
-def test_the_application_fails_in_pytest_with_its_cause(peer, tmp_path):
+def test_assert_survives_fails_with_the_cause_of_an_application_bug(peer, tmp_path):
     with (
         NodeUnderTest(f"{peer.with_name('job-runner')} --listen {{listen}}", findings=tmp_path) as node,
         pytest.raises(AssertionError, match=r"(?s)job-runner\.rs.*cause: a member"),
@@ -220,7 +220,7 @@ def test_the_application_fails_in_pytest_with_its_cause(peer, tmp_path):
 
 
 @pytest.mark.long
-def test_pytest_takes_keys_from_a_capture(peer, tmp_path):
+def test_assert_survives_takes_keys_from_a_capture(peer, tmp_path):
     command = f"{peer} node --version 0.13 --node-id n --cluster-id c --listen {{listen}} --interval 50"
     with NodeUnderTest(command, findings=tmp_path) as node:
         progress = node.assert_survives(40, strategies=["keys"], capture=PCAPS / "quickwit-rolling-restart.pcap.gz")

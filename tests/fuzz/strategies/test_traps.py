@@ -221,7 +221,7 @@ ROWS = {**CAUGHT_NODES, **MISLEADS}
 
 
 @pytest.mark.parametrize("row", ROWS)
-def test_what_is_known_to_catch_is_in_a_case(row: str) -> None:
+def test_each_known_hazard_occurs_in_a_generated_case(row: str) -> None:
     name, has = ROWS[row]
     if name in TRAPS:
         assert has(case("traps", 1, list(TRAPS).index(name), CONTEXT).messages)
@@ -230,5 +230,5 @@ def test_what_is_known_to_catch_is_in_a_case(row: str) -> None:
         assert any(has(case(name, 1, number, CONTEXT).messages) for number in range(1000))
 
 
-def test_every_trap_stands_for_something_known() -> None:
+def test_every_trap_is_listed_as_a_known_hazard() -> None:
     assert set(TRAPS) <= {name for name, _ in ROWS.values()}

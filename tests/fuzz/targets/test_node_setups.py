@@ -31,7 +31,7 @@ def target_of(command, **more):
 
 
 @needs_spawn
-def test_a_slow_start_names_its_limit_and_the_log():
+def test_start_timeout_error_names_the_option_and_shows_the_log():
     with target_of("sh -c 'echo Compiling app; exec sleep 100'") as target:
         target.start_timeout = 1.0
         with pytest.raises(TargetDownError, match=r"after 1 s: .*--start-timeout; its log: Compiling app"):
@@ -40,7 +40,7 @@ def test_a_slow_start_names_its_limit_and_the_log():
 
 @needs_linux("/proc")
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_a_wrapper_cleans_up_and_leaves_no_process(command, tmp_path):
+def test_close_lets_a_wrapper_clean_up_and_kills_its_helpers(command, tmp_path):
     script = f'trap "touch {tmp_path}/clean; exit" TERM\n(setsid sleep 100 & echo $! >{tmp_path}/pid)\n"$@" <&0 &\nwait'
     (tmp_path / "wrapper.sh").write_text(script)
     with target_of(f"bash {tmp_path}/wrapper.sh {command}", cluster_id="c") as target:
@@ -52,7 +52,7 @@ def test_a_wrapper_cleans_up_and_leaves_no_process(command, tmp_path):
 
 
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_a_node_that_advertises_another_address_is_recognized(command):
+def test_node_that_advertises_another_address_is_recognized(command):
     with target_of(f"{command} --advertise 127.0.0.7:7946") as target:
         target.start()
         assert target.context.receiver.gossip_advertise_addr == "127.0.0.7:7946"
@@ -62,7 +62,7 @@ def test_a_node_that_advertises_another_address_is_recognized(command):
 
 
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_a_silence_of_the_crate_is_told_from_a_hang(command):
+def test_silence_due_to_an_oversized_answer_is_a_known_crate_bug(command):
     crowd = [entry(ChitchatId(f"{index:0100}", 1, "127.66.0.1:9")) for index in range(600)]
     with target_of(command.replace("0.13", "0.11"), cluster_id="c", patience=0.5) as target:
         target.start()
@@ -79,7 +79,7 @@ def test_a_silence_of_the_crate_is_told_from_a_hang(command):
     ],
 )
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure, is_spawned, why):
+def test_reproduce_exits_3_if_it_cannot_detect_the_failure(command, tmp_path, failure, is_spawned, why):
     finding = sample_finding((encode(Ack()),))
     finding.group, finding.kind = (failure.group, failure.kind) if failure else (finding.group, "panic")
     write_finding(finding, tmp_path / "one")
@@ -90,7 +90,7 @@ def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure
 
 
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
+def test_reproduce_replays_a_whole_run_against_another_cluster_id(command, tmp_path):
     for name, group in (("01", catalogue.MADE_UP), ("02", catalogue.OWN_VERSION), ("03", catalogue.MADE_UP)):
         finding = sample_finding((encode(syn_ack([entry(ChitchatId("forged", 1, "127.66.0.1:9"))], ())),))
         finding.group, finding.kind, finding.cluster_id, finding.known = group.group, group.kind, "ci", name == "03"
@@ -102,7 +102,7 @@ def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
     assert "skipped 1 known" in done.stderr
 
 
-def test_a_count_sends_the_same_cases_however_fast_the_node_is(tmp_path, monkeypatch):
+def test_fixed_count_sends_the_same_cases_whatever_the_batch_size(tmp_path, monkeypatch):
     def sent(quick):
         monkeypatch.setattr(batch_sender, "QUICK_BATCH_SECONDS", quick)
         messages = []

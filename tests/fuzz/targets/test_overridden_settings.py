@@ -34,7 +34,7 @@ def constant(value):
     return property(lambda self: value)
 
 
-def test_overrides_without_setters_survive_a_campaign_and_a_reproduction(command, tmp_path):
+def test_campaign_and_try_again_work_with_read_only_overrides(command, tmp_path):
     getters = {name: property(value.fget) for name, value in vars(Target).items() if isinstance(value, property)}
     with target_with(getters, command, oracles=all_oracles()) as target:
         campaign = Campaign(target, Plan(cases=20, strategies=("truncation",)), tmp_path)
@@ -45,13 +45,13 @@ def test_overrides_without_setters_survive_a_campaign_and_a_reproduction(command
 
 
 @pytest.mark.parametrize("override", [constant, lambda value: value], ids=["property", "class attribute"])
-def test_overridden_command_and_name_start_the_node(command, override):
+def test_overridden_command_and_name_are_used_to_start_the_node(command, override):
     with target_with({"command": override(command), "name": override("mine")}, "false") as target:
         target.start()
         assert [node.node_id for node in target.view.generations] == ["mine"]
 
 
-def test_overridden_environment_reaches_the_node_along_with_that_of_coverage(command, tmp_path):
+def test_overridden_environment_is_merged_with_that_of_coverage(command, tmp_path):
     overrides = {"environment": constant({"MINE": "1"}), "backtraces": constant(False)}
     with target_with(overrides, f"sh -c 'env >{tmp_path}/env; exec {command}'") as target:
         Explorer(target, SimpleNamespace(environment={"PROFILE": "2"}), Corpus())
@@ -81,7 +81,7 @@ def test_overridden_context_applies_to_probes():
         assert decode(target.question()).cluster_id == "mine"
 
 
-def test_override_can_read_and_assign_the_attribute_of_the_part():
+def test_overridden_property_can_forward_to_the_prober():
     patience = property(lambda self: self.prober.patience, lambda self, value: setattr(self.prober, "patience", value))
     with target_with({"patience": patience}, "") as target:
         target.patience = 7.0

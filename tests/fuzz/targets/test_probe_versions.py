@@ -14,7 +14,7 @@ from tests.support.waiting import wait_until_at_least
 
 
 @needs_peer
-def test_a_full_node_that_leaves_v0_unanswered_is_not_taken_for_dead() -> None:
+def test_node_that_only_answers_v1_is_not_reported_as_silent() -> None:
     node = {"version": "0.13", "protocol": 1, "node_id": "n", "interval": 60_000, "cluster_id": "c"}
     with running_nodes(node) as nodes:
         host, _, port = nodes.address["n"].rpartition(":")

@@ -18,7 +18,7 @@ from tests.support.model_applications import virtual_time
 NODE, LIVE, DEAD = (ChitchatId(name, 1, "127.0.0.1:7280") for name in ("node", "live", "dead"))
 
 
-def test_a_heartbeat_asks_for_no_keys_and_revives_no_dead_member():
+def test_heartbeat_asks_for_no_keys_and_revives_no_dead_member():
     sent = []
     pulse = Pulse(sent.append, lambda: {member: entry(member, 50, 0, 7) for member in (NODE, LIVE, DEAD)})
     sent += pulse.follow([heartbeat_message([LIVE], 2)])
@@ -27,13 +27,13 @@ def test_a_heartbeat_asks_for_no_keys_and_revives_no_dead_member():
     assert digests == [{LIVE: (heartbeat, MAX_U64), NODE: (0, 7), DEAD: (0, 7)} for heartbeat in (2, 3)]
 
 
-def test_a_heartbeat_leaves_out_the_other_members_if_they_do_not_fit():
+def test_heartbeat_leaves_out_the_other_members_if_they_do_not_fit():
     crowd = [DEAD._replace(generation_id=number) for number in range(2000)]
     assert heartbeat_message([LIVE], 2, {member: entry(member, 1) for member in crowd}) == heartbeat_message([LIVE], 2)
 
 
 @pytest.mark.parametrize(("seconds_per_heartbeat", "failure"), [(0.15, None), (100, SPINS)])
-def test_only_work_that_outlasts_a_heartbeat_counts_as_spinning(seconds_per_heartbeat, failure):
+def test_cost_watch_only_reports_work_that_outlasts_a_heartbeat(seconds_per_heartbeat, failure):
     with virtual_time() as clock:
         beats = []
         process = SimpleNamespace(usage=lambda: None, wants_cpu=lambda: clock.now < beats[-1] + seconds_per_heartbeat)

@@ -65,7 +65,7 @@ def listener(host: str, number: int = 0) -> socket.socket:
 
 @needs_linux("/proc")
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0", "::"])
-def test_another_listener_gets_nothing_from_any_command(tmp_path: Path, node: str, host: str) -> None:
+def test_commands_exit_3_and_send_nothing_if_the_port_is_taken(tmp_path: Path, node: str, host: str) -> None:
     write_finding(sample_finding((b"x",)), tmp_path / "one")
     with listener(host) as other:
         where = ("--to", f"127.0.0.1:{other.getsockname()[1]}", "--spawn", node)
@@ -81,7 +81,7 @@ def test_another_listener_gets_nothing_from_any_command(tmp_path: Path, node: st
 
 
 @needs_linux("/proc")
-def test_a_port_that_is_taken_before_a_restart_is_noticed(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_restart_fails_if_another_process_has_taken_the_port(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(Target(("127.0.0.1", free_port()), f"sh -c '{node}; true'", "c")) as target:
         target.start()
         target.start()
@@ -93,7 +93,7 @@ def test_a_port_that_is_taken_before_a_restart_is_noticed(node: str, monkeypatch
 
 
 @needs_linux("/proc")
-def test_a_port_that_is_shared_during_a_start_is_noticed(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_start_fails_if_another_process_shares_the_port(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(Target(("127.0.0.1", free_port()), node, "c")) as target, ExitStack() as others:
         first_answer = target.starter._first_answer
 
@@ -118,7 +118,7 @@ signal.pause()
 
 @needs_linux("/proc")
 @pytest.mark.long
-def test_a_wrapper_restarts_a_node_that_is_not_its_child(tmp_path: Path, node: str) -> None:
+def test_restart_works_if_the_node_is_not_a_child_of_its_wrapper(tmp_path: Path, node: str) -> None:
     (tmp_path / "wrapper.py").write_text(WRAPPER)
     with closing(Target(("127.0.0.1", free_port()), f"{sys.executable} {tmp_path}/wrapper.py {node}", "c")) as target:
         target.start()
@@ -143,7 +143,7 @@ except ChildProcessError:
 
 
 @needs_linux("/proc")
-def test_the_children_of_a_wrapper_leave_no_zombies(node: str) -> None:
+def test_restarting_a_wrapper_leaves_no_zombies(node: str) -> None:
     words = [sys.executable, "-c", REAPER, str(free_port()), f"sh -c '{node}; true'"]
     assert subprocess.check_output(words, text=True) == "no children\n"
 
@@ -153,7 +153,7 @@ def test_the_children_of_a_wrapper_leave_no_zombies(node: str) -> None:
 
 @pytest.mark.parametrize("command", ["A=b node", "~/node", "true && node", "true; node", "node 2>log", "node | cat"])
 @needs_spawn
-def test_shell_syntax_is_refused_with_the_form_that_works(command: str) -> None:
+def test_shell_syntax_is_refused_with_an_sh_c_suggestion(command: str) -> None:
     with listener("127.0.0.1") as own, closing(Target(own.getsockname(), command)) as target:
         with pytest.raises(TargetDownError, match="not run by a shell") as raised:
             target.start()
@@ -164,7 +164,7 @@ def test_shell_syntax_is_refused_with_the_form_that_works(command: str) -> None:
 
 @pytest.mark.parametrize("command", ["env A=b node", "node --key a=b;c", 'node "a && b"', r"node \; --url a?b&c"])
 @needs_spawn
-def test_other_commands_are_no_shell_syntax(command: str) -> None:
+def test_require_startable_accepts_quoted_or_embedded_shell_characters(command: str) -> None:
     require_startable(command)
 
 
@@ -172,7 +172,7 @@ def test_other_commands_are_no_shell_syntax(command: str) -> None:
 
 
 @needs_spawn
-def test_a_test_without_cases_does_not_pass(node: str) -> None:
+def test_assert_survives_without_cases_raises_value_error(node: str) -> None:
     with NodeUnderTest(node, cluster_id="c") as tested:
         for cases in (0, []):
             with pytest.raises(ValueError, match="nothing was sent"):
@@ -180,7 +180,7 @@ def test_a_test_without_cases_does_not_pass(node: str) -> None:
 
 
 @needs_spawn
-def test_a_case_that_is_kept_back_is_not_called_harmless(
+def test_reproduce_and_minimize_exit_3_if_the_case_may_not_be_sent(
     tmp_path: Path, node: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write_finding(sample_finding((b"x",)), tmp_path / "one")
@@ -191,7 +191,7 @@ def test_a_case_that_is_kept_back_is_not_called_harmless(
 
 
 @needs_spawn
-def test_a_panic_before_the_first_case_is_named(tmp_path: Path, node: str) -> None:
+def test_run_reports_a_panic_logged_before_the_first_case(tmp_path: Path, node: str) -> None:
     command = f"sh -c 'echo panicked at src/a.rs:7:1:; exec {node}'"
     where = ("--to", f"127.0.0.1:{free_port()}", "--spawn", command, "--cluster-id", "c")
     done = run("fuzz", "run", "-c", "1", "--strategy", "order", "-o", tmp_path, *where)
@@ -239,21 +239,21 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> Iterator[SlowTarget]:
         yield node
 
 
-def test_the_time_begins_when_the_node_answers(slow: SlowTarget, tmp_path: Path) -> None:
+def test_time_limit_starts_when_the_node_first_answers(slow: SlowTarget, tmp_path: Path) -> None:
     assert slow.run(Plan(strategies=("order",), seconds=0.95), tmp_path).progress.cases == 10
 
 
-def test_a_run_without_cases_is_an_error(slow: SlowTarget, tmp_path: Path) -> None:
+def test_campaign_without_cases_raises_target_down_error(slow: SlowTarget, tmp_path: Path) -> None:
     with pytest.raises(TargetDownError, match="no cases were sent"):
         slow.run(Plan(cases=0), tmp_path)
 
 
-def test_restarts_do_not_outweigh_cases(slow: SlowTarget, tmp_path: Path) -> None:
+def test_campaign_spends_no_more_time_on_restarts_than_on_cases(slow: SlowTarget, tmp_path: Path) -> None:
     progress = slow.run(Plan(strategies=("order", "traps"), seconds=10), tmp_path).progress
     assert progress.starting <= progress.sending + batch_sender.FREE_START
 
 
-def test_reducing_is_bounded_and_every_finding_is_saved(slow: SlowTarget, tmp_path: Path) -> None:
+def test_reducing_keeps_to_the_time_limit_and_saves_every_finding(slow: SlowTarget, tmp_path: Path) -> None:
     slow.fatal = ("order",)
     running = slow.run(Plan(strategies=slow.fatal, seconds=15), tmp_path)
     assert running.progress.seconds < 15 + slow.start_seconds
@@ -271,7 +271,7 @@ def test_reducing_is_bounded_and_every_finding_is_saved(slow: SlowTarget, tmp_pa
 # --- titles and numbers ---
 
 
-def test_a_finding_has_the_number_of_its_folder_and_a_title(tmp_path: Path) -> None:
+def test_summary_numbers_findings_like_their_folders(tmp_path: Path) -> None:
     coming = [catalogue.DROPPED, catalogue.WRITTEN]
     with closing(StubTarget(lambda _: coming.pop() if coming else None)) as target:
         running = Campaign(target, Plan(strategies=("order",), cases=3), tmp_path)
@@ -282,7 +282,7 @@ def test_a_finding_has_the_number_of_its_folder_and_a_title(tmp_path: Path) -> N
     assert read_finding(tmp_path / "crate-01-The-node-drops-keys-that-their-owner-sti").group == catalogue.DROPPED.group
 
 
-def test_each_failure_has_a_title_by_which_it_can_be_known() -> None:
+def test_known_matches_every_failure_by_title_and_by_group() -> None:
     for failure in vars(catalogue).values():
         if isinstance(failure, Failure):
             assert Known([TITLES[failure.group]]).has(failure.group)

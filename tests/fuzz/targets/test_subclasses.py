@@ -41,7 +41,7 @@ def recording(used: set[str]) -> type[Target]:
     return type("Recording", (Target,), {name: override(name, value) for name, value in properties.items()})
 
 
-def test_a_large_answer_size_restarts_the_node(peer: Path, tmp_path: Path) -> None:
+def test_overridden_answer_size_makes_the_campaign_restart_the_node(peer: Path, tmp_path: Path) -> None:
     class Heavy(Target):
         answer_size = property(lambda self: 10**9)
 

@@ -36,7 +36,7 @@ def node():
 
 
 @needs_spawn
-def test_a_launcher_fills_in_the_command_and_notices_its_end():
+def test_launcher_fills_in_placeholders_and_notices_an_exit():
     launcher = Launcher(free_address(("127.0.0.1", 0)), "echo {node_id} joins {seed}", "first")
     launcher.launch("second")
     launcher.process.wait(30)
@@ -47,7 +47,7 @@ def test_a_launcher_fills_in_the_command_and_notices_its_end():
     assert launcher.process is None
 
 
-def test_a_prober_tries_the_other_version_and_learns_who_answers(node):
+def test_prober_retries_with_the_other_version_and_identifies_the_node(node):
     own = ChitchatId("own", 7, f"127.0.0.1:{node.getsockname()[1]}")
     with closing(TargetSockets(node.getsockname())) as sockets, ThreadPoolExecutor(1) as thread:
         prober = Prober(sockets, "c", 30, has_crashed=lambda: False)
@@ -72,7 +72,7 @@ def test_a_prober_tries_the_other_version_and_learns_who_answers(node):
         (None, "", None, "no longer answers a Syn"),
     ],
 )
-def test_a_classifier_prefers_a_panic_to_an_exit_and_that_to_a_silence(answer, log, exit_code, group):
+def test_classifier_prefers_a_panic_to_an_exit_and_an_exit_to_silence(answer, log, exit_code, group):
     process = mock.Mock(exit_code=exit_code, stderr=lambda: log)
     launcher = mock.Mock(process=process, has_panicked=lambda: "panicked" in log)
     prober = mock.Mock(ask=lambda patience: answer, is_answer_too_large=lambda: False)
@@ -80,7 +80,7 @@ def test_a_classifier_prefers_a_panic_to_an_exit_and_that_to_a_silence(answer, l
     assert (failure and failure.group) == group
 
 
-def test_a_starter_waits_for_an_answer_and_identifies_the_node_only_once():
+def test_starter_waits_for_an_answer_and_identifies_the_node_only_once():
     launcher = mock.Mock(start_timeout=30)
     prober = mock.Mock(ask=mock.Mock(side_effect=[None, b"first", b"second"]))
     starter = Starter(launcher, mock.Mock(), prober)
@@ -90,7 +90,7 @@ def test_a_starter_waits_for_an_answer_and_identifies_the_node_only_once():
     assert starter.starts == launcher.launch.call_count == launcher.begin_test.call_count == 2
 
 
-def test_a_waiter_stops_at_a_crash_and_at_its_deadline():
+def test_waiter_stops_at_a_crash_and_at_its_deadline():
     Waiter(has_crashed=lambda: True).sleep(3600)
     waiter = Waiter(has_crashed=lambda: False)
     with waiter.until(time.monotonic() - 1), pytest.raises(TimeUpError):
@@ -98,7 +98,7 @@ def test_a_waiter_stops_at_a_crash_and_at_its_deadline():
     waiter.require_time()
 
 
-def test_an_attribute_of_a_target_can_be_assigned_and_patched(node):
+def test_target_attribute_can_be_assigned_and_patched(node):
     with closing(Target(node.getsockname())) as target:
         target.patience = 1.5
         with mock.patch.object(target, "patience", 9):

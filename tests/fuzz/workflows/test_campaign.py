@@ -38,7 +38,7 @@ def far_away(data: bytes) -> bool:
 
 
 @pytest.mark.parametrize("allow_remote", [False, True])
-def test_only_a_campaign_that_may_names_other_machines(tmp_path: Path, allow_remote: bool) -> None:
+def test_campaign_only_sends_remote_addresses_with_allow_remote(tmp_path: Path, allow_remote: bool) -> None:
     sent: list[bytes] = []
     captured = [encode(syn_ack([entry(ChitchatId(f"n{index}", 1, AWAY))], ())) for index in range(4)]
     target = StubTarget(lambda messages: sent.extend(messages))
@@ -53,7 +53,7 @@ def test_only_a_campaign_that_may_names_other_machines(tmp_path: Path, allow_rem
     assert (running.progress.kept_back > 0) is not allow_remote
 
 
-def test_a_campaign_may_run_in_any_thread(tmp_path: Path) -> None:
+def test_campaign_can_run_outside_the_main_thread(tmp_path: Path) -> None:
     target = StubTarget(lambda messages: None)
     running = Campaign(target, Plan(strategies=("order", "lives"), cases=30, rate=1e9), tmp_path)
     thread = threading.Thread(target=running.run)
@@ -96,7 +96,7 @@ def enough(batches: Counter[str], count: int = 1200) -> None:
 
 
 @pytest.mark.long
-def test_a_strategy_that_only_makes_a_known_failure_is_taken_seldom_but_goes_on(
+def test_strategy_that_repeats_a_finding_drops_to_the_minimum_weight(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """However fast the machine is: batches are counted, and which strategy has the next is drawn from a seed."""
@@ -119,7 +119,7 @@ def test_each_strategy_sends_a_case_before_any_sends_a_second(tmp_path: Path) ->
     assert running.untried == []
 
 
-def test_each_trap_has_its_turn_early(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_trap_is_sent_within_the_first_150_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A run of a few minutes has some hundred batches, because what is found is narrowed in between."""
     monkeypatch.setattr("scapy_chitchat.fuzz.oracles.delayed_failures.SLOWEST", 0.0)
     batches: list[str] = []

@@ -41,7 +41,7 @@ from tests.support.waiting import TIMEOUT
 
 
 @pytest.mark.long
-def test_a_finding_comes_back_from_its_folder(tmp_path: Path) -> None:
+def test_finding_round_trips_through_its_folder(tmp_path: Path) -> None:
     messages = (case("order", 1, 1, CONTEXT).messages[0], b"\x00broken", b"", case("blocks", 1, 3, CONTEXT).messages[0])
     finding = sample_finding(messages)
     write_finding(finding, tmp_path / "one")
@@ -58,7 +58,7 @@ def _fields(finding: CampaignFinding) -> dict[str, Any]:
 
 
 @pytest.mark.long
-def test_cases_are_written_as_the_layers_that_build_them() -> None:
+def test_as_python_writes_expressions_that_rebuild_the_message() -> None:
     for name in ("order", "lengths", "blocks", "strings"):
         for number in range(8):
             (message,) = case(name, 3, number, CONTEXT).messages
@@ -68,7 +68,7 @@ def test_cases_are_written_as_the_layers_that_build_them() -> None:
     assert "ChitchatAck(" in as_python((encode(ack(section(FAKE_NODES[0], []))),), "x")
 
 
-def test_messages_for_another_target_get_its_ids() -> None:
+def test_readdress_gives_messages_the_generation_of_the_new_target() -> None:
     own = CONTEXT.receiver
     data = encode(syn_ack([entry(own)], section(own._replace(generation_id=8), [])))
     there = Context("d", ChitchatId("own", 1000, "127.0.0.1:7280"))
@@ -89,7 +89,7 @@ def test_messages_for_another_target_get_its_ids() -> None:
         pytest.param("hang", "no longer answers a Syn", "silence", marks=pytest.mark.long),
     ],
 )
-def test_a_target_that_ends_or_falls_silent_is_found(
+def test_campaign_finds_and_reduces_an_exit_a_signal_or_a_hang(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, how: str, symptom: str, kind: str
 ) -> None:
     monkeypatch.setattr(narrowing, "NARROW_PATIENCE", 0.4)
@@ -122,7 +122,7 @@ class SlowOracle:
 
 
 @pytest.mark.long
-def test_a_panic_that_comes_after_the_answer_is_a_finding(tmp_path: Path) -> None:
+def test_panic_during_the_oracles_checks_is_a_finding(tmp_path: Path) -> None:
     """The node has answered a Syn since the case, and panics while oracles look at it. There is no case after it."""
     port = free_port()
     late = (
@@ -144,7 +144,7 @@ def test_a_panic_that_comes_after_the_answer_is_a_finding(tmp_path: Path) -> Non
 
 
 @pytest.mark.long
-def test_a_target_that_also_ends_without_a_case_is_not_reproduced(tmp_path: Path) -> None:
+def test_narrow_finding_does_not_confirm_an_exit_that_happens_anyway(tmp_path: Path) -> None:
     port = free_port()
     source = FAKE_NODE_SCRIPT.replace("while True:", "threading.Timer(0.3, os._exit, [7]).start()\nwhile True:")
     (tmp_path / "fake.py").write_text(source.replace("import os,", "import threading, os,"))
@@ -161,7 +161,9 @@ def test_a_target_that_also_ends_without_a_case_is_not_reproduced(tmp_path: Path
 
 
 @needs_spawn
-def test_only_what_is_tried_again_brings_a_backtrace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_backtraces_are_only_enabled_when_a_finding_is_replayed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A real node takes a tenth of a second for one."""
     monkeypatch.setenv("RUST_BACKTRACE", "1")
     fake = tmp_path / "fake.py"
@@ -186,7 +188,7 @@ def test_only_what_is_tried_again_brings_a_backtrace(tmp_path: Path, monkeypatch
 
 
 @needs_spawn
-def test_a_panic_counts_only_if_a_case_may_have_made_it(tmp_path: Path) -> None:
+def test_panic_logged_during_startup_is_not_a_failure(tmp_path: Path) -> None:
     """A node may write of an earlier crash when it starts."""
     fake = tmp_path / "fake.py"
     says = 'print("panicked at /{}/a-1.0/src/{}.rs:7:1:", file=sys.stderr, flush=True)'
@@ -242,7 +244,7 @@ def campaign_against(address: tuple[str, int], folder: Path, cases: int, **more:
 
 
 @pytest.mark.long
-def test_an_echo_server_is_no_finding(serve: Any, tmp_path: Path) -> None:
+def test_echo_server_causes_no_findings(serve: Any, tmp_path: Path) -> None:
     address = serve(lambda listening, data, peer: listening.sendto(data, peer))
     campaign = campaign_against(address, tmp_path, 1000)
     assert not campaign.progress.findings
@@ -251,7 +253,7 @@ def test_an_echo_server_is_no_finding(serve: Any, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_slow_node_is_no_finding(serve: Any, tmp_path: Path) -> None:
+def test_slow_node_causes_no_findings(serve: Any, tmp_path: Path) -> None:
     answer = encode(syn_ack((), ()))
 
     def slowly(listening: socket.socket, data: bytes, peer: Any) -> None:
@@ -264,14 +266,14 @@ def test_a_slow_node_is_no_finding(serve: Any, tmp_path: Path) -> None:
     assert campaign.target.slowest > 0.2
 
 
-def test_the_rate_is_bounded(serve: Any, tmp_path: Path) -> None:
+def test_campaign_keeps_to_its_rate_limit(serve: Any, tmp_path: Path) -> None:
     address = serve(lambda listening, data, peer: listening.sendto(data, peer))
     started = time.monotonic()
     campaign_against(address, tmp_path, 100, rate=100.0, strategies=("addresses",))
     assert time.monotonic() - started > 0.4
 
 
-def test_nobody_there_is_said() -> None:
+def test_start_raises_if_nothing_answers() -> None:
     target = Target(("127.0.0.1", free_port()), patience=0.3)
     with pytest.raises(TargetDownError, match="nothing answers"):
         target.start()
@@ -279,7 +281,7 @@ def test_nobody_there_is_said() -> None:
 
 
 @needs_spawn
-def test_a_node_that_cannot_start_is_said() -> None:
+def test_start_raises_with_the_exit_code_if_the_node_exits() -> None:
     failing = Target(("127.0.0.1", free_port()), f"{sys.executable} -c 'raise SystemExit(\"not today\")'")
     with pytest.raises(TargetDownError, match="exited before it answered, with exit code 1: not today"):
         failing.start()
@@ -289,7 +291,7 @@ def test_a_node_that_cannot_start_is_said() -> None:
 
 
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_a_cluster_id_may_be_empty(peer: Path) -> None:
+def test_target_accepts_an_empty_cluster_id(peer: Path) -> None:
     port = free_port()
     command = f"{peer} node --version 0.13 --node-id own --listen 127.0.0.1:{port} --cluster-id="
     target = Target(("127.0.0.1", port), command, "")
@@ -298,7 +300,7 @@ def test_a_cluster_id_may_be_empty(peer: Path) -> None:
     target.close()
 
 
-def test_targets_off_this_machine_are_refused() -> None:
+def test_run_refuses_a_remote_target_without_allow_remote() -> None:
     done = run("fuzz", "run", "--to", "192.0.2.1:7280", "-n", "1")
     assert done.returncode == 2
     assert "--allow-remote" in done.stderr
@@ -316,7 +318,7 @@ def spawn_command(peer: Path, version: str, port: int) -> str:
 @pytest.mark.long
 @pytest.mark.parametrize("version", ["0.10", "0.13"])
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_a_real_node_is_stopped_and_the_case_reproduces(peer: Path, tmp_path: Path, version: str) -> None:
+def test_run_finds_a_crate_panic_that_reproduce_and_minimize_confirm(peer: Path, tmp_path: Path, version: str) -> None:
     port = free_port()
     to = f"127.0.0.1:{port}"
     strategies = ["--strategy", "order", "--strategy", "strings"]
@@ -343,7 +345,7 @@ def test_a_real_node_is_stopped_and_the_case_reproduces(peer: Path, tmp_path: Pa
 
 @pytest.mark.long
 @pytest.mark.parametrize("stop", ["SIGTERM", "SIGHUP"])
-def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_path: Path, stop: str) -> None:
+def test_run_stopped_by_a_signal_prints_its_summary_and_stops_the_node(peer: Path, tmp_path: Path, stop: str) -> None:
     port = free_port()
     command = spawn_command(peer, "0.13", port)
     words = ["run", "--to", f"127.0.0.1:{port}", "--spawn", command, "--strategy", "truncation", "-o", str(tmp_path)]
@@ -372,7 +374,7 @@ def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_pat
 
 @pytest.mark.long
 @pytest.mark.usefixtures("short_fuzzer_waits")
-def test_a_node_without_spawn_is_only_watched(peer: Path, tmp_path: Path) -> None:
+def test_campaign_without_spawn_saves_an_untried_finding_and_stops(peer: Path, tmp_path: Path) -> None:
     port = free_port()
     process = Process(spawn_command(peer, "0.13", port))
     target = Target(("127.0.0.1", port), patience=1.0)

@@ -48,7 +48,7 @@ def fails_with(error: Exception) -> Any:
     ("error", "sentence"),
     [(OSError(28, "No space left on device", "f"), "f: No space left"), (KeyError("x"), "KeyError")],
 )
-def test_an_error_of_the_tool_is_no_finding(
+def test_internal_error_in_run_exits_4_and_still_writes_the_reports(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, silent: tuple[str, str], error: Exception, sentence: str
 ) -> None:
     monkeypatch.setattr(Campaign, "run", fails_with(error))
@@ -61,16 +61,14 @@ def test_an_error_of_the_tool_is_no_finding(
     assert not sarif_run["invocations"][0]["executionSuccessful"]
 
 
-def test_an_error_of_the_tool_does_not_say_that_a_finding_is_still_there(
-    sent: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_internal_error_in_reproduce_or_minimize_exits_4(sent: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Target, "start", fails_with(OSError(24, "Too many open files")))
     for command in ("reproduce", "minimize"):
         done = run("fuzz", command, sent, "--trust")
         assert (done.returncode, "Too many open files" in done.stderr) == (4, True)
 
 
-def test_files_that_cannot_be_read_or_written_are_wrong_usage(tmp_path: Path, silent: tuple[str, str]) -> None:
+def test_unreadable_or_unwritable_path_exits_2(tmp_path: Path, silent: tuple[str, str]) -> None:
     missing = tmp_path / "no" / "file"
     for words in (
         ("generate", "-n", "1", "-w", missing),
@@ -84,7 +82,7 @@ def test_files_that_cannot_be_read_or_written_are_wrong_usage(tmp_path: Path, si
 
 
 @needs_linux("/dev/full")
-def test_when_a_report_cannot_be_written_the_result_is_still_printed(
+def test_run_prints_its_summary_and_exits_4_if_a_report_cannot_be_written(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, silent: Any
 ) -> None:
     monkeypatch.setattr(Campaign, "run", lambda campaign: setattr(campaign.progress, "cases", 5))

@@ -108,7 +108,7 @@ CAPTURES = [PCAPS / name for name in ("v0-ipv6.pcap", "v0-three-nodes.pcap", "v1
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 @pytest.mark.parametrize("strategy", STRATEGIES)
-def test_no_case_reaches_anybody_else(peer: Path, tmp_path: Path, strategy: str) -> None:
+def test_fuzzed_node_sends_nothing_to_another_machine(peer: Path, tmp_path: Path, strategy: str) -> None:
     captures = [f"--capture={path}" for path in CAPTURES]
     frames, changed = fuzzed(peer, tmp_path, "-n", "1000", "--time", "10", "--strategy", strategy, *captures)
     assert not frames
@@ -116,7 +116,7 @@ def test_no_case_reaches_anybody_else(peer: Path, tmp_path: Path, strategy: str)
 
 
 @pytest.mark.usefixtures("namespaces")
-def test_the_bystander_is_reached_where_that_is_allowed(peer: Path, tmp_path: Path) -> None:
+def test_fuzzed_node_reaches_the_bystander_with_allow_remote(peer: Path, tmp_path: Path) -> None:
     """So the test above can fail."""
     frames, changed = fuzzed(peer, tmp_path, "-n", "300", "--strategy", "addresses", "--allow-remote")
     assert frames
@@ -124,7 +124,7 @@ def test_the_bystander_is_reached_where_that_is_allowed(peer: Path, tmp_path: Pa
 
 
 @pytest.mark.parametrize("allow_remote", [False, True])
-def test_a_target_with_members_elsewhere_is_not_told_of_forged_ones(allow_remote: bool) -> None:
+def test_start_refuses_a_node_with_remote_members_unless_allowed(allow_remote: bool) -> None:
     members = [ChitchatId("own", 1, ""), ChitchatId("other", 2, "192.0.2.7:7280")]
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as node:
         node.bind(("127.0.0.1", 0))
@@ -155,7 +155,7 @@ def is_loopback(text: str) -> bool:
 
 
 @pytest.mark.parametrize("version", ["0.9", "0.10", "0.11", "0.13"])
-def test_no_real_node_reads_an_address_elsewhere_in_what_is_sent(peer: Path, version: str) -> None:
+def test_names_elsewhere_flags_every_remote_address_that_a_real_node_decodes(peer: Path, version: str) -> None:
     """Malformed cases, too: what one version refuses another may take."""
     context = with_captured(CONTEXT, [message.data for message in read_messages(CAPTURES)][::9])
     cases = [case(name, 1, number, context).messages for name in STRATEGIES for number in range(60)]

@@ -23,7 +23,7 @@ def minimize_twice(application, seconds):
 
 
 @pytest.mark.parametrize(("seconds", "is_known"), [(20, False), (150, True)])
-def test_the_advised_time_is_enough_for_a_pair(seconds, is_known):
+def test_advised_time_is_enough_to_find_a_pair_of_culprits(seconds, is_known):
     application = Application((Bug("two keys", "panic"),), KEYS, interval=1.0, start=9)
     first, second, progress = minimize_twice(application, seconds)
     assert (first.finding.cause, first.needs_several) == ("", is_known)
@@ -31,7 +31,7 @@ def test_the_advised_time_is_enough_for_a_pair(seconds, is_known):
     assert application.bugs[0].is_described_by(second.finding.cause)
 
 
-def test_a_single_culprit_is_not_ruled_out():
+def test_minimize_does_not_rule_out_a_single_culprit_when_time_runs_out():
     application = Application((Bug("key", "panic"),), KEYS, interval=1.0, start=9)
     _, second, progress = minimize_twice(application, 20)
     assert application.bugs[0].is_described_by(second.finding.cause)

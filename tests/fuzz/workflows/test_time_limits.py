@@ -30,7 +30,7 @@ def report_of(clock, folder, seconds, application=APPLICATION, has_bug=True):
         return Report.of(campaign)
 
 
-def test_only_keys_that_the_application_could_read_are_tested(clock, tmp_path):
+def test_report_lists_keys_as_unvaried_if_the_run_was_too_short(clock, tmp_path):
     short, longer = (report_of(clock, tmp_path, seconds, has_bug=False) for seconds in (2, 30))
     assert (short.keys, "slots" in short.unvaried, short.seconds < 3.5) == ([], True, True)
     assert (sorted(longer.keys), longer.unvaried) == (["meta", "slots"], [])
@@ -38,7 +38,7 @@ def test_only_keys_that_the_application_could_read_are_tested(clock, tmp_path):
     assert report_of(clock, tmp_path, longer.seconds_needed, has_bug=False).seconds_needed == 0
 
 
-def test_reproduce_remembers_a_failure_and_a_fix_passes_in_a_minute(clock, tmp_path):
+def test_reproduce_records_a_failure_and_then_passes_a_fix_within_a_minute(clock, tmp_path):
     (reported,) = report_of(clock, tmp_path, 12).findings
     folder = tmp_path / reported.folder
     assert reproduce_outcome(APPLICATION, clock, 1, read_finding(folder), has_bug=False) == "cannot tell"
@@ -52,7 +52,7 @@ def test_reproduce_remembers_a_failure_and_a_fix_passes_in_a_minute(clock, tmp_p
         assert len(list(try_again(target, read_finding(folder), 6, lambda: None))) == 6
 
 
-def test_minimize_stops_in_time_and_keeps_what_it_has_reached(clock, tmp_path):
+def test_minimize_stops_on_time_and_keeps_its_progress(clock, tmp_path):
     (reported,) = report_of(clock, tmp_path, 12).findings
     with closing(ModelTarget(APPLICATION, clock, 1)) as target:
         minimization, started = Minimization(read_finding(tmp_path / reported.folder), target), clock.now
@@ -62,7 +62,7 @@ def test_minimize_stops_in_time_and_keeps_what_it_has_reached(clock, tmp_path):
     assert (minimization.finding.reproduced, minimization.finding.cause) == (1, "")
 
 
-def test_minimize_does_not_pass_a_case_that_fails_in_another_way(clock, tmp_path):
+def test_minimize_raises_if_another_failure_hides_the_finding(clock, tmp_path):
     (reported,) = report_of(clock, tmp_path, 30).findings
     other = Application((Bug("any member", "hang"),), KEYS)
     with closing(ModelTarget(other, clock, 1)) as target, pytest.raises(TargetDownError, match="another failure"):
@@ -70,7 +70,7 @@ def test_minimize_does_not_pass_a_case_that_fails_in_another_way(clock, tmp_path
 
 
 @pytest.mark.parametrize("trigger", ["change", "death with a key"])
-def test_the_script_of_a_case_has_layers_and_makes_the_node_fail(clock, tmp_path, trigger):
+def test_case_script_uses_layers_and_makes_the_node_fail(clock, tmp_path, trigger):
     application = Application((Bug(trigger, "panic"),), KEYS, timer=2.5, is_punctual=True, initial_interval=0.1)
     (reported,) = report_of(clock, tmp_path, 600, application).findings
     script = tmp_path / reported.folder / "case.py"

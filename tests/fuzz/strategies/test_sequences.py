@@ -22,7 +22,7 @@ from tests.support.commands import run
 from tests.support.fuzzing import CONTEXT
 
 
-def test_a_pause_is_the_time_between_two_packets() -> None:
+def test_pause_round_trips_as_a_gap_between_timestamps() -> None:
     messages = (b"first", b"second", Pause(300), b"third")
     packets = list(with_times(messages, 5))
     assert [moment for moment, _ in packets] == [5, 1005, 300_002_005]
@@ -31,7 +31,7 @@ def test_a_pause_is_the_time_between_two_packets() -> None:
     assert pause_seconds(messages) == 0.3
 
 
-def test_the_liar_goes_on_from_what_the_receiver_holds() -> None:
+def test_liar_strategy_continues_from_the_versions_that_the_node_holds() -> None:
     context = replace(CONTEXT, held=(entry(FAKE_NODES[0], 40, 1_000, 2_000),))
     starts = set()
     for number in range(100):
@@ -41,20 +41,20 @@ def test_the_liar_goes_on_from_what_the_receiver_holds() -> None:
     assert len(starts & set(range(1_990, 2_020))) > 4
 
 
-def test_the_same_context_gives_the_same_lies() -> None:
+def test_liar_and_variation_give_the_same_case_for_an_equal_context() -> None:
     context = replace(CONTEXT, held=tuple(entry(node, 2, 0, 7) for node in FAKE_NODES), corpus=((b"abc", b"def"),))
     for strategy in ("liar", "variation"):
         assert case(strategy, 1, 5, context) == case(strategy, 1, 5, replace(context))
 
 
-def test_cases_of_the_corpus_are_varied() -> None:
+def test_variation_strategy_varies_the_cases_of_the_corpus() -> None:
     kept = case("sequences", 1, 1, CONTEXT).messages
     varied = [case("variation", 1, number, replace(CONTEXT, corpus=(kept,))).messages for number in range(200)]
     assert sum(bool(set(messages) & set(kept)) for messages in varied) > 60
     assert len(set(varied)) > 150
 
 
-def test_a_node_comes_back_as_another_run_after_a_while() -> None:
+def test_lives_strategy_has_pauses_and_restarts_members() -> None:
     cases = [case("lives", 1, number, CONTEXT).messages for number in range(30)]
     assert all(map(pause_seconds, cases))
     runs_of_cases = [{node[:2] for message in messages for node in named(message)} for messages in cases]
@@ -65,7 +65,7 @@ def named(message: bytes) -> list[ChitchatId]:
     return [] if isinstance(message, Pause) else [id_of(entry) for entry in digest_of(decode(message))]
 
 
-def test_a_finding_keeps_its_pauses(tmp_path: Path) -> None:
+def test_finding_folder_keeps_the_pauses_of_its_case(tmp_path: Path) -> None:
     messages = (encode(syn_ack([entry(FAKE_NODES[0])], ())), Pause(250), encode(syn_ack((), ())))
     finding = CampaignFinding("g", "s", "lives", 1, 0, "127.0.0.1:7280", "", "c", CONTEXT.receiver, messages=messages)
     write_finding(finding, tmp_path / "one")
@@ -76,7 +76,7 @@ def test_a_finding_keeps_its_pauses(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_generated_cases_say_when_each_message_is_sent(tmp_path: Path) -> None:
+def test_generate_json_gives_the_time_of_each_message(tmp_path: Path) -> None:
     path = tmp_path / "lives.pcapng"
     assert run("fuzz", "generate", "--strategy", "lives", "-n", "2", "-w", path).returncode == 0
     lines = [

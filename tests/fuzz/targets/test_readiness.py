@@ -4,12 +4,12 @@
 from scapy_chitchat.fuzz.targets.readiness import Startup, StartupWatch, translator
 
 
-def test_ids_of_one_start_are_replaced_by_those_of_the_next():
+def test_translator_replaces_the_ids_of_one_start_with_those_of_the_next():
     renewed = translator({"shard:01JAAAAAAAAA": "5"}, {"shard:01JBBBBBBBBB": "6"})
     assert renewed("shard:01JAAAAAAAAA:5") == "shard:01JBBBBBBBBB:5"
 
 
-def test_a_start_is_over_when_the_late_keys_are_there():
+def test_startup_is_over_once_the_late_keys_have_appeared():
     startup = Startup()
     watch = StartupWatch(startup, {"state": "starting", "uptime": "0"})
     assert not watch.see({"state": "starting", "uptime": "1"}, 1.0)
@@ -19,7 +19,7 @@ def test_a_start_is_over_when_the_late_keys_are_there():
     assert startup.is_over({"state": "starting"}, 60.0), "a key that is long overdue is not waited for"
 
 
-def test_a_random_id_without_a_digit_is_no_late_key():
+def test_random_id_without_digits_is_not_taken_for_a_late_key():
     startup = Startup()
     watch = StartupWatch(startup, {"owner": "node-Ef3bQx7p", "state": "starting"})
     watch.restart({"owner": "node-KdTwbqZr", "state": "starting"})
