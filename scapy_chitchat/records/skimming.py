@@ -20,7 +20,7 @@ _ORDER_ERRORS_OF_ALL_RELEASES = frozenset({"no-node", "duplicate-node"})
 """The finding codes for a misplaced operation that every release rejects. chitchat 0.9 accepts ``version-order``."""
 
 
-class Outcome(Enum):
+class SkimOutcome(Enum):
     """What we found out about a compressed digest or delta."""
 
     READ = auto()
@@ -36,7 +36,7 @@ class Outcome(Enum):
 class Skimmed(NamedTuple):
     """The result of skimming a compressed digest or delta."""
 
-    outcome: Outcome
+    outcome: SkimOutcome
     items: Sequence[Any] = ()
     """If the outcome is READ, every item that a node could find. Repeated ones may be left out."""
 
@@ -56,7 +56,7 @@ def skim_streams(data: bytes) -> dict[str, Skimmed] | None:
     skimmed = {}
     for name, blocks in streams.items():
         skimmed[name] = _skim(name, blocks, data[VERSION_AT])
-        if skimmed[name].outcome is Outcome.INVALID:
+        if skimmed[name].outcome is SkimOutcome.INVALID:
             return None
     return skimmed
 
@@ -94,22 +94,22 @@ def _read_raw_blocks(fields: Fields) -> list[_RawBlock]:
 def _skim(name: str, blocks: Sequence[_RawBlock], protocol: int) -> Skimmed:
     """Read as much as possible of the digest or delta ``name``."""
     outcome = _check_blocks(blocks)
-    if outcome is Outcome.INVALID:
+    if outcome is SkimOutcome.INVALID:
         return Skimmed(outcome)
     try:
         items, is_complete = _leading_items(name, blocks, protocol)
     except DecodeError:
-        return Skimmed(Outcome.INVALID)
+        return Skimmed(SkimOutcome.INVALID)
     if name == "delta" and (misplaced := out_of_sequence(items)):
         _, code, _ = misplaced
         if code in _ORDER_ERRORS_OF_ALL_RELEASES:
-            return Skimmed(Outcome.INVALID)
-    return Skimmed(Outcome.READ, items) if is_complete else Skimmed(outcome)
+            return Skimmed(SkimOutcome.INVALID)
+    return Skimmed(SkimOutcome.READ, items) if is_complete else Skimmed(outcome)
 
 
-def _check_blocks(blocks: Iterable[_RawBlock]) -> Outcome:
+def _check_blocks(blocks: Iterable[_RawBlock]) -> SkimOutcome:
     """Return INVALID or DISPUTED if any block is, and otherwise UNKNOWN. One bad block is enough, wherever it is."""
-    outcome = Outcome.UNKNOWN
+    outcome = SkimOutcome.UNKNOWN
     for block in set(blocks):
         try:
             _content(block)
@@ -117,8 +117,8 @@ def _check_blocks(blocks: Iterable[_RawBlock]) -> Outcome:
             continue
         except UnpackError as error:
             if DISPUTED_ERROR not in str(error):
-                return Outcome.INVALID
-            outcome = Outcome.DISPUTED
+                return SkimOutcome.INVALID
+            outcome = SkimOutcome.DISPUTED
     return outcome
 
 

@@ -22,7 +22,7 @@ from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
 from scapy_chitchat.records.sections import delta_of, digest_of
-from scapy_chitchat.records.skimming import Outcome, Skimmed, skim_streams
+from scapy_chitchat.records.skimming import Skimmed, SkimOutcome, skim_streams
 from scapy_chitchat.wire.stream import DISPUTED_ERROR, has_libzstd_of_nodes
 
 LARGEST_DECODED = 1024 * 1024
@@ -90,15 +90,15 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     streams = unchecked_streams(data, error)
     if not streams:
         return False
-    if has_libzstd_of_nodes() and any(stream.outcome is Outcome.DISPUTED for stream in streams.values()):
-        return False
     has_read_digest = "digest" in decoded and error.stream != "digest"
     if "digest" in streams and not has_read_digest:
         return True
 
     # The fuzzer makes deltas huge or corrupt on purpose, so look closer rather than holding all of those back.
     outcome, operations = streams["delta"]
-    if outcome is not Outcome.READ:
+    if outcome is SkimOutcome.DISPUTED:
+        return not has_libzstd_of_nodes()
+    if outcome is not SkimOutcome.READ:
         return True
     nodes = (id_of(op) for op in operations if type(op) is NodeOp)
     return any_remote(nodes, reader_address) or _has_remote_value(operations)

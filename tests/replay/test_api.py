@@ -6,7 +6,17 @@ import warnings
 
 import pytest
 
-from scapy_chitchat import Block, CaptureError, Chitchat, ChitchatAck, ChitchatSyn, NodeDigest, replay_captures
+from scapy_chitchat import (
+    Block,
+    CaptureError,
+    Chitchat,
+    ChitchatAck,
+    ChitchatSyn,
+    NodeDigest,
+    NodeOp,
+    SetMaxVersionOp,
+    replay_captures,
+)
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.replay import Choice, Rewriting, names_elsewhere
 from scapy_chitchat.replay.guards import NAMES_ELSEWHERE, UNREAD_BLOCK
@@ -64,19 +74,25 @@ def test_remote_values_are_reported_once_and_before_they_are_sent(fill_gaps):
 
 
 ENTRIES = bytes(NodeDigest(ip="192.0.2.7")) * 390
+OPERATIONS = bytes(SetMaxVersionOp(max_version=1)) * 1800
+CORRUPT = [Block(type=1, data=bytes.fromhex("28b52ffd 0000 070000"))]
 UNREAD = {
-    "too large": [Block(type=1, data=compress_block(ENTRIES)[1])] * 80,
-    "corrupt": [Block(type=1, data=bytes.fromhex("28b52ffd 0000 070000"))],
+    "too large": (
+        [Block(type=1, data=compress_block(ENTRIES)[1])] * 80,
+        [Block(data=bytes(NodeOp(ip="192.0.2.7"))), *[Block(type=1, data=compress_block(OPERATIONS)[1])] * 80],
+    ),
+    "corrupt": (CORRUPT, CORRUPT),
 }
+"""The blocks of a digest and of a delta."""
 
 
 @pytest.mark.parametrize("blocks", UNREAD.values(), ids=UNREAD)
 @pytest.mark.parametrize("more", [[], ["--to-loopback"]])
 def test_a_block_that_only_a_node_may_read_is_not_sent(tmp_path, udp_receiver, blocks, more):
-    blocks = [*blocks, Block(type=0)]
+    digest, delta = ([*stream, Block(type=0)] for stream in blocks)
     syn, ack = (
         bytes(Chitchat(version=1) / body)
-        for body in (ChitchatSyn(digest_blocks=blocks), ChitchatAck(delta_blocks=blocks))
+        for body in (ChitchatSyn(digest_blocks=digest), ChitchatAck(delta_blocks=delta))
     )
     no_zstd = bytes(Chitchat(version=1) / ChitchatSyn(digest_blocks=[Block(type=1, data=b"not zstd at all")]))
     with CaptureWriter(tmp_path / "a.pcapng") as writer:

@@ -172,8 +172,8 @@ def _results() -> Iterator[str]:
         """You can paste a title just as it appears in any of the reports. If it ends with a key or a kind of member,
         such as `(key "role")`, the same failure still fails the run when something else turns out to cause it. A
         finding marked `(cause unknown)` is accepted, because it may be the one you listed. To accept a failure whatever
-        its cause, leave out the part in parentheses. To accept a crash whatever its reason, also leave out the colon
-        and the reason after it."""
+        its cause, leave out the part in parentheses, which you also have to do to use wildcards. To accept a crash
+        whatever its reason, also leave out the colon and the reason after it."""
     )
     yield "## JUnit and SARIF reports"
     yield paragraph(

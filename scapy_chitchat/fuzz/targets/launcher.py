@@ -16,7 +16,7 @@ from scapy_chitchat.fuzz.process import (
     run_check,
 )
 from scapy_chitchat.fuzz.targets.port import RELEASE_SECONDS, NodePort
-from scapy_chitchat.fuzz.targets.settings import Part, Setting
+from scapy_chitchat.fuzz.targets.settings import Setting, TargetPart
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.udp import Address
 
@@ -27,7 +27,7 @@ CHECK_AGAIN = 0.1
 """Seconds to wait before repeating a failed check."""
 
 
-class Launcher(Part):
+class Launcher(TargetPart):
     """Owns the process of the node at ``address``. An empty ``command`` means that the user started the node."""
 
     command = Setting[str]()

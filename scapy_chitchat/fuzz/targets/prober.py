@@ -21,7 +21,7 @@ from itertools import cycle
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.strategies.draw import DEFAULT_RECEIVER, Context
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
-from scapy_chitchat.fuzz.targets.settings import Part, Setting
+from scapy_chitchat.fuzz.targets.settings import Setting, TargetPart
 from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.fuzz.targets.view import View
 from scapy_chitchat.net.addresses import join_address
@@ -60,7 +60,7 @@ DEAD_STEPS = 5
 """The observer's first this many messages all have the same heartbeat, so that the node doesn't consider it live."""
 
 
-class Prober(Part):
+class Prober(TargetPart):
     """Asks the node behind ``sockets`` who it is and what it holds."""
 
     patience = Setting[float]()

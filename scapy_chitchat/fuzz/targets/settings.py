@@ -17,7 +17,7 @@ from typing import Any, Generic, TypeVar
 T = TypeVar("T")
 
 
-class Part:
+class TargetPart:
     """The base class for a part that has settings. It also works on its own, without an ``owner``."""
 
     def __init__(self) -> None:
@@ -30,12 +30,12 @@ class Part:
 
 
 class Setting(Generic[T]):
-    """An attribute of a Part that its owner can override."""
+    """An attribute of a TargetPart that its owner can override."""
 
-    def __set_name__(self, _part_class: type[Part], name: str) -> None:
+    def __set_name__(self, _part_class: type[TargetPart], name: str) -> None:
         self._name = name
 
-    def __get__(self, part: Part | None, _part_class: type[Part]) -> T:
+    def __get__(self, part: TargetPart | None, _part_class: type[TargetPart]) -> T:
         value: Any
         if part is None:
             value = self
@@ -46,7 +46,7 @@ class Setting(Generic[T]):
             value = part.stored[self._name]
         return value  # type: ignore[no-any-return]
 
-    def __set__(self, part: Part, value: T) -> None:
+    def __set__(self, part: TargetPart, value: T) -> None:
         override = getattr(type(part.owner), self._name, None)
         is_read_only = isinstance(override, property) and override.fset is None
         if is_read_only or not self._can_delegate(part):
@@ -55,11 +55,11 @@ class Setting(Generic[T]):
         with self._delegating(part):
             setattr(part.owner, self._name, value)
 
-    def _can_delegate(self, part: Part) -> bool:
+    def _can_delegate(self, part: TargetPart) -> bool:
         return part.owner is not None and self._name not in part.delegated
 
     @contextmanager
-    def _delegating(self, part: Part) -> Iterator[None]:
+    def _delegating(self, part: TargetPart) -> Iterator[None]:
         part.delegated.add(self._name)
         try:
             yield

@@ -16,7 +16,7 @@ from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.targets.launcher import CHECK_AGAIN, Launcher
 from scapy_chitchat.fuzz.targets.prober import ASK_AGAIN, Prober
 from scapy_chitchat.fuzz.targets.readiness import Startup
-from scapy_chitchat.fuzz.targets.settings import Part, Setting
+from scapy_chitchat.fuzz.targets.settings import Setting, TargetPart
 from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.net.queues import sockets_at
 from scapy_chitchat.records.classes import NodeDigest
@@ -29,7 +29,7 @@ KEYS_ASK = 0.05
 """Seconds between probes to a node whose application is starting."""
 
 
-class Starter(Part):
+class Starter(TargetPart):
     """Takes a node through the steps of a start, and measures how long they take."""
 
     startup = Setting[Startup]()
