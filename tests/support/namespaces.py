@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Network namespaces for tests and recipes: networks of our own that touch no other, and are gone afterwards."""
+"""Creates temporary network namespaces for tests and tools, and the links and tunnels between them.
+
+A namespace is represented by its *command prefix*, the words that you put in front of a command to run it there.
+"""
 
 from __future__ import annotations
 
@@ -16,26 +19,26 @@ MTU = 1500
 
 
 class NoNamespaces(Exception):
-    """Namespaces cannot be made here, and why."""
+    """This machine can't create the namespace or device. The message says why."""
 
 
 NOT_IN_KERNEL = "this machine's kernel makes no"
-"""How it is said that the kernel itself lacks what a test needs: nothing that is installed would help."""
+"""Starts the reason for a skip if the kernel is missing a feature. CI allows such skips, because it can't fix them."""
 
 
 @cache
 def check_namespaces() -> None:
-    """Raises NoNamespaces where none can be made."""
+    """Raise NoNamespaces unless this process can create namespaces."""
     if sys.platform != "linux":
         raise NoNamespaces("only Linux has network namespaces")
     if os.geteuid() != 0:
-        raise NoNamespaces("making network namespaces needs root")
-    if why := program_skip_reason("ip"):
-        raise NoNamespaces(why)
+        raise NoNamespaces("creating network namespaces needs root")
+    if reason := program_skip_reason("ip"):
+        raise NoNamespaces(reason)
     name = f"chitchat-{os.getpid()}-trial"
-    done = subprocess.run(["ip", "netns", "add", name], capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise NoNamespaces(f"network namespaces cannot be made: {done.stderr.strip()}")
+    result = subprocess.run(["ip", "netns", "add", name], capture_output=True, text=True, check=False)
+    if result.returncode:
+        raise NoNamespaces(f"could not create a network namespace: {result.stderr.strip()}")
     _ip("netns", "del", name)
 
 
@@ -45,7 +48,7 @@ def _ip(*arguments: str) -> None:
 
 @contextmanager
 def namespace(label: str = "test") -> Iterator[list[str]]:
-    """A namespace with a loopback of MTU 1500. Gives what to put before a command to run it there."""
+    """Create a namespace and yield its command prefix. Its loopback has the MTU of Ethernet, so it fragments."""
     check_namespaces()
     name = f"chitchat-{os.getpid()}-{label}"
     _ip("netns", "add", name)
@@ -57,58 +60,61 @@ def namespace(label: str = "test") -> Iterator[list[str]]:
 
 
 TUNNEL = "inner"
-"""The name of the tunnel's device at either end of a link."""
+"""The name of the tunnel device at each end of a link."""
 TUNNEL_MTU = 1450
 NETWORK = "5001"
 DEVICES = {
     "vxlan": ("vxlan", "id", NETWORK, "dstport", "4789"),
     "geneve": ("geneve", "id", NETWORK),
 }
-"""Kinds of tunnels, as ip link makes their devices."""
+"""The arguments to ``ip link add ... type`` for each kind of tunnel."""
 
 
 def add_tunnel(ends: Sequence[list[str]], kind: str, outer: Sequence[str], inner: Sequence[Sequence[str]]) -> None:
-    """A tunnel over a link, whose ends have the addresses ``outer``; its devices have those of ``inner``, as /24.
+    """Add a tunnel between two linked namespaces. Raises NoNamespaces if the kernel doesn't support that kind.
 
-    Raises NoNamespaces where this machine's kernel has no such tunnels.
+    ``outer``: each end's address on the link. ``inner``: each end's addresses in the tunnel, such as 10.78.0.1/24.
     """
-    for command_prefix, there, addresses in zip(ends, reversed(outer), inner, strict=True):
+    for command_prefix, remote, addresses in zip(ends, reversed(outer), inner, strict=True):
         name = command_prefix[-1]
-        command = ["ip", "-n", name, "link", "add", TUNNEL, "type", *DEVICES[kind], "remote", there]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise NoNamespaces(f"{NOT_IN_KERNEL} {kind} device: {done.stderr.strip()}")
+        command = ["ip", "-n", name, "link", "add", TUNNEL, "type", *DEVICES[kind], "remote", remote]
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        if result.returncode:
+            raise NoNamespaces(f"{NOT_IN_KERNEL} {kind} device: {result.stderr.strip()}")
         for address in addresses:
             _ip("-n", name, "address", "add", address, "dev", TUNNEL)
         _ip("-n", name, "link", "set", TUNNEL, "up", "mtu", str(TUNNEL_MTU))
 
 
 VETH = "gossip"
-"""The name of the interface at either end of a link."""
+"""The name of the interface at each end of a link."""
 
 
 @contextmanager
 def linked_namespaces(*ends: Sequence[str]) -> Iterator[list[list[str]]]:
-    """Two namespaces joined by a veth pair; each end has these addresses, as 10.77.0.1/24. Gives both as above."""
-    with ExitStack() as made:
-        inside = [made.enter_context(namespace(label)) for label in ("a", "b")]
-        names = [command_prefix[-1] for command_prefix in inside]
+    """Join two new namespaces with a veth pair, and yield their command prefixes.
+
+    ``ends``: the addresses of each end, such as ``["10.77.0.1/24"]``.
+    """
+    with ExitStack() as stack:
+        prefixes = [stack.enter_context(namespace(label)) for label in ("a", "b")]
+        names = [command_prefix[-1] for command_prefix in prefixes]
         _ip("link", "add", VETH, "netns", names[0], "type", "veth", "peer", "name", VETH, "netns", names[1])
         for name, addresses in zip(names, ends, strict=True):
             for address in addresses:
                 _ip("-n", name, "address", "add", address, "dev", VETH)
             _ip("-n", name, "link", "set", VETH, "up", "mtu", str(MTU))
-        yield inside
+        yield prefixes
 
 
 def add_route(command_prefix: list[str], gateway: str) -> None:
-    """A default route: what is for nobody known goes there."""
+    """Add a default route through ``gateway``."""
     _ip("-n", command_prefix[-1], "route", "add", "default", "via", gateway)
 
 
 def send_frames(command_prefix: list[str], frames: list[bytes]) -> None:
-    """Send frames as they are, from the interface of this end."""
-    sending = """
+    """Send raw frames from this namespace's end of the link."""
+    script = """
 import socket, sys
 with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as out:
     out.bind((sys.argv[1], 0))
@@ -116,4 +122,4 @@ with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as out:
         out.send(bytes.fromhex(line))
 """
     lines = "".join(f"{frame.hex()}\n" for frame in frames)
-    subprocess.run([*command_prefix, sys.executable, "-c", sending, VETH], input=lines, text=True, check=True)
+    subprocess.run([*command_prefix, sys.executable, "-c", script, VETH], input=lines, text=True, check=True)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What tests of ``sniff`` send, and how they read what is shown."""
+"""Runs ``sniff`` and tcpdump while a test sends traffic. Use ``run_sniff`` unless you need a separate process."""
 
 from __future__ import annotations
 
@@ -8,18 +8,16 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
-from scapy_chitchat import (
-    Chitchat,
-    ChitchatAck,
-    KeyValueOp,
-    NodeOp,
-)
-from tests.support.commands import COMMAND, PROGRAM
+from scapy_chitchat import Chitchat, ChitchatAck, KeyValueOp, NodeOp
+from scapy_chitchat.capture.sniffing import live
+from tests.support.commands import COMMAND, PROGRAM, CommandResult, run
 from tests.support.waiting import TIMEOUT, poll, wait_until
 
 LARGE_ACK = bytes(
@@ -28,21 +26,50 @@ LARGE_ACK = bytes(
 LISTENING_LINE = re.compile(
     "scapy-chitchat: listening on .*, (?:all UDP ports|UDP ports? [0-9, ]+)(?:, metrics at .*)?\n"
 )
-"""What ``sniff`` says on standard error when it begins."""
+"""Matches the line that ``sniff`` prints on standard error when it starts capturing."""
+
+
+def run_sniff(*arguments: object, traffic: Callable[[], object] = lambda: None) -> CommandResult:
+    """Run ``sniff`` in this process, as root. Once it is capturing, call ``traffic`` in another thread.
+
+    The capture stops when ``traffic`` has returned and everything that it sent has been read.
+    """
+    real_frames = live.LiveSource.frames
+    senders = []
+
+    def frames(source, on_tick=None):
+        sender = thread.submit(traffic)
+        senders.append(sender)
+        has_sent_everything = False
+        for frame in real_frames(source, on_tick):
+            if frame is None and has_sent_everything:
+                source.stop()
+            has_sent_everything = sender.done()
+            yield frame
+
+    with (
+        ThreadPoolExecutor(1) as thread,
+        patch.object(live.LiveSource, "frames", frames),
+        patch.object(live, "SHOW_AFTER_END", TIMEOUT),  # a busy machine may need longer for the backlog
+    ):
+        result = run("sniff", "--user", "root", *arguments)
+    for sender in senders:
+        sender.result()  # raises if ``traffic`` did
+    return result
 
 
 def send_udp(port: int, *messages: bytes, host: str = "127.0.0.1") -> None:
-    """Send datagrams to a port of this machine."""
+    """Send datagrams to a local port. The test must have bound it, for which ``udp_receiver`` is simpler."""
     with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as sender:
         for message in messages:
             sender.sendto(message, (host, port))
 
 
 def read_lines(process: subprocess.Popen[str], count: int) -> list[str]:
-    """The next lines of output; waits for them."""
+    """Wait for the next lines on a process's standard output, and return them."""
     assert process.stdout
     lines = [process.stdout.readline() for _ in range(count)]
-    assert all(lines), "the command has ended"
+    assert "" not in lines, f"the command exited early: {process.stderr.read()}"
     return [line.rstrip("\n") for line in lines]
 
 
@@ -50,7 +77,7 @@ SNIFF_COMMAND = [*COMMAND, "sniff"]
 
 
 def has_packet_socket(process: subprocess.Popen[Any]) -> bool:
-    """Whether a process listens on an interface, itself or through a program that it has started."""
+    """Return whether a process or one of its descendants has an active packet socket."""
     try:
         family = [str(process.pid)]
         for pid in family:
@@ -59,11 +86,15 @@ def has_packet_socket(process: subprocess.Popen[Any]) -> bool:
         rows = Path(f"/proc/{process.pid}/net/packet").read_text("utf-8").splitlines()[1:]
     except OSError:
         return False
-    return any(f"socket:[{row.split()[8]}]" in sockets and row.split()[3] != "0000" for row in rows)
+    for row in rows:
+        _, _, _, protocol, *_, inode = row.split()
+        if f"socket:[{inode}]" in sockets and protocol != "0000":  # the protocol is 0 until the socket is bound
+            return True
+    return False
 
 
 def handles_signals(process: subprocess.Popen[Any]) -> bool:
-    """Whether ``sniff`` has set its signal handlers, which it does a moment after it has opened its socket."""
+    """Return whether ``sniff`` has installed its signal handlers, which it does just after opening its socket."""
     lines = Path(f"/proc/{process.pid}/status").read_text().splitlines()
     caught = next(int(line.split()[1], 16) for line in lines if line.startswith("SigCgt:"))
     return bool(caught & 1 << (signal.SIGUSR2 - 1))
@@ -77,7 +108,7 @@ def running_sniff(
     program: str = PROGRAM,
     text: bool = True,
 ) -> Iterator[subprocess.Popen[Any]]:
-    """``scapy-chitchat sniff`` at work; it ends by itself where a test waits for it in vain."""
+    """Start ``sniff``, and yield once it is capturing. Its time limit keeps a failing test from hanging."""
     command = [*command_prefix, sys.executable, "-c", program, "sniff", "--seconds", str(4 * TIMEOUT), *arguments]
     process = subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE, text=text)
     try:
@@ -94,7 +125,7 @@ def running_sniff(
 def running_tcpdump(
     interface: str, path: Path, command_prefix: Sequence[str] = (), *, mebibytes: int = 64
 ) -> Iterator[subprocess.Popen[str]]:
-    """tcpdump at work, writing to ``path``; the kernel buffers so much for it."""
+    """Start tcpdump, and yield once it is saving UDP to ``path``. ``mebibytes``: the size of its kernel buffer."""
     command = ["tcpdump", "-i", interface, "-n", "-U", "-B", str(mebibytes << 10), "-s", "0", "-w", str(path), "udp"]
     process = subprocess.Popen([*command_prefix, *command], stderr=subprocess.PIPE, text=True)
     try:

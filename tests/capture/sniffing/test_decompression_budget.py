@@ -1,96 +1,158 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Which messages are too large to be read live."""
+"""Tests ``without_oversized``, which keeps decompression bombs from starving a live capture of CPU time.
 
-from __future__ import annotations
+Work is measured in items: the entries of a digest, and the operations of a delta.
+"""
 
 from collections import Counter
 
 import pytest
 
-from scapy_chitchat import KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp, read_messages
+from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture import Counters, Datagram, notes
-from scapy_chitchat.capture.sniffing.decompression_budget import BURST_SECONDS, RATES, without_oversized
+from scapy_chitchat.capture.sniffing import decompression_budget
+from scapy_chitchat.capture.sniffing.decompression_budget import BURST_SECONDS, FREE_GROWTH, RATES, without_oversized
+from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn
+from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT
 from scapy_chitchat.wire.stream import block_bytes, stream_bytes, unpacked_size
 from tests.support import PCAPS
 from tests.support.captures import STORY_PCAP
 from tests.support.decompression_bombs import ACK_HEADER, dense_ack
 from tests.support.legacy_zstd import legacy_frame
+from tests.support.packets import EMPTY_ACK
 
-NODE = bytes(NodeOp(node_id="n"))
+SOCKET_RATE, HOST_RATE, TOTAL_RATE = RATES
+ITEMS_PER_BLOCK = 7281
+"""The number of operations in each block of a ``dense_ack``."""
 
 
-def ack(*operations: bytes) -> bytes:
-    return ACK_HEADER + stream_bytes(NODE + b"".join(operations))
+def ack_with(*, keys, value):
+    node = NodeOp("n", 1, "10.0.0.1:7280", last_gc_version=0, from_version_excluded=0)
+    changes = [KeyValueOp(f"key-{version}", value, version, "Set") for version in range(1, keys + 1)]
+    return encode(Ack(delta=(node, *changes)))
 
 
-def apply_budget(*messages: bytes) -> tuple[list[bytes], Counters]:
+def syn_with(*, nodes):
+    digest = [NodeDigest(f"n{number}", 1, "10.0.0.1:7280", 0, 0, 0) for number in range(nodes)]
+    return encode(Syn(version=1, digest=tuple(digest)))
+
+
+def datagram(data, *, host="10.0.0.1", port=4000, milliseconds=0):
+    return Datagram(1, milliseconds, 3, host, port, "10.0.0.2", 7280, data, cut=0)
+
+
+def read(datagrams):
+    return list(without_oversized(datagrams, Counters()))
+
+
+# --- single messages ---
+
+
+@pytest.mark.parametrize("blocks", [15, 2500])
+def test_decompression_bombs_are_skipped_and_counted(blocks):
     counters = Counters()
-    datagrams = (Datagram(1, 1, 9, "10.0.0.1", 4000, "10.0.0.2", 7280, data, False) for data in messages)
-    return [each.data for each in without_oversized(datagrams, counters)], counters
-
-
-@pytest.mark.parametrize("blocks", [15, 65507])
-def test_decompression_bombs_are_skipped_and_counted(blocks: int) -> None:
-    found, counters = apply_budget(dense_ack(1, blocks), ack(), dense_ack(2, blocks))
-    assert found == [ack()]
+    datagrams = [datagram(dense_ack(1, blocks)), datagram(EMPTY_ACK), datagram(dense_ack(2, blocks))]
+    assert list(without_oversized(datagrams, counters)) == [datagram(EMPTY_ACK)]
     assert list(notes(counters)) == [
         "2 messages not read: too much decompressed data for a live capture; the last one came from 10.0.0.1:4000"
     ]
 
 
 @pytest.mark.parametrize(
-    "message",
+    "build",
     [
-        ack(bytes(KeyValueOp(key="k", value=" " * 60_000, version=1))),
-        ack(*(bytes(KeyValueOp(key=f"key-{n}", value="1", version=n)) for n in range(1, 9000))),
-        ack(*(bytes(KeyValueOp(key=f"key-{n}", value='{"state":"ready"}' * 5, version=n)) for n in range(1, 2000))),
-        b"\x53\xb0\1\0" + stream_bytes(b"".join(bytes(NodeDigest(node_id=f"n{n}")) for n in range(3000))) + bytes(2),
-        b"no message" + b"\xb5\x2f\xfd" * 1000,
+        pytest.param(lambda: ack_with(keys=1, value=" " * 60_000), id="one long value"),
+        pytest.param(lambda: ack_with(keys=9000, value="1"), id="many keys"),
+        pytest.param(lambda: ack_with(keys=2000, value='{"state":"ready"}' * 5), id="many equal values"),
+        pytest.param(lambda: syn_with(nodes=3000), id="many nodes"),
     ],
-    ids=["one long value", "many keys", "equal values", "many nodes", "no message"],
 )
-def test_large_messages_that_real_nodes_may_send_are_read(message: bytes) -> None:
-    assert apply_budget(message)[0] == [message]
+def test_large_messages_that_real_nodes_may_send_are_read(build):
+    message = datagram(build())
+    assert read([message]) == [message]
 
 
-def count_read_messages(*senders: tuple[str, int, bytes], seconds: int = 10) -> Counter[tuple[str, int]]:
-    """How many messages of each sender are read, if each sends 20 per second."""
-    datagrams = (
-        Datagram(1, tick * 50, 3, host, port, "10.0.0.2", 7280, data, False)
-        for tick in range(20 * seconds)
-        for host, port, data in senders
-    )
-    return Counter((each.source, each.source_port) for each in without_oversized(datagrams, Counters()))
+def test_datagram_that_is_not_a_message_needs_no_budget():
+    full_of_zstd_headers = datagram(b"not gossip" + b"\xb5\x2f\xfd" * 1000)
+    assert read([full_of_zstd_headers]) == [full_of_zstd_headers]
 
 
-GROWING = ack(*(bytes(KeyValueOp(key=f"task:{n}", value='{"a": 1}' * 220, version=n)) for n in range(1, 101)))
+def test_no_message_from_a_real_cluster_is_skipped():
+    messages = read_messages([STORY_PCAP, PCAPS / "v0-large-fragmented.pcap.gz"])
+    datagrams = [datagram(message.data) for message in messages]  # all from one sender at one time, the worst case
+    assert read(datagrams) == datagrams
 
 
-def test_one_host_cannot_use_up_the_budget_of_another() -> None:
-    flood = [("10.0.0.9", port, dense_ack(port, 1)) for port in range(1, 6)]
-    read = count_read_messages(*flood, ("10.0.0.1", 7280, GROWING), ("10.0.0.9", 1, ack()), seconds=3)
-    assert read.pop(("10.0.0.1", 7280)) == 60
-    assert 60 < read.total() <= 60 + RATES[1] * (3 + BURST_SECONDS) / 7281
+@pytest.mark.parametrize(("extra_bytes", "is_free"), [(0, True), (1, False)])
+def test_message_is_free_if_it_grows_by_at_most_free_growth(monkeypatch, extra_bytes, is_free):
+    message = datagram(ack_with(keys=1, value="v"))
+    allowed_size = MAX_BLOCK_OUTPUT + FREE_GROWTH * len(message.data)
+    monkeypatch.setattr(decompression_budget, "unpacked_size", lambda data: allowed_size + extra_bytes)
+    monkeypatch.setattr(decompression_budget, "RATES", (0, 0, 0))
+    assert read([message]) == ([message] if is_free else [])
 
 
-def test_flood_from_many_hosts_is_capped_but_ordinary_messages_get_through() -> None:
-    flood = [(f"10.0.1.{host}", 1, dense_ack(host, 1)) for host in range(20)]
-    read = count_read_messages(*flood, ("10.0.0.1", 7280, ack()), seconds=2)
-    assert read.pop(("10.0.0.1", 7280)) == 40
-    assert 0 < read.total() <= RATES[2] * (2 + BURST_SECONDS) / 7281
+# --- floods ---
 
 
-def test_no_message_from_a_real_cluster_is_skipped() -> None:
-    messages = [each.data for each in read_messages([STORY_PCAP, PCAPS / "v0-large-fragmented.pcap.gz"])]
-    assert apply_budget(*messages)[0] == messages
+def count_read_messages(senders, *, seconds):
+    """Send each datagram 20 times per second, and count how many are read from each (host, port)."""
+    traffic = (sender._replace(time=time) for time in range(0, 1000 * seconds, 50) for sender in senders)
+    return Counter((message.source, message.source_port) for message in read(traffic))
 
 
-@pytest.mark.parametrize("size", [1, 255, 256, 16384, 40000])
-def test_unpacked_size_is_read_from_the_zstd_headers(size: int) -> None:
-    assert unpacked_size(stream_bytes(bytes(SetMaxVersionOp()) * 5000)[:300]) == 45000
-    assert unpacked_size(ACK_HEADER + stream_bytes(bytes(size))) == (size if size > 16 else 0)
+def test_one_socket_gets_its_rate_plus_a_burst():
+    counts = count_read_messages([datagram(dense_ack(1, blocks=1))], seconds=1)
+    burst = SOCKET_RATE * BURST_SECONDS // ITEMS_PER_BLOCK
+    assert burst <= counts.total() <= burst + SOCKET_RATE / ITEMS_PER_BLOCK
 
 
-def test_unpacked_size_assumes_the_maximum_if_a_frame_does_not_state_it() -> None:
-    assert unpacked_size(block_bytes(1, b"\x28\xb5\x2f\xfd\x00")) == 65535
+def test_budget_is_refilled_over_time():
+    bomb = dense_ack(1, blocks=8)  # more than half of a socket's burst
+    times = [0, 1, 1000 * BURST_SECONDS + 1]
+    assert [message.time for message in read(datagram(bomb, milliseconds=time) for time in times)] == times[::2]
+
+
+def test_one_host_cannot_use_up_the_budget_of_another():
+    flood = [datagram(dense_ack(port, blocks=1), host="10.0.0.9", port=port) for port in range(1, 6)]
+    highly_compressed = datagram(ack_with(keys=100, value='{"a": 1}' * 220), host="10.0.0.1", port=7280)
+    ordinary = datagram(EMPTY_ACK, host="10.0.0.9", port=7280)
+    counts = count_read_messages([*flood, highly_compressed, ordinary], seconds=2)
+    assert counts.pop(("10.0.0.1", 7280)) == 40
+    assert counts.pop(("10.0.0.9", 7280)) == 40
+    assert 0 < counts.total() <= HOST_RATE * (2 + BURST_SECONDS) / ITEMS_PER_BLOCK
+
+
+def test_flood_from_many_hosts_is_capped_but_ordinary_messages_get_through():
+    flood = [datagram(dense_ack(number, blocks=1), host=f"10.0.1.{number}") for number in range(20)]
+    counts = count_read_messages([*flood, datagram(EMPTY_ACK, port=7280)], seconds=1)
+    assert counts.pop(("10.0.0.1", 7280)) == 20
+    assert 0 < counts.total() <= TOTAL_RATE * (1 + BURST_SECONDS) / ITEMS_PER_BLOCK
+
+
+@pytest.mark.parametrize(("max_buckets", "messages_read"), [(3, 1), (2, 2)])
+def test_senders_are_forgotten_when_there_are_too_many_buckets(monkeypatch, max_buckets, messages_read):
+    """One sender takes three buckets: its socket's, its host's and the shared one."""
+    monkeypatch.setattr(decompression_budget, "_MAX_BUCKETS", max_buckets)
+    bomb = datagram(dense_ack(1, blocks=8))  # more than half of a socket's burst
+    assert len(read([bomb, bomb])) == messages_read
+
+
+# --- estimating the size without decompressing ---
+
+
+@pytest.mark.parametrize("size", [255, 256, 16384, 40000])
+def test_unpacked_size_is_read_from_the_zstd_headers(size):
+    assert unpacked_size(ACK_HEADER + stream_bytes(bytes(size))) == size
+
+
+def test_unpacked_size_does_not_count_a_block_that_is_too_small_to_compress():
+    assert unpacked_size(ACK_HEADER + stream_bytes(b"\0")) == 0
+
+
+def test_unpacked_size_reads_the_header_of_a_legacy_frame():
     assert unpacked_size(legacy_frame(b"five!")) == 5
+
+
+def test_unpacked_size_assumes_the_maximum_if_a_frame_does_not_state_it():
+    assert unpacked_size(block_bytes(1, b"\x28\xb5\x2f\xfd\x00")) == MAX_BLOCK_OUTPUT

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Each live command and output format works without root's files, because it loads everything before dropping root."""
+"""Checks that every live command imports all that it needs before it drops root's privileges.
 
-from __future__ import annotations
+If Python is installed in root's home, a later import could fail. Each test sends unusual messages to provoke one.
+"""
 
 import os
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -18,13 +18,15 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeOp
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support.commands import PROGRAM
+from tests.support.decompression_bombs import ACK_HEADER
 from tests.support.legacy_zstd import legacy_frame
 from tests.support.packets import SYN
 from tests.support.peers import running_nodes
 from tests.support.programs import needs_peer
 from tests.support.sniffing import LARGE_ACK
 from tests.support.systems import needs_linux, needs_root, unix_module
-from tests.support.waiting import TIMEOUT, poll, wait_until
+from tests.support.udp import UdpReceiver
+from tests.support.waiting import TIMEOUT, poll, wait_until_contains
 
 pytestmark = [needs_root, needs_linux("packet sockets")]
 
@@ -34,8 +36,8 @@ MESSAGES = [
     LARGE_ACK[:-5],
     b"not gossip",
     b"\x53\xb0\7\0",  # an unknown protocol version
-    b"\x53\xb0\0\2" + block_bytes(1, legacy_frame(bytes(NodeOp(node_id="a")))) + b"\0",
-    bytes(Chitchat() / ChitchatSyn(cluster_id="\x1b[2J 日本 \N{FIRE}")),
+    ACK_HEADER + block_bytes(1, legacy_frame(bytes(NodeOp(node_id="a")))) + b"\0",  # needs another zstd library
+    bytes(Chitchat() / ChitchatSyn(cluster_id="\x1b[2J\u202e\x85 日本 \N{FIRE} [red]")),
 ]
 
 RECORD_LATE_IMPORTS = """
@@ -59,8 +61,7 @@ class LiveRun:
         for name in (".cache", ".config", ".local"):
             (home / name).mkdir(mode=0o700)
         self._late_imports = home / "late-imports"
-        self._socket = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-        self._socket.bind(("127.0.0.1", 0))
+        self._receiver = stack.enter_context(UdpReceiver())
         self._screen, terminal = unix_module("pty").openpty()
         stack.callback(os.close, self._screen)
         os.set_blocking(self._screen, False)
@@ -68,8 +69,8 @@ class LiveRun:
 
         env = {name: value for name, value in os.environ.items() if not name.startswith(("XDG_", "SUDO_"))}
         env |= {"HOME": str(home), "LATE_IMPORTS": str(self._late_imports), "TERM": "xterm", "COLUMNS": "200"}
-        where = ["-i", "lo", "--port", str(self._socket.getsockname()[1])]
-        command = [sys.executable, "-c", RECORD_LATE_IMPORTS + PROGRAM, *arguments.format(home=home).split(), *where]
+        words = f"{arguments} -i lo --port {self._receiver.port}".format(home=home).split()
+        command = [sys.executable, "-c", RECORD_LATE_IMPORTS + PROGRAM, *words]
         self._process = subprocess.Popen(
             command, env=env, cwd=home / ".config", stdin=terminal, stdout=terminal, stderr=terminal
         )
@@ -91,8 +92,7 @@ class LiveRun:
         assert text in self.output
 
     def send_messages(self):
-        for message in MESSAGES:
-            self._socket.sendto(message, self._socket.getsockname())
+        self._receiver.send(*MESSAGES)
 
     def interrupt(self):
         self._process.send_signal(signal.SIGINT)
@@ -105,35 +105,41 @@ class LiveRun:
 
 @pytest.fixture
 def start():
+    """A function that starts a live command. ``{home}`` in its arguments stands for its home folder."""
     with ExitStack() as stack:
         yield lambda arguments: LiveRun(stack, arguments)
 
 
 @pytest.mark.parametrize(
-    ("options", "expected"),
+    ("options", "expected_output"),
     [
-        ("--findings --from 127.0.0.1", "bad-version"),
-        ("-v -w {home}/saved.pcapng", "日本"),
-        ("--json --summary --stats --cluster-id c", '"cluster_id":"c"'),
-        ("--fields delta.node_id,type --rows", "a\tAck"),
+        pytest.param("--findings --from 127.0.0.1", "bad-version", id="lines"),
+        pytest.param("-v -w {home}/saved.pcapng", "日本", id="verbose"),
+        pytest.param("--json --summary --stats --cluster-id c", '"cluster_id":"c"', id="JSON and tables"),
+        pytest.param("--fields cluster_id,error,delta.node_id,type --rows", "a\tAck", id="fields"),
     ],
 )
-def test_sniff_imports_nothing_after_dropping_root(start, options, expected):
+def test_sniff_imports_nothing_after_dropping_root(start, options, expected_output):
     run = start(f"sniff {options}")
     run.wait_for("listening on")
     run.send_messages()
-    run.wait_for(expected)
+    run.wait_for(expected_output)
     run.interrupt()
     assert run.finish() == (0, []), run.output
 
 
 @needs_peer
+@pytest.mark.usefixtures("private_network")
 def test_metrics_with_a_probe_import_nothing_after_dropping_root(start):
     with running_nodes({"version": "0.13", "node_id": "real", "cluster_id": "c"}) as nodes:
         run = start(f"sniff --metrics 127.0.0.1:0 --per-node --probe {nodes.address['real']}")
         run.wait_for("/metrics")
-        # The probe only makes progress when a message arrives.
-        wait_until(lambda: run.send_messages() or "sent the keys" in run.output, evidence=lambda: run.output)
+
+        def output_after_more_messages():
+            run.send_messages()  # the probe only makes progress when a message arrives
+            return run.output
+
+        wait_until_contains(output_after_more_messages, "sent the keys")
     url = run.output.partition("metrics at ")[2].split()[0]
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=TIMEOUT) as response:
         assert b"chitchat_messages_total" in response.read()

@@ -1,129 +1,203 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The rights of ``scapy-chitchat sniff``: what it wants, and what it gives up."""
+"""Tests how a live capture gives up root's privileges, and what it advises if it isn't allowed to capture.
 
-from __future__ import annotations
+Dropping privileges can't be undone, so the tests that really do it start a process, and are long.
+"""
 
 import re
 import shutil
-import signal
-import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
 import pytest
 
-from scapy_chitchat import (
-    Block,
-    Chitchat,
-    ChitchatAck,
-    ChitchatSyn,
-    NodeOp,
-    read_messages,
-)
+import scapy_chitchat
+from scapy_chitchat.capture import CaptureError, CaptureFile
 from scapy_chitchat.capture.sniffing import privileges
-from scapy_chitchat.wire.protocol import BlockType
-from tests.support.legacy_zstd import legacy_frame
-from tests.support.packets import SYN
-from tests.support.peers import free_port
+from tests.support.packets import syn_bytes
 from tests.support.programs import needs_programs
-from tests.support.sniffing import LARGE_ACK, SNIFF_COMMAND, read_lines, running_sniff, send_udp
-from tests.support.systems import IS_ROOT, needs_root, unix_module
+from tests.support.sniffing import run_sniff
+from tests.support.systems import needs_root, needs_unix
 from tests.support.waiting import TIMEOUT
 
-pytestmark = pytest.mark.long
+NOBODY = 65534
+CAP_DAC_READ_SEARCH = 1 << 2
 
 
-@needs_root
-@pytest.mark.parametrize(("sudo", "option", "uid"), [("", [], None), ("1", [], 1), ("1", ["--user", "bin"], 2)])
-def test_sniff_switches_user_and_drops_all_capabilities(
-    sudo: str, option: list[str], uid: int | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("SUDO_UID", sudo)
-    wanted = unix_module("pwd").getpwnam("nobody").pw_uid if uid is None else uid
-    port = free_port()
-    with tempfile.TemporaryDirectory() as folder:  # those of pytest are root's alone
-        Path(folder).chmod(0o777)
-        kept = Path(folder) / "kept.pcapng"
-        arguments = ["-i", "lo", "--port", str(port), "--summary", "-v", "-w", str(kept), *option]
-        with running_sniff(*arguments) as process:
-            send_udp(port, SYN)
-            read_lines(process, 1)
-            status = Path(f"/proc/{process.pid}/status").read_text("utf-8")
-            process.send_signal(signal.SIGINT)
-            said = process.communicate(timeout=TIMEOUT)[1]
-        assert process.returncode == 0, said
-        assert re.findall(r"Uid:\t(\d+)\t(\d+)\t(\d+)", status) == [(str(wanted),) * 3]
-        assert set(re.findall(r"Cap(?:Prm|Eff|Inh):\t(\w+)", status)) == {"0" * 16}
-        assert kept.stat().st_uid == wanted
-        assert len(list(read_messages(kept))) == 1
-
-
-def legacy_ack() -> bytes:
-    """An Ack with a block of zstd 0.7, which another library reads than all others."""
-    items = Chitchat(bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a")]))).delta_blocks[0].data
-    block = Block(type=BlockType.Compressed, data=legacy_frame(items))
-    return bytes(Chitchat() / ChitchatAck(delta_blocks=[block, Block(type=BlockType.NoMoreBlocks)]))
-
-
-@needs_root
-@pytest.mark.parametrize("options", ["", "-v", "--json", "--fields cluster_id,delta.key,error", "--summary --stats"])
-def test_every_output_format_works_after_dropping_root(options: str) -> None:
-    """Where Python lies in a home of root's, nobody else can read it."""
-    odd = bytes(Chitchat() / ChitchatSyn(cluster_id="\x1b[2J\u202e\x85 日本 \U0001f525 [red]"))
-    port = free_port()
-    with running_sniff("-i", "lo", "--port", str(port), "-c", "6", *options.split()) as process:
-        send_udp(port, SYN, odd, LARGE_ACK, LARGE_ACK[:-5], b"no gossip", legacy_ack())
-        shown, said = process.communicate(timeout=TIMEOUT)
-    assert process.returncode == 0, said
-    assert shown
-    assert "Error" not in said
-
-
-@needs_root
-@pytest.mark.parametrize("command", ["sniff", "diagnose"])
-def test_file_in_a_root_only_folder_is_saved_and_belongs_to_root(command: str, tmp_path: Path) -> None:
-    tmp_path.chmod(0o700)
-    kept = tmp_path / "kept.pcapng"
-    done = subprocess.run(
-        [*SNIFF_COMMAND[:-1], command, "-i", "lo", "--port", str(free_port()), "--seconds", "0.1", "-w", str(kept)],
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert "listening on lo" in done.stderr
-    assert kept.owner() == "root"
-    assert list(read_messages(kept)) == []
+# --- choosing the user ---
 
 
 @needs_root
 @pytest.mark.parametrize(
-    ("arguments", "says"),
+    ("sudo_uid", "user", "expected_uid"),
     [
-        (["-w", "/nowhere/kept.pcapng"], "/nowhere/kept.pcapng: No such file or directory"),
-        (["--user", "no-such-user"], "there is no user no-such-user: specify one with --user"),
+        pytest.param("1", "", 1, id="the user who ran sudo"),
+        pytest.param("1", "root", 0, id="--user overrides sudo"),
+        pytest.param("", "12345", 12345, id="number without an account"),
     ],
 )
-def test_bad_output_path_or_unknown_user_exits_1_with_one_line(arguments: list[str], says: str) -> None:
-    done = subprocess.run([*SNIFF_COMMAND, "-i", "lo", *arguments], capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout, done.stderr) == (1, "", f"scapy-chitchat: {says}\n")
+def test_account_for_prefers_the_user_option_and_then_the_sudo_user(monkeypatch, sudo_uid, user, expected_uid):
+    monkeypatch.setenv("SUDO_UID", sudo_uid)
+    assert privileges.account_for(user).uid == expected_uid
 
 
-# --- without the right to capture ---
+@needs_root
+def test_account_for_defaults_to_nobody(monkeypatch):
+    monkeypatch.delenv("SUDO_UID", raising=False)
+    assert privileges.account_for("").name == "nobody"
 
 
+@needs_root
+@pytest.mark.parametrize(
+    ("user", "error"),
+    [
+        ("no-such-user", "there is no user no-such-user: specify one with --user"),
+        ("12345:staff", "expected a name, UID or UID:GID"),
+        (str(2**32 - 1), "expected a name, UID or UID:GID"),
+    ],
+)
+def test_account_for_rejects_an_unknown_user_or_an_invalid_id(user, error):
+    with pytest.raises(CaptureError, match=error):
+        privileges.account_for(user)
+
+
+@needs_unix("user IDs")
+def test_ordinary_user_cannot_switch_to_another_user(monkeypatch):
+    monkeypatch.setattr("os.geteuid", lambda: 1000)
+    assert privileges.account_for("") is None
+    with pytest.raises(CaptureError, match="--user only works when you run as root"):
+        privileges.account_for("root")
+
+
+@pytest.mark.usefixtures("private_network")
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        (["-w", "/nowhere/saved.pcapng"], "/nowhere/saved.pcapng: No such file or directory"),
+        (["--user", "no-such-user"], "there is no user no-such-user"),
+    ],
+)
+def test_bad_output_path_or_unknown_user_exits_1_with_one_line(options, error):
+    result = run_sniff("-i", "lo", *options)
+    assert (result.returncode, result.stdout) == (1, "")
+    (line,) = result.stderr.splitlines()
+    assert line.startswith(f"scapy-chitchat: {error}")
+
+
+# --- after dropping root ---
+
+
+def privileges_of(process):
+    """Return a process's user IDs (real, effective, saved) and capabilities (inheritable, permitted, effective)."""
+    status = Path(f"/proc/{process.pid}/status").read_text("utf-8")
+    uids = re.search(r"Uid:\t(\d+)\t(\d+)\t(\d+)", status).groups()
+    capabilities = re.findall(r"Cap(?:Inh|Prm|Eff):\t(\w+)", status)
+    return [int(uid) for uid in uids], [int(mask, 16) for mask in capabilities]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("sudo_uid", "options", "uid", "gid"),
+    [
+        pytest.param("", "", NOBODY, NOBODY, id="nobody"),
+        pytest.param("1", "", 1, 1, id="the user who ran sudo"),
+        pytest.param("1", "--user 12345:54321", 12345, 54321, id="--user UID:GID"),
+    ],
+)
+def test_sniff_switches_user_and_drops_all_capabilities(lab, sudo_uid, options, uid, gid):
+    running = lab.start("sniff", f"-i e1 {options}", env={"SUDO_UID": sudo_uid})
+    assert privileges_of(running.process) == ([uid, uid, uid], [0, 0, 0])
+    lab.send(syn_bytes("c"))
+    assert running.stop() == 0
+    assert lab.saved_cluster_ids() == ["c"]
+    assert (lab.file.stat().st_uid, lab.file.stat().st_gid) == (uid, gid)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("command", "folder_mode", "owner"),
+    [
+        pytest.param("sniff", 0o777, NOBODY, id="folder for everyone"),
+        pytest.param("diagnose", 0o700, 0, id="folder for root only"),
+    ],
+)
+def test_files_rotate_after_privileges_are_dropped(lab, command, folder_mode, owner):
+    lab.folder.chmod(folder_mode)
+    running = lab.start(command, "-i e1 -C 0.01 -W 3")
+    cluster_ids = [f"{number:01000}" for number in range(95)]  # ten of these messages fill a file
+    lab.send(*map(syn_bytes, cluster_ids))
+    running.stop()
+
+    files = sorted(lab.folder.iterdir())
+    assert [file.name for file in files] == ["saved.pcapng0", "saved.pcapng1", "saved.pcapng2"]
+    assert {file.stat().st_uid for file in files} == {owner}
+    assert max(file.stat().st_size for file in files) < 11_500
+    assert lab.saved_cluster_ids(*files) == cluster_ids[70:]
+
+
+def start_from_private_copy(lab, command, folder, *, file_mode):
+    """Start a command from a copy of the package in a folder that only root can enter."""
+    shutil.copytree(Path(scapy_chitchat.__file__).parent, folder / "scapy_chitchat")
+    for path in folder.rglob("*.py*"):
+        path.chmod(file_mode)
+    folder.chmod(0o700)
+    return lab.start(command, "-i e1", env={"PYTHONPATH": str(folder)}, cwd=folder)
+
+
+VARIED_MESSAGES = [syn_bytes("c"), syn_bytes("日本"), syn_bytes("c")[:-1]]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("command", ["sniff --cluster c -v --summary", "diagnose", "watch", "sniff --metrics 9117"])
+def test_package_in_roots_folder_still_works_after_dropping_root(lab, command, tmp_path):
+    running = start_from_private_copy(lab, command, tmp_path, file_mode=0o644)
+    assert privileges_of(running.process) == ([NOBODY] * 3, [0, 0, 0])
+    lab.send(*VARIED_MESSAGES)
+    running.stop()
+    assert "keeps permission to read" not in running.output
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("command", ["sniff --cluster c -v --summary", "watch"])
+def test_process_keeps_permission_to_read_if_only_root_can_read_the_package(lab, command, tmp_path):
+    running = start_from_private_copy(lab, command, tmp_path, file_mode=0o600)
+    assert privileges_of(running.process) == ([NOBODY] * 3, [0, CAP_DAC_READ_SEARCH, CAP_DAC_READ_SEARCH])
+    lab.send(*VARIED_MESSAGES)
+    running.stop()
+    assert "keeps permission to read" in running.output
+
+
+# --- without permission to capture ---
+
+
+@pytest.mark.long
 @needs_programs("setpriv")
-@pytest.mark.skipif(not IS_ROOT, reason="setpriv takes the right from root only")
-def test_sniff_without_cap_net_raw_exits_1_with_one_line() -> None:
-    taken = ["setpriv", "--bounding-set", "-net_raw", "--inh-caps", "-net_raw"]
-    done = subprocess.run([*taken, *SNIFF_COMMAND, "-i", "lo"], capture_output=True, text=True, check=False)
-    assert done.returncode == 1
-    assert done.stderr.startswith("scapy-chitchat: capturing needs root or CAP_NET_RAW: ")
-    assert done.stderr.count("\n") == 1
+@pytest.mark.parametrize("command", ["sniff", "diagnose", "watch"])
+def test_root_without_cap_net_raw_exits_1_and_is_told_to_add_it(lab, command):
+    refused = lab.start(command, "-i e1", wrapper=["setpriv", "--bounding-set=-net_raw"], wait=False)
+    assert refused.process.wait(TIMEOUT) == 1
+    (line,) = refused.output.splitlines()
+    assert line.startswith("scapy-chitchat: capturing needs root or CAP_NET_RAW: ")
+    assert "--cap-add NET_RAW" in line
+    assert not lab.file.exists()
+
+
+@pytest.mark.long
+def test_root_in_a_user_namespace_can_capture_in_its_own_network(lab):
+    assert lab.start("sniff", "-i any", wrapper=["unshare", "--map-root-user", "--net"]).stop() == 0
+    with CaptureFile(lab.file) as frames:
+        assert list(frames) == []
+
+
+@pytest.mark.long
+def test_root_in_a_user_namespace_is_told_why_it_cannot_capture_on_the_host(lab):
+    refused = lab.start("sniff", "-i e1", wrapper=["unshare", "--map-root-user"], wait=False)
+    assert refused.process.wait(TIMEOUT) == 1
+    assert "user namespace" in refused.output
 
 
 @pytest.mark.parametrize(
-    ("system", "has_sudo", "remedy"),
+    ("platform", "has_sudo", "advice"),
     [
         ("linux", True, "run sudo "),
         ("linux", False, "run it as root, or install Wireshark and join the wireshark group"),
@@ -131,10 +205,8 @@ def test_sniff_without_cap_net_raw_exits_1_with_one_line() -> None:
         ("win32", False, "Npcap"),
     ],
 )
-def test_permission_advice_depends_on_the_operating_system(
-    monkeypatch: pytest.MonkeyPatch, system: str, has_sudo: bool, remedy: str
-) -> None:
+def test_permission_advice_depends_on_the_operating_system(monkeypatch, platform, has_sudo, advice):
     monkeypatch.setattr(privileges, "is_root", lambda: False)
-    monkeypatch.setattr(sys, "platform", system)
+    monkeypatch.setattr(sys, "platform", platform)
     monkeypatch.setattr(shutil, "which", lambda name: has_sudo)
-    assert remedy in privileges.how_to_get_the_right()
+    assert advice in privileges.how_to_get_the_right()

@@ -1,113 +1,162 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``--probe`` with real nodes that were NOT_READY before the capture, and a real Prometheus behind the exporter."""
+"""Tests ``--probe``, with which a live command asks a node for keys that were set before the capture started.
 
-from __future__ import annotations
+Gossip only carries changes, so without a probe we can't see that a node has been NOT_READY all along.
+"""
 
 import json
 import re
 import signal
 import subprocess
-from contextlib import ExitStack
+from contextlib import contextmanager
 from pathlib import Path
 from shutil import which
+from urllib.parse import urlencode
+from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
+from scapy_chitchat import read_messages
 from tests.support.alerts import ALERTS_FILE, PROMTOOL, needs_promtool
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
-from tests.support.lab import Lab
 from tests.support.peers import running_nodes
-from tests.support.waiting import wait_until, wait_until_contains, wait_until_equal
+from tests.support.waiting import TIMEOUT, wait_until, wait_until_contains, wait_until_equal
 
-pytestmark = pytest.mark.long
 PROBE = "--probe 127.0.0.1:7280"
+READINESS = {"metastore-0": "READY", "indexer-0": "NOT_READY", "searcher-0": "NOT_READY"}
 
 
-@pytest.fixture
-def nodes(lab: Lab, peer):
-    """Three nodes on the loopback of the host, of which two are NOT_READY. All know that already."""
-    states = {"metastore-0": "READY", "indexer-0": "NOT_READY", "searcher-0": "NOT_READY"}
-    common = {"version": "0.13", "cluster_id": "prod", "seeds": ["127.0.0.1:7280"], "interval": 200}
-    configs = [
-        {**common, "node_id": name, "listen": f"127.0.0.{number}:7280", "keys": {"readiness": state}}
-        for number, (name, state) in enumerate(states.items(), 1)
-    ]
-    with running_nodes(*configs, command_prefix=lab.host) as started:
-        for name in states:
-            wait_until_equal(lambda: sum(each["max_version"] for each in started.members_known_to(name).values()), 3)  # noqa: B023
-        yield started
-
-
-def test_diagnose_needs_probe_to_see_readiness_set_before_the_capture(lab: Lab, nodes) -> None:
-    silent = lab.start("diagnose", "-i lo --seconds 8")
-    assert silent.process.wait(60) == 0
-    assert re.search(r"No problem found.*\n.*3 nodes.*readiness is unknown(.|\n)*--probe", silent.output)
-    assert set(map(tuple, lab.saved_fields("udp.srcport"))) == {("7280",)}, "it has sent something"
-    asking = lab.start("diagnose", f"-i lo --seconds 15 {PROBE}")
-    assert asking.process.wait(60) == 3
-    assert "sent the keys of 3 nodes" in asking.output
-    assert "indexer-0 and searcher-0 are gossiping but have been NOT_READY" in asking.output
-    assert "since before the capture" in " ".join(asking.output.split())
-
-
-def test_watch_with_probe_shows_nodes_that_are_not_ready(lab: Lab, nodes) -> None:
-    view = lab.start("watch", f"-i lo {PROBE}")
-    wait_until_contains(lambda: view.output, "have been NOT_READY")
-    view.stop()
+# --- options ---
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("arguments", "error"),
     [
-        ("diagnose a.pcap --probe 127.0.0.1", "--probe needs -i"),
-        ("sniff -i lo --probe 127.0.0.1", "--probe needs --metrics"),
-        ("diagnose -i lo --allow-remote", "--allow-remote needs --probe"),
+        ("diagnose {capture} --probe {node}", "--probe needs -i"),
+        ("sniff -i nothing0 --probe {node}", "--probe needs --metrics"),
+        ("diagnose -i nothing0 --allow-remote", "--allow-remote needs --probe"),
     ],
 )
-def test_probe_option_without_the_option_it_needs_exits_2(words: str, said: str, tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.chdir(tmp_path)
-    Path("a.pcap").symlink_to(THREE_NODES_PCAP)
-    done = run(*words.split())
-    assert (done.returncode, said in done.stderr) == (2, True), done.stderr
+def test_probe_option_without_the_option_it_needs_exits_2(arguments, error, udp_receiver):
+    result = run(*(word.format(capture=THREE_NODES_PCAP, node=udp_receiver.endpoint) for word in arguments.split()))
+    assert result.returncode == 2
+    assert error in result.stderr
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["diagnose", "watch", "sniff --metrics 9117"])
-def test_probe_of_another_machine_needs_allow_remote(lab: Lab, command: str) -> None:
+def test_probe_of_another_machine_needs_allow_remote(lab, command):
+    other_machine = lab.udp_socket(lab.far, "10.9.1.2", 7280)
     refused = lab.start(command, "-i e1 --probe 10.9.1.2:7280", wait=False)
-    assert refused.process.wait(60) == 2
+    assert refused.process.wait(TIMEOUT) == 2
     assert "--allow-remote" in refused.output
 
+    other_machine.setblocking(False)
+    with pytest.raises(BlockingIOError):
+        other_machine.recv(65535)
 
-@needs_promtool
-def test_prometheus_keeps_the_alert_firing_while_the_exporter_is_gone(lab: Lab, nodes, tmp_path: Path) -> None:
-    # the alerts as they are, with a second for each minute that they wait
-    (tmp_path / "alerts.yml").write_text(re.sub(r"( for: \d+)m", r"\1s", ALERTS_FILE.read_text("utf-8")))
-    target = {"targets": ["127.0.0.1:9117"], "labels": {"cluster": "eu-west"}}
+
+# --- with real nodes ---
+
+
+@pytest.fixture
+def settled_cluster(lab, peer):
+    """Three real nodes on the host's loopback, which have already exchanged their readiness."""
+    common = {"version": "0.13", "cluster_id": "prod", "seeds": ["127.0.0.1:7280"], "interval": 200}
+    configs = [
+        {**common, "node_id": name, "listen": f"127.0.0.{number}:7280", "keys": {"readiness": state}}
+        for number, (name, state) in enumerate(READINESS.items(), 1)
+    ]
+    with running_nodes(*configs, command_prefix=lab.host) as nodes:
+
+        def keys_known_to_each_node():
+            return [
+                sum(member["max_version"] for member in nodes.members_known_to(name).values()) for name in READINESS
+            ]
+
+        wait_until_equal(keys_known_to_each_node, [3, 3, 3])
+        yield
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("settled_cluster")
+def test_diagnose_without_probe_sends_nothing_and_says_that_readiness_is_unknown(lab):
+    diagnose = lab.start("diagnose", "-i lo --seconds 8")
+    assert diagnose.process.wait(TIMEOUT) == 0
+    assert re.search(r"No problem found.*\n.*3 nodes.*readiness is unknown(.|\n)*--probe", diagnose.output)
+    assert {message.datagram.source_port for message in read_messages(lab.file, ports=[7280])} == {7280}
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("settled_cluster")
+def test_diagnose_with_probe_reports_nodes_that_were_not_ready_before_the_capture(lab):
+    diagnose = lab.start("diagnose", f"-i lo --seconds 15 {PROBE}")
+    assert diagnose.process.wait(TIMEOUT) == 3
+    output = " ".join(diagnose.output.split())  # undo the line wrapping
+    assert "sent the keys of 3 nodes" in output
+    assert "indexer-0 and searcher-0 are gossiping but have been NOT_READY" in output
+    assert "since before the capture" in output
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("settled_cluster")
+def test_watch_with_probe_shows_nodes_that_are_not_ready(lab):
+    watch = lab.start("watch", f"-i lo {PROBE}")
+    wait_until_contains(lambda: watch.output, "have been NOT_READY")
+    watch.stop()
+
+
+# --- with a real Prometheus ---
+
+ALERT_TIMEOUT = 90
+
+
+@contextmanager
+def running_prometheus(lab, folder):
+    """Run Prometheus on the host with our alerts, which wait a second here for each minute that they normally do."""
+    (folder / "alerts.yml").write_text(re.sub(r"( for: \d+)m", r"\1s", ALERTS_FILE.read_text("utf-8")))
+    exporter = {"targets": ["127.0.0.1:9117"], "labels": {"cluster": "eu-west"}}
     config = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
         "rule_files": ["alerts.yml"],
-        "scrape_configs": [{"job_name": "chitchat", "static_configs": [target]}],
+        "scrape_configs": [{"job_name": "chitchat", "static_configs": [exporter]}],
     }
-    (tmp_path / "prometheus.yml").write_text(json.dumps(config))
+    (folder / "prometheus.yml").write_text(json.dumps(config))
+    program = Path(which(PROMTOOL)).with_name("prometheus")
+    options = ["--web.listen-address=127.0.0.1:9090", "--config.file=prometheus.yml", "--storage.tsdb.path=data"]
+    log = folder / "prometheus.log"
+    with log.open("w") as stderr, subprocess.Popen([*lab.host, program, *options], cwd=folder, stderr=stderr) as server:
+        try:
+            wait_until_contains(log.read_text, "Server is ready")
+            yield
+        finally:
+            server.kill()
 
-    def query(expression: str) -> list[dict[str, str]]:
-        command = [*lab.host, PROMTOOL, "query", "instant", "-o", "json", "http://127.0.0.1:9090", expression]
-        return [each["metric"] for each in json.loads(subprocess.run(command, capture_output=True).stdout or "[]")]
 
-    def wait_for_alerts(expected: set[str]) -> None:
-        wait_until_equal(lambda: {each["alertname"] for each in query('ALERTS{alertstate="firing"}')}, expected, 90)
+def query(lab, expression):
+    """Return the labels of each series that a PromQL expression selects."""
+    url = f"http://127.0.0.1:9090/api/v1/query?{urlencode({'query': expression})}"
+    with lab.on_host(), build_opener(ProxyHandler({})).open(url, timeout=TIMEOUT) as response:
+        return [series["metric"] for series in json.load(response)["data"]["result"]]
+
+
+@pytest.mark.long
+@needs_promtool
+@pytest.mark.usefixtures("settled_cluster")
+def test_prometheus_keeps_the_alert_firing_while_the_exporter_is_gone(lab, tmp_path):
+    def firing_alerts():
+        return {labels["alertname"] for labels in query(lab, 'ALERTS{alertstate="firing"}')}
 
     exporter = lab.start("sniff", f"-i lo --metrics 9117 {PROBE}")
-    server = [*lab.host, Path(which(PROMTOOL)).with_name("prometheus"), "--web.listen-address=127.0.0.1:9090"]
-    with ExitStack() as stack:
-        server += ["--config.file=prometheus.yml", "--storage.tsdb.path=data"]
-        stack.callback(stack.enter_context(subprocess.Popen(server, cwd=tmp_path, stderr=subprocess.DEVNULL)).kill)
-        wait_for_alerts({"ChitchatNotReady"})
-        (alert,) = query("ALERTS")
+    with running_prometheus(lab, tmp_path):
+        wait_until_equal(firing_alerts, {"ChitchatNotReady"}, ALERT_TIMEOUT)
+        (alert,) = query(lab, "ALERTS")
         assert (alert["cluster"], alert["exported_cluster"]) == ("eu-west", "prod")
+
         exporter.stop(signal.SIGKILL)
-        wait_for_alerts({"ChitchatNotReady", "ChitchatExporterGone"})
+        wait_until_equal(firing_alerts, {"ChitchatNotReady", "ChitchatExporterGone"}, ALERT_TIMEOUT)
+
         lab.start("sniff", f"-i lo --metrics 9117 {PROBE}")
-        wait_until(lambda: query('chitchat_problems{kind="not-ready"} > 0'), timeout=90)
-        wait_for_alerts({"ChitchatNotReady"})
+        wait_until(lambda: query(lab, 'chitchat_problems{kind="not-ready"} > 0'), ALERT_TIMEOUT)
+        wait_until_equal(firing_alerts, {"ChitchatNotReady"}, ALERT_TIMEOUT)

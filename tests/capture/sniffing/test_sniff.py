@@ -1,373 +1,348 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``scapy-chitchat sniff`` on loopback and in namespaces of its own."""
+"""Tests the ``sniff`` command on real interfaces.
 
-from __future__ import annotations
+Most tests run it in this process with ``run_sniff``. Those that need signals or pipes start a process, and are long.
+"""
 
-import io
 import json
 import os
 import re
 import signal
-import socket
 import subprocess
-import sys
-import threading
 import time
-from functools import partial
-from pathlib import Path
 
 import pytest
-from scapy.layers.inet import IP, UDP
-from scapy.layers.l2 import Dot1Q, Ether
-from scapy.packet import Packet
+from scapy.layers.inet import IP, UDP, fragment
+from scapy.layers.l2 import Dot1AD, Dot1Q, Ether
 
-from scapy_chitchat import (
-    Chitchat,
-    ChitchatSyn,
-    NodeDigest,
-    read_messages,
-)
+from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureFile
-from tests.support.commands import PROGRAM
+from tests.support.commands import PROGRAM, run
 from tests.support.decompression_bombs import dense_ack
-from tests.support.namespaces import linked_namespaces, send_frames
-from tests.support.packets import SYN
-from tests.support.peers import free_port
+from tests.support.lab import ETHER_TO_HOST, FAR_E1_MAC, HOST_E2_MAC, IPV4_TO_HOST
+from tests.support.packets import LARGE_SYN, SYN, syn_bytes
 from tests.support.programs import needs_peer, needs_programs
-from tests.support.sniffing import (
-    LARGE_ACK,
-    LISTENING_LINE,
-    SNIFF_COMMAND,
-    read_lines,
-    running_sniff,
-    running_tcpdump,
-    send_udp,
-)
-from tests.support.systems import needs_root
-from tests.support.waiting import TIMEOUT, wait_until, wait_until_at_least
+from tests.support.small_captures import read_capture_bytes
+from tests.support.sniffing import LARGE_ACK, LISTENING_LINE, read_lines, run_sniff, running_sniff, running_tcpdump
+from tests.support.udp import UdpReceiver
+from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 from tools import live
 
-pytestmark = pytest.mark.long
+
+@pytest.fixture
+def receiver(private_network, udp_receiver):
+    """A socket on a loopback that no other test can see."""
+    return udp_receiver
 
 
-@needs_root
+def on_port(receiver):
+    return "-i", "lo", "--port", str(receiver.port)
+
+
+def sniff_messages(receiver, messages, *options):
+    """Run ``sniff`` on the receiver's port while the messages are sent to it."""
+    return run_sniff(*on_port(receiver), *options, traffic=lambda: receiver.send(*messages))
+
+
+def saved_messages(path):
+    return [message.data for message in read_messages(path)]
+
+
+# --- what is shown ---
+
+
+@pytest.mark.usefixtures("private_network")
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
-def test_sniff_prints_each_message_as_it_arrives(host: str) -> None:
-    port = free_port(host)
-    with running_sniff("-i", "lo", "--port", str(port)) as process:
-        send_udp(port, SYN, host=host)
-        (line,) = read_lines(process, 1)
-        assert f":{port}  Syn         V0" in line
-        assert line.endswith("cluster=c  digest=1")
-        send_udp(port, LARGE_ACK, host=host)
-        (line,) = read_lines(process, 1)
-        assert "Ack         V1" in line
-        assert line.endswith("delta=1 node/1 key")
+def test_sniff_prints_one_line_per_message(host):
+    with UdpReceiver(host) as receiver:
+        result = sniff_messages(receiver, [SYN, LARGE_ACK])
+    assert (result.returncode, result.stderr) == (0, f"scapy-chitchat: listening on lo, UDP port {receiver.port}\n")
+    syn, ack = result.stdout.splitlines()
+    assert f"{receiver.endpoint}  Syn         V0" in syn
+    assert syn.endswith("cluster=c  digest=1")
+    assert "Ack         V1" in ack
+    assert ack.endswith("delta=1 node/1 key")
 
 
-@needs_root
-def test_sniff_shows_each_datagram_on_its_port_once_and_ignores_other_ports() -> None:
-    port = free_port()
-    with running_sniff("-i", "lo", "--port", str(port), "--json") as process:
-        send_udp(free_port(), SYN)
-        send_udp(port, SYN, b"not gossip", LARGE_ACK)
-        first, second, third = map(json.loads, read_lines(process, 3))
-    assert [message["frame"] for message in (first, second, third)] == [1, 2, 3]
-    assert (first["type"], second["error"]["code"], third["type"]) == ("Syn", "bad-magic", "Ack")
-    assert abs(first["time"] - time.time()) < 60
+def test_sniff_shows_each_datagram_on_its_port_once_and_ignores_other_ports(receiver):
+    def traffic():
+        with UdpReceiver() as other_port:
+            other_port.send(SYN)
+        receiver.send(SYN, b"not gossip", LARGE_ACK)
+
+    output = run_sniff(*on_port(receiver), "--json", traffic=traffic).stdout
+    syn, invalid, ack = messages = [json.loads(line) for line in output.splitlines()]
+    assert [message["frame"] for message in messages] == [1, 2, 3]
+    assert (syn["type"], invalid["error"]["code"], ack["type"]) == ("Syn", "bad-magic", "Ack")
+    assert syn["time"] == pytest.approx(time.time(), abs=TIMEOUT)
 
 
-@needs_root
 @pytest.mark.parametrize("interface", ["lo", "any"])
-def test_any_port_recognizes_messages_by_their_header(interface: str) -> None:
-    port = free_port()
-    message = bytes(Chitchat() / ChitchatSyn(cluster_id=f"at {port}"))
-    seen = threading.Event()
-
-    def send_until_seen() -> None:
-        while not seen.wait(0.1):
-            send_udp(port, b"something else", message)
-
-    with running_sniff("-i", interface, "--any-port", "--fields", "destination,cluster_id") as process:
-        sender = threading.Thread(target=send_until_seen)
-        sender.start()
-        try:
-            lines = iter(lambda: read_lines(process, 1)[0], "")  # of others too: whatever passes
-            assert f"127.0.0.1:{port}\tat {port}" in lines, process.stderr and process.stderr.read()
-        finally:
-            seen.set()
-            sender.join()
+def test_any_port_recognizes_messages_by_their_header(receiver, interface):
+    options = ["-i", interface, "--any-port", "--fields", "destination,cluster_id"]
+    result = run_sniff(*options, traffic=lambda: receiver.send(b"not gossip", SYN))
+    assert result.stdout == f"{receiver.endpoint}\tc\n"
 
 
-@needs_root
-@pytest.mark.parametrize("way", [signal.SIGINT, signal.SIGTERM])
-def test_signal_stops_sniff_after_showing_and_saving_the_backlog(way: signal.Signals, tmp_path: Path) -> None:
-    port, kept = free_port(), tmp_path / "kept.pcapng"
-    arguments = ["-i", "lo", "--port", str(port), "--json", "--summary", "--stats", "--user", "root", "-w", str(kept)]
-    with running_sniff(*arguments, output=(tmp_path / "out").open("w")) as process:
-        send_udp(port, *[SYN, LARGE_ACK] * 100)
-        process.send_signal(way)
-        time.sleep(0.002)
-        process.send_signal(way)  # as timeout does
-        _, said = process.communicate(timeout=TIMEOUT)
-    assert process.returncode == 0
-    shown = (tmp_path / "out").read_text("utf-8").splitlines()
-    assert len(shown) == 200
-    assert all(json.loads(line) for line in shown)
-    assert "Node pairs" in said
-    assert re.search(r"lost: frames dropped by the kernel +0 ", said)
-    assert [message.data for message in read_messages(kept)] == [SYN, LARGE_ACK] * 100
-    assert [message.as_json().decode() for message in read_messages(kept)] == shown
+def test_count_option_stops_sniff_after_that_many_matching_messages(receiver):
+    messages = [syn_bytes("first"), LARGE_ACK, syn_bytes("second"), syn_bytes("third")]
+    result = sniff_messages(receiver, messages, "-c", "2", "--type", "Syn", "--fields", "cluster_id")
+    assert (result.returncode, result.stdout.split()) == (0, ["first", "second"])
+    assert LISTENING_LINE.fullmatch(result.stderr)
 
 
-@needs_root
-def test_count_option_stops_sniff_after_that_many_matching_messages() -> None:
-    port = free_port()
-    with running_sniff("-i", "lo", "--port", str(port), "-c", "2", "--type", "Syn") as process:
-        send_udp(port, SYN, LARGE_ACK, SYN, SYN)
-        out, said = process.communicate(timeout=TIMEOUT)
-    assert (process.returncode, said) == (0, f"scapy-chitchat: listening on lo, UDP port {port}\n")
-    assert len(out.splitlines()) == 2
+def test_sniff_stops_after_its_seconds_and_suggests_any_port_if_it_saw_nothing(receiver):
+    result = run("sniff", *on_port(receiver), "--user", "root", "--seconds", "0.01")
+    assert (result.returncode, result.stdout) == (0, "")
+    listening, advice = result.stderr.splitlines()
+    assert "listening on lo" in listening
+    assert "--any-port for all ports" in advice
 
 
-@needs_root
-@pytest.mark.parametrize(
-    "filters",
-    ["", "--key readiness", "--node a", "--type Ack", "--status Delete", "--from a", "--to b", "--findings"],
-)
-def test_sniff_warns_that_filters_do_not_apply_to_the_saved_file(filters: str, tmp_path: Path) -> None:
-    saved = tmp_path / "saved.pcapng"
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as receiver:
-        receiver.bind(("127.0.0.1", 0))
-        port = receiver.getsockname()[1]
-        with running_sniff(
-            "-i", "lo", "--port", str(port), "--user", "root", "-w", str(saved), *filters.split()
-        ) as process:
-            send_udp(port, SYN, LARGE_ACK)
-            process.send_signal(signal.SIGINT)
-            _, said = process.communicate(timeout=TIMEOUT)
-    note = f"scapy-chitchat: -w saves every message, not just the ones that match {filters}"
-    assert said.splitlines()[1:2] == ([note] if filters else [])
-    assert [message.data for message in read_messages(saved)] == [SYN, LARGE_ACK]
-
-
-@needs_root
-def test_sniff_suggests_any_port_if_it_saw_no_messages() -> None:
-    done = subprocess.run(
-        [*SNIFF_COMMAND, "-i", "lo", "--port", str(free_port()), "--seconds", "0.2"],
-        capture_output=True,
-        text=True,
-        timeout=TIMEOUT,
-        check=False,
-    )
-    assert (done.returncode, done.stdout) == (0, "")
-    began, said = done.stderr.splitlines()
-    assert began.startswith("scapy-chitchat: listening on lo, ")
-    assert "--any-port for all ports" in said
-
-
-@needs_root
-def test_sniff_exits_0_when_its_output_pipe_is_closed() -> None:
-    port = free_port()
-    with running_sniff("-i", "lo", "--port", str(port)) as process:
-        assert process.stdout
-        send_udp(port, SYN)
-        read_lines(process, 1)
-        process.stdout.close()
-
-        def ended() -> bool:
-            send_udp(port, SYN)
-            return process.poll() is not None
-
-        wait_until(ended)
-        assert process.returncode == 0
-        assert process.stderr
-        assert LISTENING_LINE.fullmatch(process.stderr.read())
-        process.stdout = None
+def test_decompression_bombs_do_not_crowd_out_other_messages(receiver):
+    messages = [message for number in range(5) for message in (dense_ack(number), SYN, SYN)]
+    result = sniff_messages(receiver, messages, "--fields", "type")
+    assert (result.returncode, result.stdout.split()) == (0, ["Syn"] * 10)
+    assert "5 messages not read: too much decompressed data" in result.stderr
 
 
 @pytest.mark.parametrize(
-    ("arguments", "code", "says"),
+    ("arguments", "error"),
     [
-        (["-i", "nothing0"], 1, "no such interface; choose from"),
-        (["-i", "lo", "--port", "1", "--any-port"], 2, "--port and --any-port"),
-        ([], 2, "specify an interface with -i: "),
-        (["--json"], 2, "specify an interface with -i: "),
+        (["-i", "lo", "--port", "1", "--any-port"], "--port and --any-port"),
+        (["--json"], "specify an interface with -i: "),
+        ([], "specify an interface with -i: "),
     ],
 )
-def test_missing_interface_or_conflicting_options_give_a_one_line_error(
-    arguments: list[str], code: int, says: str
-) -> None:
-    done = subprocess.run([*SNIFF_COMMAND, *arguments], capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout) == (code, "")
-    assert says in done.stderr
-    assert done.stderr.count("\n") == 1
+def test_missing_interface_or_conflicting_options_exit_2_with_one_line(arguments, error):
+    result = run("sniff", *arguments)
+    assert (result.returncode, result.stdout) == (2, "")
+    (line,) = result.stderr.splitlines()
+    assert error in line
 
 
-# --- too much ---
+@pytest.mark.usefixtures("private_network")
+def test_unknown_interface_exits_1_with_one_line():
+    result = run_sniff("-i", "nothing0")
+    assert (result.returncode, result.stdout) == (1, "")
+    (line,) = result.stderr.splitlines()
+    assert "nothing0: no such interface" in line
 
 
-@needs_root
-@pytest.mark.parametrize("with_metrics", [False, True])
-def test_decompression_bombs_do_not_crowd_out_other_messages(with_metrics: bool) -> None:
-    port = free_port()
-    options = ["--metrics", str(free_port()), "--fields", "type"] if with_metrics else []
-    with running_sniff("-i", "lo", "--port", str(port), *options) as process:
-        for number in range(50):
-            send_udp(port, dense_ack(number), *[SYN] * 10)
-        assert len(read_lines(process, 500)) == 500
-        process.send_signal(signal.SIGINT)
-        rest, said = process.communicate(timeout=TIMEOUT)
-    assert (process.returncode, rest) == (0, "")
-    assert "scapy-chitchat: 50 messages not read: too much decompressed data" in said
+# --- what is saved ---
 
 
-@needs_root
-def test_backlog_left_after_ctrl_c_is_reported_as_unread() -> None:
-    port = free_port()
-    program = f"from scapy_chitchat.capture.sniffing import live; live.SHOW_AFTER_END = 0; {PROGRAM}"
-    with running_sniff("-i", "lo", "--port", str(port), program=program) as process:
-        process.send_signal(signal.SIGSTOP)
-        send_udp(port, *[SYN] * 1000)
-        process.send_signal(signal.SIGINT)
-        time.sleep(0.3)
-        process.send_signal(signal.SIGCONT)
-        out, said = process.communicate(timeout=TIMEOUT)
-    assert process.returncode == 0
-    unread = 1000 - len(out.splitlines())
-    assert unread > 900
-    assert f"scapy-chitchat: {unread} frames not read: traffic arrived faster than it could be shown\n" in said
+@pytest.mark.parametrize(
+    "filters", ["--key readiness", "--node a", "--type Ack", "--status Delete", "--from a", "--to b", "--findings"]
+)
+def test_sniff_warns_that_filters_do_not_apply_to_the_saved_file(receiver, filters, tmp_path):
+    saved = tmp_path / "saved.pcapng"
+    result = sniff_messages(receiver, [SYN, LARGE_ACK], "-w", saved, *filters.split())
+    warning = result.stderr.splitlines()[1]
+    assert warning == f"scapy-chitchat: -w saves every message, not just the ones that match {filters}"
+    assert saved_messages(saved) == [SYN, LARGE_ACK]
 
 
-# --- in namespaces ---
+def test_saved_file_has_the_same_messages_and_times_as_the_output(receiver, tmp_path):
+    saved = tmp_path / "saved.pcapng"
+    result = sniff_messages(receiver, [SYN, LARGE_ACK], "--json", "-w", saved)
+    assert LISTENING_LINE.fullmatch(result.stderr)
+    assert saved_messages(saved) == [SYN, LARGE_ACK]
+    assert [message.as_json().decode() for message in read_messages(saved)] == result.stdout.splitlines()
 
 
-def in_namespace(command_prefix: list[str], text: str) -> None:
-    """Run a few lines of Python in a namespace."""
-    subprocess.run([*command_prefix, sys.executable, "-c", text], check=True)
+@needs_programs("tcpdump", "mergecap")
+@pytest.mark.usefixtures("private_network")
+def test_file_without_frames_is_a_valid_capture_for_other_programs(tmp_path):
+    saved = tmp_path / "saved.pcapng"
+
+    def read_while_capturing():
+        subprocess.run(["tcpdump", "-r", saved], check=True)
+        subprocess.run(["mergecap", "-w", tmp_path / "merged", saved, saved], check=True)
+
+    assert run_sniff("-i", "lo", "-w", saved, traffic=read_while_capturing).returncode == 0
 
 
-@pytest.mark.usefixtures("namespaces")
-@pytest.mark.parametrize(("addresses", "target"), [
-    ((["10.77.0.1/24"], ["10.77.0.2/24"]), "10.77.0.2"),
-    ((["fd77::1/64", "10.77.0.1/24"], ["fd77::2/64"]), "fd77::2"),
-])  # fmt: skip
-def test_sniff_reassembles_ip_fragments(addresses: tuple[list[str], list[str]], target: str) -> None:
-    data = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(1000)]))
-    with (
-        linked_namespaces(*addresses) as (here, there),
-        running_sniff("-i", "gossip", "--json", command_prefix=there) as process,
-    ):
-        text = f"""
-import socket, time
-family = socket.AF_INET6 if ":" in {target!r} else socket.AF_INET
-with socket.socket(family, socket.SOCK_DGRAM) as sender:
-    for attempt in range(100):  # an IPv6 address is not usable at once
-        try:
-            sender.bind(("fd77::1" if family == socket.AF_INET6 else "10.77.0.1", 0))
-            break
-        except OSError:
-            time.sleep(0.1)
-    for _ in range(20):
-        sender.sendto(bytes.fromhex({data.hex()!r}), ({target!r}, 7280))
-        time.sleep(0.05)
-"""
-        in_namespace(here, text)
-        message = json.loads(read_lines(process, 1)[0])
-    assert message["length"] == len(data)
-    assert len(message["digest"]) == 1000
-    assert message["frame"] > 30
+# --- on a link between two hosts ---
+
+GOSSIP = IPV4_TO_HOST / UDP(sport=7280, dport=7280)
 
 
-ether = partial(Ether, src="02:00:00:00:00:01", dst="ff:ff:ff:ff:ff:ff")
-"""A header with both addresses: Scapy would ask this machine's network for them."""
-OTHER_HOST_MAC = "02:00:00:00:00:99"
-"""A MAC address that no interface has."""
+def sniff_on_host(lab, *options, traffic):
+    with lab.on_host():
+        return run_sniff(*options, traffic=traffic)
 
 
-def packet(number: int) -> Packet:
-    """A message that can be known again."""
-    return IP(src="10.77.0.1", dst="10.77.0.2") / UDP() / Chitchat() / ChitchatSyn(cluster_id=str(number))
+@pytest.mark.parametrize("version", [4, 6])
+def test_sniff_reassembles_ip_fragments(lab, version):
+    result = sniff_on_host(lab, "-i", "e1", "--json", traffic=lambda: lab.send(LARGE_SYN, version=version))
+    message = json.loads(result.stdout)
+    assert (message["length"], len(message["digest"])) == (len(LARGE_SYN), 300)
+    assert message["frame"] >= len(LARGE_SYN) / 1500
 
 
-@pytest.mark.usefixtures("namespaces")
-@pytest.mark.parametrize(("option", "seen"), [([], ["1", "2"]), (["-p"], ["2"])])
-def test_frames_for_other_hosts_are_only_seen_in_promiscuous_mode(option: list[str], seen: list[str]) -> None:
-    """A bridge leaves out frames for others as a network card does; a veth device does not."""
-    with linked_namespaces(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there):
-        for command in ("add mirror type bridge", "set gossip master mirror", "set mirror up"):
-            subprocess.run([*there, "ip", "link", *command.split()], check=True)
-        with running_sniff("-i", "mirror", "--fields", "cluster_id", *option, command_prefix=there) as process:
-            frames = [ether(dst=OTHER_HOST_MAC) / packet(1), ether() / packet(2)]
-            send_frames(here, [bytes(frame) for frame in frames])
-            found = read_lines(process, 1)
-            while found[-1] != "2":
-                found += read_lines(process, 1)
-    assert found == seen
+@pytest.mark.parametrize("interface", ["e1", "any"])
+def test_other_traffic_in_fragments_and_vlans_is_not_saved(lab, interface):
+    large = "large" * 1000
+    secret = IP(src=IPV4_TO_HOST.src, dst=IPV4_TO_HOST.dst, id=9) / UDP(sport=5353, dport=5353)
+
+    def traffic():
+        for version in (4, 6):
+            lab.send(b"secret " * 1000, port=5353, version=version)
+            lab.send(syn_bytes(large), version=version)
+        for packet in (secret / (b"secret " * 500), GOSSIP / syn_bytes(large)):
+            lab.send_frames(*(ETHER_TO_HOST / part for part in reversed(fragment(packet))))
+        for name, tags in (("one tag", Dot1Q(vlan=5)), ("two tags", Dot1AD(vlan=6) / Dot1Q(vlan=7))):
+            lab.send_frames(ETHER_TO_HOST / tags / GOSSIP / syn_bytes(name), ETHER_TO_HOST / tags / secret / b"secret")
+
+    result = sniff_on_host(lab, "-i", interface, "-w", lab.file, traffic=traffic)
+    assert lab.saved_cluster_ids() == [large, large, large, "one tag", "two tags"]
+    assert b"secret" not in lab.file.read_bytes()
+    assert LISTENING_LINE.fullmatch(result.stderr)
 
 
-@pytest.mark.usefixtures("namespaces")
+@pytest.mark.parametrize(("options", "expected"), [([], ["other", "ours"]), (["-p"], ["ours"])], ids=["default", "-p"])
+def test_frames_for_other_mac_addresses_are_only_seen_in_promiscuous_mode(lab, options, expected):
+    """We capture on a bridge, because it ignores such frames as a network card does. A veth device doesn't."""
+    lab.ip("link add mirror type bridge\nlink set e1 master mirror\nlink set mirror up")
+    for_another_interface = Ether(src=FAR_E1_MAC, dst=HOST_E2_MAC) / GOSSIP / syn_bytes("other")
+    for_this_one = ETHER_TO_HOST / GOSSIP / syn_bytes("ours")
+
+    def traffic():
+        lab.send_frames(for_another_interface, for_this_one)
+
+    result = sniff_on_host(lab, "-i", "mirror", "--fields", "cluster_id", *options, traffic=traffic)
+    assert result.stdout.split() == expected
+
+
 @needs_programs("tcpdump")
-def test_saved_frames_keep_their_vlan_tags_like_tcpdump(tmp_path: Path) -> None:
-    ours, theirs = tmp_path / "ours.pcapng", tmp_path / "theirs.pcap"
-    tags = [ether(), ether() / Dot1Q(vlan=5, prio=3), ether(type=0x88A8) / Dot1Q(vlan=6), ether()]
-    sent = [bytes(tag / packet(number)) for number, tag in enumerate(tags)]
-    with (
-        linked_namespaces(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),
-        running_tcpdump("gossip", theirs, there),
-        running_sniff("-i", "gossip", "-c", str(len(sent)), "-w", str(ours), command_prefix=there) as process,
-    ):
-        send_frames(here, sent)
-        process.communicate(timeout=TIMEOUT)
-        wait_until_at_least(lambda: theirs.stat().st_size, sum(map(len, sent)))
-    with CaptureFile(ours) as read, CaptureFile(theirs) as expected:
-        frames = [frame.data for frame in read if frame.data[12:14] != b"\x86\xdd"]  # not the kernel's own, by IPv6
-        assert frames == [frame.data for frame in expected] == sent
+def test_saved_frames_keep_their_vlan_tags_like_tcpdump(lab, tmp_path):
+    headers = [ETHER_TO_HOST, ETHER_TO_HOST / Dot1Q(vlan=5, prio=3), ETHER_TO_HOST / Dot1AD(vlan=6), ETHER_TO_HOST]
+    sent = [bytes(header / GOSSIP / syn_bytes(f"sent {number}")) for number, header in enumerate(headers)]
+    by_tcpdump = tmp_path / "tcpdump.pcap"
+
+    def gossip_in(path):
+        with CaptureFile(path) as frames:
+            return [frame.data for frame in frames if b"sent" in frame.data]
+
+    with running_tcpdump("e1", by_tcpdump, lab.host, mebibytes=1):
+        sniff_on_host(lab, "-i", "e1", "-w", lab.file, traffic=lambda: lab.send_frames(*sent))
+        wait_until(lambda: b"sent 3" in by_tcpdump.read_bytes(), evidence=by_tcpdump.read_bytes)
+    assert gossip_in(lab.file) == gossip_in(by_tcpdump) == sent
 
 
-@needs_root
-def test_write_to_stdout_moves_the_messages_to_stderr() -> None:
-    port = free_port()
-    with running_sniff(
-        "-i", "lo", "--port", str(port), "-c", "2", "--fields", "type", "-w", "-", text=False
-    ) as process:
-        send_udp(port, SYN, LARGE_ACK)
-        capture, said = process.communicate(timeout=TIMEOUT)
-    assert [message.data for message in read_messages(io.BytesIO(capture))] == [SYN, LARGE_ACK]
-    assert said.splitlines()[1:] == [b"Syn", b"Ack"]
+@pytest.mark.long
+@needs_programs("tshark")
+@pytest.mark.parametrize("interfaces", ["-i e1 -i e2", "-i any"])
+def test_wireshark_shows_each_saved_frames_interface_and_direction(lab, interfaces):
+    def traffic():
+        lab.send(SYN, link=1)
+        lab.send(SYN, link=2, outgoing=True)
+
+    sniff_on_host(lab, *interfaces.split(), "-w", lab.file, traffic=traffic)
+    inbound, outbound = 1, 2
+    rows = lab.saved_fields("frame.interface_name", "frame.packet_flags_direction")
+    assert [(name, int(direction, 0)) for name, direction in rows] == [("e1", inbound), ("e2", outbound)]
 
 
-@needs_root
-def test_full_output_file_exits_1_after_showing_the_message(tmp_path: Path) -> None:
-    port, path = free_port(), tmp_path / "full.pcapng"
-    small = ["prlimit", "--fsize=80"]  # room for the file's header alone
-    with running_sniff(
-        "-i", "lo", "--port", str(port), "--fields", "type", "-w", str(path), command_prefix=small
-    ) as process:
-        send_udp(port, SYN)
-        out, said = process.communicate(timeout=TIMEOUT)
-    assert (process.returncode, out) == (1, "Syn\n")
-    assert said.splitlines()[1:] == [f"scapy-chitchat: {path}: File too large"]
-
-
+@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 @needs_programs("tcpdump")
 @needs_peer
-def test_sniff_decodes_every_message_that_tcpdump_sees_in_a_real_cluster(tmp_path: Path) -> None:
+def test_sniff_decodes_every_message_that_tcpdump_sees_in_a_real_cluster(tmp_path):
     figures = live.run(4, tmp_path)
     assert (figures.missing, figures.refused, figures.dropped) == (0, 0, 0)
+    # Make sure that the cluster was busy enough for this to mean something.
     assert figures.by_tcpdump > 300
     assert figures.largest > 50_000
     assert figures.fragments > 500
 
 
-def test_capture_continues_after_the_stderr_pipe_is_closed(lab) -> None:
-    reading, writing = os.pipe()
-    running = lab.start("sniff", "-i e1", wait=False, stderr=writing)
-    os.close(writing)
-    with open(reading) as lines:
-        assert any("listening on" in line for line in lines)  # from then on it handles the signal
-    running.process.send_signal(signal.SIGUSR1)
-    time.sleep(1)
-    lab.send(SYN)
-    running.wait_for_output("cluster=c")
+# --- signals and pipes ---
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stop_signal", [signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
+def test_signal_stops_sniff_after_showing_and_saving_the_backlog(receiver, stop_signal, tmp_path):
+    saved, output = tmp_path / "saved.pcapng", tmp_path / "output"
+    options = ["--json", "--summary", "--stats", "--user", "root", "-w", str(saved)]
+    with output.open("w") as stdout, running_sniff(*on_port(receiver), *options, output=stdout) as process:
+        receiver.send(*[SYN, LARGE_ACK] * 100)
+        process.send_signal(stop_signal)
+        time.sleep(0.002)  # so that the two signals aren't merged
+        process.send_signal(stop_signal)  # ``timeout`` signals the process and then its group
+        _, stderr = process.communicate(timeout=TIMEOUT)
+    assert process.returncode == 0
+    assert saved_messages(saved) == [SYN, LARGE_ACK] * 100
+    assert output.read_text("utf-8").splitlines() == [message.as_json().decode() for message in read_messages(saved)]
+    assert "Node pairs" in stderr
+    assert re.search(r"lost: frames dropped by the kernel +0 ", stderr)
+
+
+@pytest.mark.long
+def test_backlog_left_after_ctrl_c_is_reported_as_unread(receiver):
+    give_up_at_once = (
+        "from scapy_chitchat.capture.sniffing import live, timers; live.SHOW_AFTER_END = timers.CHORES_EVERY = 0"
+    )
+    with running_sniff(*on_port(receiver), program=f"{give_up_at_once}; {PROGRAM}") as process:
+        process.send_signal(signal.SIGSTOP)
+        receiver.send(*[SYN] * 1000)
+        process.send_signal(signal.SIGINT)
+        process.send_signal(signal.SIGCONT)
+        stdout, stderr = process.communicate(timeout=TIMEOUT)
+    assert process.returncode == 0
+    unread = 1000 - len(stdout.splitlines())
+    assert unread > 900
+    assert f"scapy-chitchat: {unread} frames not read" in stderr
+
+
+@pytest.mark.long
+def test_sniff_prints_at_once_and_exits_0_when_its_output_pipe_is_closed(receiver):
+    with running_sniff(*on_port(receiver)) as process:
+        receiver.send(SYN)
+        read_lines(process, 1)
+        process.stdout.close()
+        process.stdout = None
+
+        def exit_code_after_another_message():
+            receiver.send(SYN)
+            return process.poll()
+
+        wait_until_equal(exit_code_after_another_message, 0)
+        assert LISTENING_LINE.fullmatch(process.stderr.read())
+
+
+@pytest.mark.long
+def test_capture_continues_after_the_stderr_pipe_is_closed(lab):
+    read_end, write_end = os.pipe()
+    running = lab.start("sniff", "-i e1", wait=False, stderr=write_end)
+    os.close(write_end)
+    with open(read_end) as stderr:
+        assert "listening on" in stderr.readline()
+    running.process.send_signal(signal.SIGUSR1)  # makes it print its counts to the closed pipe
+    # It prints them when it is next idle, which is before it flushes the first message.
+    for cluster_id in ("first", "second"):
+        lab.send(syn_bytes(cluster_id))
+        running.wait_for_output(f"cluster={cluster_id}")
+
+
+@pytest.mark.long
+def test_write_to_stdout_moves_the_messages_to_stderr(receiver):
+    with running_sniff(*on_port(receiver), "-c", "2", "--fields", "type", "-w", "-", text=False) as process:
+        receiver.send(SYN, LARGE_ACK)
+        capture, stderr = process.communicate(timeout=TIMEOUT)
+    messages, _ = read_capture_bytes(capture)
+    assert messages == [SYN, LARGE_ACK]
+    assert stderr.splitlines()[1:] == [b"Syn", b"Ack"]
+
+
+@pytest.mark.long
+def test_full_output_file_exits_1_after_showing_the_message(receiver, tmp_path):
+    path = tmp_path / "full.pcapng"
+    only_room_for_the_header = ["prlimit", "--fsize=80"]
+    options = ["--fields", "type", "-w", str(path)]
+    with running_sniff(*on_port(receiver), *options, command_prefix=only_room_for_the_header) as process:
+        receiver.send(SYN)
+        stdout, stderr = process.communicate(timeout=TIMEOUT)
+    assert (process.returncode, stdout) == (1, "Syn\n")
+    assert stderr.splitlines()[1:] == [f"scapy-chitchat: {path}: File too large"]

@@ -1,102 +1,35 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Capture through the real dumpcap and the real tcpdump."""
-
-from __future__ import annotations
+"""Tests live captures that come from the real dumpcap or tcpdump, through ``--capture-with`` or a pipe."""
 
 import os
 import re
+import shutil
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
-from scapy_chitchat.util.programs import find_program
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND
 from tests.support.encapsulations import ETHERNET_TUNNELS
-from tests.support.lab import Lab
 from tests.support.packets import syn_bytes
 from tests.support.programs import needs_programs
 from tests.support.waiting import TIMEOUT, wait_until_equal
 
-
-def with_each_program(test):
-    return pytest.mark.long(
-        needs_programs("dumpcap", "tcpdump")(pytest.mark.parametrize("way", ["dumpcap", "tcpdump"])(test))
-    )
+PROGRAMS = [pytest.param(name, marks=needs_programs(name)) for name in ("dumpcap", "tcpdump")]
+both_programs = pytest.mark.parametrize("program", PROGRAMS)
 
 
-def pid_of(lab: Lab, program: str) -> int:
-    return next(pid for pid in lab.processes() if Path(f"/proc/{pid}/comm").read_text("utf-8") == f"{program}\n")
+def pid_of(lab, program):
+    names = {Path(f"/proc/{pid}/comm").read_text("utf-8").strip(): pid for pid in lab.processes()}
+    assert program in names
+    return names[program]
 
 
-@with_each_program
-@pytest.mark.parametrize("end", ["SIGINT", "SIGKILL"])
-def test_capture_program_exits_when_sniff_is_stopped_or_killed(lab: Lab, way: str, end: str) -> None:
-    running = lab.start("sniff", f"-i any --capture-with {way}")
-    assert pid_of(lab, way)
-    subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
-    lab.send(syn_bytes("live"))
-    running.wait_for_output("cluster=live")
-    running.stop(signal.Signals[end])
-    wait_until_equal(lab.processes, [])
-    subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
-
-
-@with_each_program
-def test_capture_programs_error_makes_sniff_exit_1(lab: Lab, way: str) -> None:
-    refused = lab.start("sniff", f"-i nothing0 --capture-with {way}", wait=False)
-    assert refused.process.wait(TIMEOUT) == 1
-    assert re.fullmatch(rf"scapy-chitchat: {way}: .*nothing0.*\n", refused.output)
-    running = lab.start("sniff", f"-i e1 --capture-with {way}")
-    os.kill(pid_of(lab, way), signal.SIGKILL)
-    assert running.process.wait(TIMEOUT) == 1
-    assert way in running.output.splitlines()[-1]
-
-
-@with_each_program
-def test_sniff_reports_the_frames_that_the_capture_program_dropped(lab: Lab, way: str) -> None:
-    running = lab.start("sniff", f"-i e1 --capture-with {way} --stats")
-    os.kill(program := pid_of(lab, way), signal.SIGSTOP)
-    lab.send(*[syn_bytes("c" * 1400)] * 50_000)
-    os.kill(program, signal.SIGCONT)
-    if way != "dumpcap":
-        running.wait_for_output("so far, the kernel")
-    running.stop(signal.SIGINT)
-    dropped = int(re.findall(r"dropped ([\d,]+) frames", running.output)[-1].replace(",", ""))
-    assert (
-        0 <= len(lab.saved_cluster_ids()) + dropped - 50_000 < 20
-    )  # the kernel's own multicast reports pass the filter, too
-
-
-@with_each_program
-def test_every_tunnel_passes_the_capture_programs_filter(lab: Lab, way: str) -> None:
-    running = lab.start("sniff", f"-i e1 --tunnels --fields type --capture-with {way}")
-    lab.send_frames(*(tunnel.frame for tunnel in ETHERNET_TUNNELS))
-    running.stop()
-    assert running.output.count("Syn\n") == len(ETHERNET_TUNNELS)
-
-
-@pytest.mark.parametrize(
-    ("system", "folder"), [("darwin", "Applications/Wireshark.app/Contents/MacOS"), ("win32", "Wireshark")]
-)
-def test_find_program_looks_for_dumpcap_in_wiresharks_folder(
-    system: str, folder: str, tmp_path: Path, monkeypatch
-) -> None:
-    searched = []
-    monkeypatch.setattr("shutil.which", lambda name, path=None: searched.append(path))
-    monkeypatch.setattr(sys, "platform", system)
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setenv("USERPROFILE", str(tmp_path))
-    monkeypatch.setenv("PROGRAMFILES", str(tmp_path))
-    assert find_program("dumpcap") is None
-    assert tmp_path / folder in map(Path, searched[-1].split(os.pathsep))
-
-
-def test_read_prints_messages_while_its_input_pipe_is_still_open() -> None:
-    with subprocess.Popen([*COMMAND, "read", "-"], stdin=-1, stdout=-1) as process:
+def test_read_prints_messages_while_its_input_pipe_is_still_open():
+    """This is what ``tcpdump -w - | scapy-chitchat read -`` depends on."""
+    with subprocess.Popen([*COMMAND, "read", "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         process.stdin.write(THREE_NODES_PCAP.read_bytes()[:600])
         process.stdin.flush()
         assert b"Syn" in process.stdout.readline()
@@ -104,18 +37,105 @@ def test_read_prints_messages_while_its_input_pipe_is_still_open() -> None:
 
 
 @pytest.mark.long
+@needs_programs("tcpdump")
+@both_programs
+@pytest.mark.parametrize("signal_name", ["SIGINT", "SIGKILL"])
+def test_capture_program_exits_when_sniff_is_stopped_or_killed(lab, program, signal_name):
+    check_saved_file = ["tcpdump", "-r", lab.file]
+    running = lab.start("sniff", f"-i any --capture-with {program}")
+    assert pid_of(lab, program)
+    subprocess.run(check_saved_file, check=True)
+    lab.send(syn_bytes("live"))
+    running.wait_for_output("cluster=live")
+
+    running.stop(signal.Signals[signal_name])
+    wait_until_equal(lab.processes, [])
+    subprocess.run(check_saved_file, check=True)
+
+
+@pytest.mark.long
+@both_programs
+def test_capture_programs_error_makes_sniff_exit_1(lab, program):
+    refused = lab.start("sniff", f"-i nothing0 --capture-with {program}", wait=False)
+    assert refused.process.wait(TIMEOUT) == 1
+    assert re.fullmatch(rf"scapy-chitchat: {program}: .*nothing0.*\n", refused.output)
+
+
+@pytest.mark.long
+@both_programs
+def test_sniff_exits_1_if_the_capture_program_is_killed(lab, program):
+    running = lab.start("sniff", f"-i e1 --capture-with {program}")
+    os.kill(pid_of(lab, program), signal.SIGKILL)
+    assert running.process.wait(TIMEOUT) == 1
+    assert program in running.output.splitlines()[-1]
+
+
+@pytest.mark.long
+@both_programs
+def test_sniff_reports_the_frames_that_the_capture_program_dropped(lab, program):
+    sent = 1500  # 90 MB, which is more than the program's buffer of 64 MiB
+    lab.ip("link set e1 mtu 65000")
+    lab.ip("link set e1 mtu 65000", lab.far)
+    running = lab.start("sniff", f"-i e1 --capture-with {program} --stats")
+    pid = pid_of(lab, program)
+    os.kill(pid, signal.SIGSTOP)
+    lab.send(*[syn_bytes("c" * 60_000)] * sent)
+    os.kill(pid, signal.SIGCONT)
+    if program == "tcpdump":  # dumpcap only reports its drops when it exits
+        running.wait_for_output("so far, the kernel")
+    running.stop(signal.SIGINT)
+
+    dropped = int(re.findall(r"dropped ([\d,]+) frames", running.output)[-1].replace(",", ""))
+    # A few of the kernel's own multicast reports may be dropped too.
+    assert sent <= len(lab.saved_cluster_ids()) + dropped < sent + 20
+
+
+@pytest.mark.long
+@both_programs
+def test_every_tunnel_passes_the_capture_programs_filter(lab, program):
+    running = lab.start("sniff", f"-i e1 --tunnels --fields type --capture-with {program}")
+    lab.send_frames(*(tunnel.frame for tunnel in ETHERNET_TUNNELS))
+    running.stop()
+    assert running.output.count("Syn\n") == len(ETHERNET_TUNNELS)
+
+
+@pytest.mark.long
 @needs_programs("dumpcap")
-def test_sniff_names_the_interface_that_dumpcap_chose(lab: Lab) -> None:
-    running = lab.start("sniff", "-i loo --capture-with dumpcap")
+def test_sniff_names_the_interface_that_dumpcap_chose(lab):
+    running = lab.start("sniff", "-i loo --capture-with dumpcap")  # dumpcap accepts the start of a description
     running.stop()
     assert "listening on Loopback: lo through dumpcap" in running.output
 
 
 @pytest.mark.long
 @needs_programs("dumpcap")
-def test_dumpcap_on_two_interfaces_loses_nothing_while_sniff_is_suspended(lab: Lab) -> None:
+def test_dumpcap_on_two_interfaces_loses_nothing_while_sniff_is_suspended(lab):
+    """With several interfaces, dumpcap queues its frames, and by default only has room for 1,000."""
     running = lab.start("sniff", "-i e1 -i e2 --capture-with dumpcap --stats")
     with running.suspended():
         lab.send(*[syn_bytes("c")] * 5000)
     running.stop()
     assert len(lab.saved_cluster_ids()) == 5000
+
+
+@pytest.mark.long
+@needs_programs("dumpcap", "tcpdump", "setcap")
+@pytest.mark.parametrize(
+    ("command", "program"),
+    [("sniff", "dumpcap"), ("sniff --metrics 9117", "tcpdump"), ("diagnose", "tcpdump"), ("watch", "dumpcap")],
+)
+def test_ordinary_user_captures_through_a_privileged_dumpcap_or_tcpdump(lab, command, program):
+    privileged_copy = shutil.copy(shutil.which(program), lab.folder)
+    subprocess.run(["setcap", "cap_net_raw,cap_net_admin=ep", privileged_copy], check=True)
+    as_nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+    may_read_python = ["--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]  # it may be in root's home
+
+    running = lab.start(command, "-i e1", wrapper=[*as_nobody, *may_read_python, "env", f"PATH={lab.folder}"])
+    lab.send(b"secret " * 1000, port=5353)
+    lab.send(syn_bytes("small"), syn_bytes("large" * 1000))
+    running.stop()
+
+    assert f"listening on e1 through {program}" in running.output
+    assert lab.saved_cluster_ids() == ["small", "large" * 1000]
+    assert b"secret" not in lab.file.read_bytes()
+    assert lab.processes() == []

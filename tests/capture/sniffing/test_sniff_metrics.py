@@ -1,192 +1,205 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``sniff --metrics``: what it serves, shows and says."""
+"""Tests ``sniff --metrics``: its options, its output, and the metrics that it serves for live traffic.
 
-from __future__ import annotations
+tests/metrics checks the individual metrics.
+"""
 
-import signal
 import socket
 import subprocess
 import sys
-from typing import Any
-from urllib.error import URLError
-from urllib.request import urlopen
+from functools import partial
+from urllib.request import ProxyHandler, build_opener
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
+from scapy_chitchat import NodeDigest
+from scapy_chitchat.metrics.server import Server
 from tests.support.commands import PROGRAM, run
-from tests.support.packets import SYN
-from tests.support.peers import free_port, running_nodes
+from tests.support.decompression_bombs import dense_ack
+from tests.support.packets import EMPTY_ACK, SYN, syn_layers
+from tests.support.peers import running_nodes
 from tests.support.programs import needs_peer
-from tests.support.sniffing import LISTENING_LINE, running_sniff, send_udp
-from tests.support.systems import needs_root
-from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
+from tests.support.sniffing import LISTENING_LINE, run_sniff, running_sniff
+from tests.support.systems import needs_unix
+from tests.support.waiting import TIMEOUT, wait_until_at_least, wait_until_equal
 
-pytestmark = pytest.mark.long
-
-
-WITHOUT_PROMETHEUS_CLIENT = f"import sys; sys.modules['prometheus_client'] = None; {PROGRAM}"
-"""The command where prometheus_client is not installed."""
+METRICS_PORT = 9117
+"""Tests that serve metrics have a private network, so the port is always free."""
 
 
-def scrape(port: int, by: str = "type") -> dict[tuple[str, str], float]:
-    """The samples by name and one of their labels; nothing while nobody answers."""
-    try:
-        with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=TIMEOUT) as answer:
-            text = answer.read().decode()
-    except URLError:
-        return {}
-    return {
-        (sample.name, sample.labels.get(by, "")): sample.value
-        for family in text_string_to_metric_families(text)
-        for sample in family.samples
-    }
+def metric(name, **labels):
+    """Scrape the exporter, and return the sum of the samples that have this name and these labels."""
+    with build_opener(ProxyHandler({})).open(f"http://127.0.0.1:{METRICS_PORT}/metrics", timeout=TIMEOUT) as response:
+        families = text_string_to_metric_families(response.read().decode())
+    samples = [sample for family in families for sample in family.samples if sample.name == name]
+    return sum(sample.value for sample in samples if labels.items() <= sample.labels.items())
 
 
-def syn_count(port: int) -> float:
-    return scrape(port).get(("chitchat_messages_total", "Syn"), -1)
+syn_count = partial(metric, "chitchat_messages_total", type="Syn")
 
 
-def error_from_sniff(*arguments: str, program: str = PROGRAM) -> str:
-    """What the command says when it cannot do what it is asked to."""
-    command = [sys.executable, "-c", program, "sniff", "-i", "lo", "--seconds", "1", *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
-    assert done.returncode in (1, 2)
-    assert done.stderr.count("\n") == 1, done.stderr
-    return done.stderr
+@pytest.fixture
+def receiver(private_network, udp_receiver):
+    return udp_receiver
 
 
-@needs_root
-@pytest.mark.parametrize("user", ["root", "nobody"])
-def test_metrics_count_messages_instead_of_printing_them(user: str) -> None:
-    port, served = free_port(), free_port()
-    arguments = ["-i", "lo", "--port", str(port), "--metrics", str(served), "--user", user]
-    with running_sniff(*arguments, "--per-node") as process:
-        wait_until_equal(lambda: syn_count(served), 0)
-        send_udp(port, SYN, SYN, b"not gossip")
-        wait_until_equal(lambda: syn_count(served), 2)
-        now = scrape(served)
-        assert now["chitchat_messages_total", "unreadable"] == 1
-        assert now["chitchat_bytes_total", "Syn"] == 2 * len(SYN)
-        assert now["chitchat_clusters", ""] == 1
-        process.send_signal(signal.SIGINT)
-        out, said = process.communicate(timeout=TIMEOUT)
-    assert (process.returncode, out) == (0, "")
-    assert LISTENING_LINE.fullmatch(said)
+@pytest.fixture
+def sniff_with_metrics(receiver, monkeypatch):
+    """A function that runs the exporter in this process until ``traffic`` has returned."""
+    servers = []
+    real_start = Server.start
+
+    def start(server):
+        servers.append(server)
+        real_start(server)
+
+    def sniff_with_metrics(*options, address=METRICS_PORT, traffic=lambda: None):
+        return run_sniff("-i", "lo", "--port", receiver.port, "--metrics", address, *options, traffic=traffic)
+
+    monkeypatch.setattr(Server, "start", start)
+    yield sniff_with_metrics
+    for server in servers:  # the command leaves this to the end of its process
+        server.shutdown()
+        server.server_close()
 
 
-@needs_root
-def test_message_filters_apply_to_the_output_but_not_to_the_metrics() -> None:
-    port, served = free_port(), free_port()
-    arguments = ["-i", "lo", "--port", str(port), "--metrics", f"127.0.0.1:{served}", "--fields", "type"]
-    with running_sniff(*arguments, "--type", "Ack") as process:
-        send_udp(port, SYN, bytes.fromhex("53b00002") + bytes(20), SYN)
-        wait_until_equal(lambda: syn_count(served), 2)
-        process.send_signal(signal.SIGINT)
-        out, _ = process.communicate(timeout=TIMEOUT)
-    assert out.split() == ["Ack"]
+# --- serving ---
 
 
-@needs_root
-def test_metrics_on_all_addresses_give_a_warning() -> None:
-    port, served = free_port(), free_port()
-    with running_sniff("-i", "lo", "--port", str(port), "--metrics", f"0.0.0.0:{served}") as process:
-        send_udp(port, SYN)
-        wait_until_equal(lambda: syn_count(served), 1)
-        process.send_signal(signal.SIGINT)
-        _, said = process.communicate(timeout=TIMEOUT)
-    assert (
-        said.splitlines()[0]
-        == f"scapy-chitchat: the metrics are also reachable from other machines: http://0.0.0.0:{served}/metrics"
+def test_metrics_count_messages_instead_of_printing_them(receiver, sniff_with_metrics):
+    def traffic():
+        assert syn_count() == 0
+        receiver.send(b"not gossip", SYN, SYN)
+        wait_until_equal(syn_count, 2)
+        assert metric("chitchat_messages_total", type="unreadable") == 1
+        assert metric("chitchat_bytes_total", type="Syn") == 2 * len(SYN)
+        assert metric("chitchat_clusters") == 1
+
+    result = sniff_with_metrics("--per-node", traffic=traffic)
+    assert (result.returncode, result.stdout) == (0, "")
+    assert LISTENING_LINE.fullmatch(result.stderr)
+
+
+def test_message_filters_apply_to_the_output_but_not_to_the_metrics(receiver, sniff_with_metrics):
+    def traffic():
+        receiver.send(SYN, EMPTY_ACK, SYN)
+        wait_until_equal(syn_count, 2)
+
+    result = sniff_with_metrics("--type", "Ack", "--fields", "type", traffic=traffic)
+    assert result.stdout == "Ack\n"
+
+
+def test_decompression_bombs_do_not_keep_other_messages_out_of_the_metrics(receiver, sniff_with_metrics):
+    def traffic():
+        receiver.send(dense_ack(1), SYN, dense_ack(2), SYN)
+        wait_until_equal(syn_count, 2)
+
+    assert "2 messages not read" in sniff_with_metrics(traffic=traffic).stderr
+
+
+def test_metrics_on_all_addresses_give_a_warning(sniff_with_metrics):
+    result = sniff_with_metrics(address=f"0.0.0.0:{METRICS_PORT}", traffic=syn_count)
+    assert result.stderr.splitlines()[0] == (
+        f"scapy-chitchat: the metrics are also reachable from other machines: http://0.0.0.0:{METRICS_PORT}/metrics"
     )
 
 
-@needs_root
-def test_more_than_16_clusters_give_one_warning() -> None:
-    port, served = free_port(), free_port()
-    with running_sniff("-i", "lo", "--port", str(port), "--metrics", str(served)) as process:
-        messages = [
-            bytes(Chitchat() / ChitchatSyn(cluster_id=f"c{n}", digest=[NodeDigest(node_id="a")])) for n in range(20)
-        ]
-        send_udp(port, *messages)
-        wait_until_equal(lambda: syn_count(served), 20)
-        assert syn_count(served) == 20
-        process.send_signal(signal.SIGINT)
-        _, said = process.communicate(timeout=TIMEOUT)
-    assert said.splitlines()[1:] == [
+def test_more_than_16_clusters_give_one_warning(receiver, sniff_with_metrics):
+    def traffic():
+        receiver.send(*(bytes(syn_layers(f"c{number}", [NodeDigest(node_id="a")])) for number in range(20)))
+        wait_until_equal(syn_count, 20)
+        assert syn_count() == 20  # a second scrape must not repeat the warning
+
+    assert sniff_with_metrics(traffic=traffic).stderr.splitlines()[1:] == [
         "scapy-chitchat: only 16 clusters get their own metrics; the rest are added together"
     ]
 
 
-def test_metrics_port_in_use_gives_a_one_line_error() -> None:
-    with socket.socket() as taken:
-        taken.bind(("127.0.0.1", 0))
-        taken.listen()
-        said = error_from_sniff("--metrics", str(taken.getsockname()[1]))
-    assert "Address already in use" in said
-
-
-def test_metrics_without_prometheus_client_says_what_to_install() -> None:
-    said = error_from_sniff("--metrics", "9117", program=WITHOUT_PROMETHEUS_CLIENT)
-    assert said == (
-        "scapy-chitchat: --metrics needs prometheus_client, from the 'metrics' extra: "
-        "run pip install '.[metrics]' in the repository, or pip install prometheus_client\n"
-    )
-
-
-@needs_root
-def test_sniff_without_metrics_works_without_prometheus_client() -> None:
-    port = free_port()
-    with running_sniff("-i", "lo", "--port", str(port), "-c", "1", program=WITHOUT_PROMETHEUS_CLIENT) as process:
-        send_udp(port, SYN)
-        out, said = process.communicate(timeout=TIMEOUT)
-    assert (process.returncode, out.count("\n")) == (0, 1)
-    assert LISTENING_LINE.fullmatch(said)
-
-
-def test_importing_sniff_does_not_import_prometheus_client() -> None:
-    script = "import sys, scapy_chitchat.cli.commands.sniff; print('prometheus_client' in sys.modules)"
-    assert (
-        subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout == "False\n"
-    )
-
-
-@pytest.mark.parametrize("wrong", ["localhost", "[::1]", ":9117", "127.0.0.1:99999", "1.2.3.4:x", "70000"])
-def test_invalid_metrics_address_is_a_usage_error(wrong: str) -> None:
-    assert "--metrics" in error_from_sniff("--metrics", wrong)
-
-
-def test_per_node_needs_metrics() -> None:
-    assert "--per-node needs --metrics" in error_from_sniff("--per-node")
-
-
-def test_help_mentions_the_default_metrics_host_and_per_node() -> None:
-    done = run("sniff", "--help")
-    assert "127.0.0.1" in done.stdout
-    assert "--per-node" in done.stdout
-
-
-@needs_root
+@pytest.mark.long
 @needs_peer
-def test_metrics_of_a_real_cluster_count_a_stopped_node_as_dead() -> None:
-    ports, served = [free_port() for _ in range(5)], free_port()
-    nodes: list[dict[str, Any]] = [
-        {"version": "0.13", "node_id": f"n{n}", "listen": f"127.0.0.1:{port}", "seeds": [f"127.0.0.1:{ports[0]}"]}
-        for n, port in enumerate(ports)
+@pytest.mark.usefixtures("private_network")
+def test_metrics_of_a_real_cluster_count_a_stopped_node_as_dead():
+    ports = [7281, 7282, 7283, 7284, 7285]
+    configs = [
+        {"version": "0.13", "node_id": f"n{number}", "listen": f"127.0.0.1:{port}", "seeds": ["127.0.0.1:7281"]}
+        for number, port in enumerate(ports)
     ]
-    wanted = [word for port in ports for word in ("--port", str(port))]
+    port_options = [word for port in ports for word in ("--port", str(port))]
 
-    def members(state: str) -> float:
-        return scrape(served, "state").get(("chitchat_members", state), -1)
+    with running_sniff("-i", "lo", *port_options, "--metrics", str(METRICS_PORT)), running_nodes(*configs[:4]) as nodes:
+        with running_nodes(configs[4]):
+            wait_until_equal(lambda: metric("chitchat_members", state="alive"), 5)
+            nodes.ask("n0", "set", key="k", value="v")
+            wait_until_at_least(lambda: metric("chitchat_propagation_seconds_count"), 1)
+            wait_until_equal(lambda: metric("chitchat_versions_behind"), 0)
+        wait_until_equal(lambda: metric("chitchat_members", state="dead"), 1)
+        assert metric("chitchat_members", state="alive") == 4
+        assert metric("chitchat_deaths_total") > 0
+        assert metric("chitchat_predicted_ratio") > 0.99
 
-    with running_sniff("-i", "lo", *wanted, "--metrics", str(served)), running_nodes(*nodes[:4]) as lasting:
-        with running_nodes(nodes[4]):
-            wait_until_equal(lambda: members("alive"), 5)
-            lasting.ask("n0", "set", key="k", value="v")
-            wait_until(lambda: scrape(served)["chitchat_propagation_seconds_count", ""] > 0)
-            wait_until_equal(lambda: scrape(served)["chitchat_versions_behind", ""], 0)
-        wait_until_equal(lambda: members("dead"), 1)
-        assert members("alive") == 4
-        assert scrape(served)["chitchat_deaths_total", ""] > 0
-        assert scrape(served)["chitchat_predicted_ratio", ""] > 0.99
+
+# --- errors ---
+
+
+def error_from_sniff(*options):
+    """Run ``sniff`` with options that it must refuse, and return its exit code and its only line of output."""
+    result = run_sniff("-i", "lo", *options)
+    (line,) = result.stderr.splitlines()
+    return result.returncode, line
+
+
+@pytest.mark.parametrize("address", ["localhost", "[::1]", ":9117", "127.0.0.1:99999", "127.0.0.1:x", "70000"])
+def test_invalid_metrics_address_is_a_usage_error(address):
+    exit_code, error = error_from_sniff("--metrics", address)
+    assert exit_code == 2
+    assert "--metrics" in error
+
+
+def test_per_node_needs_metrics():
+    exit_code, error = error_from_sniff("--per-node")
+    assert exit_code == 2
+    assert "--per-node needs --metrics" in error
+
+
+@needs_unix("error for an address that is in use with SO_REUSEADDR")
+def test_metrics_port_in_use_gives_a_one_line_error():
+    with socket.create_server(("127.0.0.1", 0)) as other_server:
+        exit_code, error = error_from_sniff("--metrics", other_server.getsockname()[1])
+    assert exit_code == 1
+    assert "Address already in use" in error
+
+
+def test_help_mentions_the_default_metrics_host_and_per_node():
+    help_text = run("sniff", "--help").stdout
+    assert "127.0.0.1" in help_text
+    assert "--per-node" in help_text
+
+
+# --- prometheus_client is optional ---
+
+
+def test_metrics_without_prometheus_client_says_what_to_install(monkeypatch):
+    monkeypatch.setitem(sys.modules, "prometheus_client", None)
+    _, error = error_from_sniff("--metrics", METRICS_PORT)
+    assert error == (
+        "scapy-chitchat: --metrics needs prometheus_client, from the 'metrics' extra: "
+        "run pip install '.[metrics]' in the repository, or pip install prometheus_client"
+    )
+
+
+@pytest.mark.long
+def test_sniff_without_metrics_works_without_prometheus_client(receiver):
+    program = f"import sys; sys.modules['prometheus_client'] = None; {PROGRAM}"
+    with running_sniff("-i", "lo", "--port", str(receiver.port), "-c", "1", program=program) as process:
+        receiver.send(SYN)
+        stdout, stderr = process.communicate(timeout=TIMEOUT)
+    assert process.returncode == 0
+    assert len(stdout.splitlines()) == 1
+    assert LISTENING_LINE.fullmatch(stderr)
+
+
+@pytest.mark.long
+def test_importing_sniff_does_not_import_prometheus_client():
+    script = "import sys, scapy_chitchat.cli.commands.sniff; print(*sys.modules)"
+    assert "prometheus_client" not in subprocess.check_output([sys.executable, "-c", script], text=True).split()

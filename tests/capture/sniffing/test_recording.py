@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests ``Recording``, which saves a live capture to one file (``-w``) or to rotated files (``-C`` and ``-W``)."""
+
+import os
+import struct
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from scapy_chitchat.capture import CaptureError, CaptureFile, Frame
+from scapy_chitchat.capture.files.frame import RAW_IP
+from scapy_chitchat.capture.sniffing.privileges import Account
+from scapy_chitchat.capture.sniffing.recording import Recording
+from scapy_chitchat.capture.writing import WriteError
+from tests.support.systems import needs_root
+
+FRAME_SIZE = 36
+"""What a frame of up to four bytes takes in a pcapng file."""
+TWO_FRAMES = 2 * FRAME_SIZE
+NOBODY = Account("nobody", uid=65534, gid=65534, groups=[65534])
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(monkeypatch):
+    """Work in a folder that other users can reach, unlike pytest's own."""
+    with TemporaryDirectory() as folder, monkeypatch.context() as patch:
+        patch.chdir(folder)
+        yield
+
+
+def start(*, size=0, files=0, account=None):
+    recording = Recording("out", size, files, account)
+    recording.begin(RAW_IP, ["eth0"])
+    return recording
+
+
+def save(recording, labels):
+    """Save a one-byte frame for each letter, and close the recording."""
+    try:
+        for label in labels:
+            recording.frame(Frame(number=1, time=0, decimals=9, linktype=RAW_IP, data=label.encode(), length=1))
+    finally:
+        recording.close()
+
+
+def saved_files():
+    """Return the letters in each file of the current folder."""
+    files = {}
+    for path in Path().iterdir():
+        with CaptureFile(path) as frames:
+            files[path.name] = "".join(frame.data.decode() for frame in frames)
+    return files
+
+
+def test_without_a_size_all_frames_go_into_one_file():
+    save(start(), "abcde")
+    assert saved_files() == {"out": "abcde"}
+
+
+def test_old_file_is_replaced_by_an_empty_capture_before_the_first_frame():
+    save(start(), "old")
+    recording = start()
+    assert saved_files() == {"out": ""}
+    recording.close()
+
+
+def test_size_without_a_file_count_numbers_the_files_without_limit():
+    save(start(size=TWO_FRAMES), "abcde")
+    assert saved_files() == {"out": "ab", "out1": "cd", "out2": "e"}
+
+
+def test_file_count_overwrites_the_oldest_file():
+    save(start(size=TWO_FRAMES, files=3), "abcdefg")
+    assert saved_files() == {"out0": "g", "out1": "cd", "out2": "ef"}
+
+
+@pytest.mark.parametrize(("files", "first_name"), [(10, "out0"), (11, "out00"), (101, "out000")])
+def test_file_numbers_are_padded_to_the_width_of_the_last_one(files, first_name):
+    save(start(size=TWO_FRAMES, files=files), "a")
+    assert saved_files() == {first_name: "a"}
+
+
+def test_files_from_an_earlier_run_are_kept_until_the_rotation_reaches_them():
+    save(start(size=TWO_FRAMES), "abcdef")
+    recording = start(size=TWO_FRAMES)
+    save(recording, "xyz")
+    assert recording.earlier == ["out1", "out2"]
+    assert saved_files() == {"out": "xy", "out1": "z", "out2": "ef"}
+
+
+def test_earlier_lists_each_file_in_the_rotation_that_is_not_empty():
+    Path("out1").touch()
+    Path("out3").write_bytes(b"frames")
+    recording = start(size=TWO_FRAMES, files=4)
+    recording.close()
+    assert recording.earlier == ["out3"]
+
+
+def test_next_file_that_cannot_be_created_raises_write_error():
+    recording = start(size=TWO_FRAMES)
+    os.mkdir("out1")
+    with pytest.raises(WriteError, match=r"^out1: "):
+        save(recording, "abc")
+
+
+def test_note_dropped_only_writes_statistics_when_the_count_increases():
+    recording = start()
+    for dropped in (0, 3, 3, 7):
+        recording.note_dropped(dropped)
+    recording.close()
+    isb_ifdrop = struct.pack("<HH", 5, 8)  # the code and length of pcapng's option for the drop count
+    _, *values = Path("out").read_bytes().split(isb_ifdrop)
+    assert [int.from_bytes(value[:8], "little") for value in values] == [3, 7]
+
+
+# --- files for the user that root is about to switch to ---
+
+
+def owners():
+    return {path.name: path.stat().st_uid for path in Path().iterdir()}
+
+
+@needs_root
+def test_file_belongs_to_the_user_if_the_user_can_write_to_the_folder():
+    os.chmod(".", 0o777)
+    save(start(account=NOBODY), "a")
+    assert owners() == {"out": NOBODY.uid}
+
+
+@needs_root
+def test_files_that_the_user_cannot_create_are_opened_in_advance_as_root():
+    os.chmod(".", 0o755)
+    recording = start(size=TWO_FRAMES, files=2, account=NOBODY)
+    assert owners() == {"out0": 0, "out1": 0}
+    assert saved_files() == {"out0": "", "out1": ""}
+    save(recording, "abcde")
+    assert saved_files() == {"out0": "e", "out1": "cd"}
+
+
+@needs_root
+def test_unlimited_rotation_is_refused_in_a_folder_that_the_user_cannot_write_to():
+    os.chmod(".", 0o755)
+    with pytest.raises(CaptureError, match=r"out1 could not be created .* add -W"):
+        start(size=TWO_FRAMES, account=NOBODY)
+    assert owners() == {}
