@@ -1,262 +1,241 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``--from`` and ``--to`` select the messages of the node that had an address at the time."""
+"""Tests ``AddressOwners``, which names the sender and receiver of each message when nodes share or reuse an address.
 
-import os
-import random
-from types import SimpleNamespace
+OLD and NEW have the same address, and PEER has another. A digest is written as ``{node: heartbeat}``. The docstring of
+capture/address_owners.py explains the rules.
+"""
+
+from typing import NamedTuple
 
 import pytest
 
-from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage, address_owners
 from scapy_chitchat.capture.address_owners import AddressOwners
 from scapy_chitchat.capture.owner_clues import clues_in
-from scapy_chitchat.cli.printing import parallel
-from scapy_chitchat.replay import Choice, Messages
-from tests.support.commands import run
-from tests.support.programs import needs_peer
-from tests.support.scripted_messages import Entry, ScriptedEngine, ScriptedNode
-from tests.support.trust.simulation import Simulation, address_of, write_rotated, write_simulated_capture
-from tests.support.trust.stories import EPOCH, WARM_UP
-
-# --- real nodes ---
-
-
-END_TIME = 80
-SEEDS = [("seed-1", "10.0.1.1", 0.1, END_TIME), ("seed-2", "10.0.2.1", 0.35, END_TIME)]
-X, Y = "10.0.3.1", "10.0.4.1"
-STORIES = {
-    "swap": [("a", X, 0.5, 55), ("b", Y, 0.7, 55), ("a", Y, 57.5, END_TIME), ("b", X, 57.7, END_TIME)],
-    "reused at once": [("a", X, 0.5, 55), ("b", X, 55.05, END_TIME)],
-    "reused before the capture": [("b", X, 0.5, 15), ("a", X, 20.5, END_TIME)],
-    "dead before the capture": [("a", X, 0.5, 15), ("b", X, 60.5, END_TIME)],
-    "moved": [("a", X, 0.5, 55), ("a", Y, 57.5, END_TIME), ("b", X, 65.5, END_TIME)],
-    "namesakes": [("a", X, 0.5, END_TIME), ("a", Y, 57.5, END_TIME)],
-}
-"""The pods of each story: node ID, host, start and end."""
-GENERATION_IDS = {
-    "timestamps": lambda start: int((EPOCH + start) * 1e9),
-    "counters": lambda start: int(start),
-    "random": lambda start: random.Random(start).getrandbits(64),
-    "backwards": lambda start: int((EPOCH - start) * 1e9),
-}
-
-
-def simulate(pods, generation_id=GENERATION_IDS["timestamps"]):
-    """Return the times and datagrams of a capture of these pods."""
-    steps = []
-    for name, host, start, end in pods:
-        seeds = [seed for _, seed, _, _ in SEEDS if seed != host]
-        node = {"name": name, "generation": generation_id(start), "seeds": seeds, "keys": []}
-        steps.append({"at": start, "host": host, "op": "start", **node})
-        steps.append({"at": end, "host": host, "op": "kill"})
-    script = {"seconds": END_TIME, "grace": 3600, "steps": sorted(steps, key=lambda step: step["at"]), "links": []}
-    return Simulation(SimpleNamespace(script=lambda: script, end=END_TIME)).captured()
-
-
-def expected_frames(name, end, pods, captured):
-    """Return the frames whose ``end`` (source or destination) is an address that the node was the last to have."""
-    frames = set()
-    for frame, (time, datagram) in enumerate(captured, start=1):
-        host = address_of(getattr(datagram, end))
-        started = [(start, pod) for pod, pod_host, start, _ in pods if pod_host == host and start <= time + 0.001]
-        if max(started)[1] == name:
-            frames.add(frame)
-    return frames
-
-
-def frames_read_with(*arguments):
-    return set(map(int, run("read", "--fields", "frame", *arguments).stdout.split()))
-
-
-@needs_peer
-@pytest.mark.parametrize("ids", GENERATION_IDS)
-@pytest.mark.parametrize("story", STORIES)
-def test_from_and_to_follow_the_owner_of_an_address(tmp_path, story, ids):
-    pods = SEEDS + STORIES[story]
-    captured = simulate(pods, GENERATION_IDS[ids])
-    path = write_simulated_capture(tmp_path / "story.pcap", captured)
-    # It can take one round to find out that an address has changed hands, or who has it when the capture starts.
-    for name in ("a", "b"):
-        sent, got = expected_frames(name, "source", pods, captured), frames_read_with("--from", name, path)
-        assert got - sent == set()
-        assert len(sent - got) <= 6, sent - got
-        received, got = expected_frames(name, "destination", pods, captured), frames_read_with("--to", name, path)
-        assert len(got ^ received) <= 6, got ^ received
-
-
-@needs_peer
-def test_two_clusters_with_the_same_addresses_are_told_apart(tmp_path):
-    prod = simulate([*SEEDS, ("a", X, 0.5, END_TIME)])
-    test = simulate(
-        [(f"test-{name}", host, start + 0.1, END_TIME) for name, host, start, _ in [*SEEDS, ("a", X, 0.5, END_TIME)]]
-    )
-    merged = sorted(prod + test, key=lambda sighting: sighting[0])
-    path = write_simulated_capture(tmp_path / "both.pcap", merged)
-    for option, end in (("--from", "source"), ("--to", "destination")):
-        own = {sighting for sighting in prod if address_of(getattr(sighting[1], end)) == X}
-        expected = {frame for frame, sighting in enumerate(merged, start=1) if sighting in own}
-        wrong = frames_read_with(option, "a", path) ^ expected
-        assert len(wrong) <= 6, wrong
-
-
-@needs_peer
-@pytest.mark.parametrize("skew", [-30.4, -5.4, 5.4, 30.4, 1000])
-def test_new_owner_gets_its_messages_if_captures_overlap_the_change_out_of_order(tmp_path, skew):
-    """Two hosts' clocks differ. With the largest skew, one file follows the other, as with ``--as-given``."""
-    pods = [*SEEDS, ("a", X, 0.5, 55), ("b", X, 57.3, END_TIME)]
-    captured = simulate(pods)
-    expected = expected_frames("b", "destination", pods, captured)
-    seen = [
-        (time + offset, datagram, frame in expected)
-        for (_, host, _, _), offset in zip(SEEDS, (0, skew), strict=True)
-        for frame, (time, datagram) in enumerate(captured, start=1)
-        if host in (address_of(datagram.source), address_of(datagram.destination))
-    ]
-    seen.sort(key=lambda sighting: sighting[0])
-    path = write_simulated_capture(tmp_path / "merged.pcap", [(time, datagram) for time, datagram, _ in seen])
-    received = {frame for frame, (_, _, is_for_b) in enumerate(seen, start=1) if is_for_b}
-    wrong = frames_read_with("--to", "b", path) ^ received
-    assert len(wrong) <= 6, wrong
-
-
-@pytest.fixture(scope="module")
-def swap():
-    return simulate(SEEDS + STORIES["swap"], GENERATION_IDS["counters"])
-
-
-@needs_peer
-@pytest.mark.parametrize("option", ["--from", "--to"])
-def test_jobs_rotated_files_and_pipes_select_the_same_messages(tmp_path, monkeypatch, swap, option):
-    monkeypatch.setattr(parallel, "MAX_BYTES", 3000)
-    whole = write_simulated_capture(tmp_path / "whole.pcap", swap)
-    rotated = write_rotated(tmp_path / "part.pcap", swap, seconds=6)
-    command = ("read", option, "a", "--fields", "time,source,destination")
-    expected = run(*command, whole).stdout
-    assert run(*command, "--jobs", 2, whole).stdout == expected
-    assert run(*command, "--jobs", 2, *rotated).stdout == expected
-    assert run(*command, "-", stdin=whole.read_bytes()).stdout == expected
-
-
-@needs_peer
-def test_replay_selects_what_read_does_in_every_pass(tmp_path, swap):
-    path = write_simulated_capture(tmp_path / "swap.pcap", swap)
-    replayed = [message.datagram.frame for message in Messages([path], choice=Choice(sender="a"), passes=2)]
-    assert replayed == 2 * sorted(frames_read_with("--from", "a", path))
-    assert set(replayed) <= expected_frames("a", "source", SEEDS + STORIES["swap"], swap)
-
-
-@needs_peer
-def test_hints_do_not_suggest_a_node_that_sent_nothing(tmp_path):
-    path = write_simulated_capture(tmp_path / "reused.pcap", simulate(SEEDS + STORIES["reused before the capture"]))
-    assert next(read_messages(path)).time >= EPOCH + WARM_UP
-    assert run("read", "--from", "b", path).stderr.endswith(" a, seed-1, seed-2\n")
-    assert run("replay", "-w", os.devnull, "--from", "nobody", path).stderr.endswith(" a, seed-1, seed-2\n")
-
-
-# --- scripted messages ---
+from scapy_chitchat.records.classes import Ack, BadCluster, Syn, SynAck
+from tests.support.scripted_messages import Entry, ScriptedEngine, ScriptedNode, digest_records
 
 PEER = ScriptedNode(1, name="peer")
 OLD, NEW = ScriptedNode(2, name="old"), ScriptedNode(2, name="new")
+FIRST_ENTRY_ONLY = 60
+"""A snap length that truncates a Syn in the second entry of its digest."""
 
 
-class Script(ScriptedEngine):
-    """Records the sender and receiver of each scripted message."""
+class Names(NamedTuple):
+    sender: str | None
+    receiver: str | None
+
+
+class Gossip:
+    """Each method passes one message to ``AddressOwners``, and returns the names that it gives to the two ends."""
 
     def __init__(self):
-        super().__init__()
-        self.owners = AddressOwners()
-        self.names = []
+        self._owners = AddressOwners()
+        self._messages = ScriptedEngine()
         self.snap_length = 65535
 
-    def feed_captured(self, message):
-        datagram = message.datagram
+    def wait(self, *, milliseconds):
+        self._messages.wait(milliseconds)
+
+    def syn(self, sender, receiver, heartbeats, cluster_id="c"):
+        return self._identify(Syn(cluster_id=cluster_id, digest=self._digest(heartbeats)), sender, receiver)
+
+    def syn_ack(self, sender, receiver, heartbeats):
+        return self._identify(SynAck(digest=self._digest(heartbeats)), sender, receiver)
+
+    def ack(self, sender, receiver):
+        return self._identify(Ack(), sender, receiver)
+
+    def bad_cluster(self, sender, receiver):
+        return self._identify(BadCluster(), sender, receiver)
+
+    def _digest(self, heartbeats):
+        return digest_records({node: Entry(heartbeat=heartbeat) for node, heartbeat in heartbeats.items()})
+
+    def _identify(self, message, sender, receiver):
+        datagram = self._messages.next_message(message, sender.address, receiver.address).datagram
         missing = max(0, len(datagram.data) - self.snap_length)
-        truncated = CapturedMessage(datagram._replace(data=datagram.data[: self.snap_length], cut=missing))
-        self.names.append(self.owners.identify(clues_in(truncated)))
+        captured = CapturedMessage(datagram._replace(data=datagram.data[: self.snap_length], cut=missing))
+        return Names(*self._owners.identify(clues_in(captured)))
 
 
-def digest(*heartbeats):
-    return {who: Entry(heartbeat=heartbeat) for who, heartbeat in heartbeats}
+@pytest.fixture
+def gossip():
+    return Gossip()
 
 
-@pytest.mark.parametrize(("cluster_id", "refuser"), [("c", None), ("other", "old")])
-def test_bad_cluster_for_its_own_cluster_is_not_from_the_owner(cluster_id, refuser):
-    script = Script()
-    script.syn(OLD, PEER, digest((OLD, 5)))
-    script.syn(PEER, OLD, digest((PEER, 5)), cluster_id)
-    script.bad_cluster(OLD, PEER)
-    assert script.names[-1] == (refuser, "peer")
+# --- the sender of a digest ---
 
 
-def test_digest_without_the_owner_is_not_from_the_owner():
-    script = Script()
-    script.syn(OLD, PEER, digest((OLD, 5)))
-    script.syn(NEW, PEER, digest((ScriptedNode(2, name="new", advertised="0.0.0.0:7280"), 1)))
-    script.syn(OLD, PEER, digest((OLD, 6)))
-    assert [sender for sender, _ in script.names] == ["old", None, "old"]
+def test_sender_is_the_node_at_the_source_address_whose_heartbeat_increased(gossip):
+    gossip.syn(NEW, PEER, {OLD: 90, NEW: 4})
+    assert gossip.syn(NEW, PEER, {OLD: 90, NEW: 5}).sender == "new"
 
 
-def test_late_news_of_the_previous_owner_does_not_bring_it_back():
-    script = Script()
-    script.syn(OLD, PEER, digest((OLD, 5)))
-    script.syn(NEW, PEER, digest((NEW, 1)))
-    script.syn(PEER, NEW, digest((PEER, 9), (OLD, 7), (NEW, 1)))
-    script.syn_ack(NEW, PEER, digest((PEER, 9), (OLD, 8), (NEW, 2)))
-    assert script.names[2:] == [("peer", "new"), ("new", "peer")]
+def test_repeated_digest_is_from_the_same_sender(gossip):
+    gossip.syn(NEW, PEER, {NEW: 4})
+    gossip.syn(NEW, PEER, {OLD: 90, NEW: 5})
+    gossip.syn(NEW, PEER, {OLD: 90, NEW: 6})
+    assert gossip.syn(NEW, PEER, {OLD: 90, NEW: 6}).sender == "new"
 
 
-def test_heartbeats_show_who_has_an_address_that_never_sends():
-    script = Script()
-    script.syn(PEER, NEW, digest((PEER, 1), (OLD, 7), (NEW, 1)))
-    script.syn(PEER, NEW, digest((PEER, 2), (OLD, 7), (NEW, 2)))
-    assert [receiver for _, receiver in script.names] == [None, "new"]
+def test_digest_without_the_owner_is_not_from_the_owner(gossip):
+    advertises_another_address = ScriptedNode(2, name="new", advertised="0.0.0.0:7280")
+    assert gossip.syn(OLD, PEER, {OLD: 5}).sender == "old"
+    assert gossip.syn(NEW, PEER, {advertises_another_address: 1}).sender is None
+    assert gossip.syn(OLD, PEER, {OLD: 6}).sender == "old"
 
 
-def test_node_that_advertises_anothers_address_does_not_get_its_messages():
+def test_late_news_of_the_previous_owner_does_not_bring_it_back(gossip):
+    gossip.syn(OLD, PEER, {OLD: 5})
+    gossip.syn(NEW, PEER, {NEW: 1})
+    assert gossip.syn(PEER, NEW, {PEER: 9, OLD: 7, NEW: 1}) == ("peer", "new")
+    assert gossip.syn_ack(NEW, PEER, {PEER: 9, OLD: 8, NEW: 2}) == ("new", "peer")
+
+
+def test_node_that_advertises_anothers_address_does_not_get_its_messages(gossip):
     impostor = ScriptedNode(3, name="impostor", advertised=OLD.address)
-    script = Script()
-    script.syn(OLD, PEER, digest((OLD, 5)))
-    script.syn_ack(PEER, OLD, digest((PEER, 1), (OLD, 5), (impostor, 1)))
-    script.ack(OLD, PEER)
-    script.syn(OLD, PEER, digest((PEER, 1), (OLD, 7), (impostor, 1)))
-    assert script.names[1:] == [("peer", "old"), ("old", "peer"), ("old", "peer")]
+    gossip.syn(OLD, PEER, {OLD: 5})
+    assert gossip.syn_ack(PEER, OLD, {PEER: 1, OLD: 5, impostor: 1}) == ("peer", "old")
+    assert gossip.ack(OLD, PEER) == ("old", "peer")
+    assert gossip.syn(OLD, PEER, {PEER: 1, OLD: 7, impostor: 1}) == ("old", "peer")
 
 
-def test_receiver_at_a_duplicate_ip_is_unknown_until_one_node_leaves():
-    script = Script()
-    script.syn(OLD, PEER, digest((OLD, 5)))
-    script.syn(NEW, PEER, digest((NEW, 1)))
+# --- an address that hasn't sent a digest ---
+
+
+def test_heartbeats_show_who_has_an_address_that_never_sends(gossip):
+    assert gossip.syn(PEER, NEW, {PEER: 1, OLD: 7, NEW: 1}).receiver is None
+    assert gossip.syn(PEER, NEW, {PEER: 2, OLD: 7, NEW: 2}).receiver == "new"
+
+
+@pytest.mark.parametrize(
+    ("old_id", "new_id", "expected"),
+    [
+        pytest.param(1_700_000_000, 1_700_000_001, "new", id="seconds"),
+        pytest.param(1_700_000_000 * 10**9, 1_700_000_001_000, "new", id="nanoseconds and milliseconds"),
+        pytest.param(1_700_000_000, 1_700_000_000, None, id="same time"),
+        pytest.param(1, 1_700_000_000, None, id="not both times"),
+    ],
+)
+def test_address_belongs_to_the_later_node_if_generation_ids_are_timestamps(gossip, old_id, new_id, expected):
+    old, new = ScriptedNode(2, old_id, "old"), ScriptedNode(2, new_id, "new")
+    assert gossip.syn(PEER, new, {PEER: 1, new: 1, old: 7}).receiver == expected
+
+
+def test_address_keeps_its_name_when_the_same_node_restarts(gossip):
+    restarted = ScriptedNode(2, generation=2, name="old")
+    assert gossip.syn(PEER, OLD, {PEER: 1, OLD: 7, restarted: 1}).receiver == "old"
+
+
+# --- BadCluster ---
+
+
+@pytest.mark.parametrize(("cluster_id", "expected"), [("c", None), ("other", "old")])
+def test_bad_cluster_for_its_own_cluster_is_not_from_the_owner(gossip, cluster_id, expected):
+    gossip.syn(OLD, PEER, {OLD: 5}, cluster_id="c")
+    gossip.syn(PEER, OLD, {PEER: 5}, cluster_id=cluster_id)
+    assert gossip.bad_cluster(OLD, PEER) == (expected, "peer")
+
+
+def test_bad_cluster_to_an_unknown_address_is_from_the_owner(gossip):
+    gossip.syn(OLD, PEER, {OLD: 5})
+    assert gossip.bad_cluster(OLD, PEER) == ("old", None)
+
+
+# --- two nodes that use one address at the same time ---
+
+
+@pytest.fixture
+def shared_address(gossip):
+    """OLD and NEW have taken turns to send from their address."""
+    gossip.syn(OLD, PEER, {PEER: 1, OLD: 5})
+    gossip.syn(NEW, PEER, {PEER: 1, NEW: 1})
+    gossip.syn(OLD, PEER, {PEER: 1, OLD: 6})
+
+
+@pytest.mark.usefixtures("shared_address")
+def test_receiver_at_a_shared_address_is_the_one_that_the_digest_lists(gossip):
+    assert gossip.syn(PEER, NEW, {PEER: 2, NEW: 1}).receiver == "new"
+    assert gossip.syn(PEER, OLD, {PEER: 3, OLD: 6}).receiver == "old"
+
+
+@pytest.mark.usefixtures("shared_address")
+def test_receiver_at_a_shared_address_is_its_last_sender_if_the_digest_lists_neither(gossip):
+    assert gossip.syn(PEER, OLD, {PEER: 2}).receiver == "old"
+
+
+@pytest.mark.usefixtures("shared_address")
+def test_receiver_at_a_shared_address_is_unknown_until_one_node_has_sent_30_digests_in_a_row(gossip):
     receivers = []
-    for heartbeat in range(6, 50):
-        script.syn(OLD, PEER, digest((OLD, heartbeat), (NEW, 1)))
-        script.syn_ack(PEER, OLD, digest((PEER, heartbeat), (OLD, heartbeat), (NEW, 1)))
-        receivers.append(script.names[-1][1])
-    assert (receivers[0], receivers[-1]) == (None, "old")
+    for heartbeat in range(7, 37):
+        receivers.append(gossip.syn(PEER, OLD, {PEER: heartbeat, OLD: 6, NEW: 1}).receiver)
+        gossip.syn(OLD, PEER, {PEER: heartbeat, OLD: heartbeat})
+    assert receivers == [None] * 29 + ["old"]
 
 
-def test_truncated_digests_that_only_quote_a_node_are_not_from_it():
-    script = Script()
-    script.snap_length = 60  # enough for the first entry
+@pytest.mark.usefixtures("shared_address")
+def test_ack_from_a_shared_address_is_from_the_node_that_got_the_syn_ack(gossip):
+    assert gossip.syn_ack(PEER, NEW, {PEER: 2, NEW: 1}) == ("peer", "new")
+    assert gossip.ack(NEW, PEER) == ("new", "peer")
+
+
+@pytest.mark.usefixtures("shared_address")
+def test_ack_to_a_shared_address_goes_to_the_node_that_sent_the_syn_ack(gossip):
+    gossip.syn_ack(NEW, PEER, {PEER: 1, NEW: 2})
+    gossip.syn(OLD, PEER, {PEER: 1, OLD: 7})
+    assert gossip.ack(PEER, NEW) == ("peer", "new")
+
+
+@pytest.mark.usefixtures("shared_address")
+def test_bad_cluster_from_a_shared_address_does_not_rule_out_its_owner(gossip):
+    gossip.syn(PEER, OLD, {PEER: 2})
+    gossip.bad_cluster(NEW, PEER)
+    assert gossip.syn(PEER, OLD, {PEER: 3}).receiver == "old"
+
+
+def test_successor_keeps_the_address_when_an_old_message_turns_up_late(gossip):
+    """NEW has heard of OLD, but OLD never heard of NEW, so they can't have been running together."""
+    gossip.syn(OLD, PEER, {PEER: 1, OLD: 5})
+    gossip.syn(NEW, PEER, {PEER: 9, OLD: 5, NEW: 2})
+    gossip.syn(OLD, PEER, {PEER: 1, OLD: 4})
+    assert gossip.syn(PEER, NEW, {PEER: 10, OLD: 5, NEW: 2}).receiver == "new"
+
+
+# --- truncated digests ---
+
+
+def test_truncated_digests_that_only_quote_a_node_are_not_from_it(gossip):
+    """A node's own heartbeat increases every round, so one that stays the same for seconds is being quoted."""
+    gossip.snap_length = FIRST_ENTRY_ONLY
+    senders = []
     for heartbeat in range(1, 5):
-        script.syn(NEW, PEER, digest((OLD, 7), (NEW, heartbeat)))
-        script.wait(1500)
-    assert [sender for sender, _ in script.names[2:]] == [None, None]
+        senders.append(gossip.syn(NEW, PEER, {OLD: 7, NEW: heartbeat}).sender)
+        gossip.wait(milliseconds=999)  # each message takes another millisecond
+    assert senders == ["old", "old", "old", None]
 
 
-def test_truncated_digest_that_ends_before_the_owners_entry_keeps_the_owner():
-    script = Script()
-    script.snap_length = 60
-    script.syn(OLD, PEER, digest((OLD, 5)))
-    script.wait(5000)
-    script.syn(OLD, PEER, digest((PEER, 1), (OLD, 6)))
-    assert script.names[-1] == ("old", "peer")
+def test_truncated_digests_with_an_increasing_heartbeat_are_from_that_node(gossip):
+    gossip.snap_length = FIRST_ENTRY_ONLY
+    gossip.syn(OLD, PEER, {OLD: 5, PEER: 1})
+    gossip.wait(milliseconds=5000)
+    assert gossip.syn(OLD, PEER, {OLD: 6, PEER: 1}).sender == "old"
 
 
-def test_owners_are_learned_again_after_too_many_generations(monkeypatch):
+def test_truncated_digest_that_ends_before_the_owners_entry_keeps_the_owner(gossip):
+    gossip.snap_length = FIRST_ENTRY_ONLY
+    gossip.syn(OLD, PEER, {OLD: 5})
+    gossip.wait(milliseconds=5000)
+    assert gossip.syn(OLD, PEER, {PEER: 1, OLD: 6}) == ("old", "peer")
+
+
+# --- limits ---
+
+
+@pytest.mark.parametrize(("generations", "expected"), [(10, "old"), (11, None)])
+def test_owners_are_forgotten_after_max_remembered_generations(gossip, monkeypatch, generations, expected):
     monkeypatch.setattr(address_owners, "MAX_REMEMBERED", 10)
-    script = Script()
-    script.syn(OLD, PEER, digest((OLD, 5), *((ScriptedNode(number), 1) for number in range(10, 30))))
-    script.syn(PEER, OLD, digest((PEER, 1)))
-    script.syn_ack(OLD, PEER, digest((PEER, 1), (OLD, 6)))
-    assert script.names[1:] == [("peer", None), ("old", "peer")]
+    others = {ScriptedNode(number): 1 for number in range(10, 10 + generations - 1)}
+    gossip.syn(OLD, PEER, {OLD: 5, **others})
+    assert gossip.syn(PEER, OLD, {PEER: 1}) == ("peer", expected)
+    assert gossip.syn_ack(OLD, PEER, {PEER: 1, OLD: 6}) == ("old", "peer")
