@@ -14,7 +14,7 @@ from tests.support.finding_examples import FINDING_EXAMPLES, message_bytes
 
 
 @pytest.mark.parametrize("code", FINDING_EXAMPLES)
-def test_each_code_is_found_where_it_is(code: str) -> None:
+def test_findings_reports_each_code_with_its_severity_and_offset(code: str) -> None:
     data, offset = FINDING_EXAMPLES[code]
     found = {each.code: each for each in findings(data)}
     assert code in found
@@ -34,7 +34,7 @@ def test_an_ordinary_message_has_no_findings(message: object, version: int) -> N
     assert findings(message_bytes(message, version)) == []
 
 
-def test_a_finding_in_a_stream_says_so() -> None:
+def test_finding_as_dict_omits_empty_detail_and_stream() -> None:
     found = finding("reset", 7, "a detail", "delta")
     assert found.as_dict() == {
         "code": "reset",
@@ -47,14 +47,14 @@ def test_a_finding_in_a_stream_says_so() -> None:
     assert {"detail", "stream"}.isdisjoint(finding("reset", 7).as_dict())
 
 
-def test_a_section_from_zero_in_a_v1_digest_counts_in_the_stream() -> None:
+def test_offset_in_a_v1_digest_refers_to_the_decompressed_stream() -> None:
     digest = [NodeDigest(node_id=os.fsdecode(b"b")), NodeDigest(node_id="a")]
     (found,) = findings(message_bytes(ChitchatSyn(digest=digest), version=1))
     assert (found.code, found.stream, found.offset) == ("unsorted-digest", "digest", len(bytes(digest[0])))
 
 
 @pytest.mark.parametrize(("size", "codes"), [(65_507, []), (65_508, ["too-long"]), (65_538, ["too-long"])])
-def test_a_message_that_fits_no_datagram_is_an_error(size, codes) -> None:
+def test_message_over_65507_bytes_is_too_long(size, codes) -> None:
     data = bytes(Chitchat() / ChitchatSyn(cluster_id="c" * (size - 8)))
     assert len(data) == size
     assert [each.code for each in findings(data)] == codes
@@ -62,6 +62,6 @@ def test_a_message_that_fits_no_datagram_is_an_error(size, codes) -> None:
 
 @pytest.mark.parametrize("function", [findings, decode])
 @pytest.mark.parametrize("data", [5, "53b00003", None])
-def test_what_is_no_message_is_a_wrong_argument(function, data) -> None:
+def test_argument_that_is_not_a_message_raises_type_error(function, data) -> None:
     with pytest.raises(TypeError, match="data must be bytes"):
         function(data)

@@ -15,7 +15,7 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import with_ids
 
 
-def test_a_message_is_written_with_what_it_has_to_say() -> None:
+def test_message_records_default_to_version_0_and_empty_lists() -> None:
     assert classes.Syn(cluster_id="c") == classes.Syn(0, "Syn", "c", ())
     assert classes.SynAck(1).as_dict() == {"version": 1, "type": "SynAck", "digest": [], "delta": []}
 
@@ -29,13 +29,13 @@ DELTA = (
 )
 
 
-def test_each_change_says_whose_it_is() -> None:
+def test_decode_fills_in_the_node_of_each_change() -> None:
     assert decode(encode(classes.Ack(1, delta=DELTA))) == classes.Ack(1, delta=DELTA)
     nobody = tuple(structs.replace(op, node_id=None) if op.node_id == "a" else op for op in DELTA[1:3])
     assert encode(classes.Ack(delta=(DELTA[0], *nobody))) == encode(classes.Ack(delta=DELTA[:3])), "it is not written"
 
 
-def test_operations_before_any_node_are_nobodys() -> None:
+def test_operation_before_the_first_node_op_has_no_node_id() -> None:
     stray = (classes.SetMaxVersionOp(7), *DELTA)
     with pytest.raises(DecodeError) as caught:
         decode(encode(classes.Ack(delta=stray)))
@@ -44,7 +44,7 @@ def test_operations_before_any_node_are_nobodys() -> None:
     assert first == {"op": "SetMaxVersion", "max_version": 7, "node_id": None, "generation_id": None}
 
 
-def test_other_nodes_are_told_of_in_every_part() -> None:
+def test_with_ids_renames_a_node_in_the_digest_and_the_delta() -> None:
     message = classes.SynAck(digest=(classes.NodeDigest("a", 1, "127.0.0.1:1", 1, 0, 2),), delta=DELTA)
     there = ChitchatId("z", 9, "127.0.0.1:2")
     changed = with_ids(message, lambda node: there if node.node_id == "a" else node)
@@ -70,7 +70,7 @@ def test_repr_uses_the_names_that_users_import(record: object) -> None:
     assert eval(repr(record), {**exported, "UNSET": UNSET}) == record
 
 
-def test_pickles_keep_the_class_name() -> None:
+def test_pickle_refers_to_the_record_by_its_original_class_name() -> None:
     pickled = pickle.dumps(DELTA[1], protocol=0)
     assert b"scapy_chitchat.records.classes\nKeyValueOp\n" in pickled
     assert pickle.loads(pickled) == DELTA[1]

@@ -45,7 +45,7 @@ FULL = Chitchat(version=1) / ChitchatSynAck(
 )
 
 
-def test_a_message_as_a_record_and_as_json_has_the_keys_in_their_order() -> None:
+def test_as_dict_has_every_decoded_value_in_order() -> None:
     message = decode(bytes(FULL))
     assert list(message.as_dict().items()) == [
         ("version", 1),
@@ -102,17 +102,17 @@ def test_records_are_immutable_comparable_and_without_a_dict() -> None:
 
 
 @pytest.mark.parametrize("path", PCAPS, ids=lambda path: path.name)
-def test_captured_messages_come_back_byte_for_byte(path: Path) -> None:
+def test_encode_reproduces_captured_messages_byte_for_byte(path: Path) -> None:
     for captured in read_messages(path):
         assert captured.message is not None
         assert encode(captured.message) == captured.data
 
 
-def test_bytes_behind_a_message_are_ignored_as_a_node_does() -> None:
+def test_decode_ignores_trailing_bytes() -> None:
     assert decode(bytes(FULL) + b"more") == decode(bytes(FULL))
 
 
-def test_a_refusal_tells_place_reason_and_what_was_read_before() -> None:
+def test_decode_error_has_the_code_offset_and_partial_values() -> None:
     broken = bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[NodeDigest(node_id="a")] * 2))[:-3]
     with pytest.raises(DecodeError) as caught:
         decode(broken)
@@ -123,7 +123,7 @@ def test_a_refusal_tells_place_reason_and_what_was_read_before() -> None:
     assert "cluster_id" not in error.partial
 
 
-def test_an_offset_in_a_stream_counts_decompressed_bytes_and_says_so() -> None:
+def test_decode_error_offset_in_a_stream_counts_decompressed_bytes() -> None:
     delta = [NodeOp(node_id="n"), KeyValueOp(key="k" * 50, version=2), KeyValueOp(key="l", version=2)]
     with pytest.raises(DecodeError, match="decompressed delta") as caught:
         decode(bytes(Chitchat() / ChitchatAck(delta=delta)))
@@ -131,7 +131,7 @@ def test_an_offset_in_a_stream_counts_decompressed_bytes_and_says_so() -> None:
     assert caught.value.offset == len(bytes(delta[0])) + len(bytes(delta[1]))
 
 
-def test_the_limit_of_a_stream_is_kept() -> None:
+def test_decode_raises_stream_limit_above_its_limit_argument() -> None:
     delta = [NodeOp(node_id="n"), *(KeyValueOp(key="k", value="v" * 60000, version=i + 1) for i in range(20))]
     data = bytes(Chitchat() / ChitchatAck(delta=delta))
     assert len(decode_as(classes.Ack, data).delta) == 21
@@ -140,7 +140,7 @@ def test_the_limit_of_a_stream_is_kept() -> None:
     assert caught.value.code == "stream-limit"
 
 
-def test_a_value_that_no_wire_can_hold_is_refused_by_encode() -> None:
+def test_encode_names_the_invalid_field_of_a_digest_entry() -> None:
     message = decode_as(classes.SynAck, bytes(FULL))
     for change, why in (
         ({"node_id": "x" * 70000}, "NodeDigest.node_id: 70,000 bytes, at most 65,535"),
@@ -176,7 +176,7 @@ def test_records_and_errors_can_be_pickled() -> None:
         )
 
 
-def test_a_message_that_no_wire_can_hold_is_refused_by_encode() -> None:
+def test_encode_names_the_invalid_field_of_a_message() -> None:
     syn = decode_as(classes.Syn, bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="n")])))
     for change, why in (
         ({"version": 7}, "version: 7 is not a known protocol version"),
@@ -195,14 +195,14 @@ def test_a_message_that_no_wire_can_hold_is_refused_by_encode() -> None:
         encode(syn.digest[0])  # type: ignore[arg-type]
 
 
-def test_cut_anywhere_a_message_is_refused_and_never_misread() -> None:
+def test_every_truncation_of_a_message_raises_decode_error() -> None:
     data = bytes(FULL)
     for size in range(len(data)):
         with pytest.raises(DecodeError):
             decode(data[:size])
 
 
-def test_arbitrary_bytes_raise_nothing_but_decode_errors() -> None:
+def test_random_bytes_raise_nothing_but_decode_error() -> None:
     chooser = random.Random(1)
     headers = [b"", b"\x53\xb0", *(bytes([0x53, 0xB0, version, kind]) for version in (0, 1) for kind in range(4))]
     for _ in range(3000):

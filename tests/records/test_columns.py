@@ -14,7 +14,7 @@ from scapy_chitchat.records.columns import MAX_REMEMBERED, DigestReader
 from scapy_chitchat.records.parts import WireValue
 
 
-def test_digests_of_invented_names_are_forgotten_before_they_fill_the_memory() -> None:
+def test_digest_reader_cache_stays_below_max_remembered() -> None:
     read = DigestReader()
     most = 0
     for number in range(400):  # 20 MB in all
@@ -27,14 +27,14 @@ def test_digests_of_invented_names_are_forgotten_before_they_fill_the_memory() -
     assert MAX_REMEMBERED // 2 < most <= MAX_REMEMBERED
 
 
-def test_the_layouts_of_several_clusters_are_remembered() -> None:
+def test_digest_reader_caches_the_layouts_of_two_clusters() -> None:
     read = DigestReader()
     digests = [item_bytes(NodeDigest(name, 1, "10.0.0.1:7280", 1, 0, 1), 0) for name in "ab"]
     first, second = ([read(data, 0, 1, 0)[0][0] for data in digests] for _ in range(2))
     assert first == second
 
 
-def test_texts_and_numbers_may_stand_anywhere_in_an_entry(monkeypatch) -> None:
+def test_entry_form_handles_strings_and_numbers_in_any_order(monkeypatch) -> None:
     node_id, generation, address, heartbeat, *rest = columns.VALUES["NodeDigest", 0]
     load, zone = WireValue("load", "number", 4), WireValue("zone", "text", 2)
     values = (load, node_id, generation, address, heartbeat, zone, *rest)

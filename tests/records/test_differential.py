@@ -40,7 +40,7 @@ COUNT = 20_000
 LARGEST = 2**64 - 1
 
 
-def test_hostile_messages_get_a_nodes_verdict_and_values() -> None:
+def test_decode_agrees_with_real_nodes_on_mutated_messages() -> None:
     tally = compare_seeds(SEEDS, COUNT // len(SEEDS))
     assert tally.differences == []
     assert tally.inputs == COUNT
@@ -111,7 +111,7 @@ class Writer:
     [("0.13", 0), ("0.13", 1), ("0.11", 0), ("0.10", 0)],
     ids=["0.13 V0", "0.13 V1", "0.11", "0.10"],
 )
-def test_what_we_build_is_read_as_meant_and_written_alike(node: str, version: int) -> None:
+def test_real_node_reads_our_random_messages_and_reencodes_them_identically(node: str, version: int) -> None:
     packets = list(islice(Writer(1).messages(version), 100))
     built = [bytes(packet) for packet in packets]
     assert max(map(len, built)) > 30_000

@@ -28,7 +28,7 @@ def uncompressed(*items):
 
 
 @pytest.mark.parametrize("port", [7280, 4000])
-def test_any_layer_of_a_packet_leads_to_its_message(port):
+def test_decode_accepts_any_layer_of_a_scapy_packet(port):
     syn = Syn(cluster_id="c")
     packet, header = IP(bytes(IP() / UDP(sport=port, dport=port) / encode(syn))), Chitchat(encode(syn))
     for layer in (packet, packet[UDP], packet.lastlayer(), header, header.payload, IP() / header):
@@ -36,7 +36,7 @@ def test_any_layer_of_a_packet_leads_to_its_message(port):
 
 
 @pytest.mark.parametrize("data", [5, "text", None])
-def test_what_has_no_bytes_is_not_decoded(data):
+def test_decode_raises_type_error_for_an_int_a_string_or_none(data):
     with pytest.raises(TypeError, match="must be bytes or a Scapy packet"):
         decode(data)
 
@@ -53,35 +53,35 @@ MESSAGES = {
 
 
 @pytest.mark.parametrize("name", MESSAGES)
-def test_only_a_message_without_findings_is_plain(name):
+def test_is_plain_is_true_only_without_findings(name):
     data = MESSAGES[name]
     codes = [] if name.startswith("plain") else [name]
     assert [each.code for each in findings(data)] == codes
     assert is_plain(outline(data, STREAM_LIMIT), data) == (not codes)
 
 
-def test_a_finding_and_an_error_name_only_the_details_that_they_have():
+def test_findings_and_errors_omit_empty_details():
     full, bare = finding("reset", 1, "why", "delta").as_dict(), finding("reset", 1).as_dict()
     assert full.keys() - bare.keys() == {"detail", "stream"}
     assert str(DecodeError("cut", 1, "why")) == "cut at byte 1: why"
 
 
-def test_items_are_counted_up_to_a_limit():
+def test_count_items_returns_none_above_the_limit():
     data = encode(SynAck(digest=digest("a", "b", "c"), delta=(NODE, KEY)))
     assert (count_items(data, 9), count_items(data, 2), count_items(encode(Ack()), 9)) == (5, None, 0)
     assert count_items(data[:20], 9) == count_items(data[:2], 9) == 9
 
 
-def test_the_lengths_of_an_item_are_found():
+def test_length_fields_finds_the_string_length_and_the_ip_version():
     assert length_fields(NODE, item_bytes(NODE, 0), 0) == [(1, 2), (12, 1)]
 
 
-def test_the_blocks_of_one_stream_are_replaced():
+def test_with_blocks_replaces_only_the_given_stream():
     replaced = with_blocks(SynAck(1, digest=digest("a"), delta=(NODE,)), "digest", uncompressed(*digest("b")))
     assert decode(replaced) == SynAck(1, digest=digest("b"), delta=(NODE,))
 
 
-def test_ids_are_replaced_in_whichever_list_a_message_has():
+def test_with_ids_handles_messages_with_only_one_list():
     def new(member):
         return member._replace(node_id="b")
 
@@ -90,7 +90,7 @@ def test_ids_are_replaced_in_whichever_list_a_message_has():
 
 
 @pytest.mark.parametrize("delta", [[KEY], [KEY, NODE]])
-def test_sections_begin_with_a_node(delta):
+def test_sections_raises_if_the_delta_does_not_start_with_a_node_op(delta):
     with pytest.raises(ValueError, match="before its first Node"):
         sections(delta)
 
@@ -103,21 +103,21 @@ def test_sections_begin_with_a_node(delta):
         ("text", "'text' (is not a digest entry|does not belong)"),
     ],
 )
-def test_a_wrong_item_is_named_alone_and_after_right_ones(item, reason):
+def test_item_bytes_and_encode_name_the_invalid_item(item, reason):
     with pytest.raises(ValueError, match=reason):
         item_bytes(item, 0)
     with pytest.raises(ValueError, match=reason):
         encode(SynAck(digest=digest("a"), delta=(NODE, KEY, item)))
 
 
-def test_a_type_of_a_later_version_is_explained(monkeypatch):
+def test_type_from_a_later_version_is_reported_with_that_version(monkeypatch):
     assert errors.why_unencodable(Ack()) == ""
     monkeypatch.setattr(errors, "first_version", lambda _: 1)
     assert errors.why_unencodable(Ack()) == "version: Ack needs version 1"
     assert errors.why_refused(encode(Ack()), STREAM_LIMIT).reason == "type 2 needs version 1"
 
 
-def test_only_a_counted_digest_has_too_many_entries():
+def test_only_v0_limits_a_digest_to_65535_entries():
     entries = ("wrong",) * 2**16
     assert "at most 65,535" in errors.why_unencodable(SynAck(0, digest=entries))
     assert "does not belong" in errors.why_unencodable(SynAck(1, digest=entries))

@@ -53,7 +53,7 @@ def calls(work: Callable[[], object]) -> int:
         (b"\1\xff\xff", "block-short", 3),
     ],
 )
-def test_thousands_of_tiny_blocks_are_read_fast_whatever_is_wrong_behind_them(end: bytes, code: str, past: int) -> None:
+def test_error_after_thousands_of_tiny_blocks_is_found_in_linear_time(end: bytes, code: str, past: int) -> None:
     tiny = [block(BlockType.Uncompressed, bytes((byte,))) for byte in (NODE + OPERATION * 1700)[:-1]]
     found = []
 
@@ -67,7 +67,7 @@ def test_thousands_of_tiny_blocks_are_read_fast_whatever_is_wrong_behind_them(en
     assert found[0].offset == (len(tiny) - 7 if code == "field-short" else len(ACK) + 4 * len(tiny) + past)
 
 
-def test_nothing_is_kept_of_what_was_decompressed_beyond_the_limit() -> None:
+def test_stream_limit_error_does_not_keep_the_decompressed_data_alive() -> None:
     kind, packed = compress_block(bytes(65535))
     bomb = ACK + block(kind, packed) * (STREAM_LIMIT // 65535 + 1) + b"\0"
     gc.collect()
@@ -83,7 +83,7 @@ def test_nothing_is_kept_of_what_was_decompressed_beyond_the_limit() -> None:
     assert size < 1_000_000
 
 
-def test_a_small_message_of_many_items_costs_little_as_packets(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dissecting_100000_items_stops_at_max_items(monkeypatch: pytest.MonkeyPatch) -> None:
     stream = NODE + OPERATION * 100_000
     pieces = (compress_block(stream[start : start + 65535]) for start in range(0, len(stream), 65535))
     data = ACK + b"".join(block(*each) for each in pieces) + b"\0"

@@ -29,24 +29,24 @@ def operations(count: int) -> bytes:
     return NODE + b"".join(b"\2" + struct.pack("<Q", version) for version in range(1, count))
 
 
-def test_a_list_of_as_many_items_as_are_read_is_read_whole() -> None:
+def test_decode_accepts_exactly_max_items() -> None:
     assert len(decode_as(classes.Ack, ack_of(operations(MAX_ITEMS))).delta) == MAX_ITEMS
 
 
-def test_one_item_more_is_refused_where_it_stands() -> None:
+def test_one_more_than_max_items_raises_stream_limit() -> None:
     with pytest.raises(DecodeError) as refused:
         decode(ack_of(operations(MAX_ITEMS + 1)))
     assert (refused.value.code, refused.value.stream) == ("stream-limit", "delta")
     assert refused.value.offset == len(operations(MAX_ITEMS))
 
 
-def test_what_is_wrong_with_the_last_item_that_is_read_is_told() -> None:
+def test_invalid_last_item_is_reported_instead_of_the_item_limit() -> None:
     with pytest.raises(DecodeError) as refused:
         decode(ack_of(operations(MAX_ITEMS - 1) + b"\x09"))
     assert (refused.value.code, refused.value.offset) == ("bad-tag", len(operations(MAX_ITEMS - 1)))
 
 
-def test_a_stream_of_as_many_bytes_as_the_limit_is_read_whole() -> None:
+def test_decode_accepts_a_stream_of_exactly_limit_bytes() -> None:
     delta = [NodeOp(node_id="n"), KeyValueOp(key="k", value="v" * 5000)]
     data = bytes(Chitchat() / ChitchatAck(delta=delta))
     size = sum(len(bytes(op)) for op in delta)
@@ -56,7 +56,7 @@ def test_a_stream_of_as_many_bytes_as_the_limit_is_read_whole() -> None:
     assert refused.value.code == "stream-limit"
 
 
-def test_an_old_frame_without_the_extra_has_no_verdict_and_says_what_to_install(
+def test_legacy_zstd_without_cramjam_raises_stream_limit_with_an_install_hint(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     frame = legacy_frame(NODE)

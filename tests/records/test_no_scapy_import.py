@@ -38,9 +38,9 @@ def printed_by(script: str) -> str:
     return subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.strip()
 
 
-def test_records_are_read_written_and_refused_without_scapy() -> None:
+def test_decode_encode_and_findings_do_not_import_scapy() -> None:
     assert printed_by(WITHOUT_SCAPY) == "False"
 
 
-def test_who_uses_the_package_finds_the_layers_bound() -> None:
+def test_importing_only_decode_still_binds_the_scapy_layers() -> None:
     assert printed_by(WITH_SCAPY) == "ChitchatBadCluster"

@@ -37,7 +37,7 @@ def codes_of(*delta: object) -> list[str]:
 @pytest.mark.parametrize(
     ("key", "found"), [("\x7f", []), ("\x80", ["non-ascii-key"]), ("é", ["non-ascii-key"]), ("aé", []), ("", [])]
 )
-def test_a_key_is_remarked_on_from_the_first_character_behind_ascii(key: str, found: list[str]) -> None:
+def test_non_ascii_key_only_depends_on_the_first_character(key: str, found: list[str]) -> None:
     assert codes_of(NODE, KeyValueOp(key=key)) == found
 
 
@@ -45,7 +45,9 @@ def test_a_key_is_remarked_on_from_the_first_character_behind_ascii(key: str, fo
     ("collected", "since", "found"),
     [(4, 0, ["reset"]), (4, 1, []), (4, 4, []), (0, 0, []), (0, 4, []), (1, 0, ["reset"])],
 )
-def test_only_a_section_from_zero_behind_collection_is_a_reset(collected: int, since: int, found: list[str]) -> None:
+def test_reset_needs_garbage_collection_and_a_section_from_version_0(
+    collected: int, since: int, found: list[str]
+) -> None:
     assert codes_of(NodeOp(node_id="n", last_gc_version=collected, from_version_excluded=since)) == found
 
 
@@ -72,7 +74,7 @@ def digest_in_v1(size: int) -> dict[str, Any]:
 @pytest.mark.parametrize(("size", "found"), [(JUST_BELOW, []), (JUST_ABOVE, NEAR)])
 @pytest.mark.parametrize(("version", "fields"), [(0, digest_in_v0), (1, digest_in_v1)])
 @pytest.mark.parametrize("kind", [ChitchatSyn, ChitchatSynAck])
-def test_a_digest_is_near_the_limit_above_9_tenths_of_a_datagram(
+def test_digest_near_limit_starts_above_90_percent_of_a_datagram(
     kind: type[Packet], version: int, fields: Callable[[int], dict[str, Any]], size: int, found: list[str]
 ) -> None:
     data = bytes(Chitchat(version=version) / kind(**fields(size)))
@@ -83,7 +85,7 @@ def test_a_digest_is_near_the_limit_above_9_tenths_of_a_datagram(
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_what_else_fills_a_datagram_is_not_near_the_limit(version: int) -> None:
+def test_large_message_with_a_small_digest_is_not_digest_near_limit(version: int) -> None:
     values = [KeyValueOp(key=f"k{index}", value="v" * 16000, version=index + 1) for index in range(4)]
     delta = [*(Block(type=2, data=bytes(op)) for op in [NODE, *values]), Block(type=0)]
     answer = bytes(Chitchat(version=version) / ChitchatSynAck(digest=[NodeDigest(node_id="n")], delta_blocks=delta))
@@ -93,7 +95,7 @@ def test_what_else_fills_a_datagram_is_not_near_the_limit(version: int) -> None:
         assert NEAR[0] not in [each.code for each in findings(data)]
 
 
-def test_nodes_that_fill_their_deltas_are_healthy() -> None:
+def test_real_nodes_that_fill_their_datagrams_have_no_findings() -> None:
     messages = list(read_messages(PCAPS / "v0-large-fragmented.pcap.gz"))
     assert sum(len(each.data) > JUST_ABOVE for each in messages) == 10
     assert {code.code for each in messages for code in each.findings} == set()
@@ -126,11 +128,13 @@ LOWERED = ["lowered-max-version"]
         ),
     ],
 )
-def test_a_max_version_is_lowered_below_what_its_own_section_has(delta: list[object], found: list[str]) -> None:
+def test_lowered_max_version_compares_with_earlier_versions_in_the_section(
+    delta: list[object], found: list[str]
+) -> None:
     assert codes_of(*delta) == found
 
 
-def test_a_digest_with_one_entry_out_of_place_is_remarked_on_once_and_at_that_entry() -> None:
+def test_unsorted_and_duplicate_digest_point_at_the_offending_entry() -> None:
     entries = [NodeDigest(node_id=name) for name in ("a", "c", "b", "d", "a")]
     found = findings(bytes(Chitchat() / ChitchatSyn(digest=entries)))
     size = len(bytes(entries[0]))
@@ -152,7 +156,9 @@ DIGEST = [NodeDigest(node_id=f"indexer-{index}", port=7280, heartbeat=index * 7)
         ([{}, {}], False),
     ],
 )
-def test_a_digest_in_blocks_that_no_node_writes_is_noticed(packed: list[dict[str, Any]], is_usual: bool) -> None:
+def test_unusual_blocks_reports_a_digest_that_is_not_compressed_like_a_node_would(
+    packed: list[dict[str, Any]], is_usual: bool
+) -> None:
     held = b"".join(map(bytes, DIGEST))
     half = len(held) // len(packed)
     pieces = [held[place * half : (place + 1) * half] for place in range(len(packed))]

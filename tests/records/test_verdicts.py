@@ -15,12 +15,12 @@ from tests.support.debug_text import CODES_BY_CRATE_ERROR
 from tools import mutations
 
 
-def test_libzstd_is_one_that_gives_the_verdicts_of_nodes() -> None:
+def test_installed_libzstd_is_a_version_that_we_have_compared_with_nodes() -> None:
     # that of the crate, and a later one that differs on crafted blocks; earlier ones write other bytes
     assert zstandard.ZSTD_VERSION in {(1, 5, 7), (1, 6, 0)}
 
 
-def test_every_verdict_and_every_value_is_a_nodes(verdicts: list[dict[str, Any]]) -> None:
+def test_decode_and_findings_agree_with_the_recorded_verdicts(verdicts: list[dict[str, Any]]) -> None:
     taken = 0
     for row in verdicts:
         data = bytes.fromhex(row["hex"])
@@ -39,7 +39,7 @@ def test_every_verdict_and_every_value_is_a_nodes(verdicts: list[dict[str, Any]]
 
 
 @pytest.mark.long
-def test_hostile_messages_raise_nothing_and_records_agree_with_layers() -> None:
+def test_records_and_layers_agree_on_mutated_messages() -> None:
     outcomes = mutations.run(3000, seed=2)
     taken = sum(count for (_, outcome), count in outcomes.items() if outcome == "taken")
     assert 1000 < taken < 2500

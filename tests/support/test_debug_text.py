@@ -24,7 +24,7 @@ ACK = (
 )
 
 
-def test_a_syn_has_its_cluster_and_its_digest_by_identity() -> None:
+def test_parse_returns_the_cluster_id_and_digest_of_a_syn() -> None:
     assert parse(SYN) == {
         "version": 0,
         "type": "Syn",
@@ -36,7 +36,7 @@ def test_a_syn_has_its_cluster_and_its_digest_by_identity() -> None:
     }
 
 
-def test_an_ack_has_its_delta_by_identity() -> None:
+def test_parse_returns_the_delta_of_an_ack_by_node() -> None:
     assert parse(ACK) == {
         "version": 1,
         "type": "Ack",
@@ -52,17 +52,17 @@ def test_an_ack_has_its_delta_by_identity() -> None:
     }
 
 
-def test_a_message_without_body() -> None:
+def test_parse_returns_only_version_and_type_for_bad_cluster() -> None:
     assert parse("ChitchatEnvelope { version: V0, message: BadCluster }") == {"version": 0, "type": "BadCluster"}
 
 
 @pytest.mark.parametrize("text", ["", "Chitchat", SYN[:-40], ACK[:-3] + "x", SYN.replace("Heartbeat(", "(")])
-def test_other_text_is_refused(text: str) -> None:
+def test_parse_raises_value_error_for_other_text(text: str) -> None:
     with pytest.raises(ValueError, match="not"):
         parse(text)
 
 
-def test_a_message_of_ours_is_grouped_as_a_node_groups_it() -> None:
+def test_to_debug_form_groups_the_digest_and_delta_by_node() -> None:
     node: dict[str, Any] = {"node_id": "n", "generation_id": 1, "gossip_advertise_addr": "[::1]:80"}
     entry = {**node, "heartbeat": 1, "last_gc_version": 2, "max_version": 3}
     delta = [

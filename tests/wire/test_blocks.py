@@ -18,13 +18,13 @@ from scapy_chitchat.wire.errors import UnbuildableError
 from tests.wire.samples import ACK, captured, in_blocks
 
 
-def test_deleted_blocks_are_made_anew():
+def test_deleting_delta_blocks_recompresses_the_items():
     packet = Chitchat(in_blocks(bytes(NodeOp()), bytes(KeyValueOp(key="k"))))
     del packet.delta_blocks
     assert b"".join(map(bytes, packet.delta_blocks)) == ACK[4:]
 
 
-def test_a_random_block_counts_as_edited_whatever_it_draws():
+def test_random_block_data_conflicts_with_an_edit_to_the_items():
     packet = Chitchat(in_blocks(bytes(NodeOp())))
     packet.delta_blocks[0].data = RandChoice(bytes(NodeOp()))
     packet.delta[0].node_id = "other"
@@ -33,7 +33,7 @@ def test_a_random_block_counts_as_edited_whatever_it_draws():
 
 
 @pytest.mark.parametrize("how", ["edited", "set"])
-def test_new_items_do_not_discard_broken_blocks_that_the_user_has_changed(how):
+def test_assigning_items_raises_if_truncated_blocks_were_changed(how):
     packet = Chitchat(ACK[:-1])
     if how == "set":
         packet.delta_blocks = [Block(type=0)]
@@ -44,48 +44,48 @@ def test_new_items_do_not_discard_broken_blocks_that_the_user_has_changed(how):
         bytes(packet)
 
 
-def test_added_items_do_not_discard_broken_blocks():
+def test_appending_an_item_raises_if_the_blocks_are_truncated():
     packet = Chitchat(ACK[:-1])
     packet.delta += [NodeOp(node_id="other")]
     with pytest.raises(UnbuildableError, match="delta has changed"):
         bytes(packet)
 
 
-def test_the_field_of_blocks_also_takes_a_packet_that_was_not_dissected():
+def test_blocks_field_makes_new_blocks_for_a_packet_that_was_not_dissected():
     ack = ChitchatAck()
     field = ack.get_field("delta_blocks")
     assert (field.to_send(ack), field.blocks_to_show(ack)) == (None, [Block(type=0)])
 
 
-def test_unusual_blocks_stay_if_the_same_items_are_assigned():
+def test_unusual_blocks_are_kept_if_the_same_items_are_assigned():
     packet = Chitchat(data := in_blocks(bytes(NodeOp()), bytes(KeyValueOp())))
     packet.delta = list(packet.delta)
     assert bytes(packet) == data
 
 
-def test_nothing_after_a_corrupt_block_is_read_as_an_item():
+def test_blocks_after_a_corrupt_one_are_not_read_as_items():
     blocks = [Block(type=1, data=b"no zstd"), Block(type=2, data=bytes(NodeOp())), Block(type=0)]
     assert [item.name for item in ChitchatAck(b"".join(map(bytes, blocks))).delta] == ["Malformed"]
 
 
-def test_a_cut_neither_hides_a_fault_nor_is_hidden_by_one():
+def test_invalid_value_and_truncated_capture_are_both_reported():
     data = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=b"\xff"), NodeDigest()]))
     body = captured(data, len(data) - 9).payload
     assert (body.trouble.code, body.digest[-1].code) == ("bad-utf8", "cut")
 
 
-def test_a_limit_does_not_hide_a_later_fault(monkeypatch):
+def test_dissection_limit_does_not_hide_a_later_error(monkeypatch):
     monkeypatch.setattr("scapy_chitchat.wire.blocks.DISSECTION_LIMIT", 5)
     body = Chitchat(ACK[:-1] + b"\x63").payload
     assert (body.delta[-1].code, body.delta_blocks[-1].code) == ("stream-limit", "bad-block-type")
 
 
-def test_a_limit_does_not_hide_an_earlier_fault(monkeypatch):
+def test_dissection_limit_does_not_hide_an_earlier_error(monkeypatch):
     monkeypatch.setattr("scapy_chitchat.wire.blocks.DISSECTION_LIMIT", 5)
     assert Chitchat(in_blocks(b"\x63" * 9)).delta[-1].code == "bad-tag"
 
 
-def test_drawing_the_blocks_of_one_list_keeps_those_of_the_other():
+def test_drawing_random_delta_blocks_keeps_unusual_digest_blocks():
     digest = [Block(type=2, data=bytes(NodeDigest())), Block(type=0)]
     data = bytes(Chitchat(version=1) / ChitchatSynAck(digest_blocks=digest, delta=[NodeOp()]))
     packet = Chitchat(data)
@@ -93,7 +93,7 @@ def test_drawing_the_blocks_of_one_list_keeps_those_of_the_other():
     assert bytes(next(iter(packet))) == data
 
 
-def test_new_blocks_of_one_list_keep_those_of_the_other():
+def test_editing_the_delta_keeps_unusual_digest_blocks():
     digest = [Block(type=2, data=bytes(NodeDigest())), Block(type=0)]
     packet = Chitchat(data := bytes(Chitchat(version=1) / ChitchatSynAck(digest_blocks=digest)))
     packet.delta.append(NodeOp())

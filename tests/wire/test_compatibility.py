@@ -38,7 +38,7 @@ NODE = {"node_id": "n", "generation_id": 1, "ip": "::1", "port": 7}
         (NodeDigest, {**NODE, "heartbeat": 2, "last_gc_version": 3, "max_version": 4}),
     ],
 )
-def test_pack_takes_an_item_or_only_values(layer: type[Packet], values: dict[str, object]) -> None:
+def test_pack_accepts_an_item_or_only_its_values(layer: type[Packet], values: dict[str, object]) -> None:
     data = bytes(layer(**values))
     assert layer.pack(layer(), **values) == layer().pack(**values) == data
     with pytest.warns(DeprecationWarning, match="pack without an item") as warned:
@@ -46,7 +46,7 @@ def test_pack_takes_an_item_or_only_values(layer: type[Packet], values: dict[str
     assert [each.filename for each in warned] == [__file__] * 3
 
 
-def test_packets_of_a_session_keep_their_layer_through_pickling() -> None:
+def test_pickling_keeps_messages_that_chitchat_session_found_on_unbound_ports() -> None:
     packets = list(sniff(offline=str(PCAPS / "v0-ipv6.pcap"), session=ChitchatSession))
     unbound = [each for each in packets if Chitchat not in type(each)(bytes(each))][:10]
     assert unbound
@@ -68,18 +68,18 @@ FRAMES = {
 
 
 @pytest.mark.parametrize("name", FRAMES)
-def test_a_built_frame_keeps_its_layers_through_pickling(name: str) -> None:
+def test_pickling_keeps_the_layers_of_a_built_frame(name: str) -> None:
     frame = FRAMES[name]
     loaded = pickle.loads(pickle.dumps(frame))
     assert (loaded.layers(), bytes(loaded), loaded.time) == (frame.layers(), bytes(frame), frame.time)
 
 
-def test_other_frames_are_pickled_without_this_package() -> None:
+def test_frame_without_a_message_is_pickled_without_this_package() -> None:
     assert b"chitchat" not in pickle.dumps(ETHER / LOCAL / UDP(sport=9, dport=9) / b"data")
 
 
 @pytest.mark.parametrize(
     "data", [b"ab", b"abc", b"abcd", bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=b"\xff")]))[:-5]]
 )
-def test_the_first_error_gives_the_code(data: bytes) -> None:
+def test_malformed_has_the_same_code_as_findings(data: bytes) -> None:
     assert Chitchat(data)[Malformed].code == findings(data)[0].code

@@ -59,7 +59,7 @@ def codes(packet):
 @pytest.mark.long
 @pytest.mark.parametrize("version", [0, 1])
 @pytest.mark.parametrize("body", [ChitchatSyn, ChitchatSynAck, ChitchatAck])
-def test_a_real_node_accepts_many_fuzzed_messages_and_refuses_some(ask_oracle, body, version):
+def test_real_node_accepts_most_fuzzed_messages_but_not_all(ask_oracle, body, version):
     messages = drawn(Chitchat(version=version) / fuzz(body()))
     assert len(set(messages)) > 400
     accepted = [decode(data) for data, verdict in zip(messages, ask_oracle(messages), strict=True) if verdict["ok"]]
@@ -67,7 +67,7 @@ def test_a_real_node_accepts_many_fuzzed_messages_and_refuses_some(ask_oracle, b
     assert sum(all(getattr(each, name, True) for name in ("digest", "delta")) for each in accepted) > 150
 
 
-def test_fuzz_fills_lists_with_all_kinds_of_items_and_repeats():
+def test_fuzz_fills_lists_with_every_kind_of_item_reproducibly():
     packet = Chitchat() / fuzz(ChitchatSynAck())
     messages = drawn(packet, 30)
     assert messages == drawn(packet, 30) == drawn(pickle.loads(pickle.dumps(packet)), 30)
@@ -88,7 +88,7 @@ def test_fuzz_keeps_lists_that_were_set():
     assert ChitchatSynAck().delta == []
 
 
-def test_a_drawn_case_stays_the_same():
+def test_draw_of_a_fuzzed_message_always_builds_to_the_same_bytes():
     for _ in range(20):
         case = next(iter(Chitchat() / fuzz(ChitchatSynAck(digest=[NodeDigest()]))))
         assert bytes(TO_NODE / case)[28:] == bytes(case) == bytes(case)
@@ -103,18 +103,18 @@ def test_a_drawn_case_stays_the_same():
         "import scapy.config, scapy_chitchat",
     ],
 )
-def test_any_import_binds_the_layers(imports):
+def test_layers_are_bound_whatever_the_import_order(imports):
     use = "from scapy.layers.inet import UDP; print(UDP(bytes.fromhex('1c701c70000c000053b00003')).lastlayer().name)"
     printed = subprocess.run([sys.executable, "-c", f"{imports}\n{use}"], capture_output=True, text=True)
     assert printed.stdout == "ChitchatBadCluster\n", printed.stderr
 
 
-def test_the_exported_names_are_listed():
+def test_all_lists_every_lazily_exported_name():
     assert set(scapy_chitchat.__all__) == {name for names in scapy_chitchat._HOMES.values() for name in names}
     assert set(scapy_chitchat.__all__) <= set(dir(scapy_chitchat))
 
 
-def test_findings_takes_any_layer_of_a_packet():
+def test_findings_accepts_any_layer_of_a_packet():
     packet = IP(bytes(TO_NODE / Chitchat() / ChitchatSyn(cluster_id=b"\xff")))
     assert [codes(layer) for layer in (packet, packet[Chitchat], packet[ChitchatSyn])] == [["bad-utf8"]] * 3
     assert codes(TO_NODE / Raw(b"no gossip")) == ["bad-magic"]
@@ -123,7 +123,7 @@ def test_findings_takes_any_layer_of_a_packet():
     assert (codes(padded), decode(padded).type) == ([], "BadCluster")
 
 
-def test_too_many_items_are_no_refusal():
+def test_message_beyond_max_items_is_not_dissected_rather_than_malformed():
     keys = [KeyValueOp(key="k", version=version) for version in range(1, 6000)]
     packet = Chitchat(bytes(Chitchat() / ChitchatAck(delta=[NodeOp(), *keys])))
     assert "max_items" in packet[NotDissected].reason
@@ -132,7 +132,7 @@ def test_too_many_items_are_no_refusal():
     assert codes(packet) == []
 
 
-def test_records_and_packets_mix():
+def test_records_and_packets_can_be_mixed_in_lists():
     record, packet = decode(REAL), Chitchat(REAL)
     assert bytes(Chitchat(version=1) / ChitchatSynAck(digest=record.digest, delta=list(record.delta))) == REAL
     assert encode(SynAck(1, digest=packet.digest, delta=[*packet.delta[:2], *record.delta[2:]])) == REAL
@@ -140,19 +140,19 @@ def test_records_and_packets_mix():
         ChitchatAck(delta=record.digest)
 
 
-def test_a_summary_says_what_is_sent():
+def test_summary_shows_a_type_that_differs_from_the_body():
     assert (Chitchat(type=2) / ChitchatSyn()).summary().startswith("Chitchat V0 type=Ack Syn ")
     assert (Chitchat(type=0) / Raw(b"x")).summary() == "Chitchat V0 type=Syn / Raw"
     assert "1 node/1 key" in ChitchatAck(delta=NodeOp() / KeyValueOp()).summary()
 
 
-def test_a_body_without_its_header_says_so():
+def test_summary_of_a_body_without_a_header_says_so():
     assert "no Chitchat() header" in (TO_NODE / ChitchatSyn()).summary()
     assert "header" not in (Chitchat() / ChitchatSyn())[ChitchatSyn].summary()
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_a_part_of_a_datagram_is_no_fault_of_the_message(version):
+def test_partly_captured_datagram_is_not_dissected_rather_than_malformed(version):
     entries = [NodeDigest(node_id=random.Random(number).randbytes(20).hex()) for number in range(100)]
     message = Chitchat(version=version) / ChitchatSyn(digest=entries)
     over_ipv6 = IPv6(src="::1", dst="::1") / IPv6ExtHdrFragment() / UDP(sport=7280, dport=7280) / message
@@ -164,7 +164,7 @@ def test_a_part_of_a_datagram_is_no_fault_of_the_message(version):
     assert IP(bytes(TO_NODE / Raw(bytes(message)[:500])))[Malformed].code.endswith("-short")
 
 
-def test_answers_go_by_type_and_version():
+def test_answers_compares_type_and_version():
     syn_ack, ack, syn = Chitchat(REAL), Chitchat(version=1) / ChitchatAck(), Chitchat(version=1) / ChitchatSyn()
     for request in (syn, Raw(bytes(syn)), Chitchat(version=1, type=0) / Raw(bytes(syn.payload)), syn / b"trailing"):
         assert syn_ack.answers(request)
@@ -186,13 +186,13 @@ def test_answers_go_by_type_and_version():
     ],
     ids=range(7),
 )
-def test_the_answer_to_an_invalid_message_is_not_hidden(invalid):
+def test_response_to_an_invalid_message_answers_it(invalid):
     ack = Chitchat() / ChitchatAck()
     assert ack.answers(invalid)
     assert ack.answers(Raw(bytes(invalid)))
 
 
-def test_pairing_draws_no_random_value():
+def test_answers_and_hashret_draw_no_random_values():
     answer = IP(bytes(IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=7280, dport=7281) / Chitchat() / ChitchatAck()))
     for message in (
         Chitchat(version=RandNum(0, 1), type=RandNum(0, 3)) / ChitchatSynAck(),
@@ -205,13 +205,13 @@ def test_pairing_draws_no_random_value():
         assert random.getstate() == before
 
 
-def test_items_know_their_message():
+def test_items_have_the_message_body_as_their_parent():
     dissected = Chitchat(REAL)
     for packet in (dissected, dissected.copy(), pickle.loads(pickle.dumps(dissected))):
         assert all(item.parent is packet.payload for item in (*packet.digest, *packet.delta))
 
 
-def test_a_cluster_file_can_be_named_by_text(tmp_path: Path):
+def test_chitchat_node_am_accepts_a_path_or_json_as_a_string(tmp_path: Path):
     (path := tmp_path / "cluster.json").write_text(text := '{"cluster_id": "c", "members": []}')
     assert [ChitchatNode_am(cluster=each).cluster.cluster_id for each in (str(path), text)] == ["c", "c"]
     with pytest.raises(FileNotFoundError):
@@ -220,7 +220,7 @@ def test_a_cluster_file_can_be_named_by_text(tmp_path: Path):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
-def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer: Path, tmp_path: Path):
+def test_manual_example_gives_a_real_node_a_key_and_then_makes_it_panic(peer: Path, tmp_path: Path):
     page = (ROOT / "docs" / "scapy.md").read_text("utf-8")
     sections = page.partition("## Send a crafted SynAck\n")[2].partition("## Answer as a node\n")[0]
     send, *fuzzing = re.findall(r"```python\n(.*?)```", sections, re.S)
@@ -261,7 +261,7 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
         (None, Block, {"type": 0, "data": b"not there"}),
     ],
 )
-def test_a_value_that_would_not_be_sent_raises_whether_given_or_assigned(header, layer, values):
+def test_setting_a_field_that_is_not_on_the_wire_raises(header, layer, values):
     given, assigned = layer(**values), layer()
     for name, value in values.items():
         setattr(assigned, name, value)
@@ -270,7 +270,7 @@ def test_a_value_that_would_not_be_sent_raises_whether_given_or_assigned(header,
             bytes(packet if header is None else Chitchat(**header) / packet)
 
 
-def test_a_large_delta_that_a_node_can_send_is_not_called_malformed():
+def test_delta_beyond_the_dissection_limit_is_not_called_malformed():
     keys = [KeyValueOp(key=f"k{version}", value="x" * 60_000, version=version) for version in range(1, 40)]
     data = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(), *keys]))
     packet = Chitchat(data)
@@ -279,7 +279,7 @@ def test_a_large_delta_that_a_node_can_send_is_not_called_malformed():
 
 
 @pytest.mark.parametrize("address", ["10.0.0.1:7281", "[fe80::1]:9"])
-def test_packets_and_records_have_an_address_under_the_same_names(address):
+def test_packets_and_records_both_have_ip_port_and_gossip_advertise_addr(address):
     digest, delta = [NodeDigest(gossip_advertise_addr=address)], [NodeOp(gossip_advertise_addr=address)]
     data = bytes(Chitchat() / ChitchatSynAck(digest=digest, delta=delta))
     items = [item for message in (Chitchat(data), decode(data)) for item in (*message.digest, *message.delta)]
@@ -289,7 +289,7 @@ def test_packets_and_records_have_an_address_under_the_same_names(address):
     ] * 4
 
 
-def test_a_subclass_with_a_further_field_is_read_field_by_field():
+def test_item_subclass_with_an_extra_field_round_trips():
     class Entry(NodeDigest):
         fields_desc = [*NodeDigest.fields_desc, LELongField("term", 0)]
 

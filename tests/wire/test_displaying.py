@@ -33,17 +33,17 @@ from tests.wire.samples import ACK, SYN
     ],
     ids=lambda each: each if isinstance(each, str) else "",
 )
-def test_the_summary_of_an_odd_packet(packet, summary):
+def test_summary_of_an_unusual_packet(packet, summary):
     assert packet.summary() == summary
 
 
-def test_the_command_of_a_random_list_names_its_layers():
+def test_command_of_a_random_list_names_its_layers():
     fuzzed = fuzz(ChitchatSynAck())
     assert fuzzed.digest.command() == "RandItems([NodeDigest])"
     assert fuzzed.delta.command().endswith("], NodeOp)")
 
 
-def test_the_command_of_a_header_has_the_type_once_and_only_if_no_body_gives_it():
+def test_command_of_a_header_only_has_the_type_if_no_body_implies_it():
     bare = Chitchat(ACK)
     bare.remove_payload()
     packets = Chitchat(), Chitchat(ACK), Chitchat(type=2), bare
@@ -51,7 +51,7 @@ def test_the_command_of_a_header_has_the_type_once_and_only_if_no_body_gives_it(
     assert json.loads(bare.json())["type"] == 2
 
 
-def test_blocks_are_shown_only_if_one_is_broken():
+def test_repr_only_shows_blocks_if_they_are_broken():
     assert "delta_blocks" not in repr(Chitchat(ACK))
     broken = Chitchat(ACK[:-3])
     assert "delta_blocks" in repr(broken)

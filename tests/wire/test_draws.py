@@ -68,7 +68,7 @@ def assert_random_until_drawn(packet):
 @pytest.mark.parametrize("version", [0, 1])
 @pytest.mark.parametrize("is_dissected", [False, True])
 @pytest.mark.parametrize(("layer", "name", "value"), FIELDS)
-def test_any_field(layer, name, value, is_dissected, version):
+def test_random_field_varies_between_builds_but_not_within_a_draw(layer, name, value, is_dissected, version):
     packet = message_with(layer, version)
     if is_dissected:
         packet = Chitchat(bytes(packet))
@@ -92,30 +92,30 @@ def test_any_field(layer, name, value, is_dissected, version):
     ],
     ids=range(5),
 )
-def test_any_item(item):
+def test_random_item_varies_between_builds_but_not_within_a_draw(item):
     assert_random_until_drawn(Chitchat() / ChitchatAck(delta=[NodeOp(), item]))
     dissected = Chitchat(bytes(message_with(NodeOp)))
     dissected.delta.append(item)
     assert_random_until_drawn(dissected)
 
 
-def test_a_random_choice_of_lists_gets_its_count():
+def test_digest_count_follows_a_random_choice_of_lists():
     packet = Chitchat() / ChitchatSyn(digest=RandChoice([], [NodeDigest(), NodeDigest(node_id="b")]))
     assert {len(decode(packet).digest) for _ in range(20)} == {0, 2}
 
 
-def test_a_draw_shows_the_values_that_it_sends():
+def test_draw_shows_the_values_that_it_sends():
     case = next(iter(Chitchat() / ChitchatAck(delta=[NodeOp(), KeyValueOp(value=RandString(9))])))
     assert case[KeyValueOp].value == decode(case).delta[1].value
 
 
-def test_an_edited_draw_stays_fixed():
+def test_editing_a_draw_does_not_make_it_random_again():
     case = next(iter(Chitchat() / fuzz(ChitchatSyn(digest=[NodeDigest()]))))
     case.cluster_id, case[NodeDigest].heartbeat = "demo", 5
     assert len({bytes(case) for _ in range(100)}) == 1
 
 
-def test_a_random_item_is_not_lost_behind_blocks():
+def test_random_item_raises_if_the_blocks_were_set():
     packet = message_with(NodeOp)
     packet.delta_blocks = [Block(type=0)]
     packet[KeyValueOp].value = RandString(9)
@@ -123,6 +123,6 @@ def test_a_random_item_is_not_lost_behind_blocks():
         bytes(next(iter(packet)))
 
 
-def test_a_random_address_with_a_port_is_refused():
+def test_random_gossip_advertise_addr_raises():
     with pytest.raises(ValueError, match="ip and port"):
         NodeOp(gossip_advertise_addr=RandChoice("127.0.0.1:1", "127.0.0.1:2"))

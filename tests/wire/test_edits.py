@@ -104,7 +104,7 @@ class Editor:
 
 
 @pytest.mark.parametrize("start", STARTS)
-def test_every_edit_is_sent_or_raises(start: str) -> None:
+def test_every_random_edit_is_sent_or_raises(start: str) -> None:
     outcomes: Counter[str] = Counter()
     for seed in range(100):
         random.seed(seed)
@@ -121,7 +121,7 @@ def test_every_edit_is_sent_or_raises(start: str) -> None:
     assert outcomes["sent"] > 50, outcomes  # to raise always would pass, too
 
 
-def test_a_block_that_is_edited_after_an_item_is_sent_with_both_edits() -> None:
+def test_editing_an_item_and_then_a_block_sends_both_edits() -> None:
     message = dissected_syn_ack(0)
     message[KeyValueOp].value = "new"
     message[Block].data += b"end"
@@ -129,7 +129,7 @@ def test_a_block_that_is_edited_after_an_item_is_sent_with_both_edits() -> None:
     assert bytes(message).endswith(b"end\0")
 
 
-def test_an_item_that_is_edited_after_a_block_raises_until_the_blocks_are_deleted() -> None:
+def test_editing_a_block_and_then_an_item_raises_until_the_blocks_are_deleted() -> None:
     message = dissected_syn_ack(0)
     message[Block].type = 7
     message[KeyValueOp].value = "new"
@@ -139,11 +139,11 @@ def test_an_item_that_is_edited_after_a_block_raises_until_the_blocks_are_delete
     assert decode(bytes(message)).delta[1].value == "new"
 
 
-def test_items_and_blocks_that_are_given_together_send_the_blocks() -> None:
+def test_blocks_win_over_items_that_are_passed_with_them() -> None:
     assert bytes(ChitchatAck(delta_blocks=[Block(type=0)], delta=[KeyValueOp()])) == b"\0"
 
 
-def test_a_field_of_the_other_version_may_be_set_before_the_version() -> None:
+def test_digest_blocks_can_be_set_before_changing_the_version_to_1() -> None:
     message = built_syn_ack(0)
     message.digest_blocks = [Block(type=0)]
     with pytest.raises(UnbuildableError, match="change the version"):
@@ -159,7 +159,7 @@ def test_a_deleted_list_is_not_shared_with_other_packets() -> None:
     assert (len(message.delta), ChitchatAck().delta) == (1, [])
 
 
-def test_blocks_from_before_an_edit_refuse_edits_and_keep_their_class() -> None:
+def test_editing_outdated_blocks_raises() -> None:
     message = dissected_syn_ack(0)
     blocks = message.delta_blocks
     kind = type(blocks)
@@ -170,7 +170,7 @@ def test_blocks_from_before_an_edit_refuse_edits_and_keep_their_class() -> None:
     assert type(blocks) is kind
 
 
-def test_findings_takes_records() -> None:
+def test_findings_accepts_records() -> None:
     assert findings(decode(bytes(built_syn_ack(1)))) == findings(built_syn_ack(1))
     orphan = classes.Ack(delta=(classes.KeyValueOp("k", "v", 1, "Set"),))
     assert [each.code for each in findings(orphan)] == ["no-node"]

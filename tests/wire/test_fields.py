@@ -53,30 +53,30 @@ class SubStr(str):
 @pytest.mark.parametrize(
     "value", ["clé", SubStr("clé"), b"cl\xc3\xa9", bytearray(b"cl\xc3\xa9"), memoryview(b"cl\xc3\xa9")]
 )
-def test_text_and_bytes_of_any_kind_are_strings(value: Any) -> None:
+def test_string_field_accepts_str_and_any_kind_of_bytes(value: Any) -> None:
     entry = NodeDigest(node_id=value)
     assert entry.node_id == "clé"
     assert bytes(entry)[:6] == b"\x04\x00cl\xc3\xa9"
 
 
-def test_bytes_that_are_no_text_survive_as_text_and_in_commands() -> None:
+def test_invalid_utf8_survives_building_and_command() -> None:
     entry = NodeDigest(node_id=b"\xff\x00a\xe2\x82")
     assert entry.node_id == "\udcff\x00a\udce2\udc82"
     assert bytes(entry)[:7] == b"\x05\x00\xff\x00a\xe2\x82"
     assert bytes(eval(entry.command())) == bytes(entry)
 
 
-def test_a_string_is_shown_with_nothing_that_moves_a_terminal() -> None:
+def test_show_escapes_control_characters_in_strings() -> None:
     shown = str(NodeDigest(node_id="a\x1b[2J\u202eb\udcff").show(dump=True))
     assert r"'a\x1b[2J\u202eb\udcff'" in shown
     assert "\x1b[2J" not in shown
 
 
-def test_the_longest_string_that_can_be_announced_is_built() -> None:
+def test_string_of_65535_bytes_can_be_built() -> None:
     assert bytes(KeyValueOp(value="x" * 65535))[3:5] == b"\xff\xff"
 
 
-def test_a_length_counts_bytes_and_not_letters() -> None:
+def test_string_length_counts_bytes_rather_than_characters() -> None:
     read = Chitchat(bytes(Chitchat() / ChitchatSyn(cluster_id="日本"))).payload
     assert (read.cluster_id, read.cluster_id_len) == ("日本", 6)
 
@@ -99,23 +99,23 @@ def test_a_length_counts_bytes_and_not_letters() -> None:
         (None, 4, "00000000"),
     ],
 )
-def test_an_address_is_text_an_object_or_bytes_and_gives_its_version(value: Any, version: int, packed: str) -> None:
+def test_ip_accepts_strings_objects_and_bytes_and_determines_ip_version(value: Any, version: int, packed: str) -> None:
     entry = NodeDigest(node_id="", ip=value, port=0x5555)
     assert bytes(entry)[10:].hex().startswith(f"{version:02x}{packed}5555")
 
 
-def test_a_network_gives_an_entry_for_each_address() -> None:
+def test_net_as_ip_gives_one_entry_per_address() -> None:
     assert [each.ip for each in NodeDigest(ip=Net("10.0.0.0/30"))] == [f"10.0.0.{n}" for n in range(4)]
 
 
 @pytest.mark.parametrize("text", ["", "host", "1.2.3", "1.2.3.4.5", "01.2.3.4", "::1%lo", ":::", "1.2.3.4:80", 7, None])
-def test_what_is_no_address_is_refused(text: Any) -> None:
+def test_address_bytes_rejects_invalid_addresses(text: Any) -> None:
     with pytest.raises(ValueError, match=r"IPv4|address"):
         address_bytes(text)
 
 
 @pytest.mark.parametrize("text", ["0.0.0.0", "255.255.255.255", "::", "2001:db8::1", "::ffff:1.2.3.4", "fe80::1"])
-def test_addresses_are_written_as_the_standard_library_writes_them(text: str) -> None:
+def test_address_text_and_address_bytes_agree_with_ipaddress(text: str) -> None:
     assert address_text(address_bytes(text)) == text
     assert address_bytes(text) == ipaddress.ip_address(text).packed
 
@@ -123,7 +123,7 @@ def test_addresses_are_written_as_the_standard_library_writes_them(text: str) ->
 # --- ABSENT ---
 
 
-def test_absent_is_one_thing_however_it_is_copied() -> None:
+def test_absent_is_a_falsy_singleton() -> None:
     assert (
         copy.copy(ABSENT) is copy.deepcopy(ABSENT) is pickle.loads(pickle.dumps(ABSENT)) is eval(repr(ABSENT)) is ABSENT
     )
@@ -134,7 +134,7 @@ def test_absent_is_one_thing_however_it_is_copied() -> None:
 @pytest.mark.parametrize(
     ("name", "size"), [("node_id_len", 2), ("node_id", 3), ("ip_version", 1), ("ip", 16), ("port", 2), ("heartbeat", 8)]
 )
-def test_a_field_left_out_takes_its_bytes_with_it(name: str, size: int) -> None:
+def test_absent_field_is_left_out_of_the_bytes(name: str, size: int) -> None:
     entry = NodeDigest(node_id="abc", ip="::1")
     without = entry.copy()
     setattr(without, name, ABSENT)
@@ -148,7 +148,7 @@ def test_a_field_left_out_takes_its_bytes_with_it(name: str, size: int) -> None:
 # --- conditions ---
 
 
-def test_conditions_look_at_the_nearest_layer_below_that_has_the_field() -> None:
+def test_condition_uses_the_version_of_the_chitchat_header_and_not_of_ip() -> None:
     v1 = OnlyIf("version", 1)
     body = ChitchatAck()
     assert not v1(body)
@@ -158,7 +158,7 @@ def test_conditions_look_at_the_nearest_layer_below_that_has_the_field() -> None
     assert Unless("version", 1)(body)
 
 
-def test_a_condition_counts_an_unknown_value_as_the_assumed_one() -> None:
+def test_condition_treats_none_and_absent_as_the_assumed_value() -> None:
     assert OnlyIf("version", 3, assumed=3).holds(None)
     assert OnlyIf("version", 3, assumed=3).holds(ABSENT)
     assert not Unless("version", 3, assumed=3).holds(None)
@@ -169,7 +169,7 @@ def test_a_condition_counts_an_unknown_value_as_the_assumed_one() -> None:
 LAYERS: tuple[type[Packet], ...] = (*layers.MESSAGES.values(), *layers.ITEMS, Block, Chitchat)
 
 
-def test_every_field_says_by_parameters_what_it_depends_on() -> None:
+def test_fields_only_refer_to_fields_of_their_own_layer() -> None:
     for layer in LAYERS:
         names = [field.name for field in layer.fields_desc]
         for field in map(inner, layer.fields_desc):
@@ -207,7 +207,9 @@ KNOWN = KnownByteField("k", 0, TAG, refused_as="bad-status")
         (KnownByteField("k", 0, TAG, refused_as="bad-block-type", breaks=True), {}, b"\x02", "bad-block-type"),
     ],
 )
-def test_a_field_raises_where_nothing_behind_it_can_be_read(field: Any, numbers: Any, data: bytes, code: str) -> None:
+def test_getfield_raises_break_off_if_nothing_after_it_can_be_read(
+    field: Any, numbers: Any, data: bytes, code: str
+) -> None:
     with pytest.raises(BreakOff) as stopped:
         field.getfield(Numbers(**numbers), data)
     assert (stopped.value.code, stopped.value.left) == (code, len(data))
@@ -223,7 +225,7 @@ def test_a_field_raises_where_nothing_behind_it_can_be_read(field: Any, numbers:
         (Chitchat.fields_desc[0], {}, b"xyz", "bad-magic", 3),
     ],
 )
-def test_a_value_that_a_node_refuses_is_read_and_reported(
+def test_invalid_value_is_read_and_then_reported_by_refusal(
     field: Any, numbers: Any, data: bytes, code: str, left: int
 ) -> None:
     _, value = field.getfield(Numbers(**numbers), data)
@@ -231,7 +233,7 @@ def test_a_value_that_a_node_refuses_is_read_and_reported(
     assert (refusal.code, refusal.left) == (code, left)
 
 
-def test_the_first_refusal_is_kept() -> None:
+def test_trouble_is_the_first_of_several_errors() -> None:
     entry = KeyValueOp(b"\x01\x01\x00\xff\x01\x00\xfe" + bytes(8) + b"\x09")
     assert (entry.key, entry.value, entry.status) == ("\udcff", "\udcfe", 9)
     assert (entry.trouble.code, entry.trouble.offset) == ("bad-utf8", 3)
@@ -250,13 +252,13 @@ def test_the_first_refusal_is_kept() -> None:
         (Chitchat.fields_desc[0], lambda value: value == 45139),
     ],
 )
-def test_a_random_value_is_mostly_good_and_sometimes_odd(field: Any, is_good: Callable[[Any], bool]) -> None:
+def test_randval_is_usually_valid_but_not_always(field: Any, is_good: Callable[[Any], bool]) -> None:
     random.seed(1)
     good = sum(is_good(field.randval()._fix()) for _ in range(1000))
     assert 1000 - 2 * 1000 / ODD_ONE_IN < good < 1000
 
 
-def test_random_values_have_the_lengths_of_what_goes_out() -> None:
+def test_lengths_match_the_random_values_that_are_sent() -> None:
     for _ in range(20):
         entry = Chitchat(bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=RandString(7), ip=RandIP6())])))
         assert entry.payload.trouble is None
@@ -277,7 +279,7 @@ class Extended(NodeDigest):
     ]
 
 
-def test_a_subclass_can_have_scapys_own_fields() -> None:
+def test_subclass_can_add_standard_scapy_fields() -> None:
     for colour, size in ((5, 1 + 4), (6, 1)):
         entry = Extended(node_id="n", heartbeat=3, colour=colour, tail=b"abc")
         data = bytes(entry)

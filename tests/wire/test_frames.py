@@ -53,7 +53,7 @@ def codes(packet):
 
 @EACH_HEADER
 @pytest.mark.parametrize("padding", [0, 4])
-def test_each_length_that_would_truncate_the_message_is_an_error(headers, padding):
+def test_findings_reports_each_stale_length_that_would_truncate_the_message(headers, padding):
     for stale in range(len(lengths_in(captured(headers)))):
         frame = captured(headers, padding=padding)
         frame.cluster_id += "x"
@@ -70,7 +70,7 @@ def test_each_length_that_would_truncate_the_message_is_an_error(headers, paddin
 
 
 @EACH_HEADER
-def test_a_length_that_promises_more_than_the_message_is_reported(headers):
+def test_findings_reports_a_length_beyond_the_message_as_cut(headers):
     frame = captured(headers, padding=4)
     frame.cluster_id = frame.cluster_id[:-1]
     assert codes(frame) == ["cut"]
@@ -91,7 +91,7 @@ def test_real_frames_have_the_findings_of_their_message(name):
     assert list(map(findings, frames)) == [findings(frame[Chitchat]) for frame in frames] != []
 
 
-def test_a_length_of_zero_is_not_stale():
+def test_ip_length_of_zero_is_not_stale():
     assert codes(Ether(bytes(LINK / IP(src=V4.src, dst=V4.dst, len=0) / UDP() / SYN))) == []
 
 
@@ -129,7 +129,7 @@ EDITS = {
 
 
 @pytest.mark.parametrize("duplicate", COPIES.values(), ids=COPIES)
-def test_a_copy_of_a_frame_is_read_like_its_original(duplicate):
+def test_copy_of_a_frame_is_read_like_the_original(duplicate):
     partial = partial_frames()
     for name, data in {**partial, **{name: bytes(captured(headers)) for name, headers in HEADERS.items()}}.items():
         for kind, edit in EDITS.items():
@@ -143,7 +143,7 @@ def test_a_copy_of_a_frame_is_read_like_its_original(duplicate):
 
 
 @pytest.mark.parametrize("duplicate", COPIES.values(), ids=COPIES)
-def test_replacing_the_message_in_a_copy_of_a_fragment_raises(duplicate):
+def test_replacing_the_message_in_a_copy_of_a_fragment_makes_read_messages_raise(duplicate):
     frame = duplicate(Ether(partial_frames()["IPv4 fragment"]))
     frame[UDP].payload = Chitchat() / ChitchatSyn()
     assert reading(frame) is ValueError

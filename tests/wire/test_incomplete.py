@@ -13,7 +13,7 @@ from scapy_chitchat import (
 from tests.wire.samples import ACK, SYN, captured, in_blocks
 
 
-def test_an_item_that_goes_on_in_a_block_which_the_capture_lacks_is_not_malformed():
+def test_item_that_continues_in_an_uncaptured_block_is_cut():
     item = bytes(NodeOp())
     data = in_blocks(item[:5], item[5:])
     assert captured(data, len(data) - 5).delta[-1].code == "cut"
@@ -27,16 +27,16 @@ def test_an_item_that_goes_on_in_a_block_which_the_capture_lacks_is_not_malforme
     ],
     ids=["header", "block"],
 )
-def test_a_fault_before_the_end_of_the_capture_stays_a_fault(data, code):
+def test_error_before_the_end_of_a_truncated_capture_is_still_reported(data, code):
     assert code in captured(data + bytes(9), len(data)).summary()
 
 
 @pytest.mark.parametrize("size", [3, 10], ids=["header", "body"])
-def test_a_cut_is_the_only_finding(size):
+def test_truncated_capture_has_cut_as_its_only_finding(size):
     assert [each.code for each in findings(captured(SYN, size))] == ["cut"]
 
 
-def test_a_cut_is_told_from_a_fragment_and_needs_a_udp_header():
+def test_udp_and_ip_headers_decide_between_cut_and_first_fragment():
     assert Chitchat(SYN[:3], _underlayer=UDP(sport=1, dport=1, len=100)).trouble.code == "cut"
     for below in (IP(flags="MF"), IPv6() / IPv6ExtHdrFragment(m=1)):
         assert (

@@ -32,7 +32,7 @@ from tests.support.packets import EVAL_NAMESPACE, both_versions, built_syn_ack, 
 
 
 @both_versions
-def test_the_type_stays_if_the_body_is_exchanged_for_bytes(version: int) -> None:
+def test_type_is_kept_if_the_body_is_replaced_by_raw_bytes(version: int) -> None:
     message = dissected_syn_ack(version)
     body = bytes(message.payload)
     for same in (message, message.copy(), pickle.loads(pickle.dumps(message))):
@@ -44,7 +44,7 @@ def test_the_type_stays_if_the_body_is_exchanged_for_bytes(version: int) -> None
         assert same.type == 3
 
 
-def test_a_broken_message_looks_broken(verdicts: list[dict[str, Any]]) -> None:
+def test_repr_of_a_malformed_message_shows_malformed(verdicts: list[dict[str, Any]]) -> None:
     assert repr(Chitchat(bytes.fromhex("53b0000203"))).startswith("<Chitchat  magic=0xb053 version=V0 type=Ack |<Chitc")
     broken = 0
     for row in verdicts:
@@ -69,7 +69,7 @@ def bound(request: pytest.FixtureRequest) -> Iterator[dict[str, int]]:
     split_layers(Chitchat, Ping, **request.param)
 
 
-def test_a_layer_can_be_bound_to_a_type_and_a_version_that_no_node_knows(bound: dict[str, int]) -> None:
+def test_layer_can_be_bound_to_an_unknown_type_or_version(bound: dict[str, int]) -> None:
     message = redissect(Chitchat() / Ping(number=5))
     assert (message[Ping].number, message.type) == (5, bound["type"])
     assert message.version == bound.get("version", 0)
@@ -80,13 +80,13 @@ def test_a_layer_can_be_bound_to_a_type_and_a_version_that_no_node_knows(bound: 
 
 
 @pytest.mark.parametrize("port", [7280, 7282, 10000])
-def test_datagrams_of_another_protocol_stay_raw(port: int) -> None:
+def test_other_protocol_on_a_gossip_port_stays_raw(port: int) -> None:
     datagram = IP(bytes(IP() / UDP(sport=4, dport=port) / Raw(b"\x80\x60 a stream of Jitsi")))
     assert type(datagram[UDP].payload) is Raw
     assert Chitchat in IP(bytes(IP() / UDP(sport=4, dport=port) / Chitchat() / ChitchatAck()))
 
 
-def test_a_message_is_equal_to_what_its_command_makes(captures: list[Path]) -> None:
+def test_evaluating_command_gives_an_equal_message(captures: list[Path]) -> None:
     for capture in captures:
         for captured in list(read_messages(capture))[:30]:
             message = Chitchat(captured.data)
@@ -96,7 +96,7 @@ def test_a_message_is_equal_to_what_its_command_makes(captures: list[Path]) -> N
     assert Chitchat(bytes(Chitchat() / ChitchatSyn(cluster_id_len=9))) != Chitchat(bytes(Chitchat() / ChitchatSyn()))
 
 
-def test_the_import_brings_no_further_names() -> None:
+def test_all_only_has_released_names() -> None:
     released = json.loads((ROOT / "tests" / "surface" / "released.json").read_text("utf-8"))
     names = {name.removeprefix("python scapy_chitchat.") for name, kind in _entries(released)}
     assert set(scapy_chitchat.__all__) <= names
@@ -110,21 +110,21 @@ def _entries(released: Any) -> Iterator[tuple[str, str]]:
             yield name, value
 
 
-def test_an_entry_without_an_address_has_the_default_of_scapys_own_field() -> None:
+def test_ip_of_none_is_sent_as_0_0_0_0() -> None:
     assert redissect(Chitchat() / ChitchatSyn(digest=[NodeDigest(ip=None)])).digest[0].ip == "0.0.0.0"
 
 
-def test_the_magic_number_is_shown_as_on_the_wire() -> None:
+def test_show_prints_the_magic_number_in_hex() -> None:
     assert "magic     = 0xb053" in str(Chitchat().show(dump=True))
 
 
-def test_summaries_leave_out_what_is_absent() -> None:
+def test_summary_of_a_truncated_message_leaves_out_absent_fields() -> None:
     data = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest()], cluster_id="c"))
     for size in range(1, len(data)):
         assert "ABSENT" not in Chitchat(data[:size]).summary()
 
 
-def test_the_limit_of_items_holds_for_a_digest_in_the_open(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_max_items_limits_digest_entries_and_counts_blocks(monkeypatch: pytest.MonkeyPatch) -> None:
     data = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id="n")] * 9, cluster_id="c"))
     monkeypatch.setitem(conf.contribs["chitchat"], "max_items", 4)
     message = Chitchat(data)

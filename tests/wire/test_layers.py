@@ -171,13 +171,13 @@ BY_HAND: dict[str, tuple[Packet, str]] = {
 
 
 @pytest.mark.parametrize("name", BY_HAND)
-def test_each_message_is_built_as_written_by_hand(name: str) -> None:
+def test_message_builds_to_the_handwritten_bytes(name: str) -> None:
     message, text = BY_HAND[name]
     assert bytes(message).hex() == wire(text).hex()
 
 
 @pytest.mark.parametrize("name", BY_HAND)
-def test_each_message_written_by_hand_is_read_with_its_values(name: str) -> None:
+def test_handwritten_bytes_dissect_to_the_same_values(name: str) -> None:
     message, text = BY_HAND[name]
     read = Chitchat(wire(text))
     assert layer_values(read) == layer_values(message)
@@ -185,7 +185,7 @@ def test_each_message_written_by_hand_is_read_with_its_values(name: str) -> None
     assert not read.payload.payload
 
 
-def test_the_node_takes_what_is_written_by_hand_and_writes_the_same(
+def test_real_node_reads_and_reencodes_the_handwritten_bytes(
     ask_oracle: Callable[[list[bytes]], list[dict[str, Any]]],
 ) -> None:
     # SetMaxVersion behind a higher key-value version is not what a node writes, but all of this it reads
@@ -214,7 +214,7 @@ STRADDLING = """
 """
 
 
-def test_compressed_blocks_are_unpacked_and_items_that_straddle_them_put_together() -> None:
+def test_item_that_spans_several_compressed_blocks_is_reassembled() -> None:
     message = Chitchat(wire(STRADDLING)).payload
     assert [(block.type, block.len) for block in message.delta_blocks[:-1]] == [(1, 13), (1, 23), (1, 8)]
     assert [op.max_version for op in message.delta] == [0x9897969594939291]
@@ -231,7 +231,7 @@ LENGTHS = [
 
 
 @pytest.mark.parametrize(("message", "length"), LENGTHS)
-def test_lengths_worth_knowing(message: Packet, length: int) -> None:
+def test_message_has_the_expected_size(message: Packet, length: int) -> None:
     assert len(message) == length
 
 
@@ -260,7 +260,7 @@ def test_lengths_worth_knowing(message: Packet, length: int) -> None:
         ("53b00102 02 0100 02", "field-short", 8),
     ],
 )
-def test_a_message_that_breaks_off_says_where_and_why(data: str, code: str, offset: int) -> None:
+def test_invalid_message_has_trouble_with_its_code_and_offset(data: str, code: str, offset: int) -> None:
     message = Chitchat(bytes.fromhex(data))
     trouble = message.trouble or message.payload.trouble
     assert (trouble.code, trouble.offset, trouble.stream) == (code, offset, None)
@@ -280,7 +280,7 @@ def test_a_message_that_breaks_off_says_where_and_why(data: str, code: str, offs
         ("01 0100 ff 0000 0100000000000000 00", "bad-utf8", 3, 1),
     ],
 )
-def test_an_offset_in_a_stream_counts_its_decompressed_bytes(stream: str, code: str, offset: int, read: int) -> None:
+def test_trouble_offset_in_a_stream_counts_decompressed_bytes(stream: str, code: str, offset: int, read: int) -> None:
     data = bytes.fromhex(stream)
     message = Chitchat(
         bytes(Chitchat() / ChitchatAck(delta_blocks=[Block(data=data[:4]), Block(data=data[4:]), Block(type=0)]))
@@ -291,7 +291,7 @@ def test_an_offset_in_a_stream_counts_its_decompressed_bytes(stream: str, code: 
     assert [block.data for block in message.payload.delta_blocks[:2]] == [data[:4], data[4:]]
 
 
-def test_values_that_a_node_refuses_are_shown_and_the_rest_read_on() -> None:
+def test_dissection_continues_after_invalid_utf8_or_status() -> None:
     message = Chitchat(wire("53b00000 0000 0200 61ff"))
     assert message.payload.cluster_id == "a\udcff"
     ops = Chitchat(
@@ -303,7 +303,7 @@ def test_values_that_a_node_refuses_are_shown_and_the_rest_read_on() -> None:
     assert (ops[0].key, ops[1].status, ops[2].max_version) == ("\udcff", 255, 4)
 
 
-def test_the_items_before_the_broken_one_are_kept() -> None:
+def test_items_before_a_truncated_one_are_kept() -> None:
     data = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=str(number)) for number in range(300)]))
     message = Chitchat(data[:-30])
     *entries, rest = message.payload.digest
@@ -313,7 +313,7 @@ def test_the_items_before_the_broken_one_are_kept() -> None:
     assert bytes(message) == data[:-30]
 
 
-def test_the_rest_of_broken_blocks_is_their_last_item() -> None:
+def test_truncated_blocks_and_their_items_both_end_in_malformed() -> None:
     message = Chitchat(wire("53b00002 02 0200 0205 02 07"))
     whole, cut_off, rest = message.payload.delta_blocks
     assert (whole.data, cut_off.type, cut_off.len) == (b"\x02\x05", 2, ABSENT)
@@ -325,7 +325,7 @@ def test_the_rest_of_broken_blocks_is_their_last_item() -> None:
     assert not message.payload.payload
 
 
-def test_bytes_behind_a_whole_message_stay() -> None:
+def test_trailing_bytes_become_a_raw_payload() -> None:
     for name, (_, text) in BY_HAND.items():
         message = Chitchat(wire(text) + b"behind")
         assert message.payload.payload == Raw(b"behind"), name
@@ -336,12 +336,12 @@ def test_bytes_behind_a_whole_message_stay() -> None:
 
 
 @pytest.mark.parametrize("ports", [(7280, 7280), (7280, 40000), (40000, 7280), (10000, 5), (5, 10000)])
-def test_messages_are_found_on_their_ports(ports: tuple[int, int]) -> None:
+def test_messages_are_dissected_on_the_usual_ports(ports: tuple[int, int]) -> None:
     datagram = UDP(sport=ports[0], dport=ports[1]) / Raw(bytes(Chitchat() / ChitchatBadCluster()))
     assert ChitchatBadCluster in UDP(bytes(datagram))
 
 
-def test_other_ports_can_be_bound() -> None:
+def test_bind_adds_another_port() -> None:
     datagram = bytes(UDP(sport=45678, dport=45679) / Raw(bytes(Chitchat() / ChitchatAck())))
     assert ChitchatAck not in UDP(datagram)
     bind(45679)
@@ -360,14 +360,14 @@ def test_other_ports_can_be_bound() -> None:
         (Chitchat(version=1) / ChitchatBadCluster(), "BadCluster"),
     ],
 )
-def test_a_summary_is_one_line_that_says_what_a_message_carries(message: Packet, summary: str) -> None:
+def test_summary_shows_the_version_type_and_contents(message: Packet, summary: str) -> None:
     assert message.summary() == f"Chitchat V1 {summary}"
     assert message.payload.summary() == f"Chitchat {summary}"
     datagram = IP(src="1.1.1.1", dst="2.2.2.2") / UDP(sport=7280, dport=7280) / message
     assert datagram.summary() == f"IP / UDP 1.1.1.1:7280 > 2.2.2.2:7280 / Chitchat V1 {summary}"
 
 
-def test_the_summary_of_a_broken_message_says_why() -> None:
+def test_summary_of_an_invalid_message_shows_its_error() -> None:
     datagram = UDP(bytes(UDP(sport=7280, dport=7280) / Raw(bytes.fromhex("53b0010004"))))
     assert datagram.summary().endswith("Chitchat V1 Syn digest=0 (bad-block-type at byte 4)")
     assert Chitchat(b"S").summary() == "Chitchat / Malformed too-short (1 bytes)"
@@ -390,7 +390,7 @@ SYN, SYN_ACK, ACK, BAD = ChitchatSyn(), ChitchatSynAck(), ChitchatAck(), Chitcha
         (BAD, SYN, False),
     ],
 )
-def test_answers_pair_the_steps_of_a_handshake(
+def test_answers_pairs_the_steps_of_a_handshake(
     question: Packet, answer: Packet, pairs: bool, off_the_wire: bool
 ) -> None:
     there: Any = IP(src="1.1.1.1", dst="2.2.2.2") / UDP(sport=7280, dport=7281) / Chitchat() / question

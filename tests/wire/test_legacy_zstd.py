@@ -97,7 +97,7 @@ def plain_values(data):
 
 
 @needs_peer
-def test_random_frames_are_decoded_like_a_node_does():
+def test_random_legacy_frames_are_decoded_like_a_real_node_does():
     rng = random.Random(1)
     messages = [random_ack(rng) for _ in range(1000)]
     with Oracle("0.13") as oracle:

@@ -20,7 +20,7 @@ from tests.support.packets import EVAL_NAMESPACE, both_versions, built_syn_ack, 
 
 
 @both_versions
-def test_an_edit_at_any_depth_goes_out_with_lengths_counts_and_blocks(version: int) -> None:
+def test_edits_to_nested_items_are_sent_with_new_lengths(version: int) -> None:
     message: Any = IP(bytes(IP() / UDP(sport=7280, dport=7280) / built_syn_ack(version)))
     message[ChitchatSynAck].delta[1].value = "longer" * 1000
     message[NodeDigest:2].node_id = "another"
@@ -37,7 +37,7 @@ def test_an_edit_at_any_depth_goes_out_with_lengths_counts_and_blocks(version: i
 
 
 @both_versions
-def test_items_can_be_added_and_taken_away_in_place(version: int) -> None:
+def test_items_can_be_added_and_removed_in_place(version: int) -> None:
     message = dissected_syn_ack(version)
     body = message.payload
     body.digest.append(NodeDigest(node_id="c"))
@@ -55,7 +55,7 @@ def test_items_can_be_added_and_taken_away_in_place(version: int) -> None:
 
 
 @both_versions
-def test_a_list_can_be_one_item_a_tuple_or_none(version: int) -> None:
+def test_list_field_accepts_one_item_a_tuple_bytes_or_none(version: int) -> None:
     header = Chitchat(version=version)
     one = bytes(header / ChitchatAck(delta=[NodeOp()]))
     assert bytes(header / ChitchatAck(delta=NodeOp())) == one
@@ -67,7 +67,7 @@ def test_a_list_can_be_one_item_a_tuple_or_none(version: int) -> None:
     assert bytes(header / ChitchatSyn(digest=ABSENT)) == empty
 
 
-def test_the_version_of_a_dissected_message_can_be_changed() -> None:
+def test_changing_the_version_of_a_dissected_message_reencodes_it() -> None:
     for version in (0, 1):
         message = dissected_syn_ack(version)
         message.version = 1 - version
@@ -76,7 +76,7 @@ def test_the_version_of_a_dissected_message_can_be_changed() -> None:
         assert bytes(message) == bytes(built_syn_ack(version))
 
 
-def test_a_body_is_written_for_the_header_that_it_gets() -> None:
+def test_dissected_body_is_encoded_for_the_version_of_its_new_header() -> None:
     for version in (0, 1):
         body = dissected_syn_ack(version).payload
         assert bytes(Chitchat(version=1 - version) / body) == bytes(built_syn_ack(1 - version))
@@ -88,7 +88,7 @@ def test_a_body_is_written_for_the_header_that_it_gets() -> None:
         assert bytes(header) == bytes(built_syn_ack(1 - version))
 
 
-def test_the_type_follows_when_the_body_is_exchanged_unless_it_was_set() -> None:
+def test_type_follows_a_new_body_unless_it_was_set() -> None:
     message = dissected_syn_ack(1)
     message.payload = ChitchatBadCluster()
     assert (message.type, bytes(message).hex()) == (3, "53b00103")
@@ -99,14 +99,14 @@ def test_the_type_follows_when_the_body_is_exchanged_unless_it_was_set() -> None
     assert bytes(Chitchat(type=None) / ChitchatAck()).hex() == "53b0000200"
 
 
-def test_a_body_under_ip_alone_does_not_take_ips_version_for_its_own() -> None:
+def test_body_without_a_header_ignores_the_version_of_ip() -> None:
     assert bytes(IP() / UDP() / ChitchatSyn())[28:] == bytes(ChitchatSyn())
 
 
 # --- lies ---
 
 
-def test_blocks_set_by_hand_win_over_the_list() -> None:
+def test_blocks_that_were_set_are_sent_instead_of_the_items() -> None:
     message: Any = Chitchat() / ChitchatAck(delta=[NodeOp()], delta_blocks=[Block(type=1, data=b"not zstd")])
     assert bytes(message).hex() == "53b00002" + "010800" + b"not zstd".hex()
     message.payload.delta[0].node_id = "changed"
@@ -117,7 +117,7 @@ def test_blocks_set_by_hand_win_over_the_list() -> None:
 
 
 @both_versions
-def test_blocks_of_a_dissected_message_edited_in_place_go_out_as_edited(version: int) -> None:
+def test_blocks_that_were_edited_in_place_are_sent(version: int) -> None:
     message = dissected_syn_ack(version)
     blocks = message.payload.delta_blocks
     blocks[0].data = b"\x01\x02"
@@ -126,7 +126,7 @@ def test_blocks_of_a_dissected_message_edited_in_place_go_out_as_edited(version:
     assert bytes(message).hex().endswith(bytes.fromhex(end).hex())
 
 
-def test_lengths_and_counts_set_by_hand_stay_whatever_they_measure() -> None:
+def test_lengths_and_counts_that_were_set_survive_edits_and_copies() -> None:
     message = dissected_syn_ack(0)
     message.payload.digest_count = 9
     message.payload.digest[0].node_id_len = 5
@@ -137,7 +137,7 @@ def test_lengths_and_counts_set_by_hand_stay_whatever_they_measure() -> None:
         assert bytes(same).startswith(start)
 
 
-def test_a_wrong_length_off_the_wire_stays_until_what_it_measures_changes() -> None:
+def test_dissected_wrong_length_is_kept_until_the_string_changes() -> None:
     message = Chitchat(bytes.fromhex("53b00000 0000 0900 6162"))
     body = message.payload
     assert body.cluster_id_len == 9
@@ -148,7 +148,7 @@ def test_a_wrong_length_off_the_wire_stays_until_what_it_measures_changes() -> N
     assert bytes(message).hex() == "53b0000000000300" + "616263"
 
 
-def test_a_wrong_count_off_the_wire_stays_until_the_list_changes() -> None:
+def test_dissected_wrong_count_is_kept_until_the_list_changes() -> None:
     message = Chitchat(bytes(Chitchat() / ChitchatSyn(digest_count=2, digest=[NodeDigest(node_id="a")])))
     assert message.payload.digest_count == 2
     message.payload.digest[0].heartbeat = 7
@@ -157,7 +157,7 @@ def test_a_wrong_count_off_the_wire_stays_until_the_list_changes() -> None:
     assert message.payload.digest_count == 1
 
 
-def test_blocks_that_another_writer_cut_otherwise_stay_until_the_list_changes() -> None:
+def test_dissected_unusual_blocks_are_kept_until_an_item_changes() -> None:
     op = bytes(SetMaxVersionOp(max_version=5))
     blocks = [Block(data=op[:2]), Block(data=b""), Block(type=1, data=zstandard.compress(op[2:], 19)), Block(type=0)]
     data = bytes(Chitchat() / ChitchatAck(delta_blocks=blocks))
@@ -181,7 +181,7 @@ def test_blocks_that_another_writer_cut_otherwise_stay_until_the_list_changes() 
         (Block(type=7, data="text"), "07 0400 74657874"),
     ],
 )
-def test_what_is_set_goes_out_however_wrong(packet: Packet, data: str) -> None:
+def test_wrong_but_encodable_values_are_sent_as_they_are(packet: Packet, data: str) -> None:
     assert bytes(packet).hex() == bytes.fromhex(data).hex()
 
 
@@ -226,7 +226,7 @@ def test_what_is_set_goes_out_however_wrong(packet: Packet, data: str) -> None:
     ],
 )
 @both_versions
-def test_what_no_wire_can_hold_is_refused_with_layer_and_field(packet: Packet, why: str, version: int) -> None:
+def test_unencodable_value_raises_with_its_layer_and_field(packet: Packet, why: str, version: int) -> None:
     if version == 1 and "entries" in why:  # a stream has no count
         assert Chitchat(bytes(Chitchat(version=1) / packet)).payload.trouble.code == "stream-limit"
         return
@@ -234,19 +234,19 @@ def test_what_no_wire_can_hold_is_refused_with_layer_and_field(packet: Packet, w
         bytes(UDP(dport=1) / Chitchat(version=version) / packet)
 
 
-def test_what_was_dissected_and_grew_too_long_is_refused_by_its_own_name() -> None:
+def test_overlong_value_in_a_dissected_item_raises_with_its_field() -> None:
     message = Chitchat(bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="n"), KeyValueOp(key="k", version=1)])))
     message.payload.delta[1].value = "x" * 70_000
     with pytest.raises(UnbuildableError, match=r"KeyValueOp\.value: 70,000 bytes, but value_len can be at most 65,535"):
         bytes(message)
 
 
-def test_a_name_that_an_enum_does_not_have_is_refused_at_once() -> None:
+def test_unknown_enum_name_raises_on_assignment() -> None:
     with pytest.raises(ValueError, match=r"KeyValueOp.status: 'Sat' is not one of Set, Delete, DeleteAfterTtl"):
         KeyValueOp(status="Sat")
 
 
-def test_a_refused_value_can_be_put_right() -> None:
+def test_message_builds_again_once_an_invalid_value_is_corrected() -> None:
     message = dissected_syn_ack(1)
     before = bytes(message)
     entry = message.payload.digest[0]

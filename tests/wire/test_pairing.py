@@ -48,14 +48,14 @@ def pairs(requests, responses, sport=7281, ip=IPV4):
 
 @pytest.mark.parametrize("version", [0, 1])
 @pytest.mark.parametrize("form", [lambda message: message, lambda message: Raw(bytes(message))], ids=["layer", "raw"])
-def test_a_response_goes_to_the_request_of_its_own_version(version, form):
+def test_sr_pairs_a_response_with_the_request_of_the_same_version(version, form):
     response = Chitchat(version=version) / SYN_ACK
     for versions in permutations([0, 1, 2]):
         requests = [form(Chitchat(version=number) / ChitchatSyn()) for number in versions]
         assert pairs(requests, [response]) == [(versions.index(version), bytes(response))]
 
 
-def test_a_response_of_another_version_is_not_paired():
+def test_sr_does_not_pair_a_response_of_another_version():
     assert pairs([Chitchat(version=1) / ChitchatSyn()], [Chitchat(version=0) / SYN_ACK]) == []
 
 
@@ -72,14 +72,14 @@ ODD_REQUESTS = {
 
 @pytest.mark.parametrize("name", ODD_REQUESTS)
 @pytest.mark.parametrize("sport", [7280, 7281])
-def test_a_request_with_an_odd_header_gets_the_responses_that_no_other_request_matches(name, sport):
+def test_request_with_an_odd_header_only_gets_responses_that_no_other_matches(name, sport):
     odd, valid = ODD_REQUESTS[name], Chitchat(version=1) / ChitchatSyn(cluster_id="valid")
     first, second = Chitchat(version=1) / SYN_ACK, Chitchat(version=1) / ChitchatBadCluster()
     assert pairs([odd], [first], sport) == [(0, bytes(first))]
     assert pairs([odd, valid], [first, second], sport) == [(1, bytes(first)), (0, bytes(second))]
 
 
-def test_a_request_from_another_port_does_not_take_the_response():
+def test_request_from_another_port_does_not_take_the_response():
     odd = IPV4 / UDP(sport=7281, dport=7280) / Chitchat(version=9) / ChitchatSyn()
     valid = IPV4 / UDP(sport=7283, dport=7280) / Chitchat() / ChitchatSyn()
     response = IPV4 / UDP(sport=7280, dport=7281) / Chitchat() / SYN_ACK
@@ -92,12 +92,12 @@ def test_a_request_from_another_port_does_not_take_the_response():
 
 @pytest.mark.parametrize("header", [Chitchat(version=9), Chitchat(type=9)], ids=repr)
 @pytest.mark.parametrize("sport", [7280, 7281])
-def test_a_response_with_an_odd_header_stays_visible(header, sport):
+def test_response_with_an_unknown_version_or_type_is_still_paired(header, sport):
     assert pairs([Chitchat() / ChitchatSyn()], [header / SYN_ACK], sport) == [(0, bytes(header / SYN_ACK))]
 
 
 @pytest.mark.parametrize("ip", [IPV4, IPV6], ids=["IPv4", "IPv6"])
-def test_no_request_is_taken_for_a_response(ip):
+def test_sr_does_not_take_its_own_requests_for_responses(ip):
     random.seed(1)
     requests = [
         *ODD_REQUESTS.values(),
@@ -110,12 +110,12 @@ def test_no_request_is_taken_for_a_response(ip):
     assert pairs(requests, [], sport=7280, ip=ip) == []
 
 
-def test_a_message_does_not_answer_itself_outside_of_sr():
+def test_message_does_not_answer_itself_outside_of_sr():
     for message in (Chitchat(type=9), IPV4 / UDP(sport=7280, dport=7280) / Chitchat(type=9)):
         assert not message.answers(message)
         assert not type(message)(bytes(message)).answers(message)
 
 
-def test_a_node_that_echoes_a_request_has_responded():
+def test_request_that_the_node_echoes_counts_as_a_response():
     request = Chitchat(type=9)
     assert pairs([request], [request]) == [(0, bytes(request))]

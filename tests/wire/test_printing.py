@@ -98,7 +98,7 @@ def test_whatever_can_be_built_can_be_printed(layer):
     assert printed > 10
 
 
-def test_the_summary_lists_the_versions_and_types():
+def test_summary_shows_lists_of_versions_and_types():
     summary = (Chitchat(version=[0, 1], type=[0, 9]) / ChitchatSyn()).summary()
     assert summary.startswith("Chitchat version=[V0, V1] type=[Syn, 9] Syn")
 
@@ -111,6 +111,6 @@ def test_the_summary_lists_the_versions_and_types():
     ],
     ids=["bytes", "choices"],
 )
-def test_the_command_of_unusual_values_builds_the_same_bytes(body):
+def test_command_of_unusual_values_builds_the_same_bytes(body):
     names = {name: getattr(scapy_chitchat, name) for name in scapy_chitchat.__all__}
     assert bytes(eval(body.command(), {**names, "RawVal": RawVal, "RandChoice": RandChoice})) == bytes(body)

@@ -103,7 +103,7 @@ ANY = st.one_of(
 
 @pytest.mark.long
 @given(MESSAGE)
-def test_what_is_built_is_read_with_the_same_values(message: Packet) -> None:
+def test_built_message_dissects_to_the_same_values(message: Packet) -> None:
     read = Chitchat(bytes(message))
     assert values_of(read) == values_of(message)
     assert not read.haslayer(Malformed)
@@ -112,7 +112,7 @@ def test_what_is_built_is_read_with_the_same_values(message: Packet) -> None:
 
 @pytest.mark.long
 @given(MESSAGE)
-def test_what_is_read_is_built_from_its_values_alone(message: Packet) -> None:
+def test_dissected_message_can_be_rebuilt_from_its_values_alone(message: Packet) -> None:
     data = bytes(message)
     read = Chitchat(data)
     for name in ("digest_blocks", "delta_blocks"):
@@ -124,7 +124,7 @@ def test_what_is_read_is_built_from_its_values_alone(message: Packet) -> None:
 
 @pytest.mark.long
 @given(ANY)
-def test_nothing_is_raised_and_nothing_lost_whatever_the_bytes(data: bytes) -> None:
+def test_any_bytes_can_be_dissected_printed_and_rebuilt(data: bytes) -> None:
     message = Chitchat(data)
     assert bytes(message) == data
     assert bytes(message.copy()) == data
@@ -136,7 +136,7 @@ def test_nothing_is_raised_and_nothing_lost_whatever_the_bytes(data: bytes) -> N
 
 
 @given(ANY)
-def test_nothing_is_raised_below_udp_with_debug_dissector(data: bytes) -> None:
+def test_any_udp_payload_round_trips_with_debug_dissector(data: bytes) -> None:
     datagram = bytes(UDP(sport=7280, dport=7280) / Raw(data))
     before = conf.debug_dissector
     conf.debug_dissector = True
@@ -147,7 +147,7 @@ def test_nothing_is_raised_below_udp_with_debug_dissector(data: bytes) -> None:
 
 
 @given(ANY)
-def test_a_stream_is_kept_with_the_bytes_of_its_items(data: bytes) -> None:
+def test_saved_basis_of_blocks_matches_the_dissected_items(data: bytes) -> None:
     body = Chitchat(data).payload
     for field in map(inner, body.fields_desc):
         if isinstance(field, BlocksField) and field.name in (getattr(body, "as_read", None) or ()):
@@ -162,7 +162,7 @@ def read_whole(data: bytes) -> Any:
 
 @pytest.mark.long
 @given(ANY)
-def test_lists_read_at_one_go_are_as_those_read_field_by_field(data: bytes) -> None:
+def test_generated_readers_agree_with_reading_field_by_field(data: bytes) -> None:
     at_one_go = read_whole(data)
     assert READERS
     with mock.patch.dict(READERS, clear=True):
@@ -171,7 +171,7 @@ def test_lists_read_at_one_go_are_as_those_read_field_by_field(data: bytes) -> N
 
 @pytest.mark.long
 @given(st.lists(ENTRY | OPERATION, max_size=8))
-def test_the_compiled_writer_and_the_packet_itself_agree(items: list[Packet]) -> None:
+def test_generated_writers_agree_with_building_field_by_field(items: list[Packet]) -> None:
     for item in items:
         version = 0 if isinstance(item, NodeDigest) else 1
         body = ChitchatSyn(digest=[item]) if version == 0 else ChitchatAck(delta=[item])
@@ -182,7 +182,7 @@ def test_the_compiled_writer_and_the_packet_itself_agree(items: list[Packet]) ->
 
 @pytest.mark.long
 @given(MESSAGE, st.data())
-def test_an_edit_changes_what_was_edited_and_nothing_else(message: Packet, data: st.DataObject) -> None:
+def test_edit_changes_only_the_edited_field(message: Packet, data: st.DataObject) -> None:
     read = Chitchat(bytes(message))
     lists = [name for name in ("digest", "delta") if read.payload.fieldtype.get(name) and getattr(read.payload, name)]
     if not lists:
@@ -197,7 +197,7 @@ def test_an_edit_changes_what_was_edited_and_nothing_else(message: Packet, data:
 
 
 @pytest.mark.parametrize("size", [16383, 16384, 16385, 32768, 50000])
-def test_items_straddle_blocks_wherever_they_are_cut(size: int) -> None:
+def test_item_can_span_a_block_boundary(size: int) -> None:
     delta = [NodeOp(node_id="n"), KeyValueOp(key="k", value="v" * size), SetMaxVersionOp(max_version=1)]
     read = Chitchat(bytes(Chitchat() / ChitchatAck(delta=delta))).payload
     assert len(read.delta_blocks) == -(-len(b"".join(map(bytes, delta))) // 16384) + 1

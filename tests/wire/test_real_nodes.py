@@ -41,7 +41,7 @@ def anew(packet: Packet) -> Packet:
     return type(packet)(**values)
 
 
-def test_every_captured_message_is_read_whole_and_built_again_from_its_values_and_command(capture: Path) -> None:
+def test_captured_messages_can_be_rebuilt_from_their_values_and_command(capture: Path) -> None:
     for captured in islice(read_messages(capture), frame_limit(capture)):
         message = Chitchat(captured.data)
         strays = [stray for stray in (Raw, Padding, Malformed) if message.haslayer(stray)]
@@ -53,7 +53,7 @@ def test_every_captured_message_is_read_whole_and_built_again_from_its_values_an
         assert bytes(eval(command, EVAL_NAMESPACE)) == captured.data, captured.frame
 
 
-def test_every_message_that_the_node_took_shows_the_nodes_values(verdicts: list[dict[str, Any]]) -> None:
+def test_accepted_messages_dissect_to_the_values_that_the_node_read(verdicts: list[dict[str, Any]]) -> None:
     taken = [row for row in verdicts if row["0.13"]]
     assert len(taken) > 1000
     for row in taken:
@@ -67,7 +67,7 @@ BY_SEQUENCE = ("kv version should", "received a key-value", "Condition failed")
 """What a node says of operations that are well-formed each, but not as a sequence."""
 
 
-def test_every_message_that_the_node_refused_says_where_and_why(verdicts: list[dict[str, Any]]) -> None:
+def test_dropped_messages_have_trouble_with_a_code_reason_and_offset(verdicts: list[dict[str, Any]]) -> None:
     for row in verdicts:
         data = bytes.fromhex(row["hex"])
         if row["0.13"] or row["0.13_error"].startswith(BY_SEQUENCE) or not data:
@@ -80,7 +80,7 @@ def test_every_message_that_the_node_refused_says_where_and_why(verdicts: list[d
 
 
 @pytest.mark.long
-def test_every_message_of_the_verdicts_comes_out_as_it_went_in(verdicts: list[dict[str, Any]]) -> None:
+def test_recorded_messages_round_trip_even_if_invalid(verdicts: list[dict[str, Any]]) -> None:
     for row in verdicts:
         data = bytes.fromhex(row["hex"])
         if not data:
@@ -91,7 +91,7 @@ def test_every_message_of_the_verdicts_comes_out_as_it_went_in(verdicts: list[di
         assert bytes(eval(message.command(), EVAL_NAMESPACE)) == data
 
 
-def test_what_we_build_of_edited_messages_means_the_same_to_a_node(
+def test_real_node_reads_edited_messages_as_the_layers_show_them(
     ask_oracle: Callable[[list[bytes]], list[dict[str, Any]]], captures: list[Path]
 ) -> None:
     edited = []

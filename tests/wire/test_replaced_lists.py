@@ -112,7 +112,7 @@ def sent_items(data, name):
 @pytest.mark.parametrize("frames", [truncated, damaged, over_the_limit])
 @pytest.mark.parametrize("version", [0, 1])
 @pytest.mark.parametrize("name", ITEMS)
-def test_a_replaced_list_is_sent_or_the_error_says_how_to_send_it(frames, version, name, monkeypatch):
+def test_replaced_list_is_sent_or_the_error_says_how_to_send_it(frames, version, name, monkeypatch):
     turns = count()
     # Many frames are in the same state, especially truncated ones, so the statements can take turns.
     statements = [*EMPTYING, "f.LIST = [new]"]

@@ -56,7 +56,7 @@ def calls(work: Callable[[], Any]) -> int:
     ],
     ids=["dissect", "build", "copy", "dissect a broken one"],
 )
-def test_the_work_grows_with_the_entries_and_no_faster(work: Callable[[bytes], Any]) -> None:
+def test_work_grows_linearly_with_the_number_of_entries(work: Callable[[bytes], Any]) -> None:
     few, many = syn_with(150), syn_with(1500)
     assert calls(lambda: work(many)) < 11 * calls(lambda: work(few))
 
@@ -65,7 +65,7 @@ def test_the_work_grows_with_the_entries_and_no_faster(work: Callable[[bytes], A
 @pytest.mark.parametrize(
     "look", [repr, lambda message: message.show(dump=True), Chitchat.copy], ids=["repr", "show", "copy"]
 )
-def test_looking_at_a_message_costs_no_more_beyond_the_limit_of_items(look: Callable[[Any], object]) -> None:
+def test_work_of_displaying_stops_growing_at_max_items(look: Callable[[Any], object]) -> None:
     few, many = (Chitchat(b"\x53\xb0\x00\x02" + b"\x02\0\0" * blocks) for blocks in (5_001, 20_000))
     assert len(many.delta_blocks) == len(few.delta_blocks) == 5_001
     assert calls(lambda: look(many)) < 1.01 * calls(lambda: look(few))
@@ -83,7 +83,7 @@ def kept_alive(data: bytes) -> tuple[int, int]:
         tracemalloc.stop()
 
 
-def test_the_largest_digest_keeps_less_than_10_megabytes_alive() -> None:
+def test_largest_digest_keeps_less_than_10_mb_alive() -> None:
     entries = [NodeDigest(node_id="", ip=f"10.0.{n // 256}.{n % 256}", generation_id=2**63 + n) for n in range(1597)]
     data = bytes(Chitchat() / ChitchatSyn(digest=entries))
     assert 65400 < len(data) < 65507
@@ -101,7 +101,7 @@ BOMBS = {
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", BOMBS)
-def test_a_message_whose_blocks_all_grow_to_the_limit_is_not_read_to_its_end(name: str) -> None:
+def test_decompression_bomb_stops_at_stream_limit_within_200_mb(name: str) -> None:
     packed = zstandard.ZstdCompressor(level=19).compress(BOMBS[name])
     block = b"\x01" + len(packed).to_bytes(2, "little") + packed
     data = b"\x53\xb0\x01\x01" + (block * (30000 // len(block)) + b"\x00") * 2

@@ -54,7 +54,7 @@ EACH_PART = pytest.mark.parametrize("part", PARTS)
 
 @EACH_PART
 @both_versions
-def test_each_part_survives_copying_and_pickling(part: str, version: int) -> None:
+def test_every_layer_survives_copying_and_pickling(part: str, version: int) -> None:
     packet = PARTS[part](dissected_syn_ack(version))
     for same in (packet.copy(), copy.deepcopy(packet), copy.copy(packet), pickle.loads(pickle.dumps(packet))):
         assert same == packet
@@ -65,7 +65,9 @@ def test_each_part_survives_copying_and_pickling(part: str, version: int) -> Non
 
 @EACH_PART
 @both_versions
-def test_each_part_can_be_looked_at(part: str, version: int, capsys: pytest.CaptureFixture[str]) -> None:
+def test_every_layer_supports_the_display_methods_of_scapy(
+    part: str, version: int, capsys: pytest.CaptureFixture[str]
+) -> None:
     packet = PARTS[part](dissected_syn_ack(version))
     assert packet.show2(dump=True)
     if part != "header":  # of which show does not say what is computed
@@ -81,7 +83,7 @@ def test_each_part_can_be_looked_at(part: str, version: int, capsys: pytest.Capt
 
 
 @EACH_PART
-def test_each_part_has_all_that_a_packet_has(part: str) -> None:
+def test_every_layer_supports_the_other_methods_of_packet(part: str) -> None:
     packet: Any = PARTS[part](dissected_syn_ack(1))
     packet.time = 5.0
     packet.comment = b"seen"
@@ -107,7 +109,7 @@ def test_each_part_has_all_that_a_packet_has(part: str) -> None:
 
 
 @both_versions
-def test_a_copy_shares_nothing(version: int) -> None:
+def test_editing_a_copy_leaves_the_original_alone(version: int) -> None:
     message = dissected_syn_ack(version)
     before = bytes(message)
     copied: Any = message.copy()
@@ -118,12 +120,12 @@ def test_a_copy_shares_nothing(version: int) -> None:
     assert bytes(message) == before
 
 
-def test_what_is_absent_is_null_in_json() -> None:
+def test_absent_fields_are_null_in_json() -> None:
     stump = json.loads(Chitchat(b"\x53\xb0").json())
     assert (stump["magic"], stump["version"], stump["type"]) == (45139, None, None)
 
 
-def test_parts_are_found_by_layer_name_and_value() -> None:
+def test_items_can_be_found_by_layer_name_and_value() -> None:
     message: Any = dissected_syn_ack(1)
     assert NodeDigest in message
     assert "SetMaxVersionOp" in message
@@ -144,14 +146,14 @@ def test_messages_with_the_same_values_are_equal() -> None:
     assert other != dissected_syn_ack(1)
 
 
-def test_enum_values_can_be_names_numbers_and_members() -> None:
+def test_status_accepts_a_name_a_number_or_an_enum_member() -> None:
     status = scapy_chitchat.wire.protocol.DeletionStatus.Delete
     ops = [KeyValueOp(status="Delete"), KeyValueOp(status=1), KeyValueOp(status=status)]
     assert len({bytes(op) for op in ops}) == 1
     assert {op.command() for op in ops} == {"KeyValueOp(status=1)"}
 
 
-def test_a_set_of_values_gives_a_packet_each() -> None:
+def test_lists_of_values_give_one_packet_per_combination() -> None:
     messages: Any = Chitchat(version=[0, 1]) / ChitchatSyn(cluster_id=["a", "b"])
     assert [bytes(each).hex() for each in messages] == [
         "53b00000" + "0000" + "010061",
@@ -163,7 +165,7 @@ def test_a_set_of_values_gives_a_packet_each() -> None:
 
 
 @both_versions
-def test_random_values_in_items_are_new_in_each_packet_and_consistent_in_one(version: int) -> None:
+def test_random_values_in_items_differ_between_builds_and_have_correct_lengths(version: int) -> None:
     entry = NodeDigest(node_id=RandString(12), heartbeat=RandLong(), ip=RandIP())
     message = Chitchat(version=version) / ChitchatSyn(digest=[entry, entry])
     first, second = redissect(message), redissect(message)
@@ -172,7 +174,7 @@ def test_random_values_in_items_are_new_in_each_packet_and_consistent_in_one(ver
     assert [each.node_id_len for each in first.payload.digest] == [12, 12]
 
 
-def test_random_values_in_a_dissected_item_are_new_in_each_packet() -> None:
+def test_random_values_in_a_dissected_item_differ_between_builds() -> None:
     message = dissected_syn_ack(1)
     message.payload.digest[0].node_id = RandString(9)
     message.payload.digest[0].ip = RandIP()
@@ -187,7 +189,7 @@ def fuzzed_messages(body: Packet) -> list[bytes]:
 
 
 @pytest.mark.long
-def test_fuzz_makes_a_mixture_and_is_repeatable() -> None:
+def test_fuzz_reproducibly_gives_valid_messages_and_every_kind_of_error() -> None:
     body = ChitchatSynAck(digest=[NodeDigest()], delta=[NodeOp(), KeyValueOp(), SetMaxVersionOp()])
     messages = fuzzed_messages(body)
     assert messages == fuzzed_messages(body)
@@ -198,12 +200,12 @@ def test_fuzz_makes_a_mixture_and_is_repeatable() -> None:
     assert wanted | {"bad-block-type", "bad-zstd"} <= set(troubles)
 
 
-def test_a_pickled_fuzzed_packet_goes_on_to_vary() -> None:
+def test_fuzzed_packet_is_still_random_after_pickling() -> None:
     fuzzed: Any = fuzz(Chitchat() / ChitchatSyn())
     assert len({bytes(pickle.loads(pickle.dumps(fuzzed))) for _ in range(40)}) > 1
 
 
-def test_messages_come_back_from_capture_files(tmp_path: Path) -> None:
+def test_messages_survive_wrpcap_rdpcap_and_sniff(tmp_path: Path) -> None:
     path = str(tmp_path / "messages.pcap")
     datagrams = [
         IP(src="1.1.1.1", dst="2.2.2.2") / UDP(sport=7280, dport=7280) / built_syn_ack(version) for version in (0, 1)
@@ -216,7 +218,7 @@ def test_messages_come_back_from_capture_files(tmp_path: Path) -> None:
     assert [bytes(datagram) for datagram in again] == [bytes(datagram) for datagram in rdpcap(path)]
 
 
-def test_bytes_of_any_kind_are_read() -> None:
+def test_bytearray_and_memoryview_can_be_dissected() -> None:
     data = bytes(built_syn_ack(1))
     kinds: tuple[Callable[[bytes], Any], ...] = (bytes, bytearray, memoryview)
     for kind in kinds:
@@ -224,7 +226,7 @@ def test_bytes_of_any_kind_are_read() -> None:
         assert Chitchat(kind(data)) == Chitchat(data)
 
 
-def test_long_lists_are_read_whatever_scapys_limit_of_lists(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_max_list_count_of_scapy_does_not_limit_a_digest(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(conf, "max_list_count", 3)
     message = Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id="")] * 1500)
     assert len(redissect(message).payload.digest) == 1500

@@ -70,7 +70,7 @@ DELTA_EDITS = [
 
 @pytest.mark.parametrize("limit", ["items", "bytes"])
 @pytest.mark.parametrize("version", [0, 1])
-def test_an_edit_beyond_a_limit_has_its_usual_effect_or_raises(limit, version, monkeypatch):
+def test_edit_beyond_a_dissection_limit_has_its_usual_effect_or_raises(limit, version, monkeypatch):
     outcomes = Counter()
     for seed in range(150):
         chance = random.Random(seed)
@@ -103,7 +103,7 @@ def test_an_edit_beyond_a_limit_has_its_usual_effect_or_raises(limit, version, m
 
 @pytest.mark.parametrize("damaged", [Block(type=1, data=b"no zstd"), Block(type=7), Block(len=999)], ids=range(3))
 @pytest.mark.parametrize("begun", [b"", b"\1"])
-def test_a_damaged_block_is_dropped_only_on_purpose(damaged, begun):
+def test_damaged_block_is_only_dropped_on_purpose(damaged, begun):
     blocks = [Block(data=bytes(NodeOp()) + begun), damaged, Block(data=bytes(KeyValueOp())), Block(type=0)]
     data = bytes(Chitchat() / ChitchatAck(delta_blocks=blocks))
     for build in BUILDS:
@@ -124,7 +124,7 @@ def test_a_damaged_block_is_dropped_only_on_purpose(damaged, begun):
         assert len(decode(build(message)).delta) == 1
 
 
-def test_items_are_not_lost_behind_absent_blocks():
+def test_setting_the_delta_raises_if_its_blocks_are_absent():
     message = Chitchat(bytes(message_of(0))[:20])
     message.delta = [NodeOp()]
     with pytest.raises(UnbuildableError, match="del delta_blocks"):
@@ -132,7 +132,7 @@ def test_items_are_not_lost_behind_absent_blocks():
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_a_stack_in_a_list_is_sent_like_its_items(version):
+def test_stacked_items_are_sent_like_separate_items(version):
     data = bytes(message_of(version))
     for start, build, is_dissected in product((0, 1), BUILDS, (False, True)):
         message = Chitchat(data) if is_dissected else message_of(version)
@@ -142,7 +142,7 @@ def test_a_stack_in_a_list_is_sent_like_its_items(version):
 
 
 @pytest.mark.parametrize("item", [NodeOp() / KeyValueOp(), NodeDigest(), Block()], ids=range(3))
-def test_an_item_on_top_of_a_whole_body_raises(item):
+def test_item_stacked_on_a_complete_body_raises(item):
     for body, build in product((ChitchatAck(), ChitchatSyn(), ChitchatAck(b"\0")), BUILDS):
         with pytest.raises(UnbuildableError, match="put it in its list"):
             build(Chitchat() / body / item)
@@ -177,7 +177,7 @@ PLACES = [
 
 
 @pytest.mark.parametrize(("edit", "form"), PLACES, ids=range(len(PLACES)))
-def test_each_build_draws_once(edit, form):
+def test_each_build_draws_a_random_value_once(edit, form):
     starts = (lambda message: message, lambda message: Chitchat(bytes(message)), lambda message: next(iter(message)))
     for version, start in product((0, 1), starts):
 
@@ -191,7 +191,7 @@ def test_each_build_draws_once(edit, form):
             assert build(message) == bytes(edited(form(number))), (version, number)
 
 
-def test_a_captured_packet_draws_when_it_is_built_and_not_when_it_is_shown():
+def test_displaying_a_packet_does_not_draw_its_random_values():
     packet = IP(bytes(BELOW / message_of(1)))
     packet[KeyValueOp].value = Counting(str)
     for expected in "123":
@@ -211,5 +211,5 @@ def test_a_captured_packet_draws_when_it_is_built_and_not_when_it_is_shown():
     ],
     ids=range(6),
 )
-def test_the_summary_of_an_item(item, line):
+def test_summary_of_an_item(item, line):
     assert item.summary() == line

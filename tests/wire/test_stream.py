@@ -29,18 +29,18 @@ def unframed(data: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("size", [100, 1000, BLOCK_SIZE])
-def test_what_compresses_well_is_a_frame_that_others_can_read(size: int) -> None:
+def test_compress_block_writes_a_standard_zstd_frame(size: int) -> None:
     kind, data = compress_block(TEXT[:size])
     assert kind == BlockType.Compressed
     assert unframed(data) == TEXT[:size]
 
 
 @pytest.mark.parametrize("size", [1, 9, 100, BLOCK_SIZE])
-def test_what_does_not_compress_stays_raw(size: int) -> None:
+def test_compress_block_leaves_incompressible_data_uncompressed(size: int) -> None:
     assert compress_block(NOISE[:size]) == (BlockType.Uncompressed, NOISE[:size])
 
 
-def test_saving_9_bytes_is_always_compressed_and_6_never() -> None:
+def test_compress_block_always_compresses_to_save_9_bytes_but_never_for_6() -> None:
     seen = set()
     for _ in range(4000):
         size = RANDOM.randrange(20, 300)
@@ -65,7 +65,7 @@ def test_saving_9_bytes_is_always_compressed_and_6_never() -> None:
         (40000, [BLOCK_SIZE, BLOCK_SIZE, 7232]),
     ],
 )
-def test_a_stream_is_cut_into_blocks_of_16384_bytes(size: int, blocks: list[int]) -> None:
+def test_split_stream_makes_blocks_of_16384_bytes(size: int, blocks: list[int]) -> None:
     stream = NOISE[:size]
     assert [len(data) for _, data in split_stream(stream)] == blocks
     assert b"".join(data for _, data in split_stream(stream)) == stream
@@ -84,12 +84,12 @@ LEGAL = {
 
 
 @pytest.mark.parametrize("name", LEGAL)
-def test_what_a_node_decompresses(name: str) -> None:
+def test_decompress_block_accepts_what_a_node_accepts(name: str) -> None:
     packed, data = LEGAL[name]
     assert decompress_block(packed) == data
 
 
-def test_any_window_is_taken() -> None:
+def test_decompress_block_accepts_the_largest_window() -> None:
     # no content size, a window of 2^(10 + 21) bytes, the largest that libzstd has; one raw block of 2 bytes
     assert decompress_block(bytes.fromhex("28b52ffd 00 a8 110000 6869")) == b"hi"
 
@@ -105,12 +105,12 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_what_a_node_refuses(name: str) -> None:
+def test_decompress_block_rejects_what_a_node_rejects(name: str) -> None:
     with pytest.raises(UnpackError, match=r"\w"):
         decompress_block(REFUSED[name])
 
 
-def test_threads_do_not_disturb_each_other() -> None:
+def test_blocks_can_be_compressed_and_decompressed_in_parallel_threads() -> None:
     blocks = [NOISE[start : start + 3000] + TEXT[:3000] for start in range(0, 60000, 500)]
     packed = [compress_block(block)[1] for block in blocks]
     with ThreadPoolExecutor(8) as pool:

@@ -66,13 +66,15 @@ def with_cut_items(data: bytes) -> Iterator[bytes]:
                 before += item
 
 
-def test_the_record_keeps_every_field(version: ProtocolVersion, kind: MessageType) -> None:
+def test_decode_and_encode_keep_every_field(version: ProtocolVersion, kind: MessageType) -> None:
     data = whole(version, kind)
     assert encode(decode(data)) == data
     assert not Chitchat(data).payload.trouble
 
 
-def test_a_cut_message_is_refused(version: ProtocolVersion, kind: MessageType) -> None:
+def test_every_truncation_is_rejected_with_a_code_for_missing_bytes(
+    version: ProtocolVersion, kind: MessageType
+) -> None:
     data = whole(version, kind)
     for cut in (*(data[:size] for size in range(1, len(data))), *with_cut_items(data)):
         with pytest.raises(DecodeError) as refused:

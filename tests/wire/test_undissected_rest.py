@@ -180,7 +180,7 @@ def test_an_edit_that_changes_nothing_keeps_all_bytes(kind, monkeypatch):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_rest_is_sent_or_building_raises_unless_its_marker_was_removed(kind, monkeypatch):
+def test_rest_is_sent_or_building_raises_unless_its_marker_was_removed(kind, monkeypatch):
     outcomes = Counter()
     for seed in range(150):
         chance = random.Random(seed)
@@ -221,7 +221,7 @@ def test_removing_the_marker_from_the_items_drops_the_rest(statement, duplicate)
     assert NotDissected not in message
 
 
-def test_the_error_explains_how_to_drop_a_rest_that_only_the_blocks_show():
+def test_error_explains_how_to_drop_a_rest_that_only_the_blocks_show():
     message = first_fragment()
     message.delta = [NodeOp(node_id="new")]
     with pytest.raises(UnbuildableError, match="NotDissected packet from delta_blocks and then del delta_blocks"):
@@ -249,7 +249,7 @@ def test_deleting_edited_blocks_restores_the_captured_bytes():
     assert bytes(message) == data
 
 
-def test_a_marker_inside_a_stack_still_counts():
+def test_marker_inside_a_stack_of_items_still_makes_building_raise():
     message = first_fragment(begun=b"\1")
     message.delta = [message.delta[0] / message.delta[-1]]
     with pytest.raises(UnbuildableError, match="only part of the message was dissected"):
@@ -265,7 +265,7 @@ def test_fuzzing_keeps_the_rest():
 
 
 @pytest.mark.parametrize("begun", [b"", b"\1"])
-def test_a_new_body_that_takes_over_the_items_cannot_drop_the_rest(begun):
+def test_new_body_with_the_same_items_raises_rather_than_drop_the_rest(begun):
     message = first_fragment(begun)
     message.payload = ChitchatAck(delta=list(message.delta))
     with pytest.raises(UnbuildableError, match="remove the NotDissected packet from its list"):
