@@ -255,6 +255,13 @@ def test_packets_from_several_macos_captures_keep_their_processes(order):
     assert options_in(copy, APPLE_PROCESS_BLOCK) == [[(NAME, b"quickwit")], [(NAME, b"curl")], [(NAME, b"other")]]
 
 
+def test_packets_from_one_macos_process_share_its_block_and_keep_their_other_options():
+    options = [(COMMENT, b"kept"), (APPLE_PROCESS_INDEX, bytes(4))]
+    copy = copied(header("<") + apple_process_block("<", 10) + packet("<", options) * 2)
+    assert len(block_bodies(copy, APPLE_PROCESS_BLOCK)) == 1
+    assert options_in(copy, PACKET_BLOCK) == [options, options]
+
+
 @pytest.mark.parametrize(
     ("process_block", "expected_process"),
     [

@@ -10,6 +10,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureFile, expand, in_time
+from scapy_chitchat.capture.files.reader import merged
 from scapy_chitchat.capture.writing import CaptureWriter
 from tests.support import PCAPS
 from tests.support.capture_files import START_SECONDS, timed_pcap_bytes
@@ -103,6 +104,13 @@ def test_in_time_orders_simultaneous_frames_of_a_ring_as_they_were_written():
 def test_in_time_orders_simultaneous_frames_of_file_9_before_those_of_file_10():
     tenth, ninth = capture("g-10.pcap", times=[1]), capture("g-9.pcap", times=[1])
     assert merged_labels(tenth, ninth) == ["g-9.pcap@1", "g-10.pcap@1"]
+
+
+def test_merged_without_ranks_orders_simultaneous_frames_by_capture_number():
+    files = [capture("a", times=[2]), capture("b", times=[1, 2])]
+    first_times = {0: START_SECONDS + 2, 1: START_SECONDS + 1}
+    frames = merged(first_times, lambda number: read_frames(files[number]))
+    assert [frame.data for frame in frames] == [b"b@1", b"a@2", b"b@2"]
 
 
 def test_in_time_opens_consecutive_files_one_at_a_time():

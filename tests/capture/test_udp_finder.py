@@ -18,9 +18,10 @@ from scapy.layers.inet6 import (
 from scapy.layers.l2 import Dot1Q
 
 from scapy_chitchat.capture import notes
+from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS
 from scapy_chitchat.capture.udp_finder import MAX_TUNNELS
 from tests.support.capture_files import ETHERNET, RAW_IP, pcap_bytes
-from tests.support.encapsulations import ETHERNET_FRAME, VXLAN_42, ethernet, inner_ipv4, over_ip
+from tests.support.encapsulations import ETHERNET_FRAME, VXLAN_42, ethernet, inner_ipv4, over_ethernet, over_ip
 from tests.support.packets import LARGE_SYN, SYN
 from tests.support.small_captures import read_capture_bytes, read_frame
 
@@ -137,6 +138,13 @@ def test_packet_in_more_than_max_tunnels_is_counted_as_too_deep():
     assert counters.too_deep == 1
     (note,) = notes(counters)
     assert "too many nested tunnels" in note
+
+
+def test_packet_behind_max_steps_vlan_tags_is_counted_as_too_deep():
+    frame = over_ethernet(0x8100, "0005 8100" * (MAX_STEPS - 1) + "0005 0800", inner_ipv4())
+    messages, counters = read_capture_bytes(pcap_bytes([bytes(frame)], ETHERNET))
+    assert messages == []
+    assert counters.too_deep == 1
 
 
 def test_unreadable_packets_are_counted_per_kind_of_tunnel():

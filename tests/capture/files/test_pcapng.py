@@ -169,7 +169,7 @@ def test_frame_is_truncated_to_largest_frame_and_the_next_is_still_read(size):
     assert following.data == b"packet"
 
 
-# --- frame numbers, as in tshark 4.0 and 4.4 ---
+# --- frame numbers, as in Wireshark ---
 
 
 @pytest.mark.parametrize(
@@ -203,6 +203,7 @@ def test_block_that_wireshark_hides_takes_no_frame_number(other_block):
 
 @both_byte_orders
 def test_wireshark_process_block_takes_no_frame_number(order):
+    """Here we follow Wireshark 5, which writes these blocks. Earlier versions count them as custom blocks."""
     blocks = [interface_block(order), wireshark_process_block(order, 1234), packet_block(order, data=b"x", ticks=1)]
     (frame,) = frames_in(section_block(order) + b"".join(blocks))
     assert frame.number == 1

@@ -4,11 +4,12 @@
 import os
 import threading
 import time
+from types import SimpleNamespace
 
 import pytest
 
 from scapy_chitchat.capture import CaptureFile, CaptureSet
-from scapy_chitchat.capture.files import pipes
+from scapy_chitchat.capture.files import pipes, sources
 from scapy_chitchat.capture.files.pipes import PipeReader
 from scapy_chitchat.capture.files.sources import TimeIsUp, is_pipe, pipe_deadline
 from tests.support.capture_files import pcap_bytes
@@ -138,10 +139,15 @@ def test_quiet_pipe_raises_time_is_up_at_the_deadline(pipe):
 def test_pipe_deadline_applies_to_a_pipe_that_was_opened_earlier(pipe):
     pipe.write_end.write(CAPTURE)
     frames = iter(CaptureFile(pipe.read_end))
-    with pipe_deadline(soon()):
-        assert [next(frames).data, next(frames).data] == [b"one", b"two"]
-        with pytest.raises(TimeIsUp):
-            next(frames)
+    assert [next(frames).data, next(frames).data] == [b"one", b"two"]
+    with pipe_deadline(soon()), pytest.raises(TimeIsUp):
+        next(frames)
+
+
+def test_deadline_is_ignored_on_windows_where_select_only_takes_sockets(pipe, monkeypatch):
+    monkeypatch.setattr(sources, "sys", SimpleNamespace(platform="win32"))
+    pipe.write_and_close(CAPTURE)
+    assert [frame.data for frame in CaptureFile(pipe.read_end, deadline=0)] == [b"one", b"two"]
 
 
 def test_named_pipe_without_a_writer_raises_time_is_up_at_the_deadline(fifo):

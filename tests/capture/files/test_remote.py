@@ -99,7 +99,6 @@ def test_remote_entries_treats_s3_marker_objects_as_folders(monkeypatch):
     """S3 has no real folders. Its console represents one by an empty object whose name ends in a slash."""
     objects = [{"name": name, "type": "file"} for name in ("/ring/", "/ring/a.pcap", "/ring/old/")]
     monkeypatch.setattr(MemoryFileSystem, "ls", lambda *_, **__: objects)
-    monkeypatch.setattr(MemoryFileSystem, "unstrip_protocol", lambda _, name: f"memory://{name}")
     assert remote_entries("memory:///ring/") == ["memory:///ring/a.pcap", "memory:///ring/old/"]
 
 

@@ -71,7 +71,7 @@ VARIANTS = {
         "gtp-u 0x00000007",
     ),
     "GTP-U with two extensions": (
-        over_udp(GTP_U, "34 ff 004c 00000007 0000 00 85 01 0010 40 01 0868 00", IPV4_PACKET),
+        over_udp(GTP_U, "34 ff 004c 00000007 0000 00 85 01 0010 40 01 0035 00", IPV4_PACKET),
         "gtp-u 0x00000007",
     ),
     "Teredo with authentication": (
@@ -80,6 +80,7 @@ VARIANTS = {
     ),
     "LISP without an instance": (over_udp(LISP, "40 000000 ffffffff", IPV4_PACKET), "lisp 0"),
     "TZSP with padding": (over_udp(TZSP, "01 00 0001 00 00 01", ETHERNET_FRAME), "tzsp"),
+    "TZSP with a packet count tag": (over_udp(TZSP, "01 00 0001 28 04 00000107 01", ETHERNET_FRAME), "tzsp"),
     "TZSP with a transmitted packet": (over_udp(TZSP, "01 01 0001 01", ETHERNET_FRAME), "tzsp"),
 }
 
