@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What real nodes said of themselves while their traffic was captured, read from the lines beside a capture.
+"""Reads a *truth* file, which has what real nodes reported about themselves while their traffic was being captured.
 
-tools/recording/recorder.py describes the lines. Captures that were made elsewhere have fewer details: nodes are called
-``node-`` and their number, settings are not told, and a change of a key does not say which version it got.
+tools/recording/recorder.py describes the format. Older files have less detail: nodes only have a number, and neither
+their settings nor the version of each change are recorded.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from typing import Any, NamedTuple, TypeAlias
 from scapy_chitchat.records.identity import ChitchatId
 
 FAILURE_DETECTOR = {"initial_interval": 5.0, "phi_threshold": 8.0, "sampling_window": 1000.0, "max_interval": 10.0}
-"""The crate's own settings, in seconds where they are times."""
+"""The crate's default settings. Times are in seconds."""
 _MILLISECONDS = {"interval", "initial_interval", "max_interval", "grace", "dead_grace"}
 _ID = re.compile(r"(?s)(.*):(\d+):(\[[^]]*\]:\d+|[^:]*:\d+)")
 
 
 NodeRun: TypeAlias = ChitchatId
-"""A node from one start to its end."""
+"""One generation of a node, from its start until it exits."""
 
 
 class Value(NamedTuple):
-    """What a key has."""
+    """The contents of a key."""
 
     value: str
     version: int
@@ -36,7 +36,7 @@ class Value(NamedTuple):
 
 @dataclass
 class NodeState:
-    """What one node knows of another, or of itself."""
+    """What one node knows about another, or about itself."""
 
     heartbeat: int
     last_gc_version: int
@@ -46,16 +46,16 @@ class NodeState:
 
 @dataclass
 class View:
-    """What a node said of its cluster when it was asked."""
+    """What a node reported about its cluster at one moment."""
 
     asked: float
-    """Epoch seconds before it was asked, and when it had answered."""
+    """When the node was asked, in seconds since 1970. Its view is from between then and ``answered``."""
     answered: float
     observer: NodeRun
     live: frozenset[NodeRun]
     dead: frozenset[NodeRun]
     nodes: dict[NodeRun, NodeState]
-    """Empty but at the end."""
+    """Its complete state. This is only recorded at the end, and is empty in other views."""
 
 
 class Change(NamedTuple):
@@ -71,33 +71,33 @@ class Change(NamedTuple):
 
 @dataclass
 class Truth:
-    """All that is known of a recording beside its capture."""
+    """Everything that we know about a recording, apart from its capture."""
 
     runs: dict[NodeRun, dict[str, Any]] = field(default_factory=dict)
-    """When each run started (``started``), and its settings; times in seconds."""
+    """For each run, when it ``started`` and its ``settings``. Times are in seconds."""
     samples: list[View] = field(default_factory=list)
-    """Live and dead lists, in order of time."""
+    """The nodes' lists of live and dead peers, in time order."""
     states: list[View] = field(default_factory=list)
-    """Whole states at the end."""
+    """The nodes' complete states at the end."""
     changes: list[Change] = field(default_factory=list)
     actions: list[dict[str, Any]] = field(default_factory=list)
-    """Kills, pauses, cuts: the lines as they are, with the ``run`` that was at work."""
+    """The other lines of the file, such as kills, pauses and partitions, each with the ``run`` that it affected."""
 
     @property
     def settings(self) -> dict[str, Any]:
-        """The settings of the run that started first; nothing where they are not told."""
+        """The settings of the first node, or an empty dict if they weren't recorded."""
         return next((details["settings"] for details in self.runs.values()), {})
 
 
 def truth_file_of(capture: Path) -> Path | None:
-    """The file of the truth beside a capture, if there is one."""
+    """Return the truth file next to a capture, or None if it doesn't have one."""
     stem = capture.name.removesuffix(".gz").removesuffix(".pcap")
-    beside = (capture.with_name(stem + ending) for ending in (".jsonl", ".jsonl.gz"))
-    return next((path for path in beside if path.exists()), None)
+    candidates = (capture.with_name(stem + ending) for ending in (".jsonl", ".jsonl.gz"))
+    return next((path for path in candidates if path.exists()), None)
 
 
 def read_truth(path: Path) -> Truth:
-    """The truth in a file. Raises ValueError where a line is none."""
+    """Read a truth file. Raises ValueError if a line is invalid."""
     truth = Truth()
     current: dict[int | str, NodeRun] = {}
     with gzip.open(path, "rt") if path.suffix == ".gz" else path.open() as lines:
@@ -107,25 +107,25 @@ def read_truth(path: Path) -> Truth:
 
 
 def _read_row(row: dict[str, Any], truth: Truth, current: dict[int | str, NodeRun]) -> None:
-    kind, time, place = row["ev"], row["t"], row.get("node", -1)
+    kind, time, node_number = row["ev"], row["t"], row.get("node", -1)
     if kind in ("start", "restart"):
-        name = row.get("node_id", f"node-{place}")
-        address = row.get("addr") or current[place].gossip_advertise_addr
-        current[place] = current[name] = run = NodeRun(name, row["gen"], address)
+        name = row.get("node_id", f"node-{node_number}")
+        address = row.get("addr") or current[node_number].gossip_advertise_addr
+        current[node_number] = current[name] = run = NodeRun(name, row["gen"], address)
         truth.runs[run] = {"started": time, "settings": _settings(row)}
     elif kind == "op":
-        change = Change(time, current[place], row["op"], row["key"], row.get("value", ""), row.get("version"))
+        change = Change(time, current[node_number], row["op"], row["key"], row.get("value", ""), row.get("version"))
         truth.changes.append(change)
     elif kind in ("liveness", "state"):
         view = _view(row, current)
         (truth.samples if kind == "liveness" else truth.states).append(view)
     else:
-        truth.actions.append({**row, "run": current.get(place)})
+        truth.actions.append({**row, "run": current.get(node_number)})
 
 
 def _settings(row: dict[str, Any]) -> dict[str, Any]:
-    told = {key: value for key, value in row.items() if key not in ("ev", "t", "node", "node_id", "gen", "addr")}
-    return {key: value / 1000 if key in _MILLISECONDS else value for key, value in told.items() if key != "keys"}
+    settings = {key: value for key, value in row.items() if key not in ("ev", "t", "node", "node_id", "gen", "addr")}
+    return {key: value / 1000 if key in _MILLISECONDS else value for key, value in settings.items() if key != "keys"}
 
 
 def _view(row: dict[str, Any], current: dict[int | str, NodeRun]) -> View:
@@ -143,7 +143,7 @@ def _held(node: dict[str, Any]) -> NodeState:
 
 
 def _run(text: str) -> NodeRun:
-    found = _ID.fullmatch(text)
-    if not found:
-        raise ValueError(f"{text!r} is no id")
-    return NodeRun(found[1], int(found[2]), found[3])
+    match = _ID.fullmatch(text)
+    if not match:
+        raise ValueError(f"{text!r} is not a valid ChitchatId")
+    return NodeRun(match[1], int(match[2]), match[3])

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Judges what a cluster engine shows by what real nodes said of themselves. Nothing of the engine is used for it."""
+"""Scores a cluster engine against what real nodes reported, without relying on any of the engine's own logic."""

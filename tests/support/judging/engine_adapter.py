@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The engine of this project, as the judge asks it, and the captures by which it is judged."""
+"""Connects our cluster engine to the judge, and finds the captures that it can be judged on."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ from tests.support import PCAPS
 from tests.support.truth import FAILURE_DETECTOR, NodeRun, Truth, truth_file_of
 
 NOT_TOLD = {"initial_interval": 0.1}
-"""For captures that were made elsewhere: their settings are not told, and the crate's 5 s do not fit. Values from 0.1
-to 0.25 s give every verdict that their nodes said of themselves."""
+"""The settings to assume if a truth file has none. The crate's default of 5 s doesn't fit those recordings, but any
+value from 0.1 to 0.25 s reproduces all their nodes' verdicts."""
 
 
 class EngineAdapter:
-    """The engine of this project, as the judge asks it: all by its JSON.
+    """Wraps a ``Cluster``, and returns its results in the form of its JSON output.
 
-    It is told the settings of the failure detector, which no message shows; everything else is its own finding.
+    The engine is given the failure detector's settings, because no message shows them. It has to work out everything
+    else.
     """
 
     def __init__(self, truth: Truth) -> None:
@@ -39,25 +40,28 @@ class EngineAdapter:
         )
 
     def feed(self, message: CapturedMessage) -> Iterator[Mapping[str, Any]]:
-        """The events that a message brings."""
+        """Feed a message, and yield the resulting events."""
         self._now = message.datagram.time * 10 ** (9 - message.datagram.decimals)
         for event in self._cluster.feed(message):
             yield event.as_dict()
 
     def finish(self) -> Iterator[Mapping[str, Any]]:
-        """The events of the end."""
+        """Yield the events that are only known at the end of the capture."""
         for event in self._cluster.finish():
             yield event.as_dict()
 
     def states(self, time: float, observer: NodeRun) -> Iterator[Mapping[str, Any]]:
-        """All clusters at a time, the view of one observer alone: the JSON of all would take long."""
+        """Yield the state of each cluster. Only this observer is included, because converting all of them is slow."""
         for state in self._cluster.at(max(self._now, round(time * 10**9))):
-            wanted = [each for each in state.observers if id_of(each) == observer]
+            wanted = [view for view in state.observers if id_of(view) == observer]
             yield msgspec.structs.replace(state, nodes=[], observers=wanted).as_dict()
 
 
 def captures_with_truth(folders: Iterable[Path]) -> Iterator[tuple[Path, Path]]:
-    """Captures of messages with a magic number, and the truth beside each."""
+    """Yield each capture in pcaps/ and these folders that has a truth file, along with that file.
+
+    Captures named old-* are skipped, because their format is older than the protocol versions that we can read.
+    """
     seen: set[str] = set()
     for folder in (PCAPS, *folders):
         for capture in sorted(folder.glob("*.pcap*")):

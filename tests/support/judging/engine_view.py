@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What an engine shows of a cluster at one time, read from its JSON: the form that everybody sees."""
+"""Reads an engine's state from its JSON output, so that the judge sees exactly what a user would."""
 
 from __future__ import annotations
 
@@ -12,43 +12,44 @@ from tests.support.truth import NodeRun, Value
 
 
 class Engine(Protocol):
-    """What is judged."""
+    """The interface of an engine that can be judged."""
 
     def feed(self, message: CapturedMessage) -> Iterable[Mapping[str, Any]]:
-        """Take a message; give the events that follow, each as a JSON object of ``timeline --json``."""
+        """Take a message, and return the resulting events as ``timeline --json`` would print them."""
 
     def finish(self) -> Iterable[Mapping[str, Any]]:
-        """The events that are only known at the end."""
+        """Return the events that are only known at the end of the capture."""
 
     def states(self, time: float, observer: NodeRun) -> Iterable[Mapping[str, Any]]:
-        """Each cluster at a time, epoch seconds, as the JSON object of ``state --json``; this observer is enough."""
+        """Return each cluster as ``state --json`` would print it. Observers other than this one may be left out."""
 
 
 @dataclass
 class Replica:
-    """What an observer is said to hold of a subject."""
+    """What the engine says that an observer knows about a subject."""
 
     heartbeat: int | None
     last_gc_version: int | None
     max_version: int | None
     alive: bool | None
     presumed: bool
-    """Whether these numbers rest on what is not proven: then nothing here is shown as certain."""
+    """Whether the numbers depend on messages that may not have been read. If so, none of the values count as
+    certain."""
     key_values: dict[str, Value]
     certain: dict[str, Value]
-    """Those of them that are shown without a reservation."""
+    """The key-values that the engine claims to be certain of."""
 
 
 View = dict[NodeRun, Replica]
 
 
 def read_view(states: Iterable[Mapping[str, Any]], run: NodeRun) -> View:
-    """What is shown of one observer in the JSON of all clusters."""
+    """Return one observer's replicas from the JSON states of all clusters."""
     view: View = {}
     for state in states:
         for observer in state["observers"]:
             if _run(observer) == run:
-                view.update((_run(each), _replica(each)) for each in observer["replicas"])
+                view.update((_run(replica), _replica(replica)) for replica in observer["replicas"])
     return view
 
 
@@ -57,9 +58,9 @@ def _run(entry: Mapping[str, Any]) -> NodeRun:
 
 
 def _replica(entry: Mapping[str, Any]) -> Replica:
-    values = {key: Value(each["value"], each["version"], each["status"]) for key, each in entry["key_values"].items()}
+    values = {key: Value(held["value"], held["version"], held["status"]) for key, held in entry["key_values"].items()}
     presumed = bool(entry.get("presumed"))
-    certain = {} if presumed else {key: values[key] for key, each in entry["key_values"].items() if each["certain"]}
+    certain = {} if presumed else {key: values[key] for key, held in entry["key_values"].items() if held["certain"]}
     return Replica(
         entry["heartbeat"],
         entry["last_gc_version"],

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Counts where an engine's views and nodes' own differ, with the reason of each difference as far as truth can tell.
+"""Compares an engine's results with the nodes' own, and looks for an innocent reason for each difference.
 
-A key-value that is shown as certain is false when the truth contradicts it for good: the node has the key at another
-version although it has heard of no later one than the engine says, or with another content at the same version. A node
-that went on after it was last heard (its max_version or last_gc_version is above the shown one) may have replaced the
-key since; such are counted apart, as ``later``, and only if the newer version is above all that the engine claims.
+A key-value that the engine marks as certain is *false* if the node really has other contents for that version, or
+another version that the engine should have known about. But a node may have moved on since we last heard from it. If it
+has a version above the max_version that the engine shows, the key-value is counted as ``later`` instead.
 """
 
 from __future__ import annotations
@@ -21,13 +20,15 @@ from tests.support.truth import NodeRun, NodeState, Truth, Value, View
 
 UNEXPLAINED = "not explained"
 EDGE = 0.02
-"""Seconds about a sample in which a node may have judged anew: its clock has milliseconds, and messages take time."""
+"""The uncertainty in the time of a node's verdict, in seconds. Its clock only has milliseconds, and messages take time
+to arrive."""
 EXAMPLES = 5
 
 
 @dataclass
 class Score:
-    """How a capture, or a variant of it, was judged."""
+    """The result of judging one capture. A *pair* is an observer and a subject, and a *sample* is one node's list of
+    live and dead peers."""
 
     pairs: int = 0
     pairs_equal: int = 0
@@ -39,18 +40,19 @@ class Score:
     samples: int = 0
     samples_equal: int = 0
     samples_open: int = 0
-    """Samples with a verdict of which the engine says that it cannot tell, and none that is wrong."""
+    """The samples in which the engine got no verdict wrong, but said that it couldn't tell for at least one."""
     contradictions: int = 0
     predicted: float | None = None
-    """Of the cluster, and in a total of the capture, of which least was predicted."""
+    """The fraction of digest entries that the engine predicted. With several clusters or captures, this is the
+    lowest."""
     reasons: Counter[tuple[str, str]] = field(default_factory=Counter)
-    """What differs, and why; how often."""
+    """The number of differences, by what differs and why."""
     examples: list[str] = field(default_factory=list)
-    """A few differences that are not explained, and false key-values, in words."""
+    """Descriptions of the first few unexplained differences, including false key-values."""
 
     @property
     def unexplained(self) -> int:
-        """How many differences have no reason that messages or truth tell."""
+        """The number of differences that neither the messages nor the truth can explain."""
         return sum(times for (_, why), times in self.reasons.items() if why == UNEXPLAINED)
 
     def differs(self, what: str, reason: str, example: str = "") -> None:
@@ -61,7 +63,11 @@ class Score:
 
 
 class Judge:
-    """Feeds an engine, and asks it whenever nodes were asked."""
+    """Feeds ``messages`` to an engine, and checks its state at each moment at which the real nodes were asked for
+    theirs.
+
+    ``all_messages`` is the complete capture, which shows whether a difference is due to missing messages.
+    """
 
     def __init__(self, engine: Engine, truth: Truth, messages: Messages, all_messages: Messages) -> None:
         self.score = Score()
@@ -70,16 +76,16 @@ class Judge:
         self._messages = messages
         self._traffic = Traffic(messages, truth)
         self._whole = Traffic(all_messages, truth)
-        self._turns: dict[tuple[tuple[str, int], tuple[str, int]], list[float]] = defaultdict(list)
-        """When an observer judged a subject anew, as the engine says; both by node_id and generation_id."""
+        self._verdict_changes: dict[tuple[tuple[str, int], tuple[str, int]], list[float]] = defaultdict(list)
+        """When the engine says that each verdict changed, by the node_id and generation_id of observer and subject."""
         self._wrong: list[tuple[View, set[NodeRun]]] = []
 
     def run(self) -> Score:
-        """Ask all requests in order of time, and count."""
+        """Go through the capture, and return the score."""
         fed = 0
         for view in sorted([*self._truth.samples, *self._truth.states], key=lambda view: view.answered):
             while fed < len(self._messages) and time_of(self._messages[fed]) <= view.answered:
-                self._note(self._engine.feed(self._messages[fed]))
+                self._record_events(self._engine.feed(self._messages[fed]))
                 fed += 1
             states = list(self._engine.states(view.answered, view.observer))
             replicas = read_view(states, view.observer)
@@ -90,18 +96,18 @@ class Judge:
             else:
                 self._judge_sample(view, replicas)
         for late in self._messages[fed:]:
-            self._note(self._engine.feed(late))
-        self._note(self._engine.finish())
+            self._record_events(self._engine.feed(late))
+        self._record_events(self._engine.finish())
         for view, wrong in self._wrong:
-            self._say_why(view, wrong)
+            self._explain_wrong_verdicts(view, wrong)
         return self.score
 
-    def _note(self, events: Iterable[Mapping[str, Any]]) -> None:
+    def _record_events(self, events: Iterable[Mapping[str, Any]]) -> None:
         for event in events:
             if event["event"] in ("alive", "dead"):
                 observer = event["observer"], event["observer_generation_id"]
                 subject = event["node_id"], event["generation_id"]
-                self._turns[observer, subject].append(float(event["time"]))
+                self._verdict_changes[observer, subject].append(float(event["time"]))
             elif event["event"] == "contradiction":
                 self.score.contradictions += 1
                 self.score.differs("contradiction", UNEXPLAINED, json.dumps(event, default=str)[:300])
@@ -109,10 +115,10 @@ class Judge:
     def _judge_sample(self, view: View, replicas: dict[NodeRun, Replica]) -> None:
         self.score.samples += 1
         listed = view.live | view.dead
-        said = {run: replica.alive for run, replica in replicas.items()}
-        unknown = {run for run in listed if said.get(run) is None}
-        wrong = {run for run in listed - unknown if said[run] is not (run in view.live)}
-        wrong |= {run for run, alive in said.items() if alive is not None and run not in listed}
+        shown_alive = {run: replica.alive for run, replica in replicas.items()}
+        unknown = {run for run in listed if shown_alive.get(run) is None}
+        wrong = {run for run in listed - unknown if shown_alive[run] is not (run in view.live)}
+        wrong |= {run for run, alive in shown_alive.items() if alive is not None and run not in listed}
         if wrong:
             self._wrong.append((view, wrong))
         elif unknown:
@@ -121,21 +127,21 @@ class Judge:
         else:
             self.score.samples_equal += 1
 
-    def _say_why(self, view: View, wrong: set[NodeRun]) -> None:
-        def turned(subject: NodeRun) -> bool:
-            times = self._turns[view.observer[:2], subject[:2]]
+    def _explain_wrong_verdicts(self, view: View, wrong: set[NodeRun]) -> None:
+        def changed_around_then(subject: NodeRun) -> bool:
+            times = self._verdict_changes[view.observer[:2], subject[:2]]
             return any(view.asked - EDGE <= time <= view.answered + EDGE for time in times)
 
         now = view.answered
-        if all(map(turned, wrong)):
-            self.score.differs("liveness", f"judged anew within {EDGE * 1000:.0f} ms of the sample")
+        if all(map(changed_around_then, wrong)):
+            self.score.differs("liveness", f"the verdict changed within {EDGE * 1000:.0f} ms of the sample")
         elif not self._traffic.last_digest_time(view.observer, now):
-            self.score.differs("liveness", "nothing was heard of the observer")
+            self.score.differs("liveness", "no digest from the observer was captured")
         elif self._traffic.digests(view.observer, now) < self._whole.digests(view.observer, now):
             self.score.differs("liveness", "digests that were sent to it are missing here")
         else:
-            apart = ", ".join(f"{run.node_id} {'live' if run in view.live else 'not live'}" for run in sorted(wrong))
-            example = f"at {view.answered:.3f} {view.observer.node_id} has {apart}"
+            verdicts = ", ".join(f"{run.node_id} {'live' if run in view.live else 'not live'}" for run in sorted(wrong))
+            example = f"at {view.answered:.3f} {view.observer.node_id} has {verdicts}"
             self.score.differs("liveness", UNEXPLAINED, example)
 
     def _judge_state(self, view: View, replicas: dict[NodeRun, Replica]) -> None:
@@ -146,8 +152,8 @@ class Judge:
             if replica is not None and replica.max_version == held.max_version:
                 self.score.pairs_equal += 1
             else:
-                told = f"{view.observer.node_id} has {subject.node_id} at {held.max_version}, shown {_max(replica)}"
-                self.score.differs("max_version", why, told)
+                example = f"{view.observer.node_id} has {subject.node_id} at {held.max_version}, shown {_max(replica)}"
+                self.score.differs("max_version", why, example)
             self._judge_missing(f"{view.observer.node_id} of {subject.node_id}", subject, held, replica, why)
             if replica is not None:
                 self._judge_claims(f"{view.observer.node_id} of {subject.node_id}", held, replica)
@@ -157,30 +163,30 @@ class Judge:
             )
 
     def _why_behind(self, view: View, subject: NodeRun, held: NodeState, replica: Replica | None) -> str:
-        """Why an engine cannot know how far a node is: by the messages and the node's own state."""
+        """Return why the engine couldn't have known a replica's max_version, or UNEXPLAINED if it could."""
         observer, now = view.observer, view.answered
-        said = self._traffic.last_digest_time(observer, now)
-        if not said:
-            return "the observer said nothing that was captured"
-        # what was sent just before it spoke may have waited in its socket
-        delivered = self._whole.delivered(observer, subject, now) > said - EDGE
+        last_digest = self._traffic.last_digest_time(observer, now)
+        if not last_digest:
+            return "no digest from the observer was captured"
+        # A section that was sent just before the observer's digest may still have been waiting in its socket.
+        delivered = self._whole.delivered(observer, subject, now) > last_digest - EDGE
         shown = None if replica is None else replica.max_version
         if (replica is None or replica.presumed) and (observer, subject) not in self._traffic.named:
             return "its digests do not name it"
         if shown is None:
-            return "heard of after its last statement" if delivered else UNEXPLAINED
+            return "heard of after its last digest" if delivered else UNEXPLAINED
         if observer == subject and shown < held.max_version:
-            wrote = any(change.run == subject and change.time > said - EDGE for change in self._truth.changes)
-            return "its owner wrote after its last statement" if wrote else UNEXPLAINED
+            wrote = any(change.run == subject and change.time > last_digest - EDGE for change in self._truth.changes)
+            return "its owner wrote after its last digest" if wrote else UNEXPLAINED
         if replica is not None and shown > held.max_version:
             if replica.presumed:
                 return "delivered, still in the socket"
-            went_back = self._whole.reset(observer, subject, now) > said - EDGE
-            return "reset after its last statement" if went_back else UNEXPLAINED
-        return "read after its last statement" if delivered else UNEXPLAINED
+            went_back = self._whole.reset(observer, subject, now) > last_digest - EDGE
+            return "reset after its last digest" if went_back else UNEXPLAINED
+        return "read after its last digest" if delivered else UNEXPLAINED
 
-    def _judge_missing(self, who: str, subject: NodeRun, held: NodeState, replica: Replica | None, why: str) -> None:
-        """Each key-value that the node has, against what is shown."""
+    def _judge_missing(self, pair: str, subject: NodeRun, held: NodeState, replica: Replica | None, why: str) -> None:
+        """Check that the engine shows each key-value that the node really has."""
         self.score.key_values += len(held.key_values)
         shown = replica.key_values if replica else {}
         for key, value in held.key_values.items():
@@ -191,10 +197,10 @@ class Judge:
             elif value.version not in self._traffic.contents[subject]:
                 self.score.differs("key-value", "nobody sent its content")
             else:
-                self.score.differs("key-value", UNEXPLAINED, f"{who} {key!r}: {value.version}, shown {shown.get(key)}")
+                self.score.differs("key-value", UNEXPLAINED, f"{pair} {key!r}: {value.version}, shown {shown.get(key)}")
 
-    def _judge_claims(self, who: str, held: NodeState, replica: Replica) -> None:
-        """Each key-value that is shown as certain, against what the node has."""
+    def _judge_claims(self, pair: str, held: NodeState, replica: Replica) -> None:
+        """Check that the node really has each key-value that the engine marks as certain."""
         for key, value in replica.certain.items():
             self.score.certain += 1
             real = held.key_values.get(key)
@@ -203,12 +209,12 @@ class Judge:
                 self.score.later += 1
             elif verdict == "false":
                 self.score.false += 1
-                told = f"{who} {key!r} is {real}, shown {value}"[:300]
-                self.score.differs("certain", UNEXPLAINED, f"{told} at {_max(replica)} of {held.max_version}")
+                example = f"{pair} {key!r} is {real}, shown {value}"[:300]
+                self.score.differs("certain", UNEXPLAINED, f"{example} at {_max(replica)} of {held.max_version}")
 
 
 NOTHING = NodeState(0, 0, 0, {})
-"""What a node holds of a subject that it does not know."""
+"""The state of a subject that a node doesn't know."""
 
 
 def _max(replica: Replica | None) -> str:
@@ -216,7 +222,7 @@ def _max(replica: Replica | None) -> str:
 
 
 def _refuted(claimed: Value, real: Value | None, held: NodeState, replica: Replica) -> str:
-    """Whether a certain key-value is true, was true until something that came ``later``, or is ``false``."""
+    """Return whether a key-value is "true", was true until something happened "later", or is "false"."""
     if claimed == real:
         return "true"
     claimed_max, claimed_gc = replica.max_version or 0, replica.last_gc_version or 0
@@ -229,17 +235,17 @@ def _refuted(claimed: Value, real: Value | None, held: NodeState, replica: Repli
 
 
 def total_score(scores: Iterable[Score]) -> Score:
-    """All of them in one."""
-    sum_of = Score()
+    """Add up several scores."""
+    total = Score()
     shares = []
-    for each in scores:
+    for score in scores:
         for name in ("pairs", "pairs_equal", "key_values", "key_values_equal", "certain", "later", "false"):
-            setattr(sum_of, name, getattr(sum_of, name) + getattr(each, name))
+            setattr(total, name, getattr(total, name) + getattr(score, name))
         for name in ("samples", "samples_equal", "samples_open", "contradictions"):
-            setattr(sum_of, name, getattr(sum_of, name) + getattr(each, name))
-        sum_of.reasons += each.reasons
-        sum_of.examples += each.examples
-        shares.append(each.predicted)
+            setattr(total, name, getattr(total, name) + getattr(score, name))
+        total.reasons += score.reasons
+        total.examples += score.examples
+        shares.append(score.predicted)
     known = [share for share in shares if share is not None]
-    sum_of.predicted = min(known) if known else None
-    return sum_of
+    total.predicted = min(known) if known else None
+    return total

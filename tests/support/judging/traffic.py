@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What messages say by themselves, and variants of a capture in which some are missing.
+"""Summarizes what was sent in a capture, and makes variants of it in which messages are missing.
 
-Only what stands in the messages, and the truth of which run had an address when: enough to tell why an engine could
-not know something.
+The judge uses the summary to tell whether an engine could have known something. It only relies on the contents of the
+messages, and on the truth about which node had each address.
 """
 
 from __future__ import annotations
@@ -22,35 +22,35 @@ Messages = Sequence[CapturedMessage]
 
 
 def time_of(message: CapturedMessage) -> float:
-    """When a message was captured, in epoch seconds."""
+    """Return when a message was captured, in seconds since 1970."""
     return float(message.datagram.time / 10**message.datagram.decimals)
 
 
 class Traffic:
-    """What was said and sent in these messages."""
+    """Who sent which digests and sections, and when. The methods that return a time give 0 if there is none."""
 
     def __init__(self, messages: Messages, truth: Truth) -> None:
-        self._statements: dict[NodeRun, list[float]] = defaultdict(list)
+        self._digests_sent: dict[NodeRun, list[float]] = defaultdict(list)
         self._deliveries: dict[tuple[NodeRun, NodeRun], list[float]] = defaultdict(list)
         self._resets: dict[tuple[NodeRun, NodeRun], list[float]] = defaultdict(list)
         self._digests: dict[NodeRun, list[float]] = defaultdict(list)
         self.contents: dict[NodeRun, set[int]] = defaultdict(set)
-        """The versions of each subject whose key-values somebody sent."""
+        """For each subject, the versions whose key-values were sent."""
         self.named: set[tuple[NodeRun, NodeRun]] = set()
-        """Who named whom in a digest."""
-        self._tenants = _tenants(truth)
+        """Each (sender, subject) for which the sender listed the subject in a digest."""
+        self._address_owners = _address_owners(truth)
         for message in messages:
             if message.message is not None:
                 self._read(message, message.message)
 
     def _read(self, captured: CapturedMessage, message: Message) -> None:
         time = time_of(captured)
-        receiver = self._tenant(captured.destination, time)
+        receiver = self._owner_of(captured.destination, time)
         digest = digest_of(message)
         if digest:
-            sender = self._tenant(captured.source, time)
+            sender = self._owner_of(captured.source, time)
             if sender:
-                self._statements[sender].append(time)
+                self._digests_sent[sender].append(time)
                 self.named.update((sender, id_of(entry)) for entry in digest)
             if receiver:
                 self._digests[receiver].append(time)
@@ -63,63 +63,64 @@ class Traffic:
                     self._resets[receiver, subject].append(time)
 
     def last_digest_time(self, run: NodeRun, before: float) -> float:
-        """When a run had last said what it holds, in a digest; 0 where it had not."""
-        return _last(self._statements.get(run, []), before)
+        """Return when a node last sent a digest."""
+        return _last(self._digests_sent.get(run, []), before)
 
     def digests(self, run: NodeRun, before: float) -> int:
-        """How many digests, with heartbeats in them, had been sent to a run."""
+        """Return how many digests had been sent to a node."""
         return bisect.bisect_right(self._digests.get(run, []), before)
 
     def delivered(self, observer: NodeRun, subject: NodeRun, before: float) -> float:
-        """When a section about a subject had last been sent to an observer; 0 where none had."""
+        """Return when a section about a subject was last sent to an observer."""
         return _last(self._deliveries.get((observer, subject), []), before)
 
     def reset(self, observer: NodeRun, subject: NodeRun, before: float) -> float:
-        """When a section from 0 had last been sent: the only kind that makes an observer's copy go back."""
+        """Like ``delivered``, but for sections that start at version 0, since only those can reset a replica."""
         return _last(self._resets.get((observer, subject), []), before)
 
-    def _tenant(self, address: str, time: float) -> NodeRun | None:
-        """The run that had an address at a time."""
-        starts, runs = self._tenants.get(address, ([], []))
-        place = bisect.bisect_right(starts, time)
-        return runs[max(place - 1, 0)] if runs else None
+    def _owner_of(self, address: str, time: float) -> NodeRun | None:
+        """Return the node that had an address at this time."""
+        starts, runs = self._address_owners.get(address, ([], []))
+        index = bisect.bisect_right(starts, time)
+        return runs[max(index - 1, 0)] if runs else None
 
 
 def _last(times: list[float], before: float) -> float:
-    place = bisect.bisect_right(times, before)
-    return times[place - 1] if place else 0.0
+    index = bisect.bisect_right(times, before)
+    return times[index - 1] if index else 0.0
 
 
-def _tenants(truth: Truth) -> dict[str, tuple[list[float], list[NodeRun]]]:
-    found: dict[str, tuple[list[float], list[NodeRun]]] = {}
+def _address_owners(truth: Truth) -> dict[str, tuple[list[float], list[NodeRun]]]:
+    owners: dict[str, tuple[list[float], list[NodeRun]]] = {}
     for run, details in sorted(truth.runs.items(), key=lambda entry: entry[1]["started"]):
-        starts, runs = found.setdefault(run.gossip_advertise_addr, ([], []))
-        # a start is noted when the node is ready, which is after its first message
+        starts, runs = owners.setdefault(run.gossip_advertise_addr, ([], []))
+        # The recorder logs a start once the node is ready, which is after its first message.
         starts.append(details["started"] - 0.5 if starts else 0.0)
         runs.append(run)
-    return found
+    return owners
 
 
 def without(share: float) -> Callable[[Messages], Messages]:
-    """Some of the messages left out; always the same ones."""
+    """Return a function that drops this fraction of the messages. It always drops the same ones."""
 
     def leave_out(messages: Messages) -> Messages:
-        choice = random.Random(20)
-        return [message for message in messages if choice.random() >= share]
+        rng = random.Random(20)
+        return [message for message in messages if rng.random() >= share]
 
     return leave_out
 
 
 def begun_at(share: float) -> Callable[[Messages], Messages]:
-    """A capture that begins when so much of it is over."""
+    """Return a function that drops this fraction of the messages from the start."""
     return lambda messages: messages[int(len(messages) * share) :]
 
 
 def of_one_node(messages: Messages) -> Messages:
-    """What can be captured at one node: the one that sent the first SynAck, which knows the others from the start."""
+    """Return one node's traffic. We take the first node to send a SynAck, because it knows the others from the
+    start."""
     first = next((message for message in messages if message.message and message.message.type == "SynAck"), None)
-    place = first.source if first else ""
-    return [message for message in messages if place in (message.source, message.destination)]
+    address = first.source if first else ""
+    return [message for message in messages if address in (message.source, message.destination)]
 
 
 CAPTURE_VARIANTS: dict[str, Callable[[Messages], Messages]] = {

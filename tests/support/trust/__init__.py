@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Clusters with known faults, the ways to capture them, and a judge of their diagnoses. Read trial.py first."""
+"""Clusters with known faults, ways to capture them, and judges for their diagnoses. Start with trial.py."""

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The ways in which people capture a cluster: each makes of a whole recording what such a capture would have.
+"""Imitates the many ways in which people capture a cluster.
 
-A way is a pure function of a Recording and gives a Capture. Chance is seeded: a way always gives the same frames.
+Each method takes a complete ``Recording``, and returns the ``Capture`` that a user would have got. Any randomness is
+seeded, so a method always gives the same frames.
 """
 
 from __future__ import annotations
@@ -35,35 +36,36 @@ from tests.support.truth import Truth
 
 
 class Recording(NamedTuple):
-    """A cluster whose every datagram was captured, when it was sent and, behind a slow link, when it arrived."""
+    """All the traffic of a cluster. A datagram on a slow link appears twice: when it was sent, and when it arrived."""
 
     truth: Truth
     frames: Sequence[Frame]
     hosts: Sequence[bytes]
-    """The addresses of its nodes, each a host of its own."""
+    """The IP addresses of the nodes. Each node has its own host."""
     faulty: bytes
-    """The host that the first fault is about; any where there is none."""
+    """A host that is affected by a fault, or an arbitrary one if the cluster is healthy."""
     neighbour: Sequence[Frame] = ()
-    """The frames of another, healthy cluster with the same addresses."""
+    """The frames of a second, healthy cluster that uses the same addresses."""
 
 
 class Capture(NamedTuple):
-    """What somebody captured."""
+    """The frames in each of a user's capture files."""
 
     files: list[list[Frame]]
     options: tuple[str, ...] = ()
-    """What they give to the command beside the files."""
+    """The options that the user passes along with the files."""
     real_times: Callable[[float], Sequence[float]] = lambda shown: (shown,)
-    """When something may have happened of which the capture says when; nothing where that cannot be known."""
+    """Converts a time in the capture to the real times that it may stand for. The result is empty if they can't be
+    known."""
 
 
 def sent(recording):
-    """Every datagram once, when it was sent."""
+    """Return each datagram once, with the time at which it was sent."""
     return [frame for frame in recording.frames if not arrived_late(frame)]
 
 
 def at_hosts(recording, hosts):
-    """What tcpdump sees on some of the hosts: what they sent, and what arrived there."""
+    """Return what tcpdump would see on these hosts: outgoing frames as they leave, and incoming ones as they arrive."""
     late = {datagram_key(frame) for frame in recording.frames if arrived_late(frame)}
     seen = []
     for frame in recording.frames:
@@ -76,11 +78,11 @@ def at_hosts(recording, hosts):
 
 
 def middle(frames):
-    """The time half-way through a capture, in its own unit."""
+    """Return the time halfway through a capture, in the unit of its timestamps."""
     return (frames[0].time + frames[-1].time) // 2
 
 
-# --- all of it, imperfectly ---
+# --- all the traffic, with flaws ---
 
 
 def whole(recording):
@@ -88,58 +90,59 @@ def whole(recording):
 
 
 def written_out_of_order(recording):
-    """Several receive queues: the times are right, the order in the file is not."""
-    choice = random.Random(1)
-    return Capture([sorted(sent(recording), key=lambda frame: frame.time + choice.uniform(0, 300))])
+    """With several receive queues, the timestamps are right, but the frames are written in the wrong order."""
+    rng = random.Random(1)
+    return Capture([sorted(sent(recording), key=lambda frame: frame.time + rng.uniform(0, 300))])
 
 
 def stamped_out_of_order(recording):
-    """Time stamps that are late by up to 0.3 ms, and the file in their order."""
-    choice = random.Random(2)
-    return Capture([sorted_by_time(delayed(frame, choice.uniform(0, 0.0003)) for frame in sent(recording))])
+    """The timestamps are up to 0.3 ms late, and the frames are sorted by them."""
+    rng = random.Random(2)
+    return Capture([sorted_by_time(delayed(frame, rng.uniform(0, 0.0003)) for frame in sent(recording))])
 
 
 def coarse_times(recording):
-    """A clock that ticks every 10 ms."""
+    """The clock only ticks every 10 ms."""
     return Capture([[frame._replace(time=frame.time // 10_000 * 10_000) for frame in sent(recording)]])
 
 
 def copies(number, *options):
-    """Each frame so many times, as ``-i any`` on a Kubernetes node sees it: at the pod, the bridge and the card."""
+    """Each frame appears several times, as with ``-i any`` on a Kubernetes host: at the pod, the bridge and the
+    card."""
 
-    def way(recording):
-        choice = random.Random(3)
+    def method(recording):
+        rng = random.Random(3)
         seen = []
         for frame in sent(recording):
             at = 0.0
             for copy in range(number):
                 seen.append(delayed(as_linux_cooked(frame, 2 + copy, hops=copy // 2), at))
-                at += choice.uniform(2e-6, 40e-6)
+                at += rng.uniform(2e-6, 40e-6)
         return Capture([sorted_by_time(seen)], options)
 
-    return way
+    return method
 
 
 def copies_by_direction(recording):
-    """What one host sends is seen once, what arrives there three times."""
-    host, choice = recording.faulty, random.Random(4)
+    """A host's outgoing frames appear once, and its incoming frames three times."""
+    host, rng = recording.faulty, random.Random(4)
     seen = []
     for frame in at_hosts(recording, [host]):
         for copy in range(3 if destination(frame) == host else 1):
-            seen.append(delayed(as_linux_cooked(frame, 2 + copy), copy * choice.uniform(2e-6, 40e-6)))
+            seen.append(delayed(as_linux_cooked(frame, 2 + copy), copy * rng.uniform(2e-6, 40e-6)))
     return Capture([sorted_by_time(seen)])
 
 
 def mirrored(recording):
-    """A switch that mirrors two ports: what is sent from one to the other comes twice, with equal bytes."""
-    choice = random.Random(5)
+    """A switch mirrors both ports, so each frame appears twice with identical bytes."""
+    rng = random.Random(5)
     return Capture(
-        [sorted_by_time(delayed(frame, at) for frame in sent(recording) for at in (0, choice.uniform(1e-6, 2e-4)))]
+        [sorted_by_time(delayed(frame, at) for frame in sent(recording) for at in (0, rng.uniform(1e-6, 2e-4)))]
     )
 
 
 def overlay(recording):
-    """Captured on the hosts of an overlay network: each datagram by itself and in its VXLAN tunnel."""
+    """On an overlay network, each datagram appears both on its own and inside its VXLAN tunnel."""
     outer = [socket.inet_aton("192.0.2.1"), socket.inet_aton("192.0.2.2")]
     seen = []
     for frame in sent(recording):
@@ -148,31 +151,31 @@ def overlay(recording):
 
 
 def two_hosts(ahead, *options):
-    """Two captures, one of each half of the hosts.
+    """There are two captures, each from half of the hosts.
 
-    ``ahead``: by how much the second clock is ahead, given the share of the capture that is over.
+    ``ahead`` takes the fraction of the capture that has passed, and returns how many seconds the second clock is ahead.
     """
 
-    def way(recording):
+    def method(recording):
         half = len(recording.hosts) // 2
-        there = recording.hosts[half:]
-        one, other = at_hosts(recording, recording.hosts[:half]), at_hosts(recording, there)
-        # what comes from the first half arrives a little later than it was sent
-        arrived = sorted_by_time(frame if source(frame) in there else delayed(frame, 80e-6) for frame in other)
+        second_half = recording.hosts[half:]
+        one, other = at_hosts(recording, recording.hosts[:half]), at_hosts(recording, second_half)
+        # Frames from the first half take a moment to get here.
+        arrived = sorted_by_time(frame if source(frame) in second_half else delayed(frame, 80e-6) for frame in other)
         first, length = epoch_seconds(arrived[0]), epoch_seconds(arrived[-1]) - epoch_seconds(arrived[0])
         moved = [delayed(frame, ahead((epoch_seconds(frame) - first) / length)) for frame in arrived]
-        return Capture([one, moved], options, lambda shown: (shown, *(shown - ahead(over) for over in (0, 1))))
+        return Capture([one, moved], options, lambda shown: (shown, *(shown - ahead(progress) for progress in (0, 1))))
 
-    return way
+    return method
 
 
 def twice_the_same(recording):
-    """A file and a copy of it, as ``*.pcap`` may find them."""
+    """The same capture is passed twice, as when ``*.pcap`` also matches a copy."""
     return Capture([sent(recording), sent(recording)])
 
 
 def tagged_one_way(recording):
-    """Network cards that take the VLAN tag off what arrives, and leave it on what is sent."""
+    """The network cards strip the VLAN tag from incoming frames, but leave it on outgoing ones."""
     first = recording.hosts[: len(recording.hosts) // 2]
     return Capture([[on_vlan(frame, 10) if source(frame) in first else frame for frame in sent(recording)]])
 
@@ -181,43 +184,43 @@ def tagged_one_way(recording):
 
 
 def clock_jumps(jump):
-    """The capturing host's clock is set in the middle of the capture. The commands correct that."""
+    """The capturing host's clock jumps by this many seconds halfway through. The commands should correct that."""
 
-    def way(recording):
+    def method(recording):
         frames = sent(recording)
-        turn = middle(frames)
-        return Capture([[delayed(frame, jump) if frame.time >= turn else frame for frame in frames]])
+        changeover = middle(frames)
+        return Capture([[delayed(frame, jump) if frame.time >= changeover else frame for frame in frames]])
 
-    return way
+    return method
 
 
 def without_times(recording):
     return Capture([[frame._replace(time=0) for frame in sent(recording)]], (), lambda shown: ())
 
 
-# --- a part of it ---
+# --- part of the traffic ---
 
 
 def with_random_loss(share):
-    """Frames missing at random."""
+    """This fraction of the frames is missing at random."""
 
-    def way(recording):
-        choice = random.Random(6)
-        return Capture([[frame for frame in sent(recording) if choice.random() >= share]])
+    def method(recording):
+        rng = random.Random(6)
+        return Capture([[frame for frame in sent(recording) if rng.random() >= share]])
 
-    return way
+    return method
 
 
 def losing_a_burst(length):
-    """All frames missing for some seconds: the disk was slow, or tcpdump was started anew."""
+    """All frames are missing for some seconds, as when the disk is slow or tcpdump is restarted."""
 
-    def way(recording):
+    def method(recording):
         frames = sent(recording)
         start = middle(frames)
         end = start + length * 10 ** frames[0].decimals
         return Capture([[frame for frame in frames if not start <= frame.time < end]])
 
-    return way
+    return method
 
 
 def sent_by_one(recording):
@@ -230,28 +233,28 @@ def received_by_one(recording):
 
 
 def at_faulty_host(recording):
-    """tcpdump on the host that the fault is about."""
+    """tcpdump runs on the host that has the fault."""
     return Capture([at_hosts(recording, [recording.faulty])])
 
 
 def at_other_host(recording):
-    """tcpdump on the first host that the fault is not about."""
+    """tcpdump runs on a host that doesn't have the fault."""
     return Capture([at_hosts(recording, [next(host for host in recording.hosts if host != recording.faulty)])])
 
 
 def at_half(recording):
-    """tcpdump on half of the hosts, all on one clock."""
+    """tcpdump runs on every other host, and their clocks agree."""
     return Capture([at_hosts(recording, recording.hosts[::2])])
 
 
 def from_the_middle(recording):
     frames = sent(recording)
-    turn = frames[0].time + (frames[-1].time - frames[0].time) // 4
-    return Capture([[frame for frame in frames if frame.time >= turn]])
+    changeover = frames[0].time + (frames[-1].time - frames[0].time) // 4
+    return Capture([[frame for frame in frames if frame.time >= changeover]])
 
 
 def snapped(recording):
-    """``tcpdump -s 128``: long messages are cut short."""
+    """``tcpdump -s 128`` truncates the longer messages."""
     return Capture([[truncated(frame, 128) for frame in sent(recording)]])
 
 
@@ -259,31 +262,34 @@ def snapped(recording):
 
 
 def two_vlans(recording):
-    """Two clusters with equal addresses, each on a VLAN of its own. All nodes of the other one run already."""
+    """Two clusters use the same addresses on different VLANs. The second is already running when the capture begins."""
     ours = sent(recording)
     started = epoch_seconds(recording.neighbour[0]) + 2
     shift = epoch_seconds(ours[0]) - started
-    running = [each for each in recording.neighbour if epoch_seconds(each) >= started and not arrived_late(each)]
+    running = [
+        packet for packet in recording.neighbour if epoch_seconds(packet) >= started and not arrived_late(packet)
+    ]
     theirs = [delayed(frame, shift) for frame in running]
     last = ours[-1].time
     return Capture(
         [
             sorted_by_time(
-                [on_vlan(each, 10) for each in ours] + [on_vlan(each, 20) for each in theirs if each.time <= last]
+                [on_vlan(packet, 10) for packet in ours]
+                + [on_vlan(packet, 20) for packet in theirs if packet.time <= last]
             )
         ]
     )
 
 
 def behind_nat(recording):
-    """One node's address is translated when it speaks first; others reach it where it advertises."""
+    """One node's address is translated in the handshakes that it starts. Others reach it at its advertised address."""
     node, outside = recording.hosts[-1], socket.inet_aton("192.0.2.9")
-    seen, before = [], {}
+    seen, was_translated = [], {}
     for frame in sent(recording):
         ends, kind = (source(frame), destination(frame)), message_type(frame)
         if kind is not None:
-            before[ends] = kind == SYN_ACK if ends[1] == node else kind in (SYN, ACK)
-        translated = node in ends and before.get(ends, False)
+            was_translated[ends] = kind == SYN_ACK if ends[1] == node else kind in (SYN, ACK)
+        translated = node in ends and was_translated.get(ends, False)
         seen.append(
             with_addresses(frame, *(outside if host == node else host for host in ends)) if translated else frame
         )
@@ -295,14 +301,14 @@ SERVICE = socket.inet_aton("10.96.0.10")
 
 
 def with_service(frames, pod, seed):
-    """Each frame of a pod, and the same between the addresses that the pod sees; None if it is the frame itself.
+    """Yield each frame along with its translated form as the pod sees it, or None if it isn't translated.
 
-    Every other handshake that the pod begins with its seed goes through the Service.
+    Every other handshake that the pod starts with its seed goes through the Service.
     """
-    before, waiting, acknowledged, syns = {}, deque(), False, 0
+    was_translated, waiting, acknowledged, syns = {}, deque(), False, 0
     for frame in frames:
         ends, kind = (source(frame), destination(frame)), message_type(frame)
-        translated = kind is None and before.get(ends, False)
+        translated = kind is None and was_translated.get(ends, False)
         if ends == (pod, seed) and kind == SYN:
             syns += 1
             translated = syns % 2 == 1
@@ -311,7 +317,7 @@ def with_service(frames, pod, seed):
             translated = acknowledged = waiting.popleft()
         elif ends == (pod, seed) and kind == ACK:
             translated = acknowledged
-        before[ends] = translated
+        was_translated[ends] = translated
         yield (
             frame,
             with_addresses(frame, *(SERVICE if host == seed else host for host in ends)) if translated else None,
@@ -319,14 +325,15 @@ def with_service(frames, pod, seed):
 
 
 def service_address(recording):
-    """Captured in a pod that reaches its seed through a Service."""
+    """The capture is made inside a pod that reaches its seed through a Service."""
     seed, pod = recording.hosts[0], recording.hosts[-1]
     frames = with_service(at_hosts(recording, [pod]), pod, seed)
     return Capture([[inside or frame for frame, inside in frames]])
 
 
 def service_on_any(recording):
-    """The same with ``-i any`` on the pod's host: each datagram before and after its address is translated."""
+    """Like ``service_address``, but with ``-i any`` on the pod's host, which sees frames before and after
+    translation."""
     seed, pod = recording.hosts[0], recording.hosts[-1]
     seen = []
     for frame, inside in with_service(at_hosts(recording, [pod]), pod, seed):
@@ -346,13 +353,13 @@ CAPTURE_METHODS = {
     "one copy sent, three received": copies_by_direction,
     "mirrored twice": mirrored,
     "overlay and inside": overlay,
-    "two hosts, 2 ms apart": two_hosts(lambda over: 0.002),
-    "two hosts, 40 ms apart": two_hosts(lambda over: 0.04),
-    "two hosts, 1.5 s apart": two_hosts(lambda over: 1.5),
-    "two hosts, one clock drifts": two_hosts(lambda over: 0.05 * over),
-    "two hosts, one clock is set": two_hosts(lambda over: 0.5 * (over > 0.5)),
-    "two hosts, --dedup": two_hosts(lambda over: 0, "--dedup"),
-    "two hosts, 40 ms, --dedup": two_hosts(lambda over: -0.04, "--dedup"),
+    "two hosts, 2 ms apart": two_hosts(lambda progress: 0.002),
+    "two hosts, 40 ms apart": two_hosts(lambda progress: 0.04),
+    "two hosts, 1.5 s apart": two_hosts(lambda progress: 1.5),
+    "two hosts, one clock drifts": two_hosts(lambda progress: 0.05 * progress),
+    "two hosts, one clock is set": two_hosts(lambda progress: 0.5 * (progress > 0.5)),
+    "two hosts, --dedup": two_hosts(lambda progress: 0, "--dedup"),
+    "two hosts, 40 ms, --dedup": two_hosts(lambda progress: -0.04, "--dedup"),
     "the same file twice": twice_the_same,
     "VLAN tags one way": tagged_one_way,
     "clock an hour ahead": clock_jumps(3600),
@@ -373,4 +380,4 @@ CAPTURE_METHODS = {
     "a Service address": service_address,
     "a Service, -i any": service_on_any,
 }
-"""By name, as the scoreboard prints them."""
+"""The methods, by the names that are used in test IDs and reports."""

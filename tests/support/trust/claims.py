@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What the commands claim about nodes and links, and whether it is true.
+"""Decides whether what the commands say about a recorded cluster is true.
 
-A claim is an event of ``timeline --json`` or a problem of ``diagnose --json`` that says that something is wrong with a
-node or a link. It is true if a fault of the recording explains it: a fault of a kind that makes such a claim true, at
-that time, of a node that the claim names. Claims about the first and the last rounds of a capture are not judged.
-What ``state --json`` says of who is alive at the end is compared with what the nodes said themselves.
+A *claim* is an event from ``timeline --json``, or a problem from ``diagnose --json``, which says that something is
+wrong with a node or a link. It is true if a fault in the recording *explains* it, by being of the right kind, at the
+right time, and on one of the nodes that the claim names. Claims about the first and last rounds of a capture aren't
+judged. The verdicts in ``state --json`` are compared with the nodes' own.
 """
 
 from __future__ import annotations
@@ -14,21 +14,22 @@ from typing import NamedTuple
 from tests.support.truth import NodeRun
 
 ROUNDS = 3
-"""Gossip rounds at both ends of a capture of which no claim is judged, and by which a claim may miss a fault's time."""
+"""How many rounds at each end of a capture aren't judged. A claim may also miss a fault's time by this much."""
 
 REPORTED_AFTER = 2.0
-"""Seconds that a command may wait before it reports something, in the capture's time."""
+"""How many seconds of the capture a command may take to report something."""
 
 SLOW_RATIO, SLOW_SECONDS = 10, 0.05
-"""A node is slow if it answers after so many times what is usual in its cluster, and not sooner than this."""
+"""A node is slow if it takes this many times as long to answer as is usual in its cluster, and at least this long."""
 
 GONE = {"absent", "dead", "paused", "restarted", "clock-back", "address-taken"}
-"""Faults in which a process does not run for a while."""
+"""The faults in which a process doesn't run for a while."""
 CUT = {"split", "unheard", "deaf"}
-"""Faults in which messages between living nodes are lost."""
+"""The faults in which messages between live nodes are lost."""
 
 LOST = GONE | CUT | {"digest-limit"}
-"""Faults in which messages are never read: a few datagrams of 60 KB fill a socket's buffer."""
+"""The faults in which messages go unread. Digests near the limit count, because a few of them fill a socket's
+buffer."""
 
 EVENTS = {
     "unanswered": LOST,
@@ -45,7 +46,7 @@ EVENTS = {
     "bad-cluster": {"other-cluster"},
     "split": CUT,
 }
-"""The kinds of events that are claims, and which faults make each true. Nothing makes a contradiction true."""
+"""The kinds of events that are claims, and the faults that can explain each. Nothing explains a contradiction."""
 
 PROBLEMS = {
     "split": CUT,
@@ -60,7 +61,7 @@ PROBLEMS = {
     "other-cluster": {"other-cluster"},
     "digest-limit": {"digest-limit"},
 }
-"""The same for the kinds of problems. A problem of another kind is false."""
+"""The faults that can explain each kind of problem. Any other kind of problem is false."""
 
 NAMED_BY = {
     "paused": {"paused", "silent", "unreachable"},
@@ -72,7 +73,7 @@ NAMED_BY = {
     "unheard": {"split", "unreachable"},
     "deaf": {"split", "unreachable"},
 }
-"""Which problems, or events while there is no ``diagnose``, name a fault; one of its own kind where it is not here."""
+"""The kinds of claims that identify each fault. A fault that isn't listed needs a claim of its own kind."""
 
 
 class Fault(NamedTuple):
@@ -82,73 +83,74 @@ class Fault(NamedTuple):
     cluster: str
     nodes: frozenset[str]
     sides: list[frozenset[str]]
-    """The nodes of each side, where they could not reach each other."""
+    """For a partition, the nodes on each side."""
     since: float
     until: float
 
 
 class Claim(NamedTuple):
-    """Something that a command says."""
+    """An event or a problem which says that something is wrong."""
 
     kind: str
     cluster: str
     nodes: frozenset[str]
-    """All that it names."""
+    """All the nodes that it mentions."""
     run: tuple[str, int] | None
-    """The node_id and generation_id that an event is about; None for a problem."""
+    """The node_id and generation_id that an event is about, or None for a problem."""
     sides: list[frozenset[str]]
     since: float
     until: float
     explained_by: set[str]
-    """The kinds of faults that make it true."""
+    """The kinds of faults that would make it true."""
     is_accusation: bool
-    """Whether it counts as false if nothing explains it: a note does not."""
+    """Whether it counts as false if nothing explains it. Notes don't."""
     printed: object
     """What the command printed."""
 
 
 def faults_of(truth):
-    """What was wrong with a recorded cluster, and should be named."""
+    """Return the faults in a recording, all of which should be reported."""
     cluster = cluster_of(truth)
     return [
         Fault(
-            deed["kind"],
+            action["kind"],
             cluster,
-            frozenset(deed["nodes"]),
-            list(map(frozenset, deed["sides"])),
-            deed["t"],
-            deed["until"] or float("inf"),
+            frozenset(action["nodes"]),
+            list(map(frozenset, action["sides"])),
+            action["t"],
+            action["until"] or float("inf"),
         )
-        for deed in truth.actions
-        if deed["ev"] == "fault"
+        for action in truth.actions
+        if action["ev"] == "fault"
     ]
 
 
 def absences(truth):
-    """The times before a node started and after a run of it was killed. They explain claims, but need no name."""
+    """Yield the periods before each node started and after it was killed. They explain claims, but needn't be
+    reported."""
     cluster = cluster_of(truth)
     for run, details in truth.runs.items():
         yield Fault("absent", cluster, frozenset([run.node_id]), [], 0, details["started"])
-    for deed in truth.actions:
-        if deed["ev"] == "kill":
-            yield Fault("ended", cluster, frozenset([deed["run"][:2]]), [], deed["t"], float("inf"))
+    for action in truth.actions:
+        if action["ev"] == "kill":
+            yield Fault("ended", cluster, frozenset([action["run"][:2]]), [], action["t"], float("inf"))
 
 
 def cluster_of(truth):
-    """The cluster_id of the node that started first."""
+    """Return the cluster_id of the first node."""
     return next(details["settings"]["cluster_id"] for details in truth.runs.values())
 
 
 def claims_of_events(events, truth):
-    """The claims among the events of a timeline."""
-    tenants = {run.gossip_advertise_addr: run.node_id for run in truth.runs}
+    """Yield the claims among the events from ``timeline --json``."""
+    node_at = {run.gossip_advertise_addr: run.node_id for run in truth.runs}
     for event in events:
         kind = event["event"]
         if kind in EVENTS:
             named = {
                 event.get("node_id"),
                 event.get("observer"),
-                *(tenants.get(event.get(end, "")) for end in ("to", "source")),
+                *(node_at.get(event.get(end, "")) for end in ("to", "source")),
             }
             sides = list(map(frozenset, event.get("sides", ())))
             nodes = frozenset(named - {None}).union(*sides)
@@ -157,7 +159,7 @@ def claims_of_events(events, truth):
 
 
 def claims_of_problems(problems):
-    """The problems of a diagnosis as claims."""
+    """Yield a claim for each problem from ``diagnose --json``."""
     for problem in problems:
         kind, until = problem["kind"], problem["until"]
         yield Claim(
@@ -175,7 +177,8 @@ def claims_of_problems(problems):
 
 
 def wrongly_dead(states, truth):
-    """The nodes that ``state --json`` calls dead for an observer that itself considered them alive at the end."""
+    """Yield each node that ``state --json`` shows as dead for an observer that really considered it alive at the
+    end."""
     live = {view.observer: view.live for view in truth.states}
     for state in states:
         for observer in state["observers"]:
@@ -189,7 +192,7 @@ def _run(shown):
 
 
 def explains(fault, claim, real_times, margin):
-    """Whether a fault makes a claim true."""
+    """Return whether a fault makes a claim true."""
     return (
         fault.kind in claim.explained_by
         and (claim.cluster == fault.cluster or fault.kind == "other-cluster")
@@ -199,7 +202,7 @@ def explains(fault, claim, real_times, margin):
 
 
 def names_fault(claim, fault):
-    """Whether a claim that a fault explains says what the fault is, not only a symptom of it."""
+    """Return whether a claim identifies the fault itself, rather than just a symptom."""
     return claim.kind in NAMED_BY.get(fault.kind, {fault.kind})
 
 
@@ -207,13 +210,14 @@ def _about(fault, claim):
     if fault.kind == "ended":
         return claim.run in fault.nodes
     if claim.sides:
-        # a node that is cut off in one direction is a side of its own
+        # A node that is cut off in one direction is a side of its own.
         sides = fault.sides or [fault.nodes, claim.nodes - fault.nodes]
         return len(claim.sides) > 1 and all(any(side <= one for one in sides) for side in claim.sides)
     if claim.run is None and fault.kind != "slow":
-        return claim.nodes <= fault.nodes  # a problem names no node that is well, but as the other end of a slow link
+        # A problem mustn't name a healthy node, except as the other end of a slow link.
+        return claim.nodes <= fault.nodes
     if fault.kind == "split":
-        # an event about two nodes that could reach each other is not explained by others that could not
+        # A partition doesn't explain an event about two nodes on the same side.
         return len(claim.nodes) == 1 or not any(claim.nodes <= side for side in fault.sides)
     return bool(fault.nodes & claim.nodes)
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Gives a capture to the commands, as a user does, and compares what they say with the truth of the recording."""
+"""Runs the commands on a recording as a user would, and compares their output with what really happened."""
 
 from __future__ import annotations
 
@@ -35,26 +35,26 @@ from tests.support.truth import read_truth, truth_file_of
 WRONG_USAGE = 2
 CAPTURES = ROOT / "tests" / "trust" / "captures"
 DEAD_IN_STATE = "dead in state"
-"""What false claims of ``state`` are counted as."""
+"""The kind under which false claims from ``state`` are counted."""
 
 
 class Verdict(NamedTuple):
-    """What is right and wrong in what the commands say of a capture."""
+    """What the commands got right and wrong about a capture."""
 
     false: Counter
-    """How many claims of each kind are false."""
+    """The number of false claims of each kind."""
     named: dict
-    """The kinds of the faults that are named, each with how many seconds after its beginning an event names it; None if
-    only a problem does."""
+    """For each kind of fault that was identified, how many seconds the first event took. None if only a problem
+    identified it."""
     missed: list
     repeated: list
-    """The kinds of the faults that more than one problem names."""
+    """The kinds of faults that were reported by more than one problem."""
     examples: dict
     """The false claims of each kind, as they were printed."""
 
 
 def load(path, neighbour=()):
-    """A recording. ``neighbour``: the frames of another cluster with the same addresses."""
+    """Read a capture and its truth file. ``neighbour`` has the frames of another cluster with the same addresses."""
     truth = read_truth(truth_file_of(path))
     hosts = {run.node_id: host(run.gossip_advertise_addr) for run in truth.runs}
     faulty = [hosts[name] for fault in faults_of(truth) for name in sorted(fault.nodes)]
@@ -64,27 +64,27 @@ def load(path, neighbour=()):
 
 @cache
 def load_recording(name):
-    """A recording of those beside this file."""
+    """Return one of the recordings in tests/trust/captures."""
     return load(CAPTURES / f"{name}.pcap.gz", frames_of(FIVE_NODES_PCAP))
 
 
 def host(address):
-    """The IP address of an endpoint, as in a packet."""
+    """Return the IP address in "IP:port" as bytes."""
     return socket.inet_aton(address.rpartition(":")[0])
 
 
 def frames_of(path):
-    """The frames of a recording."""
+    """Return all the frames in a capture."""
     with CaptureFile(path) as frames:
         return list(frames)
 
 
-def judge_recording(way, recording):
-    """Run the commands on a cluster captured in this way, and compare what they say with the truth."""
-    capture, truth = way(recording), recording.truth
+def judge_recording(method, recording):
+    """Capture a recording with one of the CAPTURE_METHODS, run the commands on it, and return the ``Verdict``."""
+    capture, truth = method(recording), recording.truth
     with TemporaryDirectory() as folder:
         paths = [
-            write_frames(frames, Path(folder) / f"host-{place}.pcapng") for place, frames in enumerate(capture.files)
+            write_frames(frames, Path(folder) / f"host-{index}.pcapng") for index, frames in enumerate(capture.files)
         ]
         claims = list(claims_of_events(answer("timeline", capture.options, paths), truth))
         dead = list(wrongly_dead(answer("state", capture.options, paths), truth))
@@ -93,7 +93,7 @@ def judge_recording(way, recording):
     margin = ROUNDS * truth.settings["interval"]
     first, last = min(times) + margin, max(times) - margin
     has_times = any(times)
-    judged = [each for each in claims + problems if not has_times or (each.until > first and each.since < last)]
+    judged = [claim for claim in claims + problems if not has_times or (claim.until > first and claim.since < last)]
     verdict = compare_claims(judged, problems, truth, capture.real_times, margin)
     if dead:
         verdict.false[DEAD_IN_STATE] = len(dead)
@@ -102,7 +102,7 @@ def judge_recording(way, recording):
 
 
 def compare_claims(claims, naming, truth, real_times, margin):
-    """Find the false ones among the claims, and the faults that those of ``naming`` name."""
+    """Find the false ``claims``, and the faults that the claims in ``naming`` identify."""
     false, examples, faults = Counter(), {}, faults_of(truth)
     causes = [*faults, *absences(truth)]
     for claim in claims:
@@ -111,20 +111,22 @@ def compare_claims(claims, naming, truth, real_times, margin):
             examples.setdefault(claim.kind, []).append(claim.printed)
     named, missed, repeated = {}, [], []
     for fault in faults:
-        found = [claim for claim in naming if names_fault(claim, fault) and explains(fault, claim, real_times, margin)]
-        if not found:
+        identifying = [
+            claim for claim in naming if names_fault(claim, fault) and explains(fault, claim, real_times, margin)
+        ]
+        if not identifying:
             missed.append(fault.kind)
             continue
-        events = [each for each in claims if "event" in each.printed and names_fault(each, fault)]
-        reported = [real_times(each.since) for each in events if explains(fault, each, real_times, margin)]
+        events = [event for event in claims if "event" in event.printed and names_fault(event, fault)]
+        reported = [real_times(event.since) for event in events if explains(fault, event, real_times, margin)]
         named[fault.kind] = round(min(map(min, reported)) - fault.since, 1) if reported and all(reported) else None
-        if len(found) > 1:
+        if len(identifying) > 1:
             repeated.append(fault.kind)
     return Verdict(false, named, missed, repeated, examples)
 
 
 def write_frames(frames, path):
-    """Write frames as a capture."""
+    """Write the frames to a file, and return its path."""
     with CaptureWriter(path) as file:
         for frame in frames:
             file.frame(frame)
@@ -132,11 +134,12 @@ def write_frames(frames, path):
 
 
 def answer(command, options, paths):
-    """What a command prints: one object for each line. Raises ValueError if it does not know its options."""
-    printed, complaints = io.TextIOWrapper(io.BytesIO()), io.StringIO()
-    with redirect_stdout(printed), redirect_stderr(complaints):
-        code = run([command, "--json", *options, *map(str, paths)])
-    printed.flush()
-    if code == WRONG_USAGE:
-        raise ValueError(complaints.getvalue())
-    return list(map(json.loads, printed.buffer.getvalue().splitlines()))
+    """Run a command with ``--json``, and return the objects that it prints. Raises ValueError if it rejects the
+    options."""
+    stdout, stderr = io.TextIOWrapper(io.BytesIO()), io.StringIO()
+    with redirect_stdout(stdout), redirect_stderr(stderr):
+        exit_code = run([command, "--json", *options, *map(str, paths)])
+    stdout.flush()
+    if exit_code == WRONG_USAGE:
+        raise ValueError(stderr.getvalue())
+    return list(map(json.loads, stdout.buffer.getvalue().splitlines()))

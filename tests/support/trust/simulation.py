@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Run a story on real nodes in simulated time, and write what captures of it would have."""
+"""Runs a story on real nodes in simulated time, and writes captures of the result."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Datagram(NamedTuple):
 
     sent: float
     arrived: float
-    """0 if it was lost."""
+    """This is 0 if the datagram was lost."""
     source: bytes
     destination: bytes
     payload: bytes
@@ -37,21 +37,23 @@ class Datagram(NamedTuple):
 
 
 class Simulation:
-    """What the nodes of a story have sent, and what they thought of each other."""
+    """Runs a story, and keeps what its nodes sent and what they thought of each other."""
 
     def __init__(self, story):
         self.story = story
         program, script = peer_program().with_name("simulate"), json.dumps(story.script()).encode()
-        done = subprocess.run([program], input=script, capture_output=True, check=False)
-        assert not done.returncode, done.stderr[-500:]
-        self.datagrams = list(_datagrams(done.stdout))
+        result = subprocess.run([program], input=script, capture_output=True, check=False)
+        assert not result.returncode, result.stderr[-500:]
+        self.datagrams = list(_datagrams(result.stdout))
         self.views = defaultdict(list)
-        """By address: ``at`` which time the node's ``live`` peers or its ``readiness`` changed, and to what."""
-        for view in map(json.loads, done.stderr.splitlines()):
+        """For each address, the changes in the node's ``live`` peers or its ``readiness``, each with its time in
+        ``at``."""
+        for view in map(json.loads, result.stderr.splitlines()):
             self.views[view["host"]].append(view)
 
     def captured(self, machine=None):
-        """The time and the datagram of what one machine sent and received, or else of all that was sent."""
+        """Return (time, datagram) for everything that a machine sent and received, or by default for the whole
+        network."""
         seen = []
         for datagram in self.datagrams:
             sender, receiver = datagram.machines
@@ -59,10 +61,10 @@ class Simulation:
                 seen.append((datagram.sent, datagram))
             elif machine.number == receiver and datagram.arrived:
                 seen.append((datagram.arrived - 0.0002, datagram))
-        return sorted((each for each in seen if WARM_UP <= each[0] < self.story.end), key=lambda each: each[0])
+        return sorted((pair for pair in seen if WARM_UP <= pair[0] < self.story.end), key=lambda pair: pair[0])
 
     def times_when(self, machine, holds):
-        """Yield the start and the end of each time in which ``holds(view)`` is true of a pod of the machine."""
+        """Yield the start and end of each period in which ``holds(view)`` is true for one of the machine's pods."""
         for pod in machine.pods:
             end = min(pod.until, self.story.end)
             views = [view for view in self.views[pod.host] if pod.since <= view["at"] <= end]
@@ -72,20 +74,20 @@ class Simulation:
 
 
 def _datagrams(data):
-    at = 0
-    while at < len(data):
-        sent, arrived, source, destination, size = _HEAD.unpack_from(data, at)
-        at += _HEAD.size + size
-        yield Datagram(sent / 1000, arrived / 1000, source, destination, data[at - size : at])
+    offset = 0
+    while offset < len(data):
+        sent, arrived, source, destination, size = _HEAD.unpack_from(data, offset)
+        offset += _HEAD.size + size
+        yield Datagram(sent / 1000, arrived / 1000, source, destination, data[offset - size : offset])
 
 
 def address_of(packed):
-    """The address of a ``Datagram`` as text."""
+    """Convert an address in a ``Datagram`` to a string."""
     return socket.inet_ntoa(packed)
 
 
 def write_simulated_capture(path, captured, clock=0.0, snap_length=65535):
-    """Write times and datagrams as a capture whose clock is so many seconds ahead. Return the path."""
+    """Write (time, datagram) pairs to a pcap file whose clock is ``clock`` seconds ahead, and return its path."""
     with open(path, "wb") as file:
         file.write(pcap_header(RAW_IPV4, snap_length=65535))
         for time, (_, _, source, destination, payload) in captured:
@@ -98,6 +100,8 @@ def write_simulated_capture(path, captured, clock=0.0, snap_length=65535):
 
 
 def write_rotated(path, captured, seconds, clock=0.0):
-    """Write a new file every so many seconds, named as ``tcpdump -C`` does. Return the paths."""
-    by_file = groupby(captured, lambda each: int((each[0] - WARM_UP) // seconds))
-    return [write_simulated_capture(path.with_name(f"{path.name}{number}"), some, clock) for number, some in by_file]
+    """Write one file per period of ``seconds``, named as by ``tcpdump -C``, and return their paths."""
+    by_file = groupby(captured, lambda pair: int((pair[0] - WARM_UP) // seconds))
+    return [
+        write_simulated_capture(path.with_name(f"{path.name}{number}"), packets, clock) for number, packets in by_file
+    ]

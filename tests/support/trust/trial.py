@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Capture a simulated story in several ways, run the commands as a user does, and let the judge decide."""
+"""Simulates a story, captures it in several ways, runs the commands on each capture, and has the result judged.
+
+stories.py invents a cluster and its faults, simulation.py runs it on real nodes, and judge.py checks the diagnosis. The
+other modules in this folder do a similar job for recordings of real processes, starting from recorded.py.
+"""
 
 from __future__ import annotations
 
@@ -23,28 +27,28 @@ from tests.support.commands import run
 from tests.support.trust.judge import Judge, View, disagreements
 from tests.support.trust.simulation import Simulation, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP, Story
-from tests.support.watching import watcher_of
+from tests.support.watching import last_watch_snapshot
 
 
 class Result(NamedTuple):
-    """One diagnosis, and what is wrong with it."""
+    """One diagnosis, and any mistakes in it."""
 
     seed: int
     view: str
     mistakes: list[tuple[str, str]]
-    """The name of each failed check, and what it is about."""
+    """The name of each check that failed, and what it failed on."""
     arguments: list[str]
     truth: list[str]
 
     def __str__(self):
-        lines = [f"{name}: {subject}" for name, subject in self.mistakes] + [f"truth: {each}" for each in self.truth]
+        lines = [f"{name}: {subject}" for name, subject in self.mistakes] + [f"truth: {fact}" for fact in self.truth]
         return "\n    ".join(
             [f"seed {self.seed}, {self.view}: scapy-chitchat diagnose {shlex.join(self.arguments)}", *lines]
         )
 
 
 def try_seed(seed, keep: Path, kind=Story) -> list[Result]:
-    """Judge four diagnoses of a story. If one is wrong, the captures stay in a folder below ``keep``."""
+    """Judge four diagnoses of a story. If any is wrong, copy the captures to a folder under ``keep``."""
     with TemporaryDirectory() as temporary:
         results = []
         try:
@@ -54,110 +58,106 @@ def try_seed(seed, keep: Path, kind=Story) -> list[Result]:
         if any(result.mistakes for result in results):
             shutil.copytree(temporary, keep / str(seed), dirs_exist_ok=True)
     kept = str(keep / str(seed))
-    return [each._replace(arguments=[word.replace(temporary, kept) for word in each.arguments]) for each in results]
+    return [
+        result._replace(arguments=[word.replace(temporary, kept) for word in result.arguments]) for result in results
+    ]
 
 
 class _Trial:
     def __init__(self, story, folder):
-        self.story, self.folder, self.pick = story, folder, random.Random(-story.seed)
+        self.story, self.folder, self.rng = story, folder, random.Random(-story.seed)
         self.simulation = Simulation(self.story)
 
     def results(self):
-        story, pick, captured = self.story, self.pick, self.simulation.captured
+        story, rng, captured = self.story, self.rng, self.simulation.captured
         faulty = [machine for fault in story.faults for machine in fault.machines]
-        lasting = [each for each in story.machines if each.pods[0].since < WARM_UP]
-        host = pick.choice(faulty if faulty and pick.random() < 0.3 else lasting)
-        hosts = [host, *pick.sample([each for each in lasting if each is not host], 2)]
+        present_from_the_start = [candidate for candidate in story.machines if candidate.pods[0].since < WARM_UP]
+        host = rng.choice(faulty if faulty and rng.random() < 0.3 else present_from_the_start)
+        hosts = [host, *rng.sample([candidate for candidate in present_from_the_start if candidate is not host], 2)]
 
         yield self._judged(
             "network", View(story.machines), [write_simulated_capture(self.folder / "network.pcap", captured())]
         )[0]
 
-        one = write_simulated_capture(self.folder / "host.pcap", captured(host))
-        result, whole = self._judged("one host", View([host]), [one])
-        said = [entry.printed for entry in whole.entries]
-        result.mistakes.extend(("command prints nothing", each) for each in _silent_commands(said))
+        one_host = write_simulated_capture(self.folder / "host.pcap", captured(host))
+        result, whole = self._judged("one host", View([host]), [one_host])
+        entries = [entry.printed for entry in whole.entries]
+        result.mistakes.extend(("command prints nothing", command) for command in _commands_without_output(entries))
         if story.seed % 4 == 0:
-            result.mistakes.extend(("views disagree", each) for each in _other_views(one, said))
+            result.mistakes.extend(("views disagree", output) for output in _disagreeing_outputs(one_host, entries))
         yield result
 
         (self.folder / "hosts").mkdir()
-        clocks = pick.sample([0, 0.003, pick.choice([-1, 1]) * pick.choice([0.02, 2, 6, 20])], 3)
+        clocks = rng.sample([0, 0.003, rng.choice([-1, 1]) * rng.choice([0.02, 2, 6, 20])], 3)
         for number, (machine, clock) in enumerate(zip(hosts, clocks, strict=True), 1):
             path = self.folder / "hosts" / f"host{number}.pcap"
-            write_rotated(path, captured(machine), pick.choice([60, 150, 1000]), clock)
+            write_rotated(path, captured(machine), rng.choice([60, 150, 1000]), clock)
         view = View(hosts, clock=max(map(abs, clocks)))
         result, several = self._judged("three hosts", view, [self.folder / "hosts"])
         yield result
 
-        if pick.random() < 0.5:
-            yield self._part(whole, one)
+        if rng.random() < 0.5:
+            yield self._part(whole, one_host)
         else:
             yield self._part(several, self.folder / "hosts")
 
     def _part(self, whole, capture):
-        """Judge a part of a capture whose whole was judged before."""
-        since = self.pick.randint(WARM_UP + 10, self.story.end - 70)
-        until = since + self.pick.choice([20, 60])
+        """Judge a random period of a capture, and compare that with the judgement of the ``whole`` of it."""
+        since = self.rng.randint(WARM_UP + 10, self.story.end - 70)
+        until = since + self.rng.choice([20, 60])
         view = View(whole.view.machines, since, until, whole.view.clock, is_rotated=capture.is_dir())
-        times = [time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(EPOCH + each)) for each in (since, until)]
+        times = [time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(EPOCH + second)) for second in (since, until)]
         result, part = self._judged("part", view, ["--since", times[0], "--until", times[1], capture])
         result.mistakes.extend(("part disagrees", str(fault)) for fault in disagreements(whole, part))
         return result
 
     def _judged(self, name, view, arguments):
-        done = run("diagnose", "--json", *arguments)
-        judge = Judge(self.simulation, view, list(map(json.loads, done.stdout.splitlines())))
-        wrongs = judge.mistakes()
-        has_gap = done.returncode == 1 and not judge.verdicts and len(view.machines) == 1 and self.story.faults
-        if done.returncode != (3 if judge.verdicts else 0) and not has_gap:
-            wrongs.append(("exit code", f"{done.returncode}: {done.stderr}"))
+        result = run("diagnose", "--json", *arguments)
+        judge = Judge(self.simulation, view, list(map(json.loads, result.stdout.splitlines())))
+        mistakes = judge.mistakes()
+        has_gap = result.returncode == 1 and not judge.verdicts and len(view.machines) == 1 and self.story.faults
+        if result.returncode != (3 if judge.verdicts else 0) and not has_gap:
+            mistakes.append(("exit code", f"{result.returncode}: {result.stderr}"))
         truth = [
             f"{self.story.platform}, {self.story.end - WARM_UP} s, grace period {self.story.grace} s",
             *map(str, judge.incidents),
         ]
         if len(view.machines) < len(self.story.machines):
             truth.append(f"captured on {', '.join(machine.pods[0].name for machine in view.machines)}")
-        return Result(self.story.seed, name, wrongs, list(map(str, arguments)), truth), judge
+        return Result(self.story.seed, name, mistakes, list(map(str, arguments)), truth), judge
 
 
-def _silent_commands(said):
-    commands = {entry["next"] for entry in said}
+def _commands_without_output(entries):
+    commands = {entry["next"] for entry in entries}
     return [command for command in sorted(commands) if not run(*shlex.split(command)[1:]).stdout.strip()]
 
 
-def _other_views(capture, said):
-    """Yield the name of each view that does not show the entries of ``diagnose``."""
+def _disagreeing_outputs(capture, entries):
+    """Yield the name of each other output that disagrees with the entries from ``diagnose``."""
     page = html.unescape(run("report", capture, "-o", "-").stdout)
-    if any(entry["text"] not in page for entry in said) or ("No problem found" in page) != all(
-        each["severity"] == "note" for each in said
+    if any(entry["text"] not in page for entry in entries) or ("No problem found" in page) != all(
+        entry["severity"] == "note" for entry in entries
     ):
         yield "report"
 
-    watcher = watcher_of(capture, speed=1e9)
-    watcher.start()
-    while not (watcher.at_end and watcher.ask().ended):
-        time.sleep(0.01)
-    watcher.stop()
-    watcher.join()
-    if [(each.severity, each.text) for each in watcher.latest.problems] != [
-        (each["severity"], each["text"]) for each in said
-    ]:
+    watched = [(problem.severity, problem.text) for problem in last_watch_snapshot(capture).problems]
+    if watched != [(entry["severity"], entry["text"]) for entry in entries]:
         yield "watch"
 
     tally = Tally()
     for message in sent_messages(read_messages(capture)):
         tally.take(message)
-    (gauge,) = (each for each in families(tally, Counters(), 0, tally.last) if each.name == "chitchat_problems")
-    measured = Counter({(each.labels["kind"], each.labels["severity"]): each.value for each in gauge.samples})
-    # for the metrics, a node that has left the digests is no member
+    metrics = families(tally, Counters(), 0, tally.last)
+    (gauge,) = (family for family in metrics if family.name == "chitchat_problems")
+    measured = Counter({(sample.labels["kind"], sample.labels["severity"]): sample.value for sample in gauge.samples})
+    # The metrics don't count a node that has been dropped from the digests.
     members = {node.node_id for figures in tally.cluster.figures(tally.last) for node in figures.nodes}
-    lasting = [each for each in said if each["until"] is None and each["severity"] != "note"]
-    expected = Counter((each["kind"], each["severity"]) for each in lasting)
+    ongoing = [entry for entry in entries if entry["until"] is None and entry["severity"] != "note"]
+    expected = Counter((entry["kind"], entry["severity"]) for entry in ongoing)
     optional = Counter(
-        (each["kind"], each["severity"])
-        for each in lasting
-        if "no longer listed in the digests" in each["text"] or not members >= {*each["nodes"]}
+        (entry["kind"], entry["severity"])
+        for entry in ongoing
+        if "no longer listed in the digests" in entry["text"] or not members >= {*entry["nodes"]}
     )
     if not expected - optional <= +measured <= expected:
         yield "metrics"
