@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Each rule of loss accounting, without an engine or a capture."""
+"""Tests each of the eight numbered rules in the docstring of loss_accounting.py.
 
-from __future__ import annotations
-
-from array import array
+A node's heartbeat counts the messages that it reads. A captured message that it didn't read is *skipped*, and a step of
+its heartbeat that no captured message accounts for is *unexplained*.
+"""
 
 import pytest
 
@@ -13,124 +13,172 @@ from scapy_chitchat.cluster.inference.loss_accounting import LossAccounting
 from scapy_chitchat.cluster.nodes.life import Life
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.traffic.decoding import Roster
-from scapy_chitchat.cluster.traffic.digests import Digest
 from scapy_chitchat.cluster.traffic.inbox import Delivered, InboxResult
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
+from tests.support.scripted_messages import A, B, C, Entry, Section, digest_columns, engine_after_handshake, kv
 
-ASKER, RECEIVER, EARLIER = range(3)
-START = 100 * SECOND
+SENDER, RECEIVER, OLD_RECEIVER = range(3)
+"""The generations. The last is the receiver before it restarted, and has the same address."""
+SENDER_ADDRESS, RECEIVER_ADDRESS = "10.0.0.1:7280", "10.0.0.2:7280"
+SENT_AT = 100 * SECOND
+
+
+def message(kind):
+    return Delivered(SENT_AT, frame=1, kind=kind, source=SENDER_ADDRESS, to=RECEIVER_ADDRESS, sender=SENDER, length=100)
 
 
 class TwoNodes:
-    """The loss accounting of two live nodes with rounds of a second. The receiver had an earlier generation."""
+    """A ``LossAccounting`` for a live sender and receiver, whose rounds take a second."""
 
-    def __init__(self, answer_size: int = 0) -> None:
+    def __init__(self, answer_size=0):
         roster = Roster()
-        ids = [("a", 1, "10.0.0.1:1"), ("b", 2, "10.0.0.2:1"), ("b", 1, "10.0.0.2:1")]
-        lives = {roster[each]: Life.first_named(SECOND) for each in ids}
+        ids = [("sender", 1, SENDER_ADDRESS), ("receiver", 2, RECEIVER_ADDRESS), ("receiver", 1, RECEIVER_ADDRESS)]
+        lives = {roster[identity]: Life.first_named(SECOND) for identity in ids}
+        self.receiver_life = lives[RECEIVER]
+        self.receiver_life.came_alive(SECOND)
+
         peers = Peers(roster)
-        self.pair = peers.pair(peers.at("10.0.0.1", 1), peers.at("10.0.0.2", 1))
-        self.asker, self.receiver = Observer(ASKER, None), Observer(RECEIVER, None)
-        self.asker.spoke_from(self.pair.source)
+        self.pair = peers.pair(peers.at("10.0.0.1", 7280), peers.at("10.0.0.2", 7280))
+        self.sender, self.receiver = Observer(SENDER, None), Observer(RECEIVER, None)
+        self.sender.spoke_from(self.pair.source)
         self.receiver.spoke_from(self.pair.destination)
-        self.life = lives[RECEIVER]
-        self.life.came_alive(SECOND)
+
         self.clock = ClusterClock()
-        self.events: list[str] = []
-        observers = {ASKER: self.asker, RECEIVER: self.receiver}
-        self.losses = LossAccounting(observers, lives, peers, lambda *_: answer_size, self.clock, self.emit)
+        self.event_kinds = []
+        self.losses = LossAccounting(
+            observers={SENDER: self.sender, RECEIVER: self.receiver},
+            lives=lives,
+            peers=peers,
+            answer_size=lambda *_: answer_size,
+            clock=self.clock,
+            emit=lambda kind, _generation, **_fields: self.event_kinds.append(kind),
+        )
 
-    def emit(self, event: str, subject: int, **fields: object) -> None:
-        self.events.append(event)
-
-    def settle(self, *, read: int = 0, skipped: int = 0, unexplained: int = 0, kind: str = "Ack") -> None:
-        """Let the receiver's digest show what became of so many messages."""
+    def receiver_sends_digest(self, *, read=0, skipped=0, unexplained=0, kind="Ack"):
+        """Account for a digest which shows that the receiver has read or skipped this many messages."""
         result = InboxResult([message(kind)] * read, [message(kind)] * skipped, unexplained)
         self.losses.inbox_settled(self.receiver, result, begins_round=False, interval=SECOND)
 
-    def time_out(self) -> None:
-        """Let a Syn from the time START stay without an answer."""
-        self.losses.request_timed_out(message("Syn"), self.pair, START + 3 * SECOND, frame=2, interval=SECOND)
+    def syn_times_out(self):
+        """Give up on a Syn three rounds after SENT_AT."""
+        self.losses.request_timed_out(message("Syn"), self.pair, now=SENT_AT + 3 * SECOND, frame=2, interval=SECOND)
 
 
-def message(kind: str) -> Delivered:
-    return Delivered(START, 1, kind, "10.0.0.1:1", "10.0.0.2:1", ASKER, 100)
-
-
-@pytest.mark.parametrize(("read", "has_traffic"), [(79, False), (80, True)])
-def test_rule_1_has_traffic_of_needs_80_percent_of_the_messages(read: int, has_traffic: bool) -> None:
+@pytest.mark.parametrize(("captured", "expected"), [(79, False), (80, True)])
+def test_rule_1_has_traffic_of_needs_80_percent_of_the_messages(captured, expected):
     nodes = TwoNodes()
-    nodes.settle(read=read, unexplained=100 - read)
-    assert nodes.losses.has_traffic_of(RECEIVER) == has_traffic
+    nodes.receiver_sends_digest(read=captured, unexplained=100 - captured)
+    assert nodes.losses.has_traffic_of(RECEIVER) is expected
 
 
-@pytest.mark.parametrize(("uncaptured", "has_traffic"), [(0, True), (1, True), (4, True), (20, False)])
-def test_rule_1_has_traffic_of_is_true_if_a_node_reads_almost_nothing(uncaptured: int, has_traffic: bool) -> None:
+@pytest.mark.parametrize(("uncaptured", "expected"), [(0, True), (1, True), (4, True), (5, False)])
+def test_rule_1_has_traffic_of_is_true_if_a_node_reads_almost_nothing(uncaptured, expected):
+    """A node that is cut off may still read a few local probes. One message per five rounds is allowed."""
     nodes = TwoNodes()
     nodes.receiver.rounds.count = 20
-    nodes.settle(unexplained=uncaptured)
-    assert nodes.losses.has_traffic_of(RECEIVER) == has_traffic
+    nodes.receiver_sends_digest(unexplained=uncaptured)
+    assert nodes.losses.has_traffic_of(RECEIVER) is expected
     assert nodes.losses.share([RECEIVER]) is None
 
 
 @pytest.mark.parametrize(
-    ("missing", "since", "is_whole"), [(0, 0, True), (1, 99, False), (1, 100, True), (2, 100, False)]
+    ("missing", "captured_since", "expected"),
+    [
+        pytest.param(0, 0, True, id="no gap"),
+        pytest.param(1, 99, False, id="99 messages after a gap"),
+        pytest.param(1, 100, True, id="100 messages after a gap"),
+        pytest.param(2, 100, False, id="1 percent of all messages missing"),
+    ],
 )
-def test_rule_2_is_whole_again_100_messages_after_a_small_gap(missing: int, since: int, is_whole: bool) -> None:
+def test_rule_2_is_whole_again_100_messages_after_a_small_gap(missing, captured_since, expected):
     nodes = TwoNodes()
-    nodes.settle(read=100, unexplained=missing)
-    nodes.settle(read=since)
-    assert nodes.losses.is_whole(nodes.receiver.inbox) == is_whole
+    nodes.receiver_sends_digest(read=100, unexplained=missing)
+    nodes.receiver_sends_digest(read=captured_since)
+    assert nodes.losses.is_whole(nodes.receiver.inbox) is expected
 
 
-@pytest.mark.parametrize(("known", "not_captured"), [(ASKER, 7), (EARLIER, 1)])
-def test_rule_3_handshakes_of_a_node_with_itself_do_not_count_as_not_captured(known: int, not_captured: int) -> None:
+@pytest.mark.parametrize(
+    ("known_generation", "not_captured"),
+    [
+        pytest.param(SENDER, 7, id="knows only a peer"),
+        pytest.param(OLD_RECEIVER, 7 - 2 * 3, id="knows its old generation: two handshakes of three messages"),
+    ],
+)
+def test_rule_3_handshakes_of_a_node_with_itself_do_not_count_as_not_captured(known_generation, not_captured):
     nodes = TwoNodes()
-    nodes.receiver.last_digest = Digest({known: 0}, array("Q", [1]), array("Q", [0]), array("Q", [0]))
-    nodes.settle(unexplained=7)
+    nodes.receiver.last_digest = digest_columns({known_generation: Entry(heartbeat=1)})
+    nodes.receiver_sends_digest(unexplained=7)
     assert nodes.losses.not_captured == not_captured
 
 
-@pytest.mark.parametrize(("unexplained", "events"), [(0, ["not-read"]), (1, ["not-captured"])])
-def test_rule_4_skipped_message_is_not_read_only_without_unexplained_steps(unexplained: int, events: list[str]) -> None:
+@pytest.mark.parametrize(("unexplained", "event_kind"), [(0, "not-read"), (1, "not-captured")])
+def test_rule_4_skipped_message_is_not_read_only_without_unexplained_steps(unexplained, event_kind):
     nodes = TwoNodes()
-    nodes.settle(skipped=1, unexplained=unexplained)
-    assert nodes.events == events
+    nodes.receiver_sends_digest(skipped=1, unexplained=unexplained)
+    assert nodes.event_kinds == [event_kind]
 
 
-@pytest.mark.parametrize(("size", "events"), [(MAX_DATAGRAM, []), (MAX_DATAGRAM + 1, ["oversized-answer"])])
-def test_rule_5_unanswered_syn_is_oversized_answer_above_max_datagram(size: int, events: list[str]) -> None:
+@pytest.mark.parametrize(("size", "event_kinds"), [(MAX_DATAGRAM, []), (MAX_DATAGRAM + 1, ["oversized-answer"])])
+def test_rule_5_unanswered_syn_is_oversized_answer_above_max_datagram(size, event_kinds):
     nodes = TwoNodes(answer_size=size)
-    nodes.settle(read=1, kind="Syn")
-    assert nodes.events == events
+    nodes.receiver_sends_digest(read=1, kind="Syn")
+    assert nodes.event_kinds == event_kinds
 
 
-@pytest.mark.parametrize(("milliseconds", "not_captured"), [(1874, 1), (1875, 0)])
-def test_rule_6_rounds_without_a_syn_do_not_count_as_not_captured(milliseconds: int, not_captured: int) -> None:
+@pytest.mark.parametrize(
+    ("value_size", "unanswered_peers"),
+    [pytest.param(100, [], id="small values"), pytest.param(40_000, [B.address], id="only one value fits at a time")],
+)
+def test_rule_5_answer_size_adds_up_all_values_that_the_peer_is_missing(value_size, unanswered_peers):
+    value = "v" * value_size
+    engine = engine_after_handshake()
+    # The engine sees two more of A's values, in separate messages.
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
+    digest = {A: Entry(heartbeat=3, max_version=2), C: Entry(heartbeat=2)}
+    engine.syn_ack(A, C, digest, Section(A, [kv("k", version=1), kv("l", version=2, value=value)]))
+    engine.syn(A, C, {A: Entry(heartbeat=4, max_version=3), C: Entry(heartbeat=2)})
+    engine.ack(A, B, Section(A, [kv("m", version=3, value=value)], from_version=2))
+    # B asks for everything. A's heartbeat then shows that it has read the Syn, but it sends no SynAck.
+    engine.syn(B, A, {B: Entry(heartbeat=5)})
+    engine.syn(A, C, {A: Entry(heartbeat=6, max_version=3), B: Entry(heartbeat=5), C: Entry(heartbeat=2)})
+    assert [event.to for event in engine.events_of("oversized-answer")] == unanswered_peers
+
+
+@pytest.mark.parametrize(("elapsed_ms", "not_captured"), [(1874, 1), (1875, 0)])
+def test_rule_6_rounds_without_a_syn_do_not_count_as_not_captured(elapsed_ms, not_captured):
+    """A round may begin an eighth of the interval early, so two of them fit into 1,875 ms."""
     nodes = TwoNodes()
-    nodes.receiver.rounds.began(2, "10.0.0.1:1", START, last_stall=(0, 0))
-    nodes.clock.message_captured(START + milliseconds * MILLISECOND, frame=2, decimals=6)
-    nodes.settle(unexplained=2)
+    nodes.receiver.rounds.began(heartbeat=2, to=SENDER_ADDRESS, now=SENT_AT, last_stall=(0, 0))
+    nodes.clock.message_captured(SENT_AT + elapsed_ms * MILLISECOND, frame=2, decimals=6)
+    nodes.receiver_sends_digest(unexplained=2)
     assert nodes.losses.not_captured == not_captured
 
 
-@pytest.mark.parametrize(("seconds", "unexplained", "events"), [(2, 0, ["unanswered"]), (1, 0, []), (2, 1, [])])
-def test_rule_7_unanswered_needs_a_later_digest_from_the_sender(
-    seconds: int, unexplained: int, events: list[str]
-) -> None:
+@pytest.mark.parametrize(
+    ("digest_after", "unexplained", "event_kinds"),
+    [
+        pytest.param(2 * SECOND, 0, ["unanswered"], id="proven"),
+        pytest.param(1 * SECOND, 0, [], id="digest is too early"),
+        pytest.param(2 * SECOND, 1, [], id="an uncaptured message may be the answer"),
+    ],
+)
+def test_rule_7_unanswered_needs_a_later_digest_from_the_sender(digest_after, unexplained, event_kinds):
     nodes = TwoNodes()
-    nodes.asker.last_digest_at = START + seconds * SECOND
-    nodes.asker.inbox.heartbeat_rose_unexplained(unexplained)
-    nodes.time_out()
-    assert nodes.events == events
+    nodes.sender.last_digest_at = SENT_AT + digest_after
+    nodes.sender.inbox.heartbeat_rose_unexplained(unexplained)
+    nodes.syn_times_out()
+    assert nodes.event_kinds == event_kinds
 
 
-@pytest.mark.parametrize(("seconds", "is_lost"), [(1, False), (2, True)])
-def test_rule_8_request_is_lost_only_if_the_receiver_outlives_it_by_a_round(seconds: int, is_lost: bool) -> None:
+@pytest.mark.parametrize(
+    ("alive_for", "is_lost"),
+    [pytest.param(1 * SECOND, False, id="one round"), pytest.param(2 * SECOND, True, id="two rounds")],
+)
+def test_rule_8_request_is_lost_only_if_the_receiver_outlives_it_by_a_round(alive_for, is_lost):
     nodes = TwoNodes()
-    nodes.asker.last_digest_at = START + 2 * SECOND
-    nodes.life.heartbeat_rose(9, START + seconds * SECOND, interval=SECOND, capture_resumed=0)
-    nodes.time_out()
+    nodes.sender.last_digest_at = SENT_AT + 2 * SECOND
+    nodes.receiver_life.heartbeat_rose(heartbeat=9, now=SENT_AT + alive_for, interval=SECOND, capture_resumed=0)
+    nodes.syn_times_out()
     assert [outcome.is_lost for outcome in nodes.pair.outcomes] == [is_lost]
-    assert len(nodes.losses.lost_requests) == nodes.pair.lost_syns == is_lost
+    assert len(nodes.losses.lost_requests) == nodes.pair.lost_syns == int(is_lost)

@@ -1,35 +1,53 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""When a version is everywhere."""
+"""Tests when ``Propagation`` decides that a version has reached every observer, if one of them has died.
 
-from __future__ import annotations
+Only the order of the times matters, so they are small integers.
+"""
 
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.inference.propagation import Propagation
 from scapy_chitchat.cluster.nodes.observer import Observer
 
-OWNER, AT_WORK, KILLED = range(3)
+OWNER, HEALTHY, DEAD = range(3)
 
 
-def test_version_does_not_wait_for_an_observer_that_was_declared_dead() -> None:
-    propagation = Propagation(Settings(), "c", [], lambda *_, **fields: None)
-    at_work, killed = observers = [Observer(run, None) for run in (AT_WORK, KILLED)]
-    for each in observers:
-        each.has_stated, each.last_digest_at = True, 1
-    propagation.give_up_observer(KILLED, 5)
-    propagation.watch_version(OWNER, 1, 6, observers)
-    assert [each.version for each in propagation.note_replica(OWNER, at_work.generation, 1, 7)] == [1]
-    killed.last_digest_at = 8
-    propagation.watch_version(OWNER, 2, 9, observers)
-    assert propagation.note_replica(OWNER, at_work.generation, 2, 10) == []
-    assert [each.version for each in propagation.note_replica(OWNER, killed.generation, 2, 11)] == [2]
+def new_propagation():
+    return Propagation(Settings(), "c", [], lambda *_, **_fields: None)
 
 
-def test_give_up_observer_completes_a_version_as_of_its_last_real_arrival() -> None:
-    propagation = Propagation(Settings(), "c", [], lambda *_, **fields: None)
-    observers = [Observer(run, None) for run in (AT_WORK, KILLED)]
-    for each in observers:
-        each.has_stated, each.last_digest_at = True, 1
-    propagation.watch_version(OWNER, 1, 2, observers)
-    assert propagation.note_replica(OWNER, AT_WORK, 1, 3) == []
-    [(subject, spreading)] = propagation.give_up_observer(KILLED, 9)
-    assert (subject, spreading.version, spreading.last, spreading.last_time) == (OWNER, 1, AT_WORK, 3)
+def observer(generation, *, last_digest_at=1):
+    result = Observer(generation, None)
+    result.has_stated = True
+    result.last_digest_at = last_digest_at
+    return result
+
+
+def completed_versions(propagation, receiver, *, version, time):
+    """Give ``receiver`` a version of OWNER, and return the versions that have now reached everyone."""
+    return [spreading.version for spreading in propagation.note_replica(OWNER, receiver, version, time)]
+
+
+def test_version_does_not_wait_for_an_observer_that_was_declared_dead():
+    propagation = new_propagation()
+    propagation.give_up_observer(DEAD, time=5)
+    propagation.watch_version(OWNER, version=1, time=6, observers=[observer(HEALTHY), observer(DEAD)])
+    assert completed_versions(propagation, HEALTHY, version=1, time=7) == [1]
+
+
+def test_version_waits_for_a_dead_observer_that_has_sent_a_digest_since():
+    propagation = new_propagation()
+    propagation.give_up_observer(DEAD, time=5)
+    observers = [observer(HEALTHY), observer(DEAD, last_digest_at=8)]
+    propagation.watch_version(OWNER, version=1, time=9, observers=observers)
+    assert completed_versions(propagation, HEALTHY, version=1, time=10) == []
+    assert completed_versions(propagation, DEAD, version=1, time=11) == [1]
+
+
+def test_give_up_observer_completes_a_version_as_of_its_last_real_arrival():
+    propagation = new_propagation()
+    propagation.watch_version(OWNER, version=1, time=2, observers=[observer(HEALTHY), observer(DEAD)])
+    assert completed_versions(propagation, HEALTHY, version=1, time=3) == []
+
+    [(subject, spreading)] = propagation.give_up_observer(DEAD, time=9)
+    assert (subject, spreading.version) == (OWNER, 1)
+    assert (spreading.last, spreading.last_time) == (HEALTHY, 3)

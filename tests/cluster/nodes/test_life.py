@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a generation's heartbeat proves about its pauses."""
-
-from __future__ import annotations
+"""Tests how ``Life`` uses the heartbeat after a silence to tell a stalled node from one that was cut off."""
 
 import pytest
 
@@ -9,11 +7,15 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.life import Absence, Life
 
 
-@pytest.mark.parametrize(("heartbeat", "has_stalled"), [(11, True), (30, False)])
-def test_silence_is_a_stall_only_if_the_heartbeat_barely_increased(heartbeat: int, has_stalled: bool) -> None:
-    life = Life.first_named(SECOND)
-    life.came_alive(SECOND)
-    life.heartbeat_rose(10, SECOND, interval=SECOND, capture_resumed=0)
-    life.heartbeat_rose(heartbeat, 21 * SECOND, interval=SECOND, capture_resumed=0)
-    life.spoke_after_pause(SECOND)
-    assert life.absences == [Absence(SECOND, 21 * SECOND, has_stalled)]
+@pytest.mark.parametrize(
+    ("increase", "has_stalled"),
+    [pytest.param(1, True, id="a single round"), pytest.param(20, False, id="a round every second")],
+)
+def test_silence_is_a_stall_only_if_the_heartbeat_barely_increased(increase, has_stalled):
+    silent_from, silent_until = 1 * SECOND, 21 * SECOND
+    life = Life.first_named(silent_from)
+    life.came_alive(silent_from)
+    life.heartbeat_rose(heartbeat=10, now=silent_from, interval=SECOND, capture_resumed=0)
+    life.heartbeat_rose(heartbeat=10 + increase, now=silent_until, interval=SECOND, capture_resumed=0)
+    life.spoke_after_pause(interval=SECOND)
+    assert life.absences == [Absence(silent_from, silent_until, has_stalled=has_stalled)]

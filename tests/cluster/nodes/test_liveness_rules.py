@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Where the outputs agree and differ about dead nodes and silent observers."""
+"""States, metrics and the diagnosis deliberately use different rules for dead nodes and silent observers.
 
-from __future__ import annotations
+Rounds take a second in these tests, so a node has paused after 5 s of silence, and is gone after 10 s.
+"""
 
 import pytest
 
@@ -15,32 +16,36 @@ from scapy_chitchat.cluster.nodes.liveness_rules import (
     is_dead_in_state,
 )
 
+ALL_SAY_DEAD = Votes(alive=0, dead=2)
+HALF_SAY_DEAD = Votes(alive=1, dead=1)
+NO_VERDICTS = Votes(alive=0, dead=0)
+
 
 @pytest.mark.parametrize(
     ("votes", "seconds", "dead_in"),
     [
-        (Votes(alive=0, dead=2), 4, []),
-        (Votes(alive=1, dead=1), 6, ["metrics"]),
-        (Votes(alive=0, dead=2), 6, ["metrics", "diagnosis"]),
-        (Votes(alive=0, dead=0), 10, ["diagnosis"]),
-        (Votes(alive=1, dead=1), 10, ["state", "metrics", "diagnosis"]),
+        pytest.param(ALL_SAY_DEAD, 4, [], id="not yet paused"),
+        pytest.param(HALF_SAY_DEAD, 6, ["metrics"], id="paused, half say dead"),
+        pytest.param(ALL_SAY_DEAD, 6, ["metrics", "diagnosis"], id="paused, all say dead"),
+        pytest.param(NO_VERDICTS, 10, ["diagnosis"], id="gone, no verdicts"),
+        pytest.param(HALF_SAY_DEAD, 10, ["state", "metrics", "diagnosis"], id="gone, half say dead"),
     ],
 )
-def test_state_metrics_and_diagnosis_need_different_evidence_of_death(
-    votes: Votes, seconds: int, dead_in: list[str]
-) -> None:
+def test_state_metrics_and_diagnosis_need_different_evidence_of_death(votes, seconds, dead_in):
     silence = seconds * SECOND
-    answers = {
+    verdicts = {
         "state": is_dead_in_state(lambda: votes, last_spoke=0, now=silence),
-        "metrics": is_dead_in_metrics(votes, silence, SECOND),
-        "diagnosis": is_dead_in_diagnosis(lambda: votes, silence, SECOND, is_replaced=False, has_lived=True),
+        "metrics": is_dead_in_metrics(votes, silence, interval=SECOND),
+        "diagnosis": is_dead_in_diagnosis(lambda: votes, silence, interval=SECOND, is_replaced=False, has_lived=True),
     }
-    assert [output for output, is_dead in answers.items() if is_dead] == dead_in
+    assert [output for output, is_dead in verdicts.items() if is_dead] == dead_in
 
 
-@pytest.mark.parametrize(
-    ("seconds", "in_state", "in_summaries"), [(5, True, True), (10, False, True), (11, False, False)]
-)
-def test_silent_observer_counts_in_summaries_for_ten_seconds(seconds: int, in_state: bool, in_summaries: bool) -> None:
-    assert counts_in_state(0, seconds * SECOND, SECOND) == in_state
-    assert counts_in_summaries(0, seconds * SECOND, SECOND) == in_summaries
+def test_silent_observer_counts_in_a_state_for_five_rounds():
+    assert counts_in_state(last_digest_at=0, now=5 * SECOND, interval=SECOND)
+    assert not counts_in_state(last_digest_at=0, now=6 * SECOND, interval=SECOND)
+
+
+def test_silent_observer_counts_in_summaries_for_ten_seconds():
+    assert counts_in_summaries(last_digest_at=0, now=10 * SECOND, interval=SECOND)
+    assert not counts_in_summaries(last_digest_at=0, now=11 * SECOND, interval=SECOND)

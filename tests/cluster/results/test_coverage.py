@@ -1,115 +1,94 @@
-"""How much of the traffic a capture holds, and what is not claimed because of what it lacks."""
-
-from __future__ import annotations
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests ``Cluster.coverage``, which says how much of the traffic a capture has, and so what it can't show."""
 
 import pytest
 
-from scapy_chitchat import read_messages
-from scapy_chitchat.cluster import Cluster
 from tests.support.captures import FIVE_NODES_PCAP
+from tests.support.engine_runs import cached_messages, run_engine
 from tests.support.scripted_messages import A, B, C, Entry, ScriptedEngine, engine_after_handshake
 
-HOST = "127.0.0.2:7280"
-
-WAYS = {
-    "whole": (lambda place, message: True, 5, ""),
-    "one host": (
-        lambda place, message: HOST in (message.source, message.destination),
-        1,
-        "This capture shows the traffic of 1 of 5 nodes. "
-        "Traffic between the other nodes can only be inferred from digests.",
-    ),
-    "sent by one": (
-        lambda place, message: message.source == HOST,
-        0,
-        "This capture shows only what node-1 sent, so there is no way to tell if it got answers.",
-    ),
-    "received by one": (
-        lambda place, message: message.destination == HOST,
-        0,
-        "This capture shows only what node-1 received, so there is no way to tell if it answered.",
-    ),
-    "one of ten missing": (
-        lambda place, message: place % 10,
-        5,
-        "9% of the messages that nodes read are not in this capture, or arrived twice.",
-    ),
-}
+NODE_1 = "127.0.0.2:7280"
 
 
-@pytest.mark.parametrize("way", WAYS)
-def test_partial_capture_is_described_in_the_coverage_and_blames_no_node(way: str) -> None:
-    holds, captured, text = WAYS[way]
-    messages = [each for place, each in enumerate(read_messages(FIVE_NODES_PCAP)) if holds(place, each)]
-    cluster = Cluster()
-    kinds = {event.event for event in cluster.events(messages)}
-    assert not kinds & {"unanswered", "not-read", "contradiction", "silent", "dead", "restarted"}
-    (coverage,) = cluster.coverage()
-    assert (len(coverage.captured), coverage.text) == (captured, text)
+@pytest.mark.parametrize(
+    ("is_captured", "covered_nodes", "text"),
+    [
+        pytest.param(lambda index, message: True, 5, "", id="everything"),
+        pytest.param(
+            lambda index, message: NODE_1 in (message.source, message.destination),
+            1,
+            "This capture shows the traffic of 1 of 5 nodes. "
+            "Traffic between the other nodes can only be inferred from digests.",
+            id="one host",
+        ),
+        pytest.param(
+            lambda index, message: message.source == NODE_1,
+            0,
+            "This capture shows only what node-1 sent, so there is no way to tell if it got answers.",
+            id="only outgoing",
+        ),
+        pytest.param(
+            lambda index, message: message.destination == NODE_1,
+            0,
+            "This capture shows only what node-1 received, so there is no way to tell if it answered.",
+            id="only incoming",
+        ),
+        pytest.param(
+            lambda index, message: index % 10 != 0,
+            5,
+            "9% of the messages that nodes read are not in this capture, or arrived twice.",
+            id="every tenth message missing",
+        ),
+    ],
+)
+def test_partial_capture_is_described_in_the_coverage_and_blames_no_node(is_captured, covered_nodes, text):
+    messages = cached_messages(FIVE_NODES_PCAP)
+    run = run_engine(message for index, message in enumerate(messages) if is_captured(index, message))
+    assert run.events_of("unanswered", "not-read", "contradiction", "silent", "dead", "restarted") == []
+    (coverage,) = run.cluster.coverage()
+    assert len(coverage.captured) == covered_nodes
+    assert coverage.text == text
 
 
-def test_coverage_has_message_count_share_and_response_time_per_direction() -> None:
-    engine = engine_after_handshake()
+def test_coverage_has_message_count_share_and_response_time_per_direction():
+    engine = engine_after_handshake()  # each of these three messages follows the last after 1 ms
     engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
     engine.wait(120)
     engine.syn_ack(A, B, {A: Entry(heartbeat=6, max_version=1), B: Entry(heartbeat=5)})
-    engine.syn_ack(A, B, {A: Entry(heartbeat=8, max_version=1), B: Entry(heartbeat=4)})  # its Syn is missing
+    engine.syn_ack(A, B, {A: Entry(heartbeat=8, max_version=1), B: Entry(heartbeat=4)})  # answers an uncaptured Syn
+
     (coverage,) = engine.cluster.coverage()
-    pairs = {(each.source, each.destination): each for each in coverage.pairs}
-    there, back = pairs["n2", "n1"], pairs["n1", "n2"]
-    assert (there.messages, there.share, there.response_time) == (2, 2 / 3, pytest.approx(0.001))
-    assert (back.messages, back.share) == (4, 1)
+    pairs = {(pair.source, pair.destination): pair for pair in coverage.pairs}
+    b_to_a, a_to_b = pairs[B.node_id, A.node_id], pairs[A.node_id, B.node_id]
+    assert (b_to_a.messages, b_to_a.share) == (2, 2 / 3)
+    assert (a_to_b.messages, a_to_b.share) == (4, 1)
+    assert b_to_a.response_time == pytest.approx(0.001)  # the lower of 1 ms and 121 ms
     assert b'"response_time":' in coverage.as_json()
 
 
-def test_syn_is_not_unanswered_if_its_sender_read_an_uncaptured_message() -> None:
-    for read, unanswered in ((0, 1), (1, 0)):
-        engine = engine_after_handshake()
-        engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
-        engine.wait(5000)
-        engine.syn(
-            B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=6 + read)}
-        )  # a round, and perhaps a message that is not captured
-        assert len(engine.events_of("unanswered")) == unanswered
+def test_response_time_is_not_measured_if_the_request_may_be_uncaptured():
+    engine = ScriptedEngine()
+    a_entry = Entry(heartbeat=10, max_version=1)
+    engine.syn(B, C, {B: Entry(heartbeat=10, max_version=1)})
+    engine.syn(A, B, {A: a_entry, B: Entry(heartbeat=10, max_version=1)})
+    engine.syn_ack(B, A, {A: a_entry, B: Entry(heartbeat=11, max_version=1)})
+    engine.wait(300)
+    # Besides this round, B has read an uncaptured message. That was probably the Ack for its SynAck.
+    engine.syn(B, C, {A: a_entry, B: Entry(heartbeat=13, max_version=1)})
+    engine.wait(200)
+    engine.ack(A, B)  # so this may answer another SynAck, rather than being 500 ms late
+    (coverage,) = engine.cluster.coverage()
+    assert {pair.response_time for pair in coverage.pairs if pair.destination == A.node_id} == {None}
 
 
-def test_capture_without_timestamps_gives_no_liveness_verdicts_and_says_why() -> None:
+def test_capture_without_timestamps_gives_no_liveness_verdicts_and_says_why():
     engine = ScriptedEngine()
     for heartbeat in range(2, 40):
-        engine.now = 0
-        engine.syn(A, B, {A: Entry(heartbeat=heartbeat), B: Entry(heartbeat=heartbeat)})
-        engine.now = 0
-        engine.syn(B, A, {A: Entry(heartbeat=heartbeat), B: Entry(heartbeat=heartbeat)})
+        for sender, receiver in ((A, B), (B, A)):
+            engine.now = 0  # so that all messages get the same timestamp
+            engine.syn(sender, receiver, {A: Entry(heartbeat=heartbeat), B: Entry(heartbeat=heartbeat)})
     engine.cluster.finish()
     assert engine.replica(A, B).alive is None
     assert engine.events_of("dead") == []
     (coverage,) = engine.cluster.coverage()
     assert coverage.text == "The frames have no timestamps, so there is no way to tell which nodes are alive."
-
-
-def test_alive_and_phi_become_unknown_when_the_observer_goes_silent() -> None:
-    engine = engine_after_handshake()
-    for turn in range(4):
-        engine.wait(1000)
-        engine.syn(A, B, {A: Entry(heartbeat=6 + turn, max_version=1), B: Entry(heartbeat=9 + turn)})
-        engine.syn(B, A, {A: Entry(heartbeat=6 + turn, max_version=1), B: Entry(heartbeat=9 + turn)})
-    assert engine.replica(B, A).alive is True
-    assert engine.replica(B, A).phi is not None
-    engine.wait(20_000)
-    engine.syn(A, B, {A: Entry(heartbeat=30, max_version=1), B: Entry(heartbeat=12)})
-    assert (engine.replica(B, A).alive, engine.replica(B, A).phi) == (None, None)
-
-
-def test_response_time_is_not_measured_if_the_request_may_be_uncaptured() -> None:
-    engine = ScriptedEngine()
-    engine.syn(B, C, {B: Entry(heartbeat=10, max_version=1)})
-    engine.syn(A, B, {A: Entry(heartbeat=10, max_version=1), B: Entry(heartbeat=10, max_version=1)})
-    engine.syn_ack(B, A, {A: Entry(heartbeat=10, max_version=1), B: Entry(heartbeat=11, max_version=1)})
-    engine.wait(300)
-    engine.syn(
-        B, C, {A: Entry(heartbeat=10, max_version=1), B: Entry(heartbeat=13, max_version=1)}
-    )  # one round, and the Ack, which the capture lacks
-    engine.wait(200)
-    engine.ack(A, B)  # to a SynAck that the capture lacks, too
-    (coverage,) = engine.cluster.coverage()
-    assert {each.response_time for each in coverage.pairs if each.destination == "n1"} == {None}

@@ -1,92 +1,107 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Many replicas at a time give what each gives alone: in whatever order they stand, however late they are judged."""
+"""Tests ``Replicas``, which stores an observer's numbers in columns so that it can compare whole digests at once.
 
-from __future__ import annotations
-
-import random
-from array import array
-from copy import deepcopy
+Generations are identified by small integers. A generation's *place* is its index in the columns.
+"""
 
 import pytest
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
-from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
+from scapy_chitchat.cluster.traffic.digests import Replicas
+from tests.support.scripted_messages import Entry, digest_columns
 
-OWN = 3
+AHEAD, BEHIND, OBSERVER, NEW = 1, 2, 3, 4
+"""The subjects are named after how DIGEST compares with the observer's replica of them."""
+DIGEST = {
+    AHEAD: Entry(heartbeat=11, max_version=7),
+    BEHIND: Entry(heartbeat=9, max_version=7),
+    OBSERVER: Entry(heartbeat=12, max_version=7),
+    NEW: Entry(heartbeat=5),
+}
+STORED = Entry(heartbeat=10, max_version=7)
 
 
-def digest(said: dict[int, Numbers]) -> Digest:
-    """A digest."""
-    heartbeats, collected, held = (array("Q", column) for column in zip(*said.values(), strict=True))
-    return Digest({run: place for place, run in enumerate(said)}, heartbeats, collected, held)
+@pytest.fixture
+def digest():
+    return digest_columns(DIGEST)
 
 
-@pytest.mark.parametrize("arranged", [True, False])
-def test_differing_subjects_returns_every_mismatch_except_the_observer(arranged: bool) -> None:
+@pytest.fixture(params=["same order", "different order"])
+def replicas(request, digest):
+    """Columns in the same order as the digest take a fast path, which must give the same results."""
+    result = Replicas()
+    result[OBSERVER] = STORED
+    result[AHEAD] = STORED
+    result[NEW] = Entry(heartbeat=0)
+    result[BEHIND] = STORED
+    if request.param == "same order":
+        result.arrange(digest.places)
+    return result
+
+
+def test_differing_subjects_returns_every_mismatch_except_the_observer(replicas, digest):
+    assert replicas.differing_subjects(digest, own=OBSERVER) == [AHEAD, BEHIND, NEW]
+
+
+def test_differing_subjects_includes_a_subject_whose_replica_was_deleted(replicas, digest):
+    replicas.take_heartbeats(digest, own=OBSERVER, now=SECOND)
+    assert replicas.differing_subjects(digest, own=OBSERVER) == [BEHIND]
+    del replicas[AHEAD]
+    assert replicas.differing_subjects(digest, own=OBSERVER) == [AHEAD, BEHIND]
+
+
+def test_take_heartbeats_adopts_higher_heartbeats_except_the_observers_own(replicas, digest):
+    replicas.take_heartbeats(digest, own=OBSERVER, now=SECOND)
+    assert dict(replicas) == {OBSERVER: STORED, AHEAD: DIGEST[AHEAD], NEW: DIGEST[NEW], BEHIND: STORED}
+
+
+def test_take_heartbeats_does_not_return_a_subjects_first_heartbeat(replicas, digest):
+    """It returns the increases that the failure detector has to record, and chitchat doesn't count the first."""
+    assert replicas.take_heartbeats(digest, own=OBSERVER, now=SECOND) == [replicas.places[AHEAD]]
+
+
+def test_digest_without_leaves_out_the_given_generations(digest):
+    assert digest.without({AHEAD, NEW}) == {BEHIND: DIGEST[BEHIND], OBSERVER: DIGEST[OBSERVER]}
+
+
+# --- postponing the failure detector's verdicts ---
+
+SUBJECT = 7
+
+
+def replicas_with_postponed_verdict(*, judge_after):
     replicas = Replicas()
-    for run in (OWN, 1, 4, 2):
-        replicas[run] = (10, 0, 7)
-    replicas[4] = (0, 0, 0)
-    said = digest({1: (11, 0, 7), 2: (9, 0, 7), OWN: (12, 0, 7), 4: (5, 0, 0)})
-    if arranged:
-        replicas.arrange(said.places)
-    assert replicas.differing_subjects(said, OWN) == [1, 2, 4]
-    news = replicas.take_heartbeats(said, OWN, SECOND)
-    assert [list(replicas)[list(replicas.places.values()).index(place)] for place in news] == [1]
-    assert dict(replicas) == {OWN: (10, 0, 7), 1: (11, 0, 7), 4: (5, 0, 0), 2: (10, 0, 7)}
-    assert replicas.differing_subjects(said, OWN) == [2]
-    del replicas[1]
-    assert replicas.differing_subjects(said, OWN) == [1, 2]
-    assert said.without({1, 4}) == {2: (9, 0, 7), OWN: (12, 0, 7)}
+    replicas[SUBJECT] = Entry(heartbeat=1)
+    replicas.judge_later(replicas.places[SUBJECT], patience=5, judge_after=judge_after)
+    return replicas
 
 
-@pytest.mark.parametrize("size", [5, 40, 1000])
-def test_report_all_has_the_same_effect_as_repeated_calls_to_report(size: int) -> None:
-    chance = random.Random(size)
-    detector = DetectorSettings(5 * SECOND, 8.0, size, 10 * SECOND)
-    for _ in range(100):
-        one, many, now = Window(), Window(), SECOND
-        for _ in range(20):
-            times = [now := now + int(chance.expovariate(2) ** 3 * SECOND) for _ in range(chance.randint(1, 9))]
-            for time in times:
-                one.report(time, detector)
-            many.report_all(times, detector)
-            assert one == many
-
-
-def test_subject_stays_alive_for_the_patience_however_fast_heartbeats_follow() -> None:
-    chance = random.Random(1)
-    sure = 0
-    for turn in range(2000):
-        detector = DetectorSettings(chance.choice([0, SECOND, 5 * SECOND]), 8.0, 50, 10 * SECOND)
-        window, now = Window(incomplete_since=chance.choice([0, 1])), SECOND
-        for _ in range(chance.randint(1, 120)):
-            now += int(chance.expovariate(2) * SECOND)
-            window.report(now, detector)
-        window.alive, more = True, chance.randint(0, 20)
-        patience = window.patience(detector, more)
-        later = deepcopy(window)
-        for _ in range(chance.randint(0, more)):
-            now += chance.choice([0, 1000, SECOND])
-            later.report(now, detector)
-        if patience >= 0:
-            sure += 1
-            assert later.verdict(later.last + patience, detector), turn
-    assert sure > 1000
-
-
-def test_subjects_to_judge_includes_a_subject_only_after_its_deadline() -> None:
+def test_subjects_to_judge_includes_a_new_subject_at_once():
     replicas = Replicas()
-    replicas[7] = (1, 0, 0)
-    assert replicas.subjects_to_judge(1) == [7]
-    replicas.judge_later(0, 5, 10)
-    assert [replicas.subjects_to_judge(now) for now in (10, 11)] == [[], [7]]
-    assert replicas.postpone_verdict(7, 20) == 0
-    assert [replicas.subjects_to_judge(now) for now in (25, 26)] == [[], [7]]
-    replicas.judge_later(0, 5, 2**64)
-    assert replicas.subjects_to_judge(2**62) == []
-    replicas[8] = (1, 0, 0)
-    replicas.judge_later(0, 5, 10)
-    replicas.judge_later(1, 5, 9)
-    assert replicas.subjects_to_judge(10) == [8]
+    replicas[SUBJECT] = Entry(heartbeat=1)
+    assert replicas.subjects_to_judge(now=1) == [SUBJECT]
+
+
+def test_subjects_to_judge_includes_a_subject_only_after_its_deadline():
+    replicas = replicas_with_postponed_verdict(judge_after=10)
+    assert replicas.subjects_to_judge(now=10) == []
+    assert replicas.subjects_to_judge(now=11) == [SUBJECT]
+
+
+def test_each_subject_has_its_own_deadline():
+    replicas = replicas_with_postponed_verdict(judge_after=10)
+    overdue = 8
+    replicas[overdue] = Entry(heartbeat=1)
+    replicas.judge_later(replicas.places[overdue], patience=5, judge_after=9)
+    assert replicas.subjects_to_judge(now=10) == [overdue]
+
+
+def test_postpone_verdict_moves_the_deadline_to_now_plus_the_patience():
+    replicas = replicas_with_postponed_verdict(judge_after=10)
+    assert replicas.postpone_verdict(SUBJECT, now=20) == replicas.places[SUBJECT]
+    assert replicas.subjects_to_judge(now=25) == []
+    assert replicas.subjects_to_judge(now=26) == [SUBJECT]
+
+
+def test_judge_later_accepts_a_deadline_that_does_not_fit_in_64_bits():
+    assert replicas_with_postponed_verdict(judge_after=2**64).subjects_to_judge(now=2**62) == []

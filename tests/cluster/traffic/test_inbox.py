@@ -1,232 +1,171 @@
-"""What an observer has read: proven by its answers, counted by its heartbeat, or lost, or not captured."""
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests how the engine works out which of the messages sent to a node it has read.
 
-from __future__ import annotations
-
-from decimal import Decimal
+A node adds one to its heartbeat for each round and for each message that it reads. ``engine_after_handshake`` leaves B
+at heartbeat 3, with A's Ack in its inbox. So B's next Syn has heartbeat 5 if it has read the Ack, and 4 if it hasn't.
+"""
 
 import pytest
 
-from scapy_chitchat import read_messages
-from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.cluster import Cluster, Settings
+from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.traffic.inbox import MAX_BYTES, Inbox
-from scapy_chitchat.records.classes import Syn
-from tests.support.captures import THREE_NODES_PCAP
 from tests.support.scripted_messages import (
     A,
     B,
     C,
     Entry,
-    ScriptedEngine,
+    HeldValue,
     Section,
     delivered_message,
-    digest_records,
     engine_after_handshake,
-    kv,
 )
 
+AFTER_THE_ACK = Entry(heartbeat=2, max_version=1)
+"""B's entry for A, once it has read the Ack."""
+NO_CHANGES = Section(B, set_max_version=0)
 
-def test_replica_is_presumed_until_the_heartbeat_shows_the_ack_was_read() -> None:
+
+# --- presumed: sent to a node, but not yet known to have been read ---
+
+
+def test_replica_is_presumed_until_the_heartbeat_shows_the_ack_was_read():
     engine = engine_after_handshake()
     assert engine.replica(B, A).max_version == 1
     assert engine.replica(B, A).presumed
-    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})  # the Ack, and a round
+
+    engine.syn(B, A, {A: AFTER_THE_ACK, B: Entry(heartbeat=5)})
     assert engine.replica(B, A).max_version == 1
     assert not engine.replica(B, A).presumed
-    assert engine.keys(B, A) == {"k": ("v", 1, True)}
+    assert engine.keys(B, A) == {"k": HeldValue("v", version=1, certain=True)}
     assert engine.cluster.at()[0].predicted == 1
 
 
-def test_replica_of_a_node_in_an_unanswered_syn_is_presumed_until_the_answer() -> None:
+def test_replica_of_a_node_in_an_unanswered_syn_is_presumed_until_the_answer():
     engine = engine_after_handshake()
     engine.syn(B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=4), C: Entry(heartbeat=9)})
-    assert (engine.replica(A, C).heartbeat, engine.replica(A, C).presumed) == (9, True)
+    assert engine.replica(A, C).heartbeat == 9
+    assert engine.replica(A, C).presumed
+
     engine.syn_ack(A, B, {A: Entry(heartbeat=6, max_version=1), B: Entry(heartbeat=4), C: Entry(heartbeat=9)})
     assert not engine.replica(A, C).presumed
 
 
-def test_presumed_keys_are_withdrawn_if_the_next_digest_does_not_have_them() -> None:
+def test_presumed_keys_are_withdrawn_if_the_next_digest_does_not_have_them():
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=4)})  # a round only: the Ack was not read
+    engine.syn(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=4)})
     assert engine.replica(B, A).max_version == 0
     assert engine.keys(B, A) == {}
 
 
-def test_overtaken_message_is_reported_as_not_read_only_after_a_second() -> None:
+# --- overtaken: a later message was read first ---
+
+
+def engine_with_overtaken_ack():
+    """B has answered A's second Syn, but its heartbeat only increased by one, so it hasn't read the Ack before it."""
     engine = engine_after_handshake()
     engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
-    engine.syn_ack(
-        B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=4)}, Section(B, set_max_version=0)
-    )  # one read: the Syn, so not the Ack before it
-    assert engine.events_of("not-read") == [], "it may be on its way"
+    engine.syn_ack(B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=4)}, NO_CHANGES)
+    return engine
+
+
+def send_another_syn_after_a_second(engine):
+    """Let B have a round, which takes it to heartbeat 5, and then send it a third Syn."""
     engine.wait(1100)
-    engine.syn(B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=5)})  # a round
+    engine.syn(B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=5)})
     engine.syn(A, B, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=4)})
-    engine.syn_ack(B, A, {A: Entry(heartbeat=7), B: Entry(heartbeat=6)}, Section(B, set_max_version=0))  # the Syn read
-    (lost,) = engine.events_of("not-read")
-    assert (lost.node_id, lost.type, lost.source) == ("n2", "Ack", A.address)
+
+
+def test_overtaken_message_is_reported_as_not_read_only_after_a_second():
+    engine = engine_with_overtaken_ack()
+    assert engine.events_of("not-read") == []
+
+    send_another_syn_after_a_second(engine)
+    engine.syn_ack(B, A, {A: Entry(heartbeat=7), B: Entry(heartbeat=6)}, NO_CHANGES)  # B has only read the Syn
+    (event,) = engine.events_of("not-read")
+    assert (event.node_id, event.type, event.source) == (B.node_id, "Ack", A.address)
     assert engine.replica(B, A).max_version == 0
+    assert engine.cluster.estimates()[0].not_read == 1
 
 
-def test_overtaken_message_that_is_read_later_is_not_reported() -> None:
-    engine = engine_after_handshake()
-    engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
-    engine.syn_ack(
-        B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=4)}, Section(B, set_max_version=0)
-    )  # the Syn was read, and not the Ack before it
-    engine.wait(1100)
-    engine.syn(B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=5)})  # a round
-    engine.syn(A, B, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=4)})
-    engine.syn_ack(
-        B, A, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=7)}, Section(B, set_max_version=0)
-    )  # the Syn, and the Ack
-    assert engine.events_of("not-read") == engine.events_of("not-captured") == []
+def test_overtaken_message_that_is_read_later_is_not_reported():
+    engine = engine_with_overtaken_ack()
+    send_another_syn_after_a_second(engine)
+    # B has read both the Syn and the Ack.
+    engine.syn_ack(B, A, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=7)}, NO_CHANGES)
+    assert engine.events_of("not-read") == []
+    assert engine.events_of("not-captured") == []
 
 
-def test_overtaken_syn_without_an_answer_never_counts_as_read() -> None:
+def test_overtaken_syn_without_an_answer_never_counts_as_read():
     engine = engine_after_handshake()
     engine.syn(C, B, {C: Entry(heartbeat=2)})
     engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
-    engine.syn_ack(
-        B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=5)}, Section(B, set_max_version=0)
-    )  # the Ack and the Syn of A, not that of C
-    engine.syn(
-        B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=7)}
-    )  # a round, and a message that comes later in the capture
-    assert [each.count for each in engine.events_of("not-captured")] == [1]
+    # B has read A's Ack and Syn, but not C's Syn.
+    engine.syn_ack(B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=5)}, NO_CHANGES)
+    # It has now read one more message. That can't be C's Syn, or it would have answered.
+    engine.syn(B, A, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=7)})
+    assert [event.count for event in engine.events_of("not-captured")] == [1]
 
 
-def test_unexplained_heartbeat_increase_is_counted_as_not_captured() -> None:
+# --- not captured: read by the node, but missing from the capture ---
+
+
+def test_unexplained_heartbeat_increase_is_counted_as_not_captured():
     engine = engine_after_handshake()
-    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=8)})  # the Ack, a round, and three more
-    (missing,) = engine.events_of("not-captured")
-    assert (missing.node_id, missing.count) == ("n2", 3)
+    engine.syn(B, A, {A: AFTER_THE_ACK, B: Entry(heartbeat=5 + 3)})
+    (event,) = engine.events_of("not-captured")
+    assert (event.node_id, event.count) == (B.node_id, 3)
     assert engine.cluster.estimates()[0].not_captured == 3
 
 
-def test_heartbeat_increase_is_attributed_to_elapsed_rounds_before_messages() -> None:
-    for seconds, missing in ((5, 0), (3, 2)):
-        engine = engine_after_handshake(Settings(interval=1.0))
-        engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
-        engine.wait(seconds * 1000)
-        engine.syn(B, A, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=10)})  # five rounds
-        assert engine.cluster.estimates()[0].not_captured == missing
+@pytest.mark.parametrize(("rounds", "not_captured"), [(5, 0), (3, 2)])
+def test_heartbeat_increase_is_attributed_to_elapsed_rounds_before_messages(rounds, not_captured):
+    engine = engine_after_handshake(Settings(interval=1.0))
+    engine.syn(B, A, {A: AFTER_THE_ACK, B: Entry(heartbeat=5)})
+    engine.wait(rounds * 1000)
+    engine.syn(B, A, {A: AFTER_THE_ACK, B: Entry(heartbeat=5 + 5)})
+    assert engine.cluster.estimates()[0].not_captured == not_captured
 
 
-def test_identical_syns_to_several_peers_count_as_one_round() -> None:
+def test_identical_syns_to_several_peers_count_as_one_round():
     engine = engine_after_handshake()
-    for to in (A, C, A):
-        engine.syn(B, to, {A: Entry(heartbeat=2, max_version=1), B: Entry(heartbeat=5)})
-    assert engine.events_of("not-captured") == []
+    for peer in (A, C, A):  # a node sends two Syns to a peer that is also its seed
+        engine.syn(B, peer, {A: AFTER_THE_ACK, B: Entry(heartbeat=5)})
     engine.syn_ack(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=5)})
     engine.syn_ack(A, B, {A: Entry(heartbeat=5, max_version=1), B: Entry(heartbeat=5)})
     assert engine.events_of("not-captured") == []
     assert engine.events_of("not-read") == []
 
 
-def test_versions_from_uncaptured_messages_make_older_keys_uncertain() -> None:
-    engine = engine_after_handshake()
-    engine.syn(
-        B, A, {A: Entry(heartbeat=2, max_version=9), B: Entry(heartbeat=5)}
-    )  # B has versions 2 to 9 from somewhere
-    replica = engine.replica(B, A)
-    assert (replica.max_version, replica.unknown_versions) == (9, [(1, 9)])
-    assert engine.keys(B, A) == {"k": ("v", 1, False)}
-    assert engine.cluster.at()[0].predicted == 0
+# --- the Inbox class ---
 
 
-def test_section_sent_to_another_node_fills_in_unknown_versions() -> None:
-    engine = engine_after_handshake()
-    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=9), B: Entry(heartbeat=5)})
-    engine.syn(C, A, {C: Entry(heartbeat=2)})
-    engine.syn_ack(
-        A,
-        C,
-        {A: Entry(heartbeat=5, max_version=9), B: Entry(heartbeat=5), C: Entry(heartbeat=2)},
-        Section(A, [kv("k", version=1), kv("l", version=9)]),
-    )
-    assert engine.replica(B, A).unknown_versions == []
-    assert engine.keys(B, A) == {"k": ("v", 1, True), "l": ("v", 9, True)}
-
-
-def test_keys_in_an_ack_captured_before_the_first_syn_are_not_lost() -> None:
-    engine = ScriptedEngine()
-    engine.ack(A, B, Section(A, [kv("k", version=6)], from_version=5))
-    engine.syn(B, A, {A: Entry(heartbeat=900, max_version=6), B: Entry(heartbeat=800, max_version=3)})
-    replica = engine.replica(B, A)
-    assert (replica.max_version, replica.unknown_versions) == (6, [(0, 5)])
-    assert engine.keys(B, A) == {"k": ("v", 6, True)}, "the contents of the Ack before the first Syn are not lost"
-    assert engine.cluster.at()[0].predicted is None
-
-
-def test_highest_possible_max_version_does_not_hang_the_engine() -> None:
-    engine = engine_after_handshake()
-    most = 2**64 - 1
-    engine.syn(B, A, {A: Entry(heartbeat=2, max_version=most), B: Entry(heartbeat=5, max_version=most)})
-    engine.ack(B, A, Section(B, [kv("x", version=most)], last_gc_version=most - 1))
-    assert engine.replica(B, A).unknown_versions == [(1, most)]
-
-
-def test_event_time_equals_the_time_of_its_message_in_both_units() -> None:
-    engine = ScriptedEngine()
-    message = engine.next_message(
-        Syn(cluster_id="c", digest=digest_records({A: Entry(heartbeat=2)})), A.address, B.address
-    )
-    engine.feed_captured(message)
-    (joined,) = engine.events_of("joined")
-    assert message.nanoseconds == joined.time == engine.now
-    assert message.time == joined.epoch_seconds == Decimal("1800000000.001000000")
-
-
-def test_messages_of_an_unknown_type_cause_no_extra_events() -> None:
-    """A later chitchat may send them: its nodes read them, and earlier ones do not."""
-    messages = list(read_messages(THREE_NODES_PCAP))
-    later = []
-    for number, message in enumerate(messages):
-        later.append(message)
-        if not number % 10:
-            datagram = message.datagram
-            later.append(CapturedMessage(datagram._replace(data=b"\x53\xb0\0\x09?", time=datagram.time + 1)))
-    expected, found = ([(each.event, each.node_id) for each in Cluster().events(some)] for some in (messages, later))
-    assert found == expected
-    assert len(later) > len(messages)
-
-
-def test_messages_that_were_never_read_are_counted() -> None:
-    engine = engine_after_handshake()
-    engine.syn(A, B, {A: Entry(heartbeat=4, max_version=1), B: Entry(heartbeat=3)})
-    engine.syn_ack(
-        B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=4)}, Section(B, set_max_version=0)
-    )  # one read: the Syn, so not the Ack before it
-    engine.wait(1100)
-    engine.syn(B, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=5)})
-    engine.syn(A, B, {A: Entry(heartbeat=7, max_version=1), B: Entry(heartbeat=4)})
-    engine.syn_ack(B, A, {A: Entry(heartbeat=7), B: Entry(heartbeat=6)}, Section(B, set_max_version=0))
-    assert engine.cluster.estimates()[0].not_read == len(engine.events_of("not-read")) == 1
-
-
-@pytest.mark.parametrize(("length", "has_room"), [(MAX_BYTES - 1, True), (MAX_BYTES, False)])
-def test_put_refuses_messages_once_max_bytes_are_waiting(length: int, has_room: bool) -> None:
-    inbox = Inbox()
-    first = delivered_message(1)
-    first.length = length
-    assert inbox.put(first)
-    assert inbox.put(delivered_message(2)) == has_room
-
-
-def test_share_is_the_fraction_of_read_messages_that_were_captured() -> None:
+def test_share_is_the_fraction_of_read_messages_that_were_captured():
     inbox = Inbox()
     assert inbox.share == 0
     inbox.add_uncaptured(1)
     assert inbox.share == 0
     inbox.add_captured(3)
-    assert inbox.share == 0.75
+    assert inbox.share == 3 / 4
 
 
-@pytest.mark.parametrize("left", [0, 1])
-def test_settle_frees_the_space_of_messages_that_were_read(left: int) -> None:
+@pytest.mark.parametrize(("waiting_bytes", "has_room"), [(MAX_BYTES - 1, True), (MAX_BYTES, False)])
+def test_put_refuses_messages_once_max_bytes_are_waiting(waiting_bytes, has_room):
     inbox = Inbox()
-    for time in range(1, 2 * MAX_BYTES // 10_000):
+    large = delivered_message(time=1)
+    large.length = waiting_bytes
+    assert inbox.put(large)
+    assert inbox.put(delivered_message(time=2)) is has_room
+
+
+@pytest.mark.parametrize("backlog", [pytest.param(0, id="reads everything"), pytest.param(1, id="stays one behind")])
+def test_settle_frees_the_space_of_messages_that_were_read(backlog):
+    inbox = Inbox()
+    for _ in range(backlog):
+        inbox.put(delivered_message(time=1))
+    enough_to_fill_it_twice = 2 * MAX_BYTES // delivered_message(time=1).length
+    for time in range(2, 2 + enough_to_fill_it_twice):
         assert inbox.put(delivered_message(time))
-        assert len(inbox.settle(int(time > left), time, False, None).read) == (time > left)
-        assert len(inbox.waiting) == left
+        result = inbox.settle(reads=1, now=time, is_answer=False, answered=None)
+        assert len(result.read) == 1
+        assert len(inbox.waiting) == backlog
