@@ -1,61 +1,33 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""All commands say the same of the same problem, node and event."""
-
-from __future__ import annotations
+"""``diagnose``, ``report``, ``watch``, ``state`` and ``timeline`` describe the same problems and nodes consistently."""
 
 import html
 import json
 import re
-import time
-from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
+from functools import cache
+from typing import NamedTuple
 
 import pytest
 
-from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.formatting.nodes import key_count
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables
-from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.diagnosis.problem import side
 from scapy_chitchat.report.texts import member_rows
 from scapy_chitchat.watch import rows
-from scapy_chitchat.watch.watcher import Snapshot
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PCAP
 from tests.support.commands import run
-from tests.support.watching import watcher_of
+from tests.support.diagnosing import diagnose_json
+from tests.support.engine_runs import cached_engine_run
+from tests.support.watching import last_watch_snapshot
 
-ITEM = re.compile(r'<li class="(\w+)"><b>\w+</b> (.*?) <a .*?<small>(.*?)</small>\s*<code>(.*?)</code>', re.DOTALL)
+SPLIT_PCAP = DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"
 
-
-def diagnosed(path: Path) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in run("diagnose", "--json", path).stdout.splitlines()]
-
-
-def reported(path: Path) -> Iterator[list[tuple[str, ...]]]:
-    """The items of each cluster's summary: severity, text, evidence and command."""
-    page = run("report", path, "-o", "-").stdout
-    for section in page.split('<section class="cluster"')[1:]:
-        yield [tuple(map(html.unescape, each)) for each in ITEM.findall(section)]
-
-
-def watched(path: Path) -> Snapshot:
-    """The last snapshot of a file; the first that is asked for, since to be asked changes the times of verdicts."""
-    watcher = watcher_of(path, speed=1e9)
-    watcher.start()
-    while not (watcher.at_end and watcher.ask().ended):
-        time.sleep(0.01)
-    watcher.stop()
-    watcher.join()
-    return watcher.latest
-
-
-@pytest.mark.parametrize(
+each_capture = pytest.mark.parametrize(
     "path",
     [
-        DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz",
+        SPLIT_PCAP,
         PCAPS / "v0-bad-cluster.pcap",
         pytest.param(DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz", marks=pytest.mark.long),
         pytest.param(STORY_PCAP, marks=pytest.mark.long),
@@ -63,64 +35,139 @@ def watched(path: Path) -> Snapshot:
     ],
     ids=lambda path: path.name,
 )
-def test_report_lists_the_same_problems_as_diagnose(path: Path) -> None:
-    check(path)
 
 
-def check(path: Path) -> None:
-    expected = diagnosed(path)
-    items = [item for cluster in reported(path) for item in cluster]
-    assert len(items) == len(expected)
-    for each in expected:
-        command = f"{each['next'].rpartition(' ')[0]} {path.name}"  # the page names no folder
-        (item,) = [item for item in items if item[1].startswith(each["text"]) and item[3] == command]
-        assert item[0] == each["severity"]
-        assert all(evidence in item[2] for evidence in each["evidence"])
-        assert (" to " in item[1].rpartition("(")[2]) == (each["until"] is not None)
+# --- report ---
 
-    snapshot = watched(path)
-    told = [json.loads(each.as_json()) for each in snapshot.problems]
-    assert [{**each, "next": ""} for each in told] == [{**each, "next": ""} for each in expected]
+
+class ReportItem(NamedTuple):
+    """A problem in the summary of the HTML report."""
+
+    severity: str
+    text: str
+    evidence: str
+    command: str
+
+
+REPORT_ITEM = re.compile(
+    r'<li class="(\w+)"><b>\w+</b> (.*?) <a .*?<small>(.*?)</small>\s*<code>(.*?)</code>', re.DOTALL
+)
+
+
+def report_items(path):
+    page = run("report", path, "-o", "-").stdout
+    _, _, cluster_sections = page.partition('<section class="cluster"')
+    return [ReportItem(*map(html.unescape, groups)) for groups in REPORT_ITEM.findall(cluster_sections)]
+
+
+@each_capture
+def test_report_lists_the_same_problems_as_diagnose(path):
+    problems, items = diagnose_json(path), report_items(path)
+    assert len(items) == len(problems)
+    for problem in problems:
+        command_without_file, _, _ = problem["next"].rpartition(" ")
+        command = f"{command_without_file} {path.name}"  # the report leaves out the folder
+        (item,) = [item for item in items if item.text.startswith(problem["text"]) and item.command == command]
+        assert item.severity == problem["severity"]
+        assert [line for line in problem["evidence"] if line not in item.evidence] == []
+
+        _, _, period = item.text.rpartition("(")
+        if problem["until"] is None:
+            assert " to " not in period
+        else:
+            assert " to " in period
+
+
+# --- watch ---
+
+watch_snapshot = cache(last_watch_snapshot)
+
+
+def ongoing_problems(snapshot, state):
+    return [problem for problem in snapshot.problems if problem.cluster_id == state.cluster_id and not problem.until]
+
+
+@each_capture
+def test_watch_finds_the_same_problems_as_diagnose(path):
+    def without_command(problem):
+        return {**problem, "next": ""}
+
+    watched = [without_command(json.loads(problem.as_json())) for problem in watch_snapshot(path).problems]
+    assert watched == [without_command(problem) for problem in diagnose_json(path)]
+
+
+@each_capture
+def test_watch_headline_has_the_ongoing_problems_in_the_words_of_diagnose(path):
+    snapshot = watch_snapshot(path)
     for state in snapshot.states:
-        lasting = [each for each in snapshot.problems if each.cluster_id == state.cluster_id and each.until is None]
-        shown = rows.first_lines("", lasting, 1000, 100, {}).plain
-        assert shown.split("\n") == [
-            f"{each['severity']:<9}{each['text']}"
-            for each in expected
-            if (each["cluster_id"], each["until"]) == (state.cluster_id, None)
-        ] or (shown, lasting) == ("", [])
-        members = rows.members(state, lasting, {})
-        ill = [
-            each.plain[0]
-            for each in members
-            if set(each.plain[3].split(", ")) - {"", "earlier generation", "not captured"}
+        expected = [
+            f"{problem['severity']:<9}{problem['text']}"
+            for problem in diagnose_json(path)
+            if problem["cluster_id"] == state.cluster_id and problem["until"] is None
         ]
-        assert ill == [each.plain[0] for each in members[: len(ill)]], "the members with problems come first"
-        assert set(ill) == {name for each in lasting for name in each.affected} & {each.plain[0] for each in members}
+        # The screen is large enough that nothing gets wrapped or left out.
+        headline = rows.first_lines("", ongoing_problems(snapshot, state), 1000, 100, {})
+        assert headline.plain.splitlines() == expected
 
 
-def test_state_watch_and_report_show_the_same_figures_for_each_node() -> None:
-    """How many observers consider it alive, versions behind, phi, and its keys without the deleted ones."""
-    cluster = Cluster()
-    for _ in cluster.events(read_messages(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")):
-        pass
-    (state,) = cluster.at()
-    tables = StateTables(state, state, None, StateOptions(), Clock("start", 0))
-    columns = ("considered alive by", "versions behind", "phi")
-    expected = sorted(
-        (node.node_id, *(tables._node_row(node)[name] for name in columns), key_count(node)) for node in state.nodes
-    )
-    watched = [(row.name, *row.plain[1:3], row.plain[4], row.plain[6]) for row in rows.members(state, [], {})]
-    reported = [(node_id, alive, *figures) for node_id, alive, _, _, *figures in member_rows(state)]
-    assert sorted(watched) == sorted(reported) == expected
-    (node,) = [each for each in state.nodes if each.node_id == "control-plane-0"]
+def is_flagged(member_row):
+    """Return whether the status column of a row in ``watch`` shows a problem."""
+    statuses = set(member_row.plain[3].split(", "))
+    return bool(statuses - {"", "earlier generation", "not captured"})
+
+
+@each_capture
+def test_watch_flags_the_members_with_problems_and_lists_them_first(path):
+    snapshot = watch_snapshot(path)
+    for state in snapshot.states:
+        problems = ongoing_problems(snapshot, state)
+        members = rows.members(state, problems, {})
+        names = [member.plain[0] for member in members]
+        flagged = [member.plain[0] for member in members if is_flagged(member)]
+        affected = {name for problem in problems for name in problem.affected}
+        assert set(flagged) == affected & set(names)
+        assert flagged == names[: len(flagged)]
+
+
+# --- the tables of nodes ---
+
+
+@pytest.fixture(scope="module")
+def unsteady_state():
+    """The final state of a cluster whose nodes have stalled, restarted and deleted keys."""
+    (state,) = cached_engine_run(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz").cluster.at()
+    return state
+
+
+def test_state_watch_and_report_show_the_same_figures_for_each_node(unsteady_state):
+    tables = StateTables(unsteady_state, unsteady_state, None, StateOptions(), Clock("start", 0))
+    in_state = []
+    for node in unsteady_state.nodes:
+        row = tables._node_row(node)
+        in_state.append((node.node_id, row["considered alive by"], row["versions behind"], row["phi"], key_count(node)))
+
+    in_watch = []
+    for row in rows.members(unsteady_state, [], {}):
+        _, alive_for, behind, _, phi, _, keys, *_ = row.plain
+        in_watch.append((row.name, alive_for, behind, phi, keys))
+
+    in_report = [(node_id, alive_for, *figures) for node_id, alive_for, _, _, *figures in member_rows(unsteady_state)]
+    assert sorted(in_watch) == sorted(in_state)
+    assert sorted(in_report) == sorted(in_state)
+
+
+def test_key_count_leaves_out_deleted_keys(unsteady_state):
+    (node,) = [node for node in unsteady_state.nodes if node.node_id == "control-plane-0"]
+    assert len(node.key_values) == 18  # including four tombstones
     assert key_count(node) == "14"
-    assert len(node.key_values) == 18
 
 
-def test_timeline_and_diagnose_describe_the_sides_of_a_split_the_same_way() -> None:
-    path = DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"
-    (problem,) = [each for each in diagnosed(path) if each["kind"] == "split"]
-    sides = [side(each) for each in problem["sides"]]
-    said = run("timeline", "--kind", "split", path).stdout
-    assert all(each in problem["text"] and each in said for each in sides), (sides, problem["text"], said)
+# --- timeline ---
+
+
+def test_timeline_and_diagnose_describe_the_sides_of_a_split_the_same_way():
+    (problem,) = [problem for problem in diagnose_json(SPLIT_PCAP) if problem["kind"] == "split"]
+    timeline = run("timeline", "--kind", "split", SPLIT_PCAP).stdout
+    for node_ids in problem["sides"]:
+        assert side(node_ids) in problem["text"]
+        assert side(node_ids) in timeline

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Damaged captures: the way from frames to problems bears whatever they hold."""
-
-from __future__ import annotations
+"""Random damage to a capture file mustn't crash any stage between the reader and the diagnosis."""
 
 import gzip
 import io
@@ -15,17 +13,22 @@ from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.diagnosis import Diagnosis
 from tests.support.captures import DIAGNOSIS_CAPTURES
 
+PCAP_HEADER_SIZE = 24
 
-@pytest.mark.parametrize("seed", range(15))
-def test_capture_with_random_bytes_overwritten_is_still_diagnosed(seed):
-    chance = random.Random(seed)
+
+@pytest.mark.parametrize("damaged_bytes", [20, 60, 200])
+@pytest.mark.parametrize("seed", range(3))
+def test_capture_with_random_bytes_overwritten_is_still_diagnosed(seed, damaged_bytes):
+    rng = random.Random(f"{seed} {damaged_bytes}")
     data = bytearray(gzip.decompress((DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz").read_bytes()))
-    for _ in range(chance.choice((20, 60, 200))):
-        data[chance.randrange(24, len(data))] = chance.randrange(256)
+    for _ in range(damaged_bytes):
+        data[rng.randrange(PCAP_HEADER_SIZE, len(data))] = rng.randrange(256)
+
     cluster = Cluster()
     diagnosis = Diagnosis(cluster)
-    with suppress(CaptureError):  # of a broken frame header, after what comes before it
-        for event in cluster.events(read_messages(io.BytesIO(bytes(data)))):
+    # A damaged frame header ends the capture early, but the frames before it still count.
+    with suppress(CaptureError):
+        for event in cluster.events(read_messages(io.BytesIO(data))):
             diagnosis.see(event)
-    diagnosis.problems()
-    assert cluster.at()
+    diagnosis.problems()  # mustn't raise
+    assert cluster.at() != []

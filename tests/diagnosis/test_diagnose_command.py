@@ -1,155 +1,147 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``diagnose`` as a person and as a script use it, and the first line of ``state``."""
+"""Tests the output, exit codes and options of the ``diagnose`` command.
 
-from __future__ import annotations
+It exits with 0 if the cluster is healthy, 1 if it can't tell, 2 for invalid arguments, and 3 if it finds a problem.
+"""
 
 import gzip
-import io
-import json
-import shlex
 import subprocess
 import time
-from contextlib import redirect_stdout
-from pathlib import Path
 
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.cli.application import run as run_here
-from scapy_chitchat.cli.options.shared import FileOptions
-from scapy_chitchat.cli.printing.problems import capture_words
+from scapy_chitchat.cluster.base.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
+from tests.support.diagnosing import diagnose_json
 from tests.support.packets import SYN
-from tests.support.peers import free_port
 from tests.support.processes import run_and_interrupt
-from tests.support.sniffing import send_udp
 from tests.support.systems import needs_linux, needs_root
 from tests.support.watching import screenshot_text
 from tools.diagnose_picture import PICTURE
 
-SPLIT = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
+NOT_ENOUGH_TRAFFIC = "not enough traffic to tell which nodes are alive"
 
 
-def test_diagnose_exits_3_and_lists_the_most_severe_problems_first() -> None:
-    done = run("diagnose", STORY_PCAP)
-    lines = done.stdout.splitlines()
-    assert done.returncode == 3
-    assert len(lines) <= 20
-    severities = [line.split()[0] for line in lines if not line.startswith(" ")]
+@pytest.fixture(scope="module")
+def story_result():
+    """The result for a capture with six different faults."""
+    return run("diagnose", STORY_PCAP)
+
+
+def test_diagnose_exits_3_and_lists_the_most_severe_problems_first(story_result):
+    assert story_result.returncode == 3
+    severities = [line.split()[0] for line in story_result.stdout.splitlines() if not line.startswith(" ")]
     assert severities[:4] == ["problem", "problem", "warning", "warning"]
-    assert max(len(line) for line in lines if "scapy-chitchat" not in line) <= 100
-    picture = "".join(screenshot_text(PICTURE.read_text("utf-8")).split())
-    said = "".join(done.stdout.replace(str(STORY_PCAP), "pcaps/story.pcap.gz").split())
-    assert picture.endswith(said), "python -m tools.diagnose_picture takes it anew"
 
 
-@pytest.mark.long
-def test_each_suggested_command_succeeds_and_starts_with_the_affected_node() -> None:
-    problems = list(map(json.loads, run("diagnose", "--json", STORY_PCAP).stdout.splitlines()))
-    assert len(problems) > 3
-    for problem in problems:
-        program, *arguments = shlex.split(problem["next"])
-        assert program == "scapy-chitchat"
-        with redirect_stdout(io.TextIOWrapper(io.BytesIO())) as shown:
-            assert run_here(arguments) == 0
-        shown.flush()
-        first_line = shown.buffer.getvalue().decode().partition("\n")[0]
-        is_about_it = arguments[0] == "read" or any(node in first_line for node in problem["nodes"])
-        assert first_line, problem["next"]
-        assert is_about_it, problem["next"]
+def test_output_for_six_faults_fits_in_20_lines_of_100_columns(story_result):
+    lines = story_result.stdout.splitlines()
+    assert len(lines) <= 20
+    # Suggested commands aren't wrapped, so that they can be copied.
+    assert [line for line in lines if len(line) > 100 and "scapy-chitchat" not in line] == []
 
 
-def test_json_output_has_the_documented_keys() -> None:
-    dead, split = map(json.loads, run("diagnose", "--json", SPLIT).stdout.splitlines())
-    names = {"kind", "severity", "cluster_id", "nodes", "since", "until", "text", "evidence", "next", "from_start"}
-    assert dead.keys() == names | {"check"}
-    assert split.keys() == names | {"check", "sides"}
+def test_screenshot_in_the_docs_matches_the_current_output(story_result):
+    screenshot = "".join(screenshot_text(PICTURE.read_text("utf-8")).split())
+    output = "".join(story_result.stdout.replace(str(STORY_PCAP), "pcaps/story.pcap.gz").split())
+    assert screenshot.endswith(output), "update it with python -m tools.diagnose_picture"
+
+
+def test_healthy_cluster_exits_0_with_an_all_clear():
+    result = run("diagnose", THREE_NODES_PCAP)
+    assert (result.returncode, result.stderr) == (0, "")
+    assert result.stdout.startswith(
+        "No problem found in 564 messages over 6.0 s (+0.000 to +6.000): all 3 members were live"
+    )
+
+
+def test_diagnose_exits_0_if_there_are_only_notes():
+    result = run("diagnose", PCAPS / "v1-emptied-nodes.pcap.gz")  # a node restarts once
+    assert "note" in result.stdout
+    assert result.returncode == 0
+
+
+def test_json_output_has_the_documented_keys():
+    dead, split = diagnose_json(DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz")
+    common_keys = {"kind", "severity", "cluster_id", "nodes", "since", "until", "from_start"}
+    common_keys |= {"text", "evidence", "check", "next"}
+    assert dead.keys() == common_keys
+    assert split.keys() == common_keys | {"sides"}
     assert (dead["severity"], dead["until"]) == ("warning", None)
     assert split["since"] < split["until"]
 
 
-def test_healthy_cluster_exits_0_with_an_all_clear() -> None:
-    done = run("diagnose", THREE_NODES_PCAP)
-    assert (done.returncode, done.stderr) == (0, "")
-    assert done.stdout.startswith(
-        "No problem found in 564 messages over 6.0 s (+0.000 to +6.000): all 3 members were live"
-    )
-    assert run("diagnose", PCAPS / "v1-emptied-nodes.pcap.gz").returncode == 0, "a note is no problem"
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        pytest.param([], "specify either capture files or an interface with -i", id="no input"),
+        pytest.param(["-i", "lo", THREE_NODES_PCAP], "specify either", id="interface and file"),
+        pytest.param(["-w", "x.pcapng", THREE_NODES_PCAP], "cannot be used with files", id="-w with a file"),
+    ],
+)
+def test_invalid_combination_of_inputs_exits_2(arguments, message):
+    result = run("diagnose", *arguments)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert message in result.stderr
 
 
 @pytest.mark.parametrize(
-    ("arguments", "code", "says"),
+    ("arguments", "message"),
     [
-        ([], 2, "specify either capture files or an interface with -i"),
-        (["-i", "lo", THREE_NODES_PCAP], 2, "specify either capture files or an interface with -i"),
-        (["-w", "x.pcapng", THREE_NODES_PCAP], 2, "cannot be used with files"),
-        ([__file__], 1, "not a pcap or pcapng capture"),
-        ([DIAGNOSIS_CAPTURES / "without-times.pcap.gz"], 1, "the packets have no timestamps"),
-        (["--port", "9", THREE_NODES_PCAP], 1, "no traffic to or from port 9"),
+        pytest.param([__file__], "not a pcap or pcapng capture", id="not a capture"),
+        pytest.param([DIAGNOSIS_CAPTURES / "without-times.pcap.gz"], "have no timestamps", id="no timestamps"),
+        pytest.param(["--port", "9", THREE_NODES_PCAP], "no traffic to or from port 9", id="wrong port"),
     ],
 )
-def test_capture_that_cannot_be_judged_exits_1_without_an_all_clear(
-    arguments: list[object], code: int, says: str
-) -> None:
-    done = run("diagnose", *arguments)
-    assert done.returncode == code
-    assert says in done.stderr + done.stdout
-    assert "No problem" not in done.stdout
+def test_capture_that_cannot_be_judged_exits_1_without_an_all_clear(arguments, message):
+    result = run("diagnose", *arguments)
+    assert result.returncode == 1
+    assert message in result.stderr + result.stdout
+    assert "No problem" not in result.stdout
+
+
+def truncated_story(tmp_path, *, size):
+    path = tmp_path / "truncated.pcap"
+    path.write_bytes(gzip.decompress(STORY_PCAP.read_bytes())[:size])
+    return path
+
+
+def test_truncated_capture_is_diagnosed_up_to_the_cut_with_a_warning(tmp_path):
+    result = run("diagnose", truncated_story(tmp_path, size=900_000))  # this includes searcher-0's first pause
+    assert result.returncode == 3
+    assert "searcher-0 stalled" in result.stdout
+    assert "cut off" in result.stderr
+
+
+def test_capture_truncated_after_a_few_messages_exits_1(tmp_path):
+    result = run("diagnose", truncated_story(tmp_path, size=5_000))
+    assert (result.returncode, result.stdout) == (1, "")
+    assert NOT_ENOUGH_TRAFFIC in result.stderr
 
 
 @needs_linux("/proc")
-def test_ctrl_c_exits_130_and_says_that_the_result_is_incomplete() -> None:
-    code, said = run_and_interrupt("diagnose", "-")
-    assert code == 130
-    assert "interrupted: the result only covers what was read so far" in said
-
-
-def test_capture_words_repeats_the_reading_options_and_quotes_the_file() -> None:
-    options = FileOptions(ports=[7281, 7283], dedup=True, skip_bytes=4)
-    assert (
-        capture_words(["a b.pcap"], options).replace('"', "'")
-        == "--port 7281 --port 7283 --dedup --skip-bytes 4 'a b.pcap'"
-    )
-    assert capture_words(["-"], FileOptions()) == "FILE"
-
-
-def test_state_begins_with_the_worst_ongoing_problem() -> None:
-    first, second, *_ = run("state", SPLIT).stdout.splitlines()
-    assert first.startswith("warning: quickwit-searcher-1 (10.244.1.13:7280) has been gone")
-    assert second.startswith("Cluster quickwit-prod")
-    during, *_ = run("state", "--at", "+50", SPLIT).stdout.splitlines()
-    assert "(1 more: scapy-chitchat diagnose" in during
-    assert run("state", THREE_NODES_PCAP).stdout.startswith("Cluster")
+def test_ctrl_c_exits_130_and_says_that_the_result_is_incomplete():
+    exit_code, output = run_and_interrupt("diagnose", "-")
+    assert exit_code == 130
+    assert "interrupted: the result only covers what was read so far" in output
 
 
 @pytest.mark.long
 @needs_root
-def test_diagnose_i_captures_for_the_given_seconds_and_saves_with_w(tmp_path: Path) -> None:
-    kept, port = tmp_path / "kept.pcapng", free_port()
-    wish = ["-i", "lo", "--port", port, "--seconds", 4, "--user", "root", "-w", kept]
-    command = list(map(str, [*COMMAND, "diagnose", *wish]))
-    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
+def test_diagnose_i_captures_for_the_given_seconds_and_saves_with_w(udp_receiver, tmp_path):
+    saved = tmp_path / "saved.pcapng"
+    options = ["-i", "lo", "--port", udp_receiver.port, "--seconds", 2, "--user", "root", "-w", saved]
+    with subprocess.Popen([*COMMAND, "diagnose", *map(str, options)], stderr=subprocess.PIPE, text=True) as process:
         while process.poll() is None:
-            send_udp(port, SYN)
-            time.sleep(0.2)
-        assert process.stderr
-        assert "not enough traffic to tell which nodes are alive" in process.stderr.read()
+            udp_receiver.send(SYN)
+            time.sleep(0.1)
+        stderr = process.stderr.read()
+
+    # The same Syn over and over doesn't make a cluster.
+    assert NOT_ENOUGH_TRAFFIC in stderr
     assert process.returncode == 1
-    messages = list(read_messages(kept))
-    assert len(messages) > 1
-    assert messages[-1].datagram.nanoseconds - messages[0].datagram.nanoseconds < 4.5 * 10**9
-
-
-def test_truncated_capture_is_diagnosed_up_to_the_cut_with_a_warning(tmp_path: Path) -> None:
-    whole = gzip.decompress(STORY_PCAP.read_bytes())
-    cut = tmp_path / "cut.pcap"
-    cut.write_bytes(whole[:900_000])
-    done = run("diagnose", cut)
-    assert (done.returncode, "searcher-0 stalled" in done.stdout) == (3, True)
-    assert "cut off" in done.stderr
-    cut.write_bytes(whole[:5_000])
-    done = run("diagnose", cut)
-    assert (done.returncode, done.stdout) == (1, "")
-    assert "not enough traffic to tell which nodes are alive" in done.stderr
+    first, *_, last = read_messages(saved)
+    assert last.nanoseconds - first.nanoseconds < 2.5 * SECOND

@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Diagnose real clusters with network faults, and healthy ones during rollouts; most were captured on one host.
+"""Runs ``diagnose`` on real clusters with network faults or wrong settings, and on healthy ones during rollouts.
 
-The captures are parts of recordings of real nodes, each on a host of its own.
+Each node ran on its own host, and most captures only have the traffic of one of them.
 """
-
-from __future__ import annotations
 
 import json
 
@@ -12,29 +10,28 @@ import pytest
 
 from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run
+from tests.support.diagnosing import diagnose_capture
 
-FAULTS = DIAGNOSIS_CAPTURES / "faults"
+FOLDER = DIAGNOSIS_CAPTURES / "faults"
 
-SAID = {
-    # healthy
+# For each capture: the severity and kind of each expected entry, and a phrase from its text.
+HEALTHY = {
     "after-a-rollout": {},
     "probed": {},
     "decommissioned": {"note removed": "indexer-2 left after an announced shutdown"},
     "rollout-of-a-deployment": {"note removed": "3 searcher nodes left and 3 joined, with at least 3 in service"},
-    # a node that others do not hear, or that hears none
+}
+FAULTY = {
+    # a node that the others don't hear, or that doesn't hear them
     "gone-before-the-capture": {"warning unreachable": "searcher-1 (10.77.0.15:7280) has been gone for at least"},
     "three-end-one-starts": {"warning unreachable": "w7ndk (10.77.0.14:7280) and searcher-5d8f9c7b6-x2mfp"},
     "rounds-of-five-seconds": {"warning paused": "indexer-0 stalled for 74.7 s"},
     "alone": {"warning alone": "searcher-9 is alone: [fd00:77::99]:7280 never answers"},
     "seed-leads-back": {"warning alone": "searcher-1 only talks to itself"},
-    "two-clusters-of-one-name": {
-        "warning apart": "do not know about each other, although they all have cluster_id prod"
-    },
-    "other-cluster-id": {
-        "warning other-cluster": "searcher-1 changed cluster_id from prod to prod-eu",
-    },
+    "two-clusters-of-one-name": {"warning apart": "although they all have cluster_id prod"},
+    "other-cluster-id": {"warning other-cluster": "searcher-1 changed cluster_id from prod to prod-eu"},
     "same-generation": {"problem unreachable": "The generation_id of searcher-1 stayed the same"},
-    # messages between living nodes
+    # messages between live nodes that are lost or late
     "cut-off-from-two": {"warning lossy": "Messages from 2 nodes (indexer-2 and searcher-0) to indexer-1"},
     "firewall-admits-one": {"warning lossy": "100% of the requests from 4 nodes (indexer-0, "},
     "loss-between-sites": {"warning lossy": "% of the requests from metastore-0 to 3 nodes"},
@@ -46,25 +43,61 @@ SAID = {
         "warning lossy": "Messages from indexer-2 to searcher-1 are being lost",
     },
 }
-"""Of each capture the problems, by severity and kind, and what the sentence has."""
 
 
-@pytest.mark.parametrize("name", SAID)
-def test_each_fault_gets_exactly_one_entry_and_exits_3(name: str) -> None:
-    done = run("diagnose", "--json", FAULTS / f"{name}.pcap.xz")
-    problems = {
-        f"{each['severity']} {each['kind']}": each["text"] for each in map(json.loads, done.stdout.splitlines())
-    }
-    assert problems.keys() == SAID[name].keys(), problems
-    assert len(problems) == len(done.stdout.splitlines())
-    for kind, words in SAID[name].items():
-        assert words in problems[kind]
-    assert done.returncode == (0 if all(kind.startswith("note") for kind in problems) else 3)
+def check_diagnosis(name, expected_entries, *, exit_code):
+    result = run("diagnose", "--json", FOLDER / f"{name}.pcap.xz")
+    problems = [json.loads(line) for line in result.stdout.splitlines()]
+    labels = [f"{problem['severity']} {problem['kind']}" for problem in problems]
+    assert sorted(labels) == sorted(expected_entries), result.stdout
+    for label, problem in zip(labels, problems, strict=True):
+        assert expected_entries[label] in problem["text"]
+    assert result.returncode == exit_code
 
 
-def test_every_capture_in_the_faults_folder_has_an_expected_result() -> None:
-    assert {path.name.removesuffix(".pcap.xz") for path in FAULTS.iterdir()} == SAID.keys()
+@pytest.mark.parametrize("name", HEALTHY)
+def test_routine_changes_get_at_most_a_note_and_exit_0(name):
+    check_diagnosis(name, HEALTHY[name], exit_code=0)
 
 
-def test_fault_older_than_the_capture_is_shown_as_since_before_the_capture() -> None:
-    assert "(since before the capture)" in run("diagnose", FAULTS / "gone-before-the-capture.pcap.xz").stdout
+@pytest.mark.parametrize("name", FAULTY)
+def test_each_fault_gets_exactly_one_entry_and_exits_3(name):
+    check_diagnosis(name, FAULTY[name], exit_code=3)
+
+
+def test_every_capture_in_the_faults_folder_has_an_expected_result():
+    assert {path.name.removesuffix(".pcap.xz") for path in FOLDER.iterdir()} == HEALTHY.keys() | FAULTY.keys()
+
+
+def test_fault_older_than_the_capture_is_shown_as_since_before_the_capture():
+    assert "(since before the capture)" in run("diagnose", FOLDER / "gone-before-the-capture.pcap.xz").stdout
+
+
+def warnings_in(name):
+    _, problems = diagnose_capture(DIAGNOSIS_CAPTURES / name)
+    return [problem for problem in problems if problem.severity != "note"]
+
+
+@pytest.mark.parametrize(
+    ("name", "node", "phrase"),
+    [
+        pytest.param("throttled-in-bursts", "quickwit-searcher-1", "intermittently slow: 2", id="CPU throttling"),
+        pytest.param(
+            "receive-buffer-full", "ip-10-0-3-17", "to ip-10-0-3-17 arrive but are not read", id="full buffer"
+        ),
+        pytest.param(
+            "fragments-dropped-at-receiver",
+            "searcher-1",
+            "to searcher-1 are being lost (heartbeats arrive",
+            id="dropped fragments",
+        ),
+    ],
+)
+def test_fault_on_one_host_is_blamed_on_that_node_alone(name, node, phrase):
+    (problem,) = warnings_in(f"{name}.pcap.xz")
+    assert problem.nodes == [node]
+    assert phrase in problem.text
+
+
+def test_answers_truncated_by_the_snap_length_are_not_reported_as_lost():
+    assert warnings_in("snap-length-1400.pcapng.xz") == []

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What diagnose says about nodes that behave as Quickwit does, and what it must not say."""
+"""Tests the rules that rely on Quickwit's behaviour, such as its readiness key, its metastore and its pod names.
 
-from __future__ import annotations
+Most tests script a cluster whose nodes gossip once a second. The last ones use captures of Quickwit itself.
+"""
 
 import pytest
 
@@ -12,166 +13,221 @@ from tests.support.commands import run
 from tests.support.diagnosing import METASTORE, GossipingCluster, diagnose_capture
 from tests.support.scripted_messages import START, A, B, C, ScriptedNode, Section, kv
 
+FORMER_MEMBER = ScriptedNode(4)
+STRANGER = ScriptedNode(9)
+"""An address that no digest lists, such as a seed's."""
+LAST_HEARTBEAT = 7
+"""The heartbeat with which the digests still list a node that stopped before the capture. Any value above 0 will do."""
+
+
+def stop(gossip, node):
+    """Stop a node, and let the others gossip for long enough that it counts as gone."""
+    gossip.live.remove(node)
+    gossip.run(seconds=20)
+
+
+# --- nodes that stop ---
+
+
+def test_problem_for_a_stopped_node_has_its_address_and_advice():
+    gossip = GossipingCluster(A, B, C)
+    gossip.run(seconds=10)
+    stop(gossip, C)
+    (problem,) = gossip.problems()
+    assert problem.text.startswith(f"n3 ({C.address}) has been gone for 20.")
+    assert "crashed" in problem.check
+
 
 @pytest.mark.parametrize(
     ("key", "value", "severity"),
     [("ingester.status", "decommissioning", "note"), ("readiness", "NOT_READY", "problem")],
 )
-def test_shutdown_is_announced_by_ingester_status_but_not_by_readiness(key: str, value: str, severity: str) -> None:
+def test_shutdown_is_announced_by_ingester_status_but_not_by_readiness(key, value, severity):
     gossip = GossipingCluster(A, B, C)
-    gossip.run(10)
+    gossip.run(seconds=10)
     gossip.set(C, key, value)
-    gossip.run(2)
-    gossip.live.remove(C)
-    gossip.run(20)
-    assert [(each.severity, each.nodes) for each in gossip.problems()] == [(severity, ["n3"])]
-
-
-def test_problem_for_a_stopped_node_has_its_address_and_advice() -> None:
-    gossip = GossipingCluster(A, B, C)
-    gossip.run(10)
-    gossip.live.remove(C)
-    gossip.run(20)
+    gossip.run(seconds=2)
+    stop(gossip, C)
     (problem,) = gossip.problems()
-    assert problem.text.startswith(f"n3 ({C.address}) has been gone for 20.")
-    assert problem.check.startswith("Check whether it has crashed")
+    assert (problem.severity, problem.nodes) == (severity, [C.node_id])
 
 
-@pytest.mark.parametrize(("seconds", "severities"), [(15, []), (25, ["note"]), (35, ["problem"])])
-def test_not_ready_at_startup_is_a_note_after_20_seconds_and_a_problem_after_30(
-    seconds: int, severities: list[str]
-) -> None:
-    gossip = GossipingCluster(A, B, C)
-    gossip.run(3)
-    gossip.set(C, "readiness", "NOT_READY")
-    gossip.run(seconds)
-    assert gossip.problem_summaries() == [(severity, "not-ready", ["n3"]) for severity in severities]
-
-
-def test_not_ready_is_not_reported_if_an_uncaptured_version_may_have_changed_it() -> None:
-    gossip = GossipingCluster(A, B, C)
-    gossip.run(3)
-    gossip.set(C, "readiness", "NOT_READY")
-    gossip.versions[C] += 1
-    gossip.run(70)
-    assert gossip.problem_summaries() == []
-
-
-def test_nodes_that_become_not_ready_without_a_metastore_are_part_of_its_problem() -> None:
-    gossip = GossipingCluster(A, B, C, METASTORE)
-    gossip.run(10)
-    gossip.live.remove(METASTORE)
-    gossip.run(10)
-    for who in (A, B):
-        gossip.set(who, "readiness", "NOT_READY")
-    gossip.run(65)
-    (problem,) = gossip.problems()
-    assert (problem.severity, problem.nodes) == ("problem", ["metastore-0"])
-    assert problem.text.endswith("Meanwhile, 2 nodes became NOT_READY.")
+def test_metastore_that_stopped_before_the_capture_is_an_unreachable_problem():
+    gossip = GossipingCluster(A, B, others={METASTORE: LAST_HEARTBEAT})
+    gossip.run(seconds=60)
+    assert gossip.problem_summaries() == [("problem", "unreachable", [METASTORE.node_id])]
 
 
 @pytest.mark.parametrize(
-    ("ago", "loops"),
-    [((90_000, 80, 60, 30, 5), True), ((80, 60, 30, 5), False), ((90_000, 70_000, 50_000, 30_000, 5), False)],
+    ("heartbeat", "expected"), [(0, []), (LAST_HEARTBEAT, [("problem", "unreachable", [FORMER_MEMBER.node_id])])]
 )
-def test_four_recent_restarts_before_the_capture_are_a_crash_loop_problem(ago: tuple[int, ...], loops: bool) -> None:
-    *earlier, current = (ScriptedNode(3, START - seconds * SECOND) for seconds in ago)
-    gossip = GossipingCluster(A, B, current, others=dict.fromkeys(earlier, 40))
-    gossip.run(15)
-    assert gossip.problem_summaries() == [("problem" if loops else "warning", "restarted", ["n3"])]
+def test_silent_node_in_the_digests_is_reported_unless_its_heartbeat_is_0(heartbeat, expected):
+    gossip = GossipingCluster(A, B, C, others={FORMER_MEMBER: heartbeat})
+    gossip.run(seconds=20)
+    assert gossip.problem_summaries() == expected
 
 
-@pytest.mark.parametrize(("heartbeat", "found"), [(0, []), (7, [("problem", "unreachable", ["n4"])])])
-def test_silent_node_in_the_digests_is_reported_unless_its_heartbeat_is_0(heartbeat: int, found: list) -> None:
-    gossip = GossipingCluster(A, B, C, others={ScriptedNode(4): heartbeat})
-    gossip.run(20)
-    assert gossip.problem_summaries() == found
-
-
-@pytest.mark.parametrize(("refuses", "is_wrong"), [(ScriptedNode(4), False), (ScriptedNode(9), True)])
-def test_bad_cluster_from_a_former_members_address_is_not_other_cluster(refuses: ScriptedNode, is_wrong: bool) -> None:
-    gossip = GossipingCluster(A, B, C, others={ScriptedNode(4): 7})
-
-    def ask() -> None:
-        gossip.syn(A, refuses, gossip.digest())
-        gossip.bad_cluster(refuses, A)
-
-    gossip.run(20, ask)
-    assert any(each.kind == "other-cluster" for each in gossip.problems()) == is_wrong
-
-
-@pytest.mark.parametrize(("nodes", "found"), [((A, B), ["alone"]), ((A, B, C, ScriptedNode(4), ScriptedNode(5)), [])])
-def test_seed_that_never_answers_is_reported_as_alone_only_in_a_tiny_cluster(
-    nodes: tuple[ScriptedNode, ...], found: list[str]
-) -> None:
-    gossip = GossipingCluster(*nodes)
-    gossip.run(20, lambda: gossip.syn(A, ScriptedNode(9), gossip.digest()))
-    assert [each.kind for each in gossip.problems()] == found
-
-
-@pytest.mark.parametrize(("lives_on", "is_named"), [(0, True), (15, False)])
-def test_fatal_message_is_blamed_if_the_node_stops_right_after_it(lives_on: int, is_named: bool) -> None:
+def problem_after_a_fatal_message(*, survives_for):
     gossip = GossipingCluster(A, B, C)
-    gossip.run(10)
-    gossip.ack(A, C, Section(B, [kv("", version=1), kv("é", version=2)]))
-    gossip.run(lives_on)
-    gossip.live.remove(C)
-    gossip.run(20)
+    gossip.run(seconds=10)
+    gossip.ack(A, C, Section(B, [kv("", version=1), kv("é", version=2)]))  # real nodes panic on these keys
+    gossip.run(seconds=survives_for)
+    stop(gossip, C)
     (problem,) = gossip.problems()
-    assert (problem.nodes, "makes nodes panic" in problem.text) == (["n3"], is_named)
+    assert problem.nodes == [C.node_id]
+    return problem
 
 
-@pytest.mark.parametrize(("name", "code"), [("healthy", 0), ("rolling-restart", 0), ("metastore-killed", 3)])
-def test_healthy_quickwit_exits_0_with_at_most_20_lines(name: str, code: int) -> None:
-    done = run("diagnose", PCAPS / f"quickwit-{name}.pcap.gz")
-    assert done.returncode == code
-    assert len((done.stdout + done.stderr).splitlines()) <= 20
-    assert ("became NOT_READY" in " ".join(done.stdout.split())) == (name == "metastore-killed")
+def test_fatal_message_is_blamed_if_the_node_stops_right_after_it():
+    assert "makes nodes panic" in problem_after_a_fatal_message(survives_for=0).text
+
+
+def test_fatal_message_is_not_blamed_if_the_node_kept_running_after_it():
+    assert "makes nodes panic" not in problem_after_a_fatal_message(survives_for=15).text
 
 
 @pytest.mark.parametrize(
-    ("capture", "node", "words"),
+    ("started_seconds_ago", "severity"),
     [
-        ("quickwit-ingester-failed", "quickwit-indexer-1", 'ingester.status is "failed"'),
-        (
-            "quickwit-advertises-loopback-pod",
-            "quickwit-searcher-1",
-            "advertises 127.0.0.1:7282, where its peers cannot",
-        ),
-        ("quickwit-old-pod-comes-back", "quickwit-indexer-1", "the second started, but has come back"),
-        ("quickwit-cluster-id-unset", "quickwit-searcher-1", "and has no peers"),
-        ("nine-restarts", "indexer-2", "restarted 9 times, with 15.8 s"),
+        pytest.param([90_000, 80, 60, 30, 5], "problem", id="four recent restarts"),
+        pytest.param([80, 60, 30, 5], "warning", id="three recent restarts"),
+        pytest.param([90_000, 70_000, 50_000, 30_000, 5], "warning", id="four restarts, hours apart"),
     ],
 )
-def test_ongoing_fault_is_the_first_problem_and_names_the_faulty_node(capture: str, node: str, words: str) -> None:
-    _, (problem, *others) = diagnose_capture(DIAGNOSIS_CAPTURES / f"{capture}.pcap.xz")
-    assert (problem.severity, problem.nodes, problem.until) == ("problem", [node], None)
-    assert words in problem.text
-    assert {each.kind for each in others} <= {"unreachable"}
+def test_four_recent_restarts_before_the_capture_are_a_crash_loop_problem(started_seconds_ago, severity):
+    """Quickwit uses the start time as the generation_id, and the digests keep listing old generations."""
+    *old, current = [ScriptedNode(3, generation=START - age * SECOND) for age in started_seconds_ago]
+    gossip = GossipingCluster(A, B, current, others=dict.fromkeys(old, 40))
+    gossip.run(seconds=15)
+    assert gossip.problem_summaries() == [(severity, "restarted", [current.node_id])]
 
 
-@pytest.mark.parametrize("length", [20, 46, 47, 52, 57, 58, 60])
-def test_replacement_pod_is_recognized_when_kubernetes_truncates_its_name(length: int) -> None:
-    deployment = ("observability-prod-eu-west-1-quickwit-control-plane" + "-blue" * 2)[: length - 1] + "a"
-    old, new = (
-        ScriptedNode(number, name=f"{deployment}-{replica_set}-"[:58] + pod)
-        for number, replica_set, pod in ((3, "7c6b5f4d8", "m9qzt"), (4, "59b8d7c6f4", "k2xpw"))
-    )
+@pytest.mark.parametrize(
+    "name_length",
+    [
+        pytest.param(20, id="nothing is cut"),
+        pytest.param(46, id="longest name with nothing cut"),
+        pytest.param(47, id="only the dash after the longer hash is cut"),
+        pytest.param(52, id="part of the hash is cut"),
+        pytest.param(57, id="all of the hash is cut"),
+        pytest.param(58, id="the dash before the hash is cut too"),
+        pytest.param(60, id="part of the Deployment's name is cut"),
+    ],
+)
+def test_replacement_pod_is_recognized_when_kubernetes_truncates_its_name(name_length):
+    """Kubernetes cuts "DEPLOYMENT-HASH-" to 58 characters, and then adds five random ones."""
+    deployment = "observability-prod-eu-west-1-quickwit-control-plane-blue-blue"[: name_length - 1] + "a"
+    old = ScriptedNode(3, name=f"{deployment}-7c6b5f4d8-"[:58] + "m9qzt")
+    new = ScriptedNode(4, name=f"{deployment}-59b8d7c6f4-"[:58] + "k2xpw")
     gossip = GossipingCluster(A, B, old)
-    gossip.run(15)
-    gossip.live[-1], gossip.heartbeats[new], gossip.versions[new] = new, 1, 0
-    gossip.run(20)
+    gossip.run(seconds=15)
+    gossip.add(new)
+    stop(gossip, old)
     assert gossip.problem_summaries() == [("note", "removed", [old.name])]
 
 
-def test_metastore_that_stopped_before_the_capture_is_an_unreachable_problem() -> None:
-    gossip = GossipingCluster(A, B, others={METASTORE: 7})
-    gossip.run(60)
-    assert gossip.problem_summaries() == [("problem", "unreachable", ["metastore-0"])]
+# --- readiness ---
 
 
-@pytest.mark.parametrize(("capture", "is_open"), [("quickwit-healthy.pcap.gz", True), ("v1-five-nodes.pcap", False)])
-def test_all_clear_for_quickwit_suggests_probe_if_readiness_is_unknown(capture: str, is_open: bool) -> None:
-    done = run("diagnose", PCAPS / capture)
-    assert "No problem found" in done.stdout
-    assert ("--probe" in done.stdout) == is_open
+@pytest.mark.parametrize(("seconds", "severities"), [(15, []), (25, ["note"]), (35, ["problem"])], ids=str)
+def test_not_ready_at_startup_is_a_note_after_20_seconds_and_a_problem_after_30(seconds, severities):
+    gossip = GossipingCluster(A, B, C)
+    gossip.run(seconds=3)
+    gossip.set(C, "readiness", "NOT_READY")
+    gossip.run(seconds)
+    assert gossip.problem_summaries() == [(severity, "not-ready", [C.node_id]) for severity in severities]
+
+
+def test_not_ready_is_not_reported_if_an_uncaptured_version_may_have_changed_it():
+    gossip = GossipingCluster(A, B, C)
+    gossip.run(seconds=3)
+    gossip.set(C, "readiness", "NOT_READY")
+    gossip.versions[C] += 1
+    gossip.run(seconds=70)
+    assert gossip.problem_summaries() == []
+
+
+def test_nodes_that_become_not_ready_without_a_metastore_are_part_of_its_problem():
+    gossip = GossipingCluster(A, B, C, METASTORE)
+    gossip.run(seconds=10)
+    gossip.live.remove(METASTORE)
+    gossip.run(seconds=10)
+    gossip.set(A, "readiness", "NOT_READY")
+    gossip.set(B, "readiness", "NOT_READY")
+    gossip.run(seconds=65)
+    (problem,) = gossip.problems()
+    assert (problem.severity, problem.nodes) == ("problem", [METASTORE.node_id])
+    assert problem.text.endswith("Meanwhile, 2 nodes became NOT_READY.")
+
+
+# --- seeds ---
+
+
+def problem_kinds_if_rejected_by(rejecting_node):
+    gossip = GossipingCluster(A, B, C, others={FORMER_MEMBER: LAST_HEARTBEAT})
+
+    def send_rejected_syn():
+        gossip.syn(A, rejecting_node, gossip.digest())
+        gossip.bad_cluster(rejecting_node, A)
+
+    gossip.run(seconds=20, each_round=send_rejected_syn)
+    return [problem.kind for problem in gossip.problems()]
+
+
+def test_bad_cluster_from_an_unknown_address_is_an_other_cluster_problem():
+    assert "other-cluster" in problem_kinds_if_rejected_by(STRANGER)
+
+
+def test_bad_cluster_from_a_former_members_address_is_not_other_cluster():
+    """Nodes keep sending Syns to dead members, and another cluster may have been given the address since."""
+    assert "other-cluster" not in problem_kinds_if_rejected_by(FORMER_MEMBER)
+
+
+@pytest.mark.parametrize(("node_count", "kinds"), [(2, ["alone"]), (5, [])], ids=["two nodes", "five nodes"])
+def test_seed_that_never_answers_is_reported_as_alone_only_in_a_tiny_cluster(node_count, kinds):
+    gossip = GossipingCluster(*map(ScriptedNode, range(1, node_count + 1)))
+    gossip.run(seconds=20, each_round=lambda: gossip.syn(A, STRANGER, gossip.digest()))
+    assert [problem.kind for problem in gossip.problems()] == kinds
+
+
+# --- captures of Quickwit itself ---
+
+
+def diagnose_sample(name):
+    """Return the exit code and the lines of output for a sample capture."""
+    result = run("diagnose", PCAPS / f"quickwit-{name}.pcap.gz")
+    return result.returncode, (result.stdout + result.stderr).splitlines()
+
+
+@pytest.mark.parametrize("name", ["healthy", "rolling-restart"])
+def test_healthy_quickwit_exits_0_with_at_most_20_lines(name):
+    exit_code, lines = diagnose_sample(name)
+    assert exit_code == 0
+    assert len(lines) <= 20
+    assert "became NOT_READY" not in " ".join(map(str.strip, lines))
+
+
+def test_killed_metastore_exits_3_and_mentions_the_not_ready_nodes():
+    exit_code, lines = diagnose_sample("metastore-killed")
+    assert exit_code == 3
+    assert len(lines) <= 20
+    assert "became NOT_READY" in " ".join(map(str.strip, lines))
+
+
+ONGOING_FAULTS = {
+    "quickwit-ingester-failed": ("quickwit-indexer-1", 'ingester.status is "failed"'),
+    "quickwit-advertises-loopback-pod": ("quickwit-searcher-1", "advertises 127.0.0.1:7282, where its peers cannot"),
+    "quickwit-old-pod-comes-back": ("quickwit-indexer-1", "the second started, but has come back"),
+    "quickwit-cluster-id-unset": ("quickwit-searcher-1", "and has no peers"),
+    "nine-restarts": ("indexer-2", "restarted 9 times, with 15.8 s"),
+}
+"""For each capture, the faulty node and a phrase from its problem."""
+
+
+@pytest.mark.parametrize("name", ONGOING_FAULTS)
+def test_ongoing_fault_is_the_first_problem_and_names_the_faulty_node(name):
+    node, phrase = ONGOING_FAULTS[name]
+    _, (problem, *others) = diagnose_capture(DIAGNOSIS_CAPTURES / f"{name}.pcap.xz")
+    assert (problem.severity, problem.nodes, problem.until) == ("problem", [node], None)
+    assert phrase in problem.text
+    assert {other.kind for other in others} <= {"unreachable"}

@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests the simple rules in diagnosis/finders.py on handwritten facts."""
+
+import pytest
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.partitions import Split
+from scapy_chitchat.cluster.results.member_history import Past
+from scapy_chitchat.diagnosis.finders import behind, splits
+from tests.support.diagnosing import cluster_facts
+from tests.support.histories import lifetime
+
+
+@pytest.mark.parametrize(("changes_per_second", "blamed"), [(99, []), (100, [["busy"]])])
+def test_behind_reports_a_node_with_100_key_changes_per_second(changes_per_second, blamed):
+    facts = cluster_facts(changes={"busy": changes_per_second, "quiet": 1})
+    assert [episode.nodes for episode in behind(facts)] == blamed
+
+
+@pytest.mark.parametrize(
+    ("b_starts_at", "from_start"),
+    [pytest.param(0, True, id="before the capture"), pytest.param(40, False, id="during the capture")],
+)
+def test_groups_that_never_met_count_as_apart_only_once_both_have_started(b_starts_at, from_start):
+    strangers = Split(
+        [{0}, {1}], [["a"], ["b"]], since=0, frame=None, from_start=True, are_strangers=True, lost_from=None
+    )
+    past = Past([lifetime("a"), lifetime("b", since=b_starts_at)])
+    (episode,) = splits(cluster_facts(splits=[strangers], past=past))
+    assert episode.since == b_starts_at * SECOND
+    assert episode.from_start == from_start
