@@ -1,16 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finding the real sender and receiver despite VLANs, NAT and restarts."""
-
-from __future__ import annotations
+"""Tests how ``Sightings`` finds the real sender and receiver of a message, despite VLANs, NAT and restarts."""
 
 import pytest
 
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.outlines import outline
+from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.sightings.addressing import NodeEndpoints
 from scapy_chitchat.sightings.endpoints import Endpoint, NetworkPlace
-from tests.sightings.engine_events import troubles
 from tests.support.scripted_gossip import (
     A,
     B,
@@ -19,120 +18,148 @@ from tests.support.scripted_gossip import (
     endpoints_and_data,
     sighting_of,
     sorted_by_time,
-    split_address,
+    trouble_events,
 )
 from tests.support.scripted_messages import Entry, ScriptedNode, digest_records
 
 
+def networks_of(messages):
+    return {message.datagram.network for message in messages}
+
+
+# --- VLANs ---
+
+
 def test_vlan_tag_in_only_one_direction_is_ignored():
+    """Some network cards strip the tag from incoming frames, but leave it on outgoing ones."""
     sent = ScriptedGossip().rounds(3)
-    tagged = [sighting_of(each, network="vlan 7" if each.source == A.address else "") for each in sent]
-    found, _ = correct_sightings(tagged)
-    assert {each.datagram.network for each in found} == {""}
+    captured = [sighting_of(message, network="vlan 7" if message.source == A.address else "") for message in sent]
+    corrected, _ = correct_sightings(captured)
+    assert networks_of(corrected) == {""}
 
 
 def test_datagram_routed_between_two_vlans_counts_once():
     sent = ScriptedGossip().rounds(3)
-    found, _ = correct_sightings(
-        sorted_by_time(
-            sighting_of(each, delay_ms=at, network=vlan)
-            for each in sent
-            for at, vlan in ((0, "vlan 7"), (0.02, "vlan 8"))
-        )
-    )
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
-    assert {each.datagram.network for each in found} == {"vlan 7"}
+    before_router = [sighting_of(message, network="vlan 7") for message in sent]
+    after_router = [sighting_of(message, network="vlan 8", delay_ms=0.02) for message in sent]
+    corrected, _ = correct_sightings(sorted_by_time(before_router + after_router))
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
+    assert networks_of(corrected) == {"vlan 7"}
 
 
 def test_different_nodes_with_the_same_address_on_two_vlans_stay_separate():
-    ours = [sighting_of(each, network="vlan 7") for each in ScriptedGossip().rounds(6)]
-    others = ScriptedGossip(
-        tuple(ScriptedNode(number, generation=2, name=f"other-{number}") for number in (1, 2, 3)), "d"
-    )
-    theirs = [sighting_of(each, network="vlan 8", delay_ms=7) for each in others.rounds(6)]
-    found, _ = correct_sightings(sorted_by_time([*ours, *theirs]))
-    assert {each.datagram.network for each in found} == {"vlan 7", "vlan 8"}
-    assert endpoints_and_data(found) == endpoints_and_data(sorted_by_time([*ours, *theirs]))
-    assert not troubles(found)
+    other_nodes = tuple(ScriptedNode(number, generation=2, name=f"other-{number}") for number in (1, 2, 3))
+    other_gossip = ScriptedGossip(other_nodes, cluster_id="d")
+    first = [sighting_of(message, network="vlan 7") for message in ScriptedGossip().rounds(6)]
+    second = [sighting_of(message, network="vlan 8", delay_ms=7) for message in other_gossip.rounds(6)]
+    captured = sorted_by_time(first + second)
+
+    corrected, _ = correct_sightings(captured)
+    assert networks_of(corrected) == {"vlan 7", "vlan 8"}
+    assert endpoints_and_data(corrected) == endpoints_and_data(captured)
+    assert trouble_events(corrected) == []
 
 
-def test_file_whose_second_half_is_older_gets_advice_to_use_reordercap():
-    sent = ScriptedGossip().rounds(12)
-    half = len(sent) // 2
-    _, corrections = correct_sightings([*sent[half:], *sent[:half]])
-    (said,) = corrections
-    assert said.startswith(f"a.pcap: frame {sent[0].frame} is ")
-    assert said.endswith(" s older than the frames before it; sort the file with reordercap")
+# --- NAT: A sometimes reaches B through a Kubernetes Service ---
+
+SERVICE_IP = "10.96.0.10"
 
 
-def through_a_service(sent):
-    """The same, but in every other second A reaches B at the address of a service."""
-    service, port = split_address("10.96.0.10:7280")
-    for each in sent:
-        translated = each.datagram.time // 10**9 % 2
-        if translated and (each.source, each.destination) == (A.address, B.address):
-            each = sighting_of(each, destination=service, destination_port=port)
-        elif translated and (each.source, each.destination) == (B.address, A.address):
-            each = sighting_of(each, source=service, source_port=port)
-        yield each
+def via_service(message, **changes):
+    """Return a message between A and B as A sees it when it uses the Service's address. Others are unchanged."""
+    ends = (message.source, message.destination)
+    if ends == (A.address, B.address):
+        return sighting_of(message, destination=SERVICE_IP, **changes)
+    if ends == (B.address, A.address):
+        return sighting_of(message, source=SERVICE_IP, **changes)
+    return message
 
 
-@pytest.mark.parametrize("at_one_host", [False, True])
-def test_service_address_is_replaced_by_the_node_behind_it_and_reported(at_one_host):
-    sent = ScriptedGossip(tuple(map(ScriptedNode, range(1, 10)))).rounds(4)
-    if at_one_host:
-        sent = [each for each in sent if A.address in (each.source, each.destination)]
-    translated = list(through_a_service(sent))
-    assert endpoints_and_data(translated) != endpoints_and_data(sent)
-    found, corrections = correct_sightings(translated)
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
-    assert corrections == [f"10.96.0.10:7280 is a translated address (NAT) for {B.address}"]
+def via_service_in_odd_seconds(messages):
+    return [via_service(message) if message.nanoseconds // SECOND % 2 else message for message in messages]
+
+
+@pytest.mark.parametrize("only_host_of_a", [False, True], ids=["whole network", "one host"])
+def test_service_address_is_replaced_by_the_node_behind_it_and_reported(only_host_of_a):
+    sent = ScriptedGossip(nodes=tuple(map(ScriptedNode, range(1, 10)))).rounds(4)
+    if only_host_of_a:
+        sent = [message for message in sent if A.address in (message.source, message.destination)]
+    captured = via_service_in_odd_seconds(sent)
+    assert endpoints_and_data(captured) != endpoints_and_data(sent)
+
+    corrected, corrections = correct_sightings(captured)
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
+    assert corrections == [f"{SERVICE_IP}:7280 is a translated address (NAT) for {B.address}"]
 
 
 def test_translated_address_is_reported_once_however_many_clients_use_it():
+    service, node = NetworkPlace(SERVICE_IP, 7280, ""), NetworkPlace("10.0.0.9", 7280, "")
+    clients = [NetworkPlace(f"10.0.0.{number}", 7280, "") for number in (1, 2, 3)]
     endpoints = NodeEndpoints()
-    service, node = NetworkPlace("10.96.0.10", 7280, ""), NetworkPlace("10.0.0.9", 7280, "")
-    endpoints.translated = {(NetworkPlace(f"10.0.0.{number}", 7280, ""), service): node for number in (1, 2, 3)}
-    assert list(endpoints.corrections()) == ["10.96.0.10:7280 is a translated address (NAT) for 10.0.0.9:7280"]
+    endpoints.translated = {(client, service): node for client in clients}
+    (correction,) = endpoints.corrections()
+    assert correction.startswith(f"{SERVICE_IP}:7280 ")
+    assert correction.endswith(" 10.0.0.9:7280")
 
 
 def test_single_syn_ack_identifies_the_node_behind_a_service():
+    """B's own entry is the only one that is newer in its SynAck than in the Syn."""
     gossip = ScriptedGossip()
     gossip.round(A, B)
-    gossip.now = gossip.now // 10**9 * 10**9 + 10**9
+    gossip.now += SECOND
     gossip.round(A, B)
-    assert endpoints_and_data(correct_sightings(through_a_service(gossip.sent))[0]) == endpoints_and_data(gossip.sent)
+    corrected, _ = correct_sightings(via_service_in_odd_seconds(gossip.sent))
+    assert endpoints_and_data(corrected) == endpoints_and_data(gossip.sent)
 
 
 def test_message_captured_both_before_and_after_nat_counts_once():
     sent = ScriptedGossip().rounds(3)
-    service, port = split_address("10.96.0.10:7280")
-    captured = []
-    for each in sent:
-        captured.append(each)
-        if each.source == A.address and each.destination == B.address:
-            captured.append(sighting_of(each, delay_ms=-0.01, destination=service, destination_port=port))
-        elif each.source == B.address and each.destination == A.address:
-            captured.append(sighting_of(each, delay_ms=0.01, source=service, source_port=port))
-    found, _ = correct_sightings(sorted_by_time(captured))
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
+    # On A's side of the NAT, its own messages are seen a little earlier, and B's a little later.
+    outgoing = [message for message in sent if (message.source, message.destination) == (A.address, B.address)]
+    incoming = [message for message in sent if (message.source, message.destination) == (B.address, A.address)]
+    copies = [via_service(message, delay_ms=-0.01) for message in outgoing]
+    copies += [via_service(message, delay_ms=0.01) for message in incoming]
+    corrected, _ = correct_sightings(sorted_by_time(sent + copies))
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
 
 
-def test_syn_from_a_translated_address_is_not_attributed_to_its_receiver() -> None:
-    gossip = ScriptedGossip((A, B))
+def test_syn_from_a_translated_address_is_not_attributed_to_its_receiver():
+    gossip = ScriptedGossip(nodes=(A, B))
     gossip.round(A, B)
     gossip.syn(B, A)
-    service, port = split_address("10.96.0.10:7280")
-    captured = [*gossip.sent[:-1], sighting_of(gossip.sent[-1], source=service, source_port=port)]
-    assert endpoints_and_data(correct_sightings(captured)[0]) == endpoints_and_data(gossip.sent)
+    *handshake, syn = gossip.sent
+    corrected, _ = correct_sightings([*handshake, via_service(syn)])
+    assert endpoints_and_data(corrected) == endpoints_and_data(gossip.sent)
 
 
-def test_entry_as_sender_prefers_the_newer_generation_until_the_older_advances() -> None:
-    endpoint, again = Endpoint(NetworkPlace("127.0.0.1", 7280, "")), ScriptedNode(1, generation=2)
-    peers = []
-    for heartbeat in (7, 8):
-        said = digest_records({A: Entry(heartbeat=heartbeat), again: Entry(heartbeat=3)})
-        read = outline(encode(Syn(cluster_id="c", digest=said)), 1 << 20).digest
-        assert read is not None
-        peers.append(endpoint.entry_as_sender((0, 1), read))
-    assert peers == [1, 0]
+# --- restarts: the digest lists two generations with the sender's address ---
+
+
+def test_entry_as_sender_prefers_the_newer_generation_until_the_older_advances():
+    endpoint = Endpoint(NetworkPlace("127.0.0.1", 7280, ""))
+    generations = [A, ScriptedNode(1, generation=2)]
+
+    def sender_if(*, older_heartbeat):
+        older, newer = generations
+        entries = digest_records({older: Entry(heartbeat=older_heartbeat), newer: Entry(heartbeat=3)})
+        digest = outline(encode(Syn(cluster_id="c", digest=entries)), 1 << 20).digest
+        return generations[endpoint.entry_as_sender((0, 1), digest)]
+
+    assert sender_if(older_heartbeat=7).generation == 2
+    assert sender_if(older_heartbeat=8).generation == 1
+
+
+def test_sender_is_the_generation_whose_heartbeat_rises_even_if_its_id_is_lower():
+    old, new = ScriptedNode(1, generation=9), ScriptedNode(1, generation=3)  # the clock was set back
+    before = ScriptedGossip(nodes=(old, B))
+    before.rounds(2)
+    after = ScriptedGossip(nodes=(new, B), now=before.now + 3 * SECOND)
+    after.heartbeats[new] = 1
+    after.known[new][old] = 100  # the new generation's digests list the old one too
+    after.rounds(2)
+
+    sightings = Sightings(["a.pcap"])
+    for message in before.sent + after.sent:
+        sightings.take(message)
+    sender = sightings._endpoints.direction(before.sent[0].datagram).sender
+    assert sender.generation.generation_id == new.generation

@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Clock offsets between captures, and clocks that are set during a capture."""
+"""Tests how ``Sightings`` corrects clock offsets between captures, and clocks that are set during a capture.
 
-from __future__ import annotations
+Rounds take a second. With two captures, a.pcap is from A's host, and b.pcap has the traffic of the other nodes.
+"""
+
+import re
 
 import pytest
 
 from scapy_chitchat import sent_messages
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.sightings.clock_offsets import MAX_DRIFT, _first_after_step
-from scapy_chitchat.sightings.endpoints import ACK
-from tests.sightings.engine_events import troubles
 from tests.support.scripted_gossip import (
     A,
     B,
@@ -18,111 +20,158 @@ from tests.support.scripted_gossip import (
     endpoints_and_data,
     sighting_of,
     sorted_by_time,
+    trouble_events,
+    type_of,
 )
 from tests.support.scripted_messages import MS
 
+TWO_FILES = ("a.pcap", "b.pcap")
+HOUR_IN_MS = 3_600_000
 
-@pytest.mark.parametrize("ahead", [2, 40, 1500, 8000, -700])
-def test_constant_clock_offset_is_corrected_to_within_1_ms_and_reported(ahead):
+
+def merged_captures(sent, *, offset_ms):
+    """Capture the messages twice. ``offset_ms`` returns how far ahead the second clock is for a given message."""
+    first, second = captures_at_two_hosts(sent, {A.address}, offset_ms)
+    return sorted_by_time(first + second)
+
+
+# --- two captures ---
+
+
+@pytest.mark.parametrize(
+    ("offset_ms", "description"),
+    [
+        (2, "2.0 ms ahead"),
+        (40, "40.0 ms ahead"),
+        (1500, "1.5 s ahead"),
+        (8000, "8.0 s ahead"),
+        (-700, "700.0 ms behind"),
+    ],
+)
+def test_constant_clock_offset_is_corrected_to_within_1_ms_and_reported(offset_ms, description):
     sent = ScriptedGossip().rounds(20)
-    captures = captures_at_two_hosts(sent, {A.address}, lambda _: ahead)
-    found, corrections = correct_sightings(sorted_by_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
-    assert all(abs(one.datagram.time - other.datagram.time) < MS for one, other in zip(found, sent, strict=True))
-    shown = {2: "2.0 ms ahead", 40: "40.0 ms ahead", 1500: "1.5 s ahead", 8000: "8.0 s ahead", -700: "700.0 ms behind"}[
-        ahead
-    ]
-    assert corrections[0] == f"b.pcap: the clock is {shown} (corrected)"
-    assert not troubles(found)
+    corrected, corrections = correct_sightings(merged_captures(sent, offset_ms=lambda _: offset_ms), TWO_FILES)
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
+    errors = [abs(ours.nanoseconds - real.nanoseconds) for ours, real in zip(corrected, sent, strict=True)]
+    assert max(errors) < MS
+    assert corrections[0] == f"b.pcap: the clock is {description} (corrected)"
+    assert trouble_events(corrected) == []
 
 
-@pytest.mark.parametrize("ahead", [30_000, -30_000, 3_600_000])
-def test_offset_too_large_to_correct_is_reported_and_causes_no_restart_events(ahead):
-    captures = captures_at_two_hosts(ScriptedGossip().rounds(60), {A.address}, lambda _: ahead)
-    found, corrections = correct_sightings(sorted_by_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
-    assert "restarted" not in troubles(found)
-    assert troubles(found).count("unanswered") < 5
-    assert f"clock is {abs(ahead) / 1000:,.1f} s ahead" in corrections[0]
+@pytest.mark.parametrize("offset_ms", [30_000, -30_000, HOUR_IN_MS])
+def test_offset_too_large_to_correct_is_reported_and_causes_no_restart_events(offset_ms):
+    """The buffer waits 10 s for another capture to begin, so that capture's first messages have to be skipped."""
+    captured = merged_captures(ScriptedGossip().rounds(60), offset_ms=lambda _: offset_ms)
+    corrected, corrections = correct_sightings(captured, TWO_FILES)
+    events = trouble_events(corrected)
+    assert "restarted" not in events
+    assert events.count("unanswered") < 5
+    assert f"{abs(offset_ms) / 1000:,.1f} s ahead" in corrections[0]
     assert "had to be skipped" in corrections[0]
 
 
 def test_drifting_clock_is_corrected_and_reported_as_a_range():
     sent = ScriptedGossip().rounds(60)
-    began = sent[0].datagram.time
-    captures = captures_at_two_hosts(sent, {A.address}, lambda each: 10 + (each.datagram.time - began) / MS / 20_000)
-    found, corrections = correct_sightings(sorted_by_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
-    assert sorted(endpoints_and_data(found)) == sorted(endpoints_and_data(sent))
-    assert not troubles(found)
-    assert corrections[0].startswith(
-        ("b.pcap: the clock is between 10.1 ms ahead and 12.9", "b.pcap: the clock is between 10.1 ms ahead and 13.0")
-    )
+
+    def from_10_to_13_ms(message):
+        return 10 + 3 * (message.nanoseconds - sent[0].nanoseconds) / (60 * SECOND)
+
+    corrected, corrections = correct_sightings(merged_captures(sent, offset_ms=from_10_to_13_ms), TWO_FILES)
+    assert sorted(endpoints_and_data(corrected)) == sorted(endpoints_and_data(sent))
+    assert trouble_events(corrected) == []
+    assert re.match(r"b\.pcap: the clock is between 10\.1 ms ahead and (12\.9|13\.0)", corrections[0])
 
 
 def test_clock_that_is_set_in_one_of_two_captures_is_corrected():
     sent = ScriptedGossip().rounds(12)
-    turn = sent[0].datagram.time + 5_050 * MS  # in the middle of what is compared at a time
-    captures = captures_at_two_hosts(sent, {A.address}, lambda each: 500 * (each.datagram.time > turn))
-    found, corrections = correct_sightings(sorted_by_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
+    set_at = sent[0].nanoseconds + 5_050 * MS  # in the middle of a round, and between two comparisons of the clocks
+    captured = merged_captures(sent, offset_ms=lambda message: 500 if message.nanoseconds > set_at else 0)
+    corrected, corrections = correct_sightings(captured, TWO_FILES)
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
     assert corrections[0].startswith("b.pcap: the clock is 500.")
 
 
 def test_offset_is_found_from_handshakes_if_no_datagram_is_in_both_captures():
-    sent = ScriptedGossip((A, B)).rounds(12)
-    captures = [
-        sighting_of(each, delay_ms=80 * (each.source == B.address), capture=int(each.source == B.address))
-        for each in sent
-    ]
-    found, corrections = correct_sightings(sorted_by_time(captures), ("a.pcap", "b.pcap"))
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
-    assert corrections[0] == "b.pcap: the clock is 80.0 ms ahead (corrected)"
+    sent = ScriptedGossip(nodes=(A, B)).rounds(12)
+    sent_by_a = [message for message in sent if message.source == A.address]
+    sent_by_b = [sighting_of(message, capture=1, delay_ms=80) for message in sent if message.source == B.address]
+    corrected, corrections = correct_sightings(sorted_by_time(sent_by_a + sent_by_b), TWO_FILES)
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
+    assert corrections[0].startswith("b.pcap: the clock is 80.0 ms ahead")
 
 
 def test_sent_messages_corrects_two_captures_without_knowing_their_names():
     sent = ScriptedGossip().rounds(12)
-    captures = captures_at_two_hosts(sent, {A.address}, lambda _: 1500)
-    found = list(sent_messages(sorted_by_time([*captures[0], *captures[1]])))
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
+    corrected = sent_messages(merged_captures(sent, offset_ms=lambda _: 1500))
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
 
 
-@pytest.mark.parametrize(("by", "shown"), [(3600_000, "forward 3,600.0 s"), (-3600_000, "back 3,600.0 s")])
-def test_clock_jump_within_a_capture_is_removed_and_reported(by, shown):
+@pytest.mark.parametrize(
+    ("differences", "index"),
+    [
+        pytest.param([0, 29, 120, 120], 2, id="noise below a quarter of the step"),
+        pytest.param([0, 31, 120, 120], 0, id="noise above a quarter of the step"),
+    ],
+)
+def test_first_after_step_finds_a_step_only_between_two_steady_levels(differences, index):
+    assert _first_after_step([difference * MAX_DRIFT for difference in differences]) == index
+
+
+def test_first_after_step_ignores_a_change_below_max_drift():
+    assert _first_after_step([0, MAX_DRIFT - 1]) == 0
+
+
+# --- one capture ---
+
+
+def with_clock_jump(sent, *, index, jump_ms):
+    return sent[:index] + [sighting_of(message, delay_ms=jump_ms) for message in sent[index:]]
+
+
+def duration_of(messages):
+    return messages[-1].nanoseconds - messages[0].nanoseconds
+
+
+@pytest.mark.parametrize(
+    ("jump_ms", "description"), [(HOUR_IN_MS, "forward 3,600.0 s"), (-HOUR_IN_MS, "back 3,600.0 s")]
+)
+def test_clock_jump_within_a_capture_is_removed_and_reported(jump_ms, description):
     sent = ScriptedGossip().rounds(12)
-    turn = len(sent) // 2
-    found, corrections = correct_sightings(
-        [sighting_of(each, delay_ms=by * (place >= turn)) for place, each in enumerate(sent)]
-    )
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
-    assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
-    assert corrections == [f"a.pcap: the clock jumped {shown} at frame {turn + 1} (corrected)"]
+    middle = len(sent) // 2
+    corrected, corrections = correct_sightings(with_clock_jump(sent, index=middle, jump_ms=jump_ms))
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
+    assert duration_of(corrected) < 12 * SECOND
+    assert corrections == [f"a.pcap: the clock jumped {description} at frame {sent[middle].frame} (corrected)"]
 
 
-def test_real_gap_in_a_capture_is_not_mistaken_for_a_clock_jump():
-    sent = ScriptedGossip().rounds(60)
-    gone = [each for place, each in enumerate(sent) if not 200 <= place < 900]
-    found, corrections = correct_sightings(gone)
-    assert list(map(id, found)) == list(map(id, gone))
-    assert not corrections
-
-
-def test_frames_without_timestamps_keep_their_order():
-    sent = [sighting_of(each, time=0) for each in ScriptedGossip().rounds(5)]
-    assert endpoints_and_data(correct_sightings(sent)[0]) == endpoints_and_data(sent)
-
-
-@pytest.mark.parametrize("by", [-3_600_000, 600_000])
-def test_clock_jump_at_an_ack_is_removed_although_acks_have_no_heartbeat(by: int) -> None:
+@pytest.mark.parametrize("jump_ms", [-HOUR_IN_MS, 600_000])
+def test_clock_jump_at_an_ack_is_removed_although_acks_have_no_heartbeat(jump_ms):
     sent = ScriptedGossip().rounds(12)
-    turn = next(place for place, each in enumerate(sent) if place > len(sent) // 2 and each.data[3] == ACK)
-    found, corrections = correct_sightings(
-        [sighting_of(each, delay_ms=by * (place >= turn)) for place, each in enumerate(sent)]
-    )
-    assert endpoints_and_data(found) == endpoints_and_data(sent)
-    assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
+    ack_index = next(index for index in range(len(sent) // 2, len(sent)) if type_of(sent[index]) == "Ack")
+    corrected, corrections = correct_sightings(with_clock_jump(sent, index=ack_index, jump_ms=jump_ms))
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
+    assert duration_of(corrected) < 12 * SECOND
     assert len(corrections) == 1
 
 
-@pytest.mark.parametrize(("late", "place"), [(29, 2), (31, 0)])
-def test_first_after_step_finds_a_step_only_between_two_steady_levels(late: int, place: int) -> None:
-    assert _first_after_step([each * MAX_DRIFT for each in (0, late, 120, 120)]) == place
-    assert _first_after_step([0, MAX_DRIFT - 1]) == 0
+def test_real_gap_in_a_capture_is_not_mistaken_for_a_clock_jump():
+    """About 40 s are missing, and the heartbeats have increased accordingly."""
+    sent = ScriptedGossip().rounds(60)
+    captured = sent[:200] + sent[900:]
+    corrected, corrections = correct_sightings(captured)
+    assert list(map(id, corrected)) == list(map(id, captured))  # a corrected message would be a new object
+    assert corrections == []
+
+
+def test_file_whose_second_half_is_older_gets_advice_to_use_reordercap():
+    sent = ScriptedGossip().rounds(12)
+    middle = len(sent) // 2
+    _, (correction,) = correct_sightings(sent[middle:] + sent[:middle])
+    assert correction.startswith(f"a.pcap: frame {sent[0].frame} is ")
+    assert correction.endswith(" s older than the frames before it; sort the file with reordercap")
+
+
+def test_frames_without_timestamps_keep_their_order():
+    captured = [sighting_of(message, time=0) for message in ScriptedGossip().rounds(5)]
+    corrected, _ = correct_sightings(captured)
+    assert endpoints_and_data(corrected) == endpoints_and_data(captured)

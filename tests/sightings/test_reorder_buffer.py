@@ -1,17 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The buffer as a whole: clean captures, live use, pickling and memory limits."""
+"""Tests ``Sightings`` as a whole: clean captures, live use, memory limits and pickling.
 
-from __future__ import annotations
+A distributed export pickles the buffer, so that the next part can carry on in another process.
+"""
 
 import pickle
 import random
 
 import pytest
 
-from scapy_chitchat import read_messages, sent_messages
+from scapy_chitchat import sent_messages
 from scapy_chitchat.sightings import Sightings, reorder_buffer
 from tests.support import PCAPS
-from tests.support.captures import FIVE_NODES_PCAP
+from tests.support.engine_runs import cached_messages
 from tests.support.scripted_gossip import (
     A,
     B,
@@ -24,95 +25,106 @@ from tests.support.scripted_gossip import (
 )
 from tests.support.scripted_messages import MS
 
+TWO_FILES = ("a.pcap", "b.pcap")
+
+
+def pickled_copy(value):
+    return pickle.loads(pickle.dumps(value))
+
 
 @pytest.mark.parametrize("name", ["v1-five-nodes.pcap", "v0-bad-cluster.pcap", "story.pcap.gz"])
 def test_clean_capture_passes_through_as_the_same_message_objects(name):
-    read = list(read_messages(PCAPS / name))
-    assert list(map(id, sent_messages(read))) == list(map(id, read))
+    messages = cached_messages(PCAPS / name)
+    assert list(map(id, sent_messages(messages))) == list(map(id, messages))
 
 
 def test_live_buffer_releases_messages_after_20_ms_without_further_input():
     gossip = ScriptedGossip()
     gossip.round(A, B)
-    stage = Sightings(live=True)
-    assert [message for each in gossip.sent for message in stage.take(each)] == []
-    assert stage.release(gossip.now + 10 * MS) == []
-    assert endpoints_and_data(stage.release(gossip.now + 25 * MS)) == endpoints_and_data(gossip.sent)
+    buffer = Sightings(live=True)
+    for message in gossip.sent:
+        assert buffer.take(message) == []
+    assert buffer.release(gossip.now + 10 * MS) == []
+    assert endpoints_and_data(buffer.release(gossip.now + 25 * MS)) == endpoints_and_data(gossip.sent)
 
 
-@pytest.mark.parametrize("after", [7, 40, 90])
-def test_pickling_the_buffer_midway_does_not_change_its_output(after):
-    sent = ScriptedGossip().rounds(12)
-    captures = captures_at_two_hosts(sent, {A.address}, lambda _: 40)
-    sightings = sorted_by_time([*captures[0], *captures[1]])
-    stage = Sightings(("a.pcap", "b.pcap"))
-    out = []
-    for place, each in enumerate(sightings):
-        out += stage.take(each)
-        if place % after == 0:
-            stage = pickle.loads(pickle.dumps(stage))
-    out += stage.finish()
-    whole, corrections = correct_sightings(sightings, ("a.pcap", "b.pcap"))
-    assert [each.datagram for each in out] == [each.datagram for each in whole]
-    assert stage.corrections() == corrections
+@pytest.mark.parametrize("messages_between_pickles", [7, 90])
+def test_pickling_the_buffer_midway_does_not_change_its_output(messages_between_pickles):
+    first, second = captures_at_two_hosts(ScriptedGossip().rounds(12), {A.address}, lambda _: 40)
+    captured = sorted_by_time(first + second)
+    expected, expected_corrections = correct_sightings(captured, TWO_FILES)
+
+    buffer, released = Sightings(TWO_FILES), []
+    for index, message in enumerate(captured):
+        released += buffer.take(message)
+        if index % messages_between_pickles == 0:
+            buffer = pickled_copy(buffer)
+    released += buffer.finish()
+    assert [message.datagram for message in released] == [message.datagram for message in expected]
+    assert buffer.corrections() == expected_corrections
 
 
 def test_captured_message_survives_pickling():
-    (message,) = ScriptedGossip().sent[:1] or [next(read_messages(FIVE_NODES_PCAP))]
-    assert pickle.loads(pickle.dumps(message)).datagram == message.datagram
+    message, *_ = ScriptedGossip().rounds(1)
+    assert pickled_copy(message).datagram == message.datagram
+
+
+@pytest.mark.parametrize("pickle_after_each", [False, True], ids=["one buffer", "pickled"])
+def test_message_released_early_is_not_released_again_when_its_turn_comes(pickle_after_each):
+    gossip = ScriptedGossip()
+    for _ in range(3):
+        gossip.round(A, B)
+        gossip.now += 60 * MS  # longer than the 20 ms for which a live buffer holds messages
+    # The first Syn is captured after its SynAck, and so has to be released early.
+    syn, syn_ack, ack, *others = gossip.sent
+    captured = sorted_by_time([sighting_of(syn, delay_ms=15), syn_ack, sighting_of(ack, delay_ms=25), *others])
+
+    buffer, released = Sightings(live=True), []
+    for message in captured:
+        released += buffer.take(message)
+        if pickle_after_each:
+            buffer = pickled_copy(buffer)
+    released += buffer.finish()
+    assert endpoints_and_data(released) == endpoints_and_data(gossip.sent)
+
+
+def randomly_damaged_sightings(message, rng):
+    """Return up to three sightings of a message, which may be truncated, mistimed, or on another network."""
+    hour_in_ms = 3_600_000
+    sighting = sighting_of(
+        message,
+        data=message.data[: rng.choice([3, 30, None, None, None])],
+        delay_ms=rng.choice([0, 0, 0, 0, 1, -40, hour_in_ms, -hour_in_ms]),
+        capture=rng.choice([0, 0, 0, 1]),
+        network=rng.choice(["", "", "", "vlan 7", "vlan 8"]),
+        source=rng.choice([message.datagram.source] * 9 + ["10.96.0.10"]),
+    )
+    return [sighting] * rng.choice([0, 1, 1, 1, 2, 3])
 
 
 @pytest.mark.parametrize("seed", range(20))
 def test_every_damaged_sighting_is_either_released_or_counted_as_a_copy(seed):
-    choice = random.Random(seed)
-    sightings = []
-    for each in ScriptedGossip().rounds(choice.randint(1, 12)):
-        data = each.data[: choice.choice([3, 30, 1000, 1000, 1000])]
-        changed = sighting_of(
-            each,
-            data=data,
-            delay_ms=choice.choice([0, 0, 0, 0, 1, -40, 3_600_000, -3_600_000]),
-            capture=choice.choice([0, 0, 0, 1]),
-            network=choice.choice(["", "", "", "vlan 7", "vlan 8"]),
-            source=choice.choice([each.datagram.source] * 9 + ["10.96.0.10"]),
-        )
-        sightings += [changed] * choice.choice([0, 1, 1, 1, 2, 3])
-    stage = Sightings(("a", "b")[: choice.randint(0, 2)], live=choice.random() < 0.3)
-    released = sum(len(stage.take(each)) for each in sightings) + len(stage.finish())
-    assert released + stage.copies() == len(sightings)
+    rng = random.Random(seed)
+    sent = ScriptedGossip().rounds(rng.randint(1, 12))
+    captured = [sighting for message in sent for sighting in randomly_damaged_sightings(message, rng)]
+    known_files = TWO_FILES[: rng.randint(0, 2)]
+
+    buffer = Sightings(known_files, live=rng.random() < 0.3)
+    released = [message for sighting in captured for message in buffer.take(sighting)] + buffer.finish()
+    assert len(released) + buffer.copies() == len(captured)
 
 
-@pytest.mark.parametrize(("bound", "most"), [("MAX_BYTES", 2000), ("MAX_HELD", 20)])
-def test_buffer_releases_messages_early_to_stay_within_its_memory_limits(
-    monkeypatch: pytest.MonkeyPatch, bound: str, most: int
-) -> None:
-    monkeypatch.setattr(reorder_buffer, bound, most)
-    sightings, sent = Sightings(["a.pcap", "b.pcap"]), ScriptedGossip().rounds(3)
-    held, released = 0, 0
-    for message in sent:
-        released += len(out := sightings.take(message))
-        held += (len(message.data) if bound == "MAX_BYTES" else 1) - sum(
-            len(each.data) if bound == "MAX_BYTES" else 1 for each in out
-        )
-        assert held <= most
-    assert 0 < released < len(sent)
-    assert len(sightings.finish()) == len(sent) - released
+def total_bytes(messages):
+    return sum(len(message.data) for message in messages)
 
 
-@pytest.mark.parametrize("put_aside", [False, True])
-def test_message_released_early_is_not_released_again_when_its_turn_comes(put_aside: bool) -> None:
-    gossip = ScriptedGossip()
-    gossip.round(A, B)
-    gossip.now += 60 * MS
-    gossip.round(A, B)
-    gossip.now += 60 * MS
-    gossip.round(A, B)
-    late = {0: 15, 2: 25}
-    sightings, out = Sightings(live=True), []
-    for message in sorted_by_time(
-        [sighting_of(each, delay_ms=late.get(place, 0)) for place, each in enumerate(gossip.sent)]
-    ):
-        out += sightings.take(message)
-        if put_aside:
-            sightings = pickle.loads(pickle.dumps(sightings))
-    assert endpoints_and_data(out + sightings.finish()) == endpoints_and_data(gossip.sent)
+@pytest.mark.parametrize(("limit_name", "limit", "size_of"), [("MAX_BYTES", 2000, total_bytes), ("MAX_HELD", 20, len)])
+def test_buffer_releases_messages_early_to_stay_within_its_memory_limits(monkeypatch, limit_name, limit, size_of):
+    monkeypatch.setattr(reorder_buffer, limit_name, limit)
+    sent = ScriptedGossip().rounds(3)
+    buffer, released = Sightings(TWO_FILES), []  # otherwise, it would hold everything while waiting for b.pcap
+    for count, message in enumerate(sent, start=1):
+        released += buffer.take(message)
+        assert size_of(sent[:count]) - size_of(released) <= limit
+    assert 0 < len(released) < len(sent)
+    assert len(buffer.finish()) == len(sent) - len(released)

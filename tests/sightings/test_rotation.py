@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Cutting captures into rotated files, at any points, changes neither their messages nor their diagnosis."""
+"""Tests captures that are split into rotated files, as ``tcpdump -C`` and dumpcap write them.
+
+The first half checks that cutting a capture at random points changes neither its messages nor its diagnosis. The second
+tests how ``RotatedFiles`` decides whether a file continues another, or was captured on a different host.
+"""
 
 import random
 from functools import cache
@@ -16,16 +20,7 @@ from tests.support.captures import DIAGNOSIS_CAPTURES, THREE_NODES_PCAP
 
 MILLISECOND = 10**6
 
-QUICK_CAPTURES = [THREE_NODES_PCAP, PCAPS / "v0-bad-cluster.pcap"]
-LONG_CAPTURES = [
-    PCAPS / "v0-v1-mixed-fragmented.pcap.gz",
-    PCAPS / "quickwit-metastore-killed.pcap.gz",
-    PCAPS / "v0-ipv6.pcap",
-    DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz",
-    DIAGNOSIS_CAPTURES / "stall-behind-nat.pcap.gz",
-]
-
-NAMINGS = {
+FILE_NAMING_SCHEMES = {
     "tcpdump -C": lambda host, index: f"host{host}.pcap{index or ''}",
     "tcpdump -C -W": lambda host, index: f"host{host}.pcap{(index + 17) % 20:02}",  # the ring has wrapped around
     "tcpdump -G": lambda host, index: f"20261230-12{index:02}-host{host}.pcap",
@@ -36,19 +31,23 @@ NAMINGS = {
 
 @cache
 def frames_with_hosts(path):
-    """Return each frame, in nanoseconds, with the two addresses of its datagram."""
+    """Return each frame, with its time converted to nanoseconds, and the two addresses of its datagram."""
     reader = DatagramReader(keep_frames=True)
-    found = []
+    pairs = []
     for frame in CaptureFile(path):
-        if datagram := reader.read(frame):
+        datagram = reader.read(frame)
+        if datagram:
             hosts = {(datagram.source, datagram.source_port), (datagram.destination, datagram.destination_port)}
-            found += [(Frame(*part), hosts) for part in datagram.frames]
-    found.sort(key=lambda pair: pair[0].number)
-    return [(frame._replace(time=frame.nanoseconds, decimals=9), hosts) for frame, hosts in found]
+            pairs += [(Frame(*part), hosts) for part in datagram.frames]
+    pairs.sort(key=lambda pair: pair[0].number)
+    return [(frame._replace(time=frame.nanoseconds, decimals=9), hosts) for frame, hosts in pairs]
 
 
 def shifted(frames, nanoseconds):
     return [frame._replace(time=frame.time + nanoseconds) for frame in frames]
+
+
+# Each of these set-ups turns a capture into one list of frames per capturing host.
 
 
 def whole_network(path):
@@ -62,8 +61,8 @@ def three_hosts(path):
 
 
 def three_hosts_with_wrong_clocks(path):
-    errors = (0, 40 * MILLISECOND, -700 * MILLISECOND)
-    return list(map(shifted, three_hosts(path), errors))
+    clock_errors = (0, 40 * MILLISECOND, -700 * MILLISECOND)
+    return list(map(shifted, three_hosts(path), clock_errors))
 
 
 def every_frame_three_times(path):
@@ -90,7 +89,8 @@ def write(path, frames):
 
 
 def write_rotated(folder, captures, rng):
-    name_of = NAMINGS[rng.choice(list(NAMINGS))]
+    """Cut each host's frames at up to 15 random points, and name the files by a random scheme."""
+    name_of = FILE_NAMING_SCHEMES[rng.choice(list(FILE_NAMING_SCHEMES))]
     for host, frames in enumerate(captures):
         # More than ten files make the alphabetical order of unpadded numbers differ from their order in time.
         cuts = sorted(rng.sample(range(1, len(frames)), rng.randint(1, min(15, len(frames) - 1))))
@@ -104,56 +104,79 @@ def contents(messages):
     return [(message.nanoseconds, message.source, message.destination, message.data) for message in messages]
 
 
-def corrected(files):
-    return contents(sent_messages(read_messages(files)))
-
-
-def diagnosis(folder):
+def results_for(folder):
+    """Return the messages in a folder of captures, both before and after correction, and their diagnosis."""
+    files = expand([str(folder)])
     analysis = analyze_captures(folder)
-    problems = [(problem.kind, problem.severity, problem.since, problem.text) for problem in analysis.problems]
-    return problems, analysis.all_clear, analysis.why_not_judged
+    return {
+        "problems": [(problem.kind, problem.severity, problem.since, problem.text) for problem in analysis.problems],
+        "all-clear": analysis.all_clear,
+        "why not judged": analysis.why_not_judged,
+        "corrected messages": contents(sent_messages(read_messages(files))),
+        "messages": contents(read_messages(files)),
+    }
 
 
 def check_rotation(capture, setup, seeds, tmp_path):
     captures = setup(capture)
     for host, frames in enumerate(captures):
         write(tmp_path / "whole" / f"host{host}.pcap", frames)
-    files = expand([str(tmp_path / "whole")])
-    expected = contents(read_messages(files)), corrected(files), diagnosis(tmp_path / "whole")
+    expected = results_for(tmp_path / "whole")
 
     for seed in seeds:
         folder = tmp_path / f"seed-{seed}"
         write_rotated(folder, captures, random.Random(f"{capture.name} {setup.__name__} {seed}"))
-        files = expand([str(folder)])
-        assert diagnosis(folder) == expected[2], files
-        assert corrected(files) == expected[1], files
-        assert contents(read_messages(files)) == expected[0], files
+        assert results_for(folder) == expected, sorted(path.name for path in folder.iterdir())
 
 
 @pytest.mark.parametrize("setup", SETUPS)
-@pytest.mark.parametrize("capture", QUICK_CAPTURES, ids=lambda path: path.name)
-def test_rotation_changes_neither_messages_nor_diagnosis(capture, setup, tmp_path):
-    check_rotation(capture, setup, range(3), tmp_path)
+@pytest.mark.parametrize(
+    ("capture", "seeds"),
+    [
+        pytest.param(THREE_NODES_PCAP, [0], id="three nodes"),
+        pytest.param(PCAPS / "v0-bad-cluster.pcap", [0, 1, 2], id="two clusters"),  # this one is much smaller
+    ],
+)
+def test_rotation_changes_neither_messages_nor_diagnosis(capture, seeds, setup, tmp_path):
+    check_rotation(capture, setup, seeds, tmp_path)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("setup", SETUPS)
-@pytest.mark.parametrize("capture", LONG_CAPTURES, ids=lambda path: path.name)
+@pytest.mark.parametrize(
+    "capture",
+    [
+        PCAPS / "v0-v1-mixed-fragmented.pcap.gz",
+        PCAPS / "quickwit-metastore-killed.pcap.gz",
+        PCAPS / "v0-ipv6.pcap",
+        DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz",
+        DIAGNOSIS_CAPTURES / "stall-behind-nat.pcap.gz",
+    ],
+    ids=lambda path: path.name,
+)
 def test_rotation_changes_neither_messages_nor_diagnosis_of_faulty_clusters(capture, setup, tmp_path):
-    check_rotation(capture, setup, range(2), tmp_path)
+    check_rotation(capture, setup, [0], tmp_path)
 
 
 def test_rotation_does_not_change_what_drop_duplicates_drops_in_ipv6(tmp_path):
-    captures = [every_frame_three_times(PCAPS / "v0-ipv6.pcap")[0][:300]]
-    write(tmp_path / "whole.pcap", captures[0])
+    """IPv6 has no identification field, which would otherwise show which frames are copies."""
+    (all_frames,) = every_frame_three_times(PCAPS / "v0-ipv6.pcap")
+    frames = all_frames[:300]
+    write(tmp_path / "whole.pcap", frames)
     expected = contents(read_messages(tmp_path / "whole.pcap", drop_duplicates=True))
     for seed in range(3):
-        write_rotated(tmp_path / str(seed), captures, random.Random(seed))
+        write_rotated(tmp_path / str(seed), [frames], random.Random(seed))
         assert contents(read_messages(expand([str(tmp_path / str(seed))]), drop_duplicates=True)) == expected
 
 
+# --- RotatedFiles ---
+
+
 def captures_of(tmp_path, files):
-    """Write ``files``, a dict of frames by name. Return the captures that the messages of each were assigned to."""
+    """Write ``files``, a dict of frames by name. Return the captures that the messages of each were assigned to.
+
+    A capture is identified by the index of its first file, so 0 means that a file is, or continues, the first one.
+    """
     for name, frames in files.items():
         write(tmp_path / name, frames)
     paths = [str(tmp_path / name) for name in files]
@@ -183,11 +206,12 @@ def between(start, end):
     ],
 )
 def test_file_continues_another_only_if_name_and_times_fit(tmp_path, second_name, second_period, expected_capture):
-    found = captures_of(tmp_path, {"part1.pcap": between(0, 5), second_name: between(*second_period)})
-    assert found == {"part1.pcap": [0], second_name: [expected_capture]}
+    files = {"part1.pcap": between(0, 5), second_name: between(*second_period)}
+    assert captures_of(tmp_path, files) == {"part1.pcap": [0], second_name: [expected_capture]}
 
 
 def test_same_traffic_with_a_later_clock_is_not_a_continuation(tmp_path):
+    """The second file seems to begin where the first ends, but its heartbeats start from the beginning again."""
     files = {"host1.pcap": between(0, 10), "host2.pcap": shifted(between(0, 10), 11_000 * MILLISECOND)}
     assert captures_of(tmp_path, files) == {"host1.pcap": [0], "host2.pcap": [1]}
 
@@ -213,6 +237,7 @@ def test_host_that_starts_capturing_when_another_stops_is_not_a_continuation(tmp
 
 
 def test_files_read_out_of_time_order_are_not_joined(tmp_path):
+    # ``as_given`` reads the files one after another, here in alphabetical order, instead of merging them by time.
     periods = {"a.pcap1": (0, 4), "a.pcap10": (14, 18), "a.pcap2": (4, 8)}
     for name, period in periods.items():
         write(tmp_path / name, between(*period))

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Whether a diagnosis can be trusted: clusters with known faults, seen in all the ways in which people capture."""
+"""Checks that the diagnosis can be trusted, on clusters with known faults that are captured in many different ways."""

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``diagnose`` tells the truth about simulated stories, and the judge notices if it does not.
+"""Runs ``diagnose`` on random *stories*: clusters of real nodes in simulated time, with known faults and rollouts.
 
-A seed always gives the same datagrams on Linux. ``python -m tools.trust`` runs any other seeds.
+Each story is captured in four ways, and tests/support/trust/judge.py checks every diagnosis against what really
+happened. On Linux, a seed always gives the same datagrams. To try other seeds, use ``python -m tools.trust``.
 """
-
-from __future__ import annotations
 
 import sys
 from pathlib import Path
@@ -22,9 +21,14 @@ pytestmark = [
     pytest.mark.skipif(sys.platform != "linux", reason="elsewhere, a seed does not fix the nodes' choice of peers"),
 ]
 
-KEPT = Path(gettempdir()) / "chitchat-trust"
-"""Where the captures of a failure stay."""
+FAILED_CAPTURES = Path(gettempdir()) / "chitchat-trust"
+"""The captures of a story that fails are kept here, so that you can repeat the diagnosis."""
 SEEDS = (1, 3, 4, 21, 22, 26, 38, 62, 69, 82, 85, 89, 138, 10087, 10214, 20072, 20076, 20079, 20121, 30079)
+
+
+def check_story(seed, story_class):
+    failures = [str(result) for result in try_seed(seed, FAILED_CAPTURES, story_class) if result.mistakes]
+    assert not failures, "\n".join(failures)
 
 
 def test_seeds_cover_every_kind_of_fault_and_routine_change():
@@ -34,29 +38,32 @@ def test_seeds_cover_every_kind_of_fault_and_routine_change():
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_diagnosis_of_a_random_story_matches_what_really_happened(seed):
-    wrong = [str(result) for result in try_seed(seed, KEPT) if result.mistakes]
-    assert not wrong, "\n".join(wrong)
+    check_story(seed, Story)
 
 
 @pytest.mark.parametrize("seed", [3, 7, 11])
 def test_diagnosis_of_short_recurring_faults_matches_what_really_happened(seed):
-    wrong = [str(result) for result in try_seed(seed, KEPT, ShortFaultsStory) if result.mistakes]
-    assert not wrong, "\n".join(wrong)
+    check_story(seed, ShortFaultsStory)
 
 
-BROKEN = {
-    "false all-clear": (4, roles.Roles, "vacancy", lambda *_: (0, "")),
-    "verdict without a fault": (3, outage_damage, "_LONG_OUTAGE", 0),
-    "many entries": (138, incidents, "_group_by_fault", lambda episodes: [[each] for each in episodes]),
+def never_merge(episodes):
+    return [[episode] for episode in episodes]
+
+
+PLANTED_BUGS = {
+    "false all-clear": (4, roles.Roles, "vacancy", lambda *_: (0, "")),  # no role is ever without a node
+    "verdict without a fault": (3, outage_damage, "_LONG_OUTAGE", 0),  # even a normal rollout takes too long
+    "many entries": (138, incidents, "_group_by_fault", never_merge),
     "never ends": (35, repeated_exits, "is_likely_to_recur", lambda *_: True),
-    "wrong direction": (46, links, "_fate", lambda *_: ("lost", True)),
+    "wrong direction": (46, links, "_fate", lambda *_: ("lost", True)),  # it's always the answers that are lost
 }
-"""Some checks of the judge, each with a seed and a change of a rule that must make it fail."""
+"""For some of the judge's checks: a seed, and the arguments for a ``monkeypatch.setattr`` that should trigger it."""
 
 
-@pytest.mark.parametrize("check", BROKEN)
+@pytest.mark.parametrize("check", PLANTED_BUGS)
 def test_judge_notices_a_bug_planted_in_a_rule_and_keeps_the_captures(check, monkeypatch, tmp_path):
-    seed, *change = BROKEN[check]
-    monkeypatch.setattr(*change)
-    assert check in {name for result in try_seed(seed, tmp_path) for name, _ in result.mistakes}
+    seed, target, attribute, replacement = PLANTED_BUGS[check]
+    monkeypatch.setattr(target, attribute, replacement)
+    failed_checks = {name for result in try_seed(seed, tmp_path) for name, _ in result.mistakes}
+    assert check in failed_checks
     assert (tmp_path / str(seed) / "network.pcap").exists()

@@ -1,41 +1,31 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The times that users type: their forms, the date of a time of day, and the note about a guessed zone."""
+"""Tests the times that users pass to --since, --until and --at, and how times are printed.
 
-from __future__ import annotations
+A time of day is in UTC, and gets its date from the capture. A date without a zone is in local time. THREE_NODES_PCAP
+has 564 messages, starting at 2026-11-24 06:24:56.38 UTC.
+"""
 
 import json
 import time
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-from scapy.layers.inet import IP, UDP
 
-from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange, parse_moment
+from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange, date_text, generation_text, parse_moment
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
-from tests.support.capture_files import pcap_header, pcap_record
+from tests.support.capture_files import RAW_IPV4, pcap_header, pcap_record, udp_packet
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.systems import NOT_ON_THIS_SYSTEM
 
-"""564 messages from 2026-11-24 06:24:56.38 UTC on."""
+MIDNIGHT = 1_795_478_400
+"""2026-11-24 00:00 UTC, in seconds since 1970."""
 HOUR = 3600 * SECOND
-START = parse_moment("2026-11-24T08:00:20.123456789Z").nanoseconds
-
-
-def hourly(folder: Path, hours: int) -> tuple[Path, list[int]]:
-    """Write a capture with a message at START and after each of ``hours`` hours. Return it and its times."""
-    packet = bytes(IP() / UDP(sport=7280, dport=7280) / encode(Syn(cluster_id="c", digest=[])))
-    times = [START + hour * HOUR for hour in range(hours + 1)]
-    frames = (pcap_record(packet, seconds=ns // SECOND, fraction=ns % SECOND) for ns in times)
-    path = folder / "hourly.pcap"
-    path.write_bytes(pcap_header(nanoseconds=True) + b"".join(frames))
-    return path, times
 
 
 @pytest.fixture
-def tokyo() -> Iterator[None]:
+def tokyo_time():
+    """Set the local time zone to UTC+9."""
     if not hasattr(time, "tzset"):
         pytest.skip(f"{NOT_ON_THIS_SYSTEM} tzset, with which a test could choose its time zone")
     with pytest.MonkeyPatch.context() as patch:
@@ -45,117 +35,173 @@ def tokyo() -> Iterator[None]:
     time.tzset()
 
 
-@pytest.mark.usefixtures("tokyo")
+# --- parsing ---
+
+
+@pytest.mark.usefixtures("tokyo_time")
 @pytest.mark.parametrize(
-    ("text", "same"),
+    ("text", "equivalent"),
     [
         ("16:50Z", "16:50"),
         ("16:50:20.5 UTC", "16:50:20.5"),
-        ("2026-11-24Z", "1795478400"),
-        ("2026-11-24 utc", "1795478400"),
-        ("2026-11-24 00:01UTC", "1795478460"),
-        ("2026-11-24 09:00", "1795478400"),
-        ("2026-11-24T02:00:00.000000001+02:00", "1795478400.000000001"),
+        ("2026-11-24Z", f"{MIDNIGHT}"),
+        ("2026-11-24 utc", f"{MIDNIGHT}"),
+        ("2026-11-24 00:01UTC", f"{MIDNIGHT + 60}"),
+        ("2026-11-24 09:00", f"{MIDNIGHT}"),
+        ("2026-11-24T02:00:00.000000001+02:00", f"{MIDNIGHT}.000000001"),
         ("+10m", "+600"),
         ("+40s", "+40"),
         ("+1.5h", "+5400"),
         ("+500ms", "+0.5"),
     ],
 )
-def test_parse_moment_gives_the_same_result_for_equivalent_notations(text: str, same: str) -> None:
-    assert parse_moment(text) == parse_moment(same)
+def test_parse_moment_gives_the_same_result_for_equivalent_notations(text, equivalent):
+    assert parse_moment(text) == parse_moment(equivalent)
 
 
+@pytest.mark.usefixtures("tokyo_time")  # where 0001-01-01 is before the earliest possible date in UTC
 @pytest.mark.parametrize("text", ["Z", "+10mZ", "-10x", "24:00Z", "+inf", "2026-11-24T02:00+02:00Z", "0001-01-01"])
-@pytest.mark.usefixtures("tokyo")
-def test_parse_moment_raises_value_error_for_an_invalid_time(text: str) -> None:
+def test_parse_moment_raises_value_error_for_an_invalid_time(text):
     with pytest.raises(ValueError, match="is not a valid time"):
         parse_moment(text)
 
 
-def test_since_with_a_bare_duration_exits_2_and_suggests_a_plus_sign() -> None:
-    done = run("read", "--since", "10m", THREE_NODES_PCAP)
-    assert done.returncode == 2
-    assert "write +10m for 10m after the first message" in done.stderr
+def test_since_with_a_bare_duration_exits_2_and_suggests_a_plus_sign():
+    result = run("read", "--since", "10m", THREE_NODES_PCAP)
+    assert result.returncode == 2
+    assert "write +10m for 10m after the first message" in result.stderr
+
+
+# --- finding the date for a time of day ---
+
+
+def hourly_times(*, hours):
+    """Return the times of a capture that has a message every hour, starting on 2026-11-24 at 08:00:20.123456789."""
+    start = MIDNIGHT * SECOND + 8 * HOUR + 20_123_456_789
+    return [start + hour * HOUR for hour in range(hours + 1)]
+
+
+def hourly_capture(folder, *, hours):
+    packet = udp_packet(encode(Syn(cluster_id="c", digest=[])), "127.0.0.1", "127.0.0.2")
+    records = [pcap_record(packet, seconds=ns // SECOND, fraction=ns % SECOND) for ns in hourly_times(hours=hours)]
+    path = folder / "hourly.pcap"
+    path.write_bytes(pcap_header(RAW_IPV4, nanoseconds=True) + b"".join(records))
+    return path
+
+
+NOTHING = range(0)
 
 
 @pytest.mark.parametrize(
-    ("hours", "since", "until", "selected"),
+    ("hours", "since", "until", "selected_hours"),
     [
-        (2, "08:00", "", range(3)),
-        (2, "", "08:00", range(0)),
-        (2, "23:00", "", range(3)),
-        (2, "11:00", "", range(0)),
-        (2, "20:30", "", range(0)),  # nearer to the end than to the start
-        (2, "07:00", "23:00", range(3)),
-        (2, "09:00", "08:30", range(0)),
-        (2, "2020-01-01Z", "09:30", range(2)),
-        (20, "22:00", "", range(14, 21)),
-        (20, "", "02:30", range(19)),
-        (20, "23:00", "01:30", range(15, 18)),
-        (50, "08:00", "", range(51)),
-        (50, "07:00", "09:30", range(23, 26)),
-        (50, "2026-11-25 10:00Z", "11:30", range(26, 28)),
+        # from 08:00:20 to 10:00:20
+        pytest.param(2, "08:00", "", range(3), id="since the minute of the start"),
+        pytest.param(2, "", "08:00", NOTHING, id="until the minute of the start"),
+        pytest.param(2, "23:00", "", range(3), id="the evening before is nearer"),
+        pytest.param(2, "11:00", "", NOTHING, id="just after the end"),
+        pytest.param(2, "20:30", "", NOTHING, id="nearer to the end than to the start"),
+        pytest.param(2, "07:00", "23:00", range(3), id="until follows since"),
+        pytest.param(2, "09:00", "08:30", NOTHING, id="until just before since is not the next day"),
+        pytest.param(2, "2020-01-01Z", "09:30", range(2), id="since is years ago"),
+        # until 04:00:20 the next day
+        pytest.param(20, "22:00", "", range(14, 21), id="since late evening"),
+        pytest.param(20, "", "02:30", range(19), id="until after midnight"),
+        pytest.param(20, "23:00", "01:30", range(15, 18), id="across midnight"),
+        # until 10:00:20 two days later
+        pytest.param(50, "08:00", "", range(51), id="the start rather than the next day"),
+        pytest.param(50, "07:00", "09:30", range(23, 26), id="first occurrence within the capture"),
+        pytest.param(50, "2026-11-25 10:00Z", "11:30", range(26, 28), id="until takes its date from since"),
     ],
 )
-def test_time_range_picks_the_date_for_a_time_of_day_from_the_capture(
-    tmp_path: Path, hours: int, since: str, until: str, selected: range
-) -> None:
-    path, times = hourly(tmp_path, hours)
-    period = TimeRange(since, until, [str(path)])
-    assert [hour for hour, each in enumerate(times) if period.holds(each)] == list(selected)
-    assert period.note().startswith("no messages are selected") == (not selected)
+def test_time_range_picks_the_date_for_a_time_of_day_from_the_capture(tmp_path, hours, since, until, selected_hours):
+    period = TimeRange(since, until, files=[str(hourly_capture(tmp_path, hours=hours))])
+    selected = [hour for hour, time in enumerate(hourly_times(hours=hours)) if period.holds(time)]
+    assert selected == list(selected_hours)
+    if selected:
+        assert not period.note().startswith("no messages are selected")
+    else:
+        assert period.note().startswith("no messages are selected")
 
 
-def test_note_gives_the_guessed_date_if_a_pipe_reaches_the_time_of_day_later(tmp_path: Path) -> None:
-    period = TimeRange("22:00", files=["-"])
-    assert all(map(period.holds, hourly(tmp_path, 20)[1]))
+def test_note_gives_the_guessed_date_if_a_pipe_reaches_the_time_of_day_later():
+    """We can't look ahead in a pipe, so 22:00 is taken to mean the evening before the first message."""
+    period = TimeRange(since="22:00", files=["-"])
+    assert [time for time in hourly_times(hours=20) if not period.holds(time)] == []
     assert "--since 22:00 means 2026-11-23 22:00:00.000Z; include the date" in period.note()
 
 
-def test_time_printed_by_read_selects_that_message_with_or_without_its_date(tmp_path: Path) -> None:
-    path, _ = hourly(tmp_path, 2)
-    for line in run("read", path).stdout.splitlines():
-        date = line.split()[1]
-        for text in (date, date.partition("T")[2]):
+def test_time_printed_by_read_selects_that_message_with_or_without_its_date(tmp_path):
+    path = hourly_capture(tmp_path, hours=2)
+    lines = run("read", path).stdout.splitlines()
+    assert len(lines) == 3
+    for line in lines:
+        date_and_time = line.split()[1]
+        _, _, time_of_day = date_and_time.partition("T")
+        for text in (date_and_time, time_of_day):
             assert run("read", "--since", text, "--until", text, path).stdout == f"{line}\n"
 
 
-def test_since_the_minute_in_which_the_capture_begins_selects_everything() -> None:
-    assert run("read", "--since", "06:24", THREE_NODES_PCAP).stdout.count("\n") == 564
-    assert run("timeline", "--since", "06:24", THREE_NODES_PCAP).stdout == run("timeline", THREE_NODES_PCAP).stdout
+@pytest.mark.parametrize("command", ["read", "timeline"])
+def test_since_the_minute_in_which_the_capture_begins_selects_everything(command):
+    everything = run(command, THREE_NODES_PCAP).stdout
+    assert run(command, "--since", "06:24", THREE_NODES_PCAP).stdout == everything != ""
+
+
+def test_state_at_a_moment_before_the_capture_does_not_mean_the_next_day():
     assert "no messages by that time" in run("state", "--at", "06:24:56", THREE_NODES_PCAP).stderr
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_read_since_finds_a_time_of_day_late_in_a_long_capture(tmp_path: Path, jobs: int) -> None:
-    assert run("read", "--jobs", jobs, "--since", "22:30", hourly(tmp_path, 20)[0]).stdout.count("\n") == 6
+def test_read_since_finds_a_time_of_day_late_in_a_long_capture(tmp_path, jobs):
+    result = run("read", "--jobs", jobs, "--since", "22:30", hourly_capture(tmp_path, hours=20))
+    assert len(result.stdout.splitlines()) == 6  # 23:00 to 04:00
 
 
-def test_state_at_finds_a_time_of_day_late_in_a_long_capture(tmp_path: Path) -> None:
-    done = run("state", "--json", "--at", "22:30", hourly(tmp_path, 20)[0])
-    assert json.loads(done.stdout)["messages"] == 15
+def test_state_at_finds_a_time_of_day_late_in_a_long_capture(tmp_path):
+    result = run("state", "--json", "--at", "22:30", hourly_capture(tmp_path, hours=20))
+    assert json.loads(result.stdout)["messages"] == 15  # 08:00 to 22:00
 
 
-COMMANDS = [
-    "read --since",
-    "read --until",
-    "read --jobs 2 --since",
-    "timeline --since",
-    "timeline --until",
-    "state --at",
-]
+# --- local time ---
 
 
-@pytest.mark.usefixtures("tokyo")
-@pytest.mark.parametrize("command", COMMANDS)
-def test_time_zone_is_mentioned_only_if_a_local_date_selects_all_or_nothing(command: str) -> None:
-    def said(date: str) -> str:
+@pytest.mark.usefixtures("tokyo_time")
+@pytest.mark.parametrize(
+    "command",
+    ["read --since", "read --until", "read --jobs 2 --since", "timeline --since", "timeline --until", "state --at"],
+)
+def test_time_zone_is_mentioned_only_if_a_local_date_selects_all_or_nothing(command):
+    def stderr_for(date):
         return run(*command.split(), date, THREE_NODES_PCAP).stderr
 
-    before, after = said("2026-11-24 06:25"), said("2026-11-24 16:00")
-    assert "means 2026-11-23 21:25:00.000Z, because it is local time (JST, UTC+0900); add Z for UTC" in before
-    empty, whole = (after, before) if command.endswith("since") else (before, after)
-    assert "no messages are selected" in empty
-    assert "all messages are selected" in whole
-    assert "JST" not in said("2026-11-24 15:25") + said("2026-11-24 16:00Z")
+    # In Tokyo, the capture begins just before 15:25.
+    too_early, too_late = stderr_for("2026-11-24 06:25"), stderr_for("2026-11-24 16:00")
+    assert "means 2026-11-23 21:25:00.000Z, because it is local time (JST, UTC+0900); add Z for UTC" in too_early
+    selects_nothing, selects_all = (too_late, too_early) if command.endswith("--since") else (too_early, too_late)
+    assert "no messages are selected" in selects_nothing
+    assert "all messages are selected" in selects_all
+
+    assert "JST" not in stderr_for("2026-11-24 15:25")
+    assert "JST" not in stderr_for("2026-11-24 16:00Z")
+
+
+# --- printing ---
+
+
+def test_date_text_shows_utc_with_milliseconds():
+    assert date_text(1_700_000_000_123_456_789) == "2023-11-14 22:13:20.123Z"
+
+
+def test_date_text_falls_back_to_seconds_if_the_year_is_out_of_range():
+    assert date_text(10**30).startswith("1000000000")
+
+
+@pytest.mark.parametrize("units_per_second", [1, 10**3, 10**6, 10**9])
+def test_generation_text_shows_a_timestamp_in_any_unit_as_a_date(units_per_second):
+    assert generation_text(1_700_000_000 * units_per_second) == "2023-11-14 22:13:20Z"
+
+
+@pytest.mark.parametrize("generation_id", [7, pytest.param(1_420_070_399, id="last second of 2014")])
+def test_generation_text_shows_an_implausible_timestamp_as_a_number(generation_id):
+    assert generation_text(generation_id) == str(generation_id)
