@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Commands that are ended by a signal."""
-
-from __future__ import annotations
+"""Tests for sending signals to a running command. tests/util/test_signals.py has quick tests of the handlers."""
 
 import gzip
-import os
 import signal
 import subprocess
 import sys
 import time
-from pathlib import Path
+from subprocess import DEVNULL, PIPE
 
 import pytest
 
@@ -20,38 +17,31 @@ from tests.support.waiting import TIMEOUT
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.parametrize(("command", "way"), [("report", "SIGTERM"), ("report", "SIGINT"), ("export", "SIGHUP")])
-def test_repeated_signal_still_writes_the_output_and_exits_130(command: str, way: str, tmp_path: Path) -> None:
-    """The signal comes twice, as ``timeout`` and a terminal that closes send it."""
-    written = tmp_path / "written"
-    with subprocess.Popen(
-        [*COMMAND, command, "-", "-o", str(written)],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.PIPE,
-    ) as process:
-        assert process.stdin
-        assert process.stderr
-        process.stdin.write(gzip.decompress(STORY_PCAP.read_bytes()))
+@pytest.mark.parametrize(
+    ("command", "signal_name"), [("report", "SIGTERM"), ("report", "SIGINT"), ("export", "SIGHUP")]
+)
+def test_repeated_signal_still_writes_the_output_and_exits_130(command, signal_name, tmp_path):
+    """``timeout`` and a closing terminal both signal twice. The second signal must not interrupt the writing."""
+    output = tmp_path / "output"
+    # This is more than a pipe can buffer, so the write below only returns once the command has started to read.
+    start_of_capture = gzip.decompress(STORY_PCAP.read_bytes())[:500_000]
+    with subprocess.Popen([*COMMAND, command, "-", "-o", output], stdin=PIPE, stdout=DEVNULL, stderr=PIPE) as process:
+        process.stdin.write(start_of_capture)
         process.stdin.flush()
         for _ in range(2):
-            os.kill(process.pid, signal.Signals[way])
-            time.sleep(0.02)  # or the kernel makes one of them
+            process.send_signal(signal.Signals[signal_name])
+            time.sleep(0.02)  # The kernel would merge two signals that are pending at the same time.
         assert process.wait(TIMEOUT) == 130
         assert b"interrupted: the " in process.stderr.read()
-    assert written.exists()
+    assert output.exists()
 
 
-def test_ignored_sighup_stays_ignored() -> None:
-    ignoring = f"import signal; signal.signal(signal.SIGHUP, signal.SIG_IGN); {PROGRAM}"
-    with subprocess.Popen(
-        [sys.executable, "-c", ignoring, "read", "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
-    ) as process:
-        assert process.stdin
-        assert process.stdout
+def test_read_survives_sighup_under_nohup():
+    script = f"import signal; signal.signal(signal.SIGHUP, signal.SIG_IGN); {PROGRAM}"
+    with subprocess.Popen([sys.executable, "-c", script, "read", "-"], stdin=PIPE, stdout=PIPE) as process:
         process.stdin.write(THREE_NODES_PCAP.read_bytes())
         process.stdin.flush()
-        process.stdout.readline()
-        os.kill(process.pid, signal.SIGHUP)
+        process.stdout.readline()  # By now, the command has installed its signal handlers.
+        process.send_signal(signal.SIGHUP)
         process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0

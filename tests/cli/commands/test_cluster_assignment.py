@@ -1,83 +1,87 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""One rule for the cluster of a message, whatever command is asked for it."""
+"""Tests that ``read``, ``export``, ``report`` and the engine agree on which cluster each message belongs to.
 
-from __future__ import annotations
+Only a Syn contains a cluster ID, so the cluster of any other message has to be inferred. A BadCluster belongs to the
+cluster of the node whose Syn it rejects.
+"""
 
-import json
 from collections import Counter
-from pathlib import Path
 
 import pytest
 
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.cli.printing import parallel
-from scapy_chitchat.records.classes import Ack, BadCluster, Message, Syn, SynAck
+from scapy_chitchat.records.classes import Ack, BadCluster, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.report.collector import Collector
 from tests.support.capture_files import write_payloads
-from tests.support.commands import run
+from tests.support.commands import json_output_of, output_of
 from tests.support.exports import read_table
 from tests.support.scripted_messages import Entry, ScriptedNode, digest_records
 
-A, B, C = "10.0.0.1", "10.0.0.2", "10.0.0.3"
+ALPHA_1, BETA_1, ALPHA_2 = "10.0.0.1", "10.0.0.2", "10.0.0.3"
+
+MESSAGE_COUNTS = {
+    "alpha": {"Syn": 6, "SynAck": 3, "Ack": 3, "BadCluster": 3},
+    "beta": {"Syn": 3, "BadCluster": 3},
+}
 
 
-def neighbours(path: Path) -> Path:
-    """A node of alpha and a node of beta that ask each other three times, and another node of alpha."""
-    sent: list[tuple[Message, str, str]] = []
+def own_digest(host, heartbeat):
+    node = ScriptedNode(1, name=f"node-{host}", advertised=f"{host}:7280")
+    return digest_records({node: Entry(heartbeat=heartbeat, max_version=1)})
+
+
+@pytest.fixture
+def two_clusters(tmp_path):
+    """Three rounds in which ALPHA_1 and BETA_1 reject each other, and the two alpha nodes complete a handshake."""
+    messages = []
     for heartbeat in (1, 2, 3):
-        a, b, c = (
-            digest_records(
-                {
-                    ScriptedNode(1, name=f"node-{address[-1]}", advertised=f"{address}:7280"): Entry(
-                        heartbeat=heartbeat, max_version=1
-                    )
-                }
-            )
-            for address in (A, B, C)
-        )
-        sent += [
-            (Syn(cluster_id="alpha", digest=a), A, B),
-            (Syn(cluster_id="beta", digest=b), B, A),
-            (BadCluster(), B, A),
-            (BadCluster(), A, B),
-            (Syn(cluster_id="alpha", digest=a), A, C),
-            (SynAck(digest=c), C, A),
-            (Ack(), A, C),
+        alpha_syn = Syn(cluster_id="alpha", digest=own_digest(ALPHA_1, heartbeat))
+        beta_syn = Syn(cluster_id="beta", digest=own_digest(BETA_1, heartbeat))
+        messages += [
+            (alpha_syn, ALPHA_1, BETA_1),
+            (beta_syn, BETA_1, ALPHA_1),
+            (BadCluster(), BETA_1, ALPHA_1),
+            (BadCluster(), ALPHA_1, BETA_1),
+            (alpha_syn, ALPHA_1, ALPHA_2),
+            (SynAck(digest=own_digest(ALPHA_2, heartbeat)), ALPHA_2, ALPHA_1),
+            (Ack(), ALPHA_1, ALPHA_2),
         ]
-    return write_payloads(path, [(encode(message), source, destination) for message, source, destination in sent])
+    datagrams = [(encode(message), source, destination) for message, source, destination in messages]
+    return write_payloads(tmp_path / "two-clusters.pcap", datagrams)
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_read_cluster_filter_and_export_assign_messages_to_the_same_clusters(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, jobs: int
-) -> None:
-    monkeypatch.setattr(parallel, "MAX_BYTES", 200)
-    path = neighbours(tmp_path / "two.pcap")
-    run("export", "--tables", "messages", path, "-o", tmp_path / "tables")
-    table = Counter((row["cluster_id"], row["type"]) for row in read_table(tmp_path / "tables", "messages"))
-    assert table == {
-        ("alpha", "Syn"): 6, ("alpha", "SynAck"): 3, ("alpha", "Ack"): 3, ("alpha", "BadCluster"): 3,
-        ("beta", "Syn"): 3, ("beta", "BadCluster"): 3,
-    }  # fmt: skip
-    for cluster_id in ("alpha", "beta"):
-        lines = run("read", "--json", "--jobs", jobs, "--cluster", cluster_id, path).stdout.splitlines()
-        types = Counter(json.loads(line)["type"] for line in lines)
-        assert types == {kind: count for (name, kind), count in table.items() if name == cluster_id}
+def test_read_cluster_filter_selects_the_replies_to_that_clusters_syns(two_clusters, monkeypatch, jobs):
+    monkeypatch.setattr(parallel, "MAX_BYTES", 200)  # so that some replies are in a later batch than their Syn
+    for cluster_id, expected in MESSAGE_COUNTS.items():
+        messages = json_output_of("read", "--jobs", jobs, "--cluster", cluster_id, two_clusters)
+        assert Counter(message["type"] for message in messages) == expected
 
 
-def test_report_and_engine_count_the_same_messages_per_cluster(tmp_path: Path) -> None:
-    """BadCluster is counted for who is refused, also when its Syn was not captured."""
-    path = neighbours(tmp_path / "two.pcap")
-    for skipped in (0, 1):
-        cluster = Cluster()
-        collector = Collector(cluster)
-        for message in list(read_messages(path))[skipped:]:
-            collector.message(message)
-            cluster.feed(message)
-        counted = {
-            name: sum(map(sum, filter(None, cluster.traffic.types.all())))
-            for name, cluster in collector.clusters.items()
-        }
-        assert counted == {state.cluster_id: state.messages for state in cluster.at()}
-        assert sum(counted.values()) + collector.unassigned == 21 - skipped
+def test_export_assigns_replies_to_the_cluster_of_their_syn(two_clusters, tmp_path):
+    output_of("export", "--tables", "messages", two_clusters, "-o", tmp_path / "tables")
+    counts = {}
+    for row in read_table(tmp_path / "tables", "messages"):
+        counts.setdefault(row["cluster_id"], Counter())[row["type"]] += 1
+    assert counts == MESSAGE_COUNTS
+
+
+def message_count(report_cluster):
+    time_slots = report_cluster.traffic.types.all()
+    return sum(sum(counts_by_type) for counts_by_type in time_slots if counts_by_type)
+
+
+@pytest.mark.parametrize("skipped", [0, 1], ids=["complete", "first Syn not captured"])
+def test_report_and_engine_count_the_same_messages_per_cluster(two_clusters, skipped):
+    messages = list(read_messages(two_clusters))[skipped:]
+    engine = Cluster()
+    report = Collector(engine)
+    for message in messages:
+        report.message(message)
+        engine.feed(message)
+
+    report_counts = {cluster_id: message_count(cluster) for cluster_id, cluster in report.clusters.items()}
+    assert report_counts == {state.cluster_id: state.messages for state in engine.at()}
+    assert sum(report_counts.values()) + report.unassigned == len(messages)

@@ -1,49 +1,102 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The rows that ``follow`` prints for a version, and its note on missing keys."""
+"""Tests for the ``follow`` command, which shows how long each version of a key took to reach each observer.
 
-from __future__ import annotations
+A ``Step`` is one version of a key, and has one ``Rung`` per observer.
+"""
 
 import re
-from types import SimpleNamespace
-from typing import Any, cast
 
 import pytest
 
-from scapy_chitchat.analysis.formatting.nodes import gaps
-from scapy_chitchat.analysis.formatting.times import Clock
-from scapy_chitchat.cli.commands import follow
+from scapy_chitchat.analysis.formatting.times import SECOND, Clock
+from scapy_chitchat.cli.commands.follow import print_step
 from scapy_chitchat.cluster.inference.propagation import Rung, Step
-from scapy_chitchat.diagnosis.problem import names
 from scapy_chitchat.records.identity import ChitchatId
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.commands import json_output_of, run
+
+# --- arguments ---
 
 
-def test_gaps_names_the_nodes_with_unknown_keys() -> None:
-    nodes = [
-        SimpleNamespace(node_id=name, run="current", complete=complete, stuck=stuck)
-        for name, complete, stuck in (("whole", True, False), ("stuck", False, True), ("late", False, False))
-    ]
-    full, unsent = gaps(cast(Any, nodes))
-    assert " from stuck " in full
-    assert " of late " in unsent
-    assert list(gaps(cast(Any, nodes[:1]))) == []
-    assert (names(["a", "b", "c"], 3), names(["a", "b", "c", "d"], 3)) == ("a, b and c", "a, b, c and 1 more")
+@pytest.mark.parametrize(
+    ("argument", "missing"),
+    [
+        pytest.param(THREE_NODES_PCAP, "KEY", id="only a file"),
+        pytest.param("-", "KEY", id="only standard input"),
+        pytest.param("readiness", "FILE", id="only a key"),
+    ],
+)
+def test_follow_with_one_argument_names_the_missing_one(argument, missing):
+    result = run("follow", argument)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert f"Missing argument '{missing}'" in result.stderr
 
 
-def ladder(capsys: pytest.CaptureFixture[str], *rungs: Rung) -> list[str]:
-    """What follow prints of one version, without its first line."""
-    about: dict[str, Any] = {"cluster_id": "c", "key": "k", "value": "v", "version": 1, "status": "Set"}
-    step = Step(subject=ChitchatId("a", 1, "1.2.3.4:1"), owner_time=10**9, first_time=10**9, rungs=[*rungs], **about)
-    follow.print_step(step, Clock("start", 0))
-    return capsys.readouterr().out.splitlines()[1:]
+# --- JSON ---
 
 
-def test_follow_shows_generations_only_for_observers_that_share_a_name(capsys: pytest.CaptureFixture[str]) -> None:
-    runs = [ChitchatId("b", 1, ""), ChitchatId("b", 2, ""), ChitchatId("c", 1, "")]
-    lines = ladder(capsys, *(Rung(run, 2 * 10**9) for run in runs))
-    assert ["(generation " in line for line in lines[:3]] == [True, True, False]
+@pytest.fixture(scope="module")
+def json_step():
+    return json_output_of("follow", "key-*", THREE_NODES_PCAP)[0]
 
 
-def test_follow_summary_counts_the_observers_that_are_behind(capsys: pytest.CaptureFixture[str]) -> None:
-    there, behind = Rung(ChitchatId("b", 1, ""), 3 * 10**9), Rung(ChitchatId("c", 1, ""), None, "gap")
-    sums = [re.findall(r"[\d.]+", ladder(capsys, *rungs)[len(rungs)]) for rungs in ([there], [there, behind])]
-    assert sums == [["2.000"], ["1", "2"]]
+def test_follow_json_has_the_documented_keys(json_step):
+    assert list(json_step) == [
+        "cluster_id", "node_id", "generation_id", "gossip_advertise_addr", "key", "value", "version", "status", "time",
+        "since", "observers",
+    ]  # fmt: skip
+    observer_keys = {key for observer in json_step["observers"] for key in observer}
+    assert observer_keys == {"node_id", "generation_id", "gossip_advertise_addr", "time", "seconds", "why"}
+
+
+def test_follow_json_seconds_is_the_delay_since_the_version_was_first_seen(json_step):
+    assert len(json_step["observers"]) == 2
+    for observer in json_step["observers"]:
+        assert observer["seconds"] == pytest.approx(observer["time"] - json_step["time"], abs=1e-6)
+
+
+def test_follow_json_times_are_epoch_seconds_with_the_capture_precision(short_capture):
+    output = run("follow", "key-1", "--json", short_capture).stdout
+    assert re.search(r'"time":\d{10}\.\d{6},"since":\d{10}\.\d{6},', output)
+
+
+# --- text ---
+
+
+def observer(node_id, generation=1):
+    return ChitchatId(node_id, generation, "")
+
+
+def lines_below_heading(capsys, *rungs):
+    """Print a version that was first seen at second 1. Return one line per observer, and then the summary."""
+    step = Step(
+        cluster_id="c",
+        subject=ChitchatId("owner", 1, "1.2.3.4:1"),
+        key="k",
+        value="v",
+        version=1,
+        status="Set",
+        owner_time=SECOND,
+        first_time=SECOND,
+        rungs=list(rungs),
+    )
+    print_step(step, Clock("start", 0))
+    return capsys.readouterr().out.strip().splitlines()[1:]
+
+
+def test_follow_shows_generations_only_for_observers_that_share_a_name(capsys):
+    observers = [observer("b", generation=1), observer("b", generation=2), observer("c")]
+    *rows, _summary = lines_below_heading(capsys, *(Rung(node, time=2 * SECOND) for node in observers))
+    names = [row.partition("+")[0].strip() for row in rows]
+    assert names == ["b (generation 1)", "b (generation 2)", "c"]
+
+
+def test_follow_summary_gives_the_delay_if_every_observer_has_the_version(capsys):
+    *_, summary = lines_below_heading(capsys, Rung(observer("b"), time=3 * SECOND))
+    assert summary.endswith(" 2.000 s")
+
+
+def test_follow_summary_counts_the_observers_reached_if_some_are_behind(capsys):
+    up_to_date, behind = Rung(observer("b"), time=3 * SECOND), Rung(observer("c"), time=None, why="gap")
+    *_, summary = lines_below_heading(capsys, up_to_date, behind)
+    assert summary.endswith(" 1 of 2 observers")

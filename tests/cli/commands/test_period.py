@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``diagnose`` and ``report`` on a part of a capture, and times that count back from now."""
+"""Tests for ``--since`` and ``--until``, mainly in ``diagnose`` and ``report``.
+
+These two commands keep reading outside the period, so that they can tell when each problem began and ended.
+"""
 
 import json
 import shlex
@@ -7,99 +10,153 @@ import time
 
 import pytest
 
-from scapy_chitchat.analysis.formatting import times as moments
+from scapy_chitchat import read_messages
+from scapy_chitchat.analysis.formatting import times
 from scapy_chitchat.analysis.formatting.times import SECOND, parse_moment
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
-from tests.support.commands import run
+from tests.support.commands import output_of, run
 
-KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
-"""The metastore dies after 8 s of 66."""
-
-
-def problems(*arguments, **named):
-    return [json.loads(line) for line in run("diagnose", "--json", *arguments, **named).stdout.splitlines()]
+METASTORE_KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
+"""A 66-second capture in which the metastore is killed after 7.7 seconds."""
 
 
-def gone(found):
-    return {
-        node
-        for each in found
-        if each["kind"] in ("dead", "unreachable") and not each["until"]
-        for node in each["nodes"]
-    }
+def diagnose(*arguments, **streams):
+    output = run("diagnose", "--json", *arguments, **streams).stdout
+    return [json.loads(line) for line in output.splitlines()]
 
 
-def test_diagnose_period_reports_only_overlapping_problems_in_full():
-    assert problems("--since", "+20", "--until", "+25", KILLED)[0]["text"] == problems(KILLED)[0]["text"]
-    assert problems("--until", "+6", KILLED) == []
+# --- which problems are reported ---
+
+
+def test_diagnose_reports_a_problem_in_full_if_it_overlaps_the_period():
+    in_period = diagnose("--since", "+20", "--until", "+25", METASTORE_KILLED)
+    assert in_period[0]["text"] == diagnose(METASTORE_KILLED)[0]["text"]
+
+
+def test_diagnose_leaves_out_a_problem_that_begins_after_the_period():
+    assert diagnose("--until", "+6", METASTORE_KILLED) == []
 
 
 def test_diagnose_since_suggests_times_relative_to_the_capture_start():
-    (found,) = problems("--since", "+5", KILLED)
-    assert " --since +7 " in found["next"]
+    (problem,) = diagnose("--since", "+5", METASTORE_KILLED)
+    assert " --since +7 " in problem["next"]
 
 
 def test_diagnose_until_suggests_a_state_command_at_the_end_of_the_period():
-    before = DIAGNOSIS_CAPTURES / "faults" / "gone-before-the-capture.pcap.xz"
-    (found,) = problems("--since", "+20", "--until", "+35", before)
-    words = shlex.split(found["next"])
-    assert words[1] == "state"
-    assert "at +35" in run(*words[1:-1], before).stdout
+    capture = DIAGNOSIS_CAPTURES / "faults" / "gone-before-the-capture.pcap.xz"
+    (problem,) = diagnose("--since", "+20", "--until", "+35", capture)
+    _program, command, *options, _file = shlex.split(problem["next"])
+    assert command == "state"
+    assert "at +35" in run(command, *options, capture).stdout
+
+
+# --- a period that ends during a pause ---
+
+DURING_PAUSE = "+28"
+"""In STORY_PCAP, searcher-0 is paused for 15.9 seconds from +14, and for 16.9 seconds from +37."""
+
+
+def nodes_still_gone(problems):
+    ongoing = [problem for problem in problems if problem["kind"] in ("dead", "unreachable") and not problem["until"]]
+    return {node for problem in ongoing for node in problem["nodes"]}
 
 
 @pytest.mark.long
-def test_until_during_a_pause_does_not_report_the_node_as_dead(tmp_path):
-    capture, until, node, kind = STORY_PCAP, "+28", "searcher-0", "paused"
-    cut = tmp_path / "cut.pcapng"
-    run("read", "--stats", "--until", until, "-w", cut, capture)
-    assert node in gone(problems(cut))
-    for found in (problems("--until", until, capture), problems("--until", until, "-", read_from=capture)):
-        assert not gone(found)
-        assert [each["kind"] for each in found if node in each["nodes"]] == [kind]
-    run("report", "--until", until, capture, "-o", tmp_path / "page.html")
-    page = (tmp_path / "page.html").read_text("utf-8")
+def test_paused_node_looks_dead_if_the_capture_itself_ends_during_the_pause(tmp_path):
+    """This shows what the next two tests would see if --until simply stopped reading."""
+    shortened = tmp_path / "shortened.pcapng"
+    output_of("read", "--stats", "--until", DURING_PAUSE, "-w", shortened, STORY_PCAP)
+    assert "searcher-0" in nodes_still_gone(diagnose(shortened))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("source", [STORY_PCAP, "-"], ids=["file", "standard input"])
+def test_diagnose_until_during_a_pause_reports_the_node_as_paused_and_not_dead(source):
+    problems = diagnose("--until", DURING_PAUSE, source, read_from=STORY_PCAP)
+    assert nodes_still_gone(problems) == set()
+    assert [problem["kind"] for problem in problems if "searcher-0" in problem["nodes"]] == ["paused"]
+
+
+@pytest.mark.long
+def test_report_until_during_a_pause_shows_that_pause_in_full_but_not_the_next():
+    page = output_of("report", "--until", DURING_PAUSE, STORY_PCAP, "-o", "-")
     assert "stalled for 15.9 s" in page
     assert "has been gone" not in page
-    assert "stalled for 16.9 s" not in page  # the second pause, after the part
+    assert "stalled for 16.9 s" not in page
 
 
-def test_negative_since_counts_back_from_now(monkeypatch):
-    assert abs(parse_moment("-90").nanoseconds + 90 * SECOND - time.time_ns()) < 60 * SECOND
-    three = THREE_NODES_PCAP
-    first = parse_moment(run("read", "-c", "1", "--fields", "time", three).stdout.strip()).nanoseconds
-    monkeypatch.setattr(moments, "time_ns", lambda: first + 61 * SECOND)
-    selected = run("read", "--since", "-1m", three).stdout
-    assert selected == run("read", "--since", "+1", three).stdout != run("read", three).stdout
-    monkeypatch.setattr(moments, "time_ns", lambda: first + 3600 * SECOND)
-    done = run("diagnose", "--since", "-1m", three)
-    assert done.returncode == 1
-    assert "counts back from now" in done.stderr
+# --- ways to write a time ---
 
 
-@pytest.mark.parametrize("command", [["diagnose"], ["report", "-o", "-"]])
+def test_dates_with_different_utc_offsets_give_the_same_moment():
+    assert parse_moment("2026-11-25T16:30:00+02:00") == parse_moment("2026-11-25T14:30:00Z")
+
+
+def test_date_keeps_its_fraction_of_a_second():
+    assert parse_moment("2026-11-25T14:30:00.25Z").nanoseconds % SECOND == SECOND // 4
+
+
 @pytest.mark.parametrize(
-    ("times", "code", "says"),
+    ("time_of_day", "expected"),
+    [("23:59:55", "2026-11-25T23:59:55Z"), ("0:00:05.5", "2026-11-26T00:00:05.5Z"), ("23:59", "2026-11-25T23:59:00Z")],
+)
+def test_time_of_day_resolves_to_the_day_nearest_the_capture_start(time_of_day, expected):
+    capture_start = parse_moment("2026-11-25T23:59:50Z").nanoseconds
+    assert parse_moment(time_of_day).since_epoch(capture_start) == parse_moment(expected).nanoseconds
+
+
+def test_negative_time_counts_back_from_the_system_clock():
+    before = time.time_ns()
+    moment = parse_moment("-90").nanoseconds
+    assert before <= moment + 90 * SECOND <= time.time_ns()
+
+
+def set_clock(monkeypatch, capture, *, seconds_after_start):
+    now = next(read_messages(capture)).nanoseconds + seconds_after_start * SECOND
+    monkeypatch.setattr(times, "time_ns", lambda: now)
+
+
+def test_read_with_a_negative_since_keeps_only_recent_messages(monkeypatch):
+    set_clock(monkeypatch, THREE_NODES_PCAP, seconds_after_start=61)
+    last_minute = run("read", "--since", "-1m", THREE_NODES_PCAP).stdout
+    assert last_minute == run("read", "--since", "+1", THREE_NODES_PCAP).stdout
+    assert 0 < len(last_minute.splitlines()) < 564
+
+
+def test_diagnose_explains_a_negative_since_that_misses_an_old_capture(short_capture, monkeypatch):
+    set_clock(monkeypatch, short_capture, seconds_after_start=3600)
+    result = run("diagnose", "--since", "-1m", short_capture)
+    assert result.returncode == 1
+    assert "counts back from now" in result.stderr
+
+
+# --- selecting nothing must not look like a healthy cluster ---
+
+
+@pytest.mark.parametrize("command", ["diagnose", "report -o -"])
+@pytest.mark.parametrize(
+    ("period", "exit_code", "error"),
     [
-        (["--since", "+9", "--until", "+8"], 2, "--since +9 is after --until +8"),
-        (["--since", "+500"], 1, "no messages after --since: the last one is at 2026-11-24"),
-        (["--until", "5"], 1, "no messages by that time"),
+        pytest.param("--since +9 --until +8", 2, "--since +9 is after --until +8", id="backwards"),
+        pytest.param("--since +500", 1, "after --since: the last one is at 2026-11-24", id="after the capture"),
+        pytest.param("--until 5", 1, "no messages by that time", id="before the capture"),
     ],
 )
-def test_period_without_messages_fails(command, times, code, says):
-    done = run(*command, *times, THREE_NODES_PCAP)
-    assert (done.returncode, done.stdout) == (code, "")
-    assert says in done.stderr
+def test_period_without_messages_fails_and_prints_no_result(command, period, exit_code, error, short_capture):
+    result = run(*command.split(), *period.split(), short_capture)
+    assert (result.returncode, result.stdout) == (exit_code, "")
+    assert error in result.stderr
 
 
-def test_diagnose_on_an_interface_rejects_since():
-    done = run("diagnose", "-i", "lo", "--since", "-1m")
-    assert done.returncode == 2
-    assert "--seconds" in done.stderr
+@pytest.mark.parametrize("command", ["diagnose", "diagnose --json", "report -o -"])
+def test_period_with_an_unknown_cluster_exits_1_and_prints_no_result(command, short_capture):
+    result = run(*command.split(), "--cluster", "typo", "--until", "+0.3", short_capture)
+    assert (result.returncode, result.stdout) == (1, "")
+    assert "no match for cluster" in result.stderr
 
 
-@pytest.mark.parametrize("command", [["diagnose"], ["diagnose", "--json"], ["report", "-o", "-"]])
-def test_unknown_cluster_exits_1(command):
-    done = run(*command, "--cluster", "typo", "--until", "+15", KILLED)
-    assert (done.returncode, done.stdout) == (1, "")
-    assert "no match for cluster" in done.stderr
+def test_diagnose_on_an_interface_rejects_since_and_suggests_seconds():
+    result = run("diagnose", "-i", "lo", "--since", "-1m")
+    assert result.returncode == 2
+    assert "--seconds" in result.stderr

@@ -1,16 +1,24 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The rows of ``probe``'s key table."""
-
-from __future__ import annotations
-
-from types import SimpleNamespace
-from typing import Any, cast
+"""Tests for the table of keys that ``probe`` prints. Probing itself is tested in tests/node."""
 
 from scapy_chitchat.cli.commands.probe import MAX_CHARACTERS, _key_row
+from scapy_chitchat.node.members import KeyValue, Member
+
+LONGEST_VALUE = "v" * MAX_CHARACTERS
 
 
-def test_probe_key_row_truncates_long_values_only_on_request() -> None:
-    member = SimpleNamespace(node_id="a", generation_id=1)
-    told = SimpleNamespace(key="k", value="v" * (MAX_CHARACTERS + 1), status="Set", version=3)
-    assert _key_row(cast(Any, member), cast(Any, told), cut=True)[2].endswith(f"… ({MAX_CHARACTERS + 1:,} characters)")
-    assert _key_row(cast(Any, member), cast(Any, told), cut=False)[2] == told.value
+def value_cell(value, *, cut):
+    _node_id, _key, cell, *_ = _key_row(Member("a", "127.0.0.1:7280"), KeyValue("k", value), cut=cut)
+    return cell
+
+
+def test_key_row_keeps_a_value_of_the_maximum_length():
+    assert value_cell(LONGEST_VALUE, cut=True) == LONGEST_VALUE
+
+
+def test_key_row_truncates_a_longer_value_and_gives_its_length():
+    assert value_cell(LONGEST_VALUE + "x", cut=True) == f"{LONGEST_VALUE}… ({MAX_CHARACTERS + 1:,} characters)"
+
+
+def test_key_row_without_cut_keeps_a_long_value():
+    assert value_cell(LONGEST_VALUE + "x", cut=False) == LONGEST_VALUE + "x"

@@ -1,108 +1,134 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The options of ``replay``, and what it reports."""
-
-from __future__ import annotations
+"""Tests for the options of ``replay`` and for what it prints. Sending is tested in tests/replay."""
 
 from collections import Counter
-from functools import partial
-from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, cast
+from unittest.mock import Mock, sentinel
 
 import pytest
 
 from scapy_chitchat.cli.commands import replay
 from scapy_chitchat.cli.common import WrongUsage
+from scapy_chitchat.cli.printing.message_formats import JsonPrinter, LinePrinter
 from scapy_chitchat.replay import replay_captures
-from scapy_chitchat.replay import summary as outcome
 from scapy_chitchat.replay.guards import NAMES_ELSEWHERE
+from scapy_chitchat.replay.summary import failures_of, summary
 from scapy_chitchat.replay.tally import Tally
-from tests.support.captures import THREE_NODES_PCAP
+from scapy_chitchat.wire.protocol import ProtocolVersion
+from tests.support.commands import run
 from tests.support.replaying import mock_node
 from tests.support.systems import needs_linux
 
+NODE_ADDRESS = ("127.0.0.1", 7280)
+"""This only appears in options and messages. Nothing is sent to it."""
 
-def said(tally: Tally, *, to_node: bool = True) -> str:
-    """What a person should do after a replay."""
-    guard = SimpleNamespace(address=("127.0.0.1", 7280), cluster_id=None, has_stopped=lambda: False)
-    return "".join(outcome.failures_of(SimpleNamespace(filler=None, tally=tally), guard if to_node else None))
-
-
-def test_replay_blames_another_cluster_only_if_every_syn_is_rejected() -> None:
-    for refused, other in ((3, True), (2, False), (0, False)):
-        tally = Tally(sent=Counter(Syn=3), answers=Counter(SynAck=3 - refused, BadCluster=refused))
-        assert ("another cluster" in said(tally)) == other
-    assert said(Tally(sent=Counter(Syn=3))) == "nothing at 127.0.0.1:7280 answered"
-    assert said(Tally(sent=Counter(Syn=3)), to_node=False) == ""
+# --- options ---
 
 
-def test_replay_summary_lists_skipped_messages_only_if_some_were_sent() -> None:
-    summary = partial(outcome.summary, to_file=False, to_node=True, is_timed=True)
-    tally = Tally(sent=Counter(Syn=1), skipped=Counter({NAMES_ELSEWHERE: 2}))
-    assert any(line.startswith("skipped     2 ") for line in summary(tally))
-    for tally in (Tally(sent=Counter(Syn=1)), Tally(skipped=Counter({NAMES_ELSEWHERE: 2}))):
-        assert not any(line.startswith("skipped") for line in summary(tally))
+def test_replay_prints_no_answers_by_default():
+    assert replay.AnswerOptions().printer() is None
 
 
-def test_replay_prints_answers_only_with_verbose_or_json() -> None:
-    shown = {
-        words: replay.AnswerOptions(**dict.fromkeys(words, True)).printer() for words in ((), ("verbose",), ("json",))
-    }
-    assert shown[()] is None
-    assert [type(cast(Any, printer).__self__).__name__ for printer in shown.values() if printer] == [
-        "LinePrinter",
-        "JsonPrinter",
-    ]
+@pytest.mark.parametrize(("option", "printer_class"), [("verbose", LinePrinter), ("json", JsonPrinter)])
+def test_verbose_prints_answers_as_lines_and_json_as_json(option, printer_class):
+    print_answer = replay.AnswerOptions(**{option: True}).printer()
+    assert type(print_answer.__self__) is printer_class
 
 
-@pytest.mark.parametrize(("complete", "code"), [(True, 0), (False, 1)])
-def test_replay_verification_fails_if_the_probe_is_incomplete(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], complete: bool, code: int
-) -> None:
-    told = SimpleNamespace(is_complete=complete, trouble="", members=[])
-    monkeypatch.setattr("scapy_chitchat.replay.runs.probe", lambda *_, **__: told)
-    monkeypatch.setattr("scapy_chitchat.replay.runs.RecordingChannel.differences", lambda *_: [])
-    with mock_node("prod") as (node, _):
-        result = replay_captures(str(THREE_NODES_PCAP), node, asap=True)
-    assert (len(result.failures), result.verified) == (code, complete)
+def test_rewriting_options_are_passed_to_the_rewriter():
+    options = replay.RewritingOptions(cluster_id="c", map_node=["a=b"], to_loopback=True, version=1)
+    rewriting = options.rewriting(NODE_ADDRESS)
+    assert (rewriting.cluster_id, rewriting.version) == ("c", 1)
+    assert rewriting.loopback is not None
 
 
-@needs_linux("packet sockets")
-def test_replay_as_captured_sends_to_the_chosen_interface(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(replay, "replay_to_interface", lambda _, interface: f"to {interface}")
-    where = replay.DestinationOptions(as_captured=True, interface="lo")
-    assert replay._to_interface(None, where) == "to lo"
-
-
-def test_rewriting_options_are_passed_to_the_rewriter() -> None:
-    changes = replay.RewritingOptions(cluster_id="c", map_node=["a=b"], to_loopback=True, version=1)
-    made = changes.rewriting(("127.0.0.1", 7280))
-    assert (made.cluster_id, made.version, made.loopback is None) == ("c", 1, False)
+def test_addresses_are_not_moved_to_loopback_by_default():
     assert replay.RewritingOptions().rewriting(None).loopback is None
 
 
-@pytest.mark.parametrize("json", [False, True])
-def test_replay_prints_its_summary_to_stderr_only_with_json(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], json: bool
-) -> None:
-    where = replay.DestinationOptions(write=str(tmp_path / "a.pcap"))
-    code = replay.replay(
-        [str(THREE_NODES_PCAP)],
-        where,
-        replay.FilterOptions(),
-        replay.TimingOptions(),
-        replay.RewritingOptions(),
-        replay.AnswerOptions(json=json),
-        replay.FileOptions(),
-    )
-    shown = capsys.readouterr()
-    assert code == 0
-    assert (shown.err if json else shown.out).startswith("written ")
-    assert not (shown.out if json else shown.err)
-
-
-@pytest.mark.parametrize("options", [{"rate": 1.0}, {"asap": True}])
-def test_max_gap_conflicts_with_rate_and_asap(options: dict[str, Any]) -> None:
+def test_max_gap_is_passed_to_the_pace():
     assert replay.TimingOptions(max_gap=1.0).pace.max_gap == 1.0
-    with pytest.raises(WrongUsage):
+
+
+@pytest.mark.parametrize("options", [{"rate": 1.0}, {"asap": True}], ids=["rate", "asap"])
+def test_max_gap_conflicts_with_rate_and_asap(options):
+    with pytest.raises(WrongUsage, match="--max-gap"):
         replay.TimingOptions(max_gap=1.0, **options)
+
+
+def test_replay_protocol_accepts_only_known_versions(short_capture, tmp_path):
+    def exit_code(version):
+        return run("replay", "--protocol", version, "-w", tmp_path / "out.pcapng", short_capture).returncode
+
+    known_versions = [int(version) for version in ProtocolVersion]
+    assert [exit_code(version) for version in known_versions] == [0] * len(known_versions)
+    assert exit_code(max(known_versions) + 1) == 2
+
+
+@needs_linux("packet sockets")
+def test_replay_as_captured_uses_the_chosen_interface(monkeypatch):
+    replay_to_interface = Mock(return_value=sentinel.replay)
+    monkeypatch.setattr(replay, "replay_to_interface", replay_to_interface)
+    destination = replay.DestinationOptions(as_captured=True, interface="lo")
+    assert replay._to_interface(sentinel.plan, destination) is sentinel.replay
+    replay_to_interface.assert_called_once_with(sentinel.plan, "lo")
+
+
+# --- the summary ---
+
+
+def test_replay_prints_its_summary_to_stdout(short_capture, tmp_path):
+    result = run("replay", "-w", tmp_path / "out.pcapng", short_capture)
+    assert (result.returncode, result.stderr) == (0, "")
+    assert result.stdout.startswith("written ")
+
+
+def test_replay_json_moves_the_summary_to_stderr(short_capture, tmp_path):
+    result = run("replay", "--json", "-w", tmp_path / "out.pcapng", short_capture)
+    assert (result.returncode, result.stdout) == (0, "")
+    assert result.stderr.startswith("written ")
+
+
+@pytest.mark.parametrize(
+    ("tally", "expected_counts"),
+    [
+        pytest.param(Tally(sent=Counter(Syn=1), skipped=Counter({NAMES_ELSEWHERE: 2})), ["2"], id="some skipped"),
+        pytest.param(Tally(sent=Counter(Syn=1)), [], id="none skipped"),
+        pytest.param(Tally(skipped=Counter({NAMES_ELSEWHERE: 2})), [], id="all skipped, which is an error instead"),
+    ],
+)
+def test_replay_summary_lists_skipped_messages_only_if_some_were_sent(tally, expected_counts):
+    lines = summary(tally, to_file=False, to_node=True, is_timed=True)
+    assert [line.split()[1] for line in lines if line.startswith("skipped")] == expected_counts
+
+
+# --- failures ---
+
+
+def failures_after_three_syns(*, to_node=True, **answers):
+    tally = Tally(sent=Counter(Syn=3), answers=Counter(answers))
+    guard = SimpleNamespace(address=NODE_ADDRESS, cluster_id=None, has_stopped=lambda: False)
+    return list(failures_of(SimpleNamespace(filler=None, tally=tally), guard if to_node else None))
+
+
+def test_replay_blames_another_cluster_only_if_every_syn_is_rejected():
+    (failure,) = failures_after_three_syns(BadCluster=3)
+    assert "another cluster" in failure
+    assert failures_after_three_syns(BadCluster=2, SynAck=1) == []
+    assert failures_after_three_syns(SynAck=3) == []
+
+
+def test_missing_answers_are_a_failure_only_when_replaying_to_a_node():
+    assert failures_after_three_syns() == ["nothing at 127.0.0.1:7280 answered"]
+    assert failures_after_three_syns(to_node=False) == []
+
+
+@pytest.mark.parametrize(("is_complete", "failure_count"), [(True, 0), (False, 1)], ids=["complete", "incomplete"])
+def test_replay_verification_fails_if_the_probe_is_incomplete(short_capture, monkeypatch, is_complete, failure_count):
+    probe_answer = SimpleNamespace(is_complete=is_complete, trouble="", members=[])
+    monkeypatch.setattr("scapy_chitchat.replay.runs.probe", Mock(return_value=probe_answer))
+    monkeypatch.setattr("scapy_chitchat.replay.runs.RecordingChannel.differences", Mock(return_value=[]))
+    with mock_node("prod") as (address, _):
+        result = replay_captures(str(short_capture), address, asap=True)
+    assert len(result.failures) == failure_count
+    assert result.verified == is_complete

@@ -1,145 +1,221 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tables of a state, from few messages made by hand."""
+"""Tests for the rows, columns and notes that ``state`` prints, using small scripted clusters.
 
-from __future__ import annotations
-
-from pathlib import Path
-from typing import Any
+The scripted nodes A, B and C have the node IDs n1, n2 and n3.
+"""
 
 import pytest
 from msgspec.structs import replace
 
-from scapy_chitchat.analysis.formatting.nodes import ViewsInWords
+from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, gaps, lacks
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowed
-from scapy_chitchat.cluster import ClusterState
-from scapy_chitchat.records.classes import Ack, Syn, SynAck
-from scapy_chitchat.records.codec import encode
-from tests.support.capture_files import write_payloads
-from tests.support.commands import run
-from tests.support.scripted_messages import (
-    A,
-    B,
-    C,
-    Entry,
-    ScriptedNode,
-    Section,
-    delta_records,
-    digest_records,
-    engine_after_handshake,
-    kv,
-)
+from scapy_chitchat.cluster import Coverage
+from tests.support.scripted_messages import A, B, C, Entry, ScriptedNode, Section, engine_after_handshake, kv
 
 
-def behind() -> ClusterState:
-    """Two nodes of three have the newest version of the third."""
+@pytest.fixture
+def two_nodes():
+    """n1 and n2 after a single handshake. n1 has the key "k", and n2 has no keys."""
+    (state,) = engine_after_handshake().cluster.at()
+    return state
+
+
+@pytest.fixture
+def n2_is_behind():
+    """Three nodes. n1 has deleted the key "l" at version 2. n3 has received that change, but n2 hasn't."""
     engine = engine_after_handshake()
+    a_at_version_1, a_at_version_2 = Entry(heartbeat=6, max_version=1), Entry(heartbeat=6, max_version=2)
+    changes = Section(A, [kv("k", version=1), kv("l", version=2, value="", status="Delete")])
     engine.syn(C, A, {C: Entry(heartbeat=2)})
-    engine.syn_ack(
-        A,
-        C,
-        {A: Entry(heartbeat=6, max_version=2), B: Entry(heartbeat=3), C: Entry(heartbeat=2)},
-        Section(A, [kv("k", version=1), kv("l", version=2, value="", status="Delete")]),
-    )
-    engine.syn(C, B, {A: Entry(heartbeat=6, max_version=2), B: Entry(heartbeat=3), C: Entry(heartbeat=4)})
-    engine.syn(B, A, {A: Entry(heartbeat=6, max_version=1), B: Entry(heartbeat=7), C: Entry(heartbeat=4)})
+    engine.syn_ack(A, C, {A: a_at_version_2, B: Entry(heartbeat=3), C: Entry(heartbeat=2)}, changes)
+    engine.syn(C, B, {A: a_at_version_2, B: Entry(heartbeat=3), C: Entry(heartbeat=4)})
+    engine.syn(B, A, {A: a_at_version_1, B: Entry(heartbeat=7), C: Entry(heartbeat=4)})
     (state,) = engine.cluster.at()
     return state
 
 
-def printed(
-    capsys: pytest.CaptureFixture[str], state: ClusterState, whole: ClusterState | None = None, **options: Any
-) -> str:
-    StateTables(state, whole or state, None, StateOptions(**options), Clock("start", 0)).print_cluster()
-    return capsys.readouterr().out
+@pytest.fixture
+def render(capsys):
+    """A function that returns what ``state`` prints for a cluster state and some options."""
+
+    def render(state, **options):
+        options = StateOptions(**options)
+        StateTables(narrowed(state, options), state, None, options, Clock("start", 0)).print_cluster()
+        return capsys.readouterr().out
+
+    return render
 
 
-def rows(text: str, *names: str) -> list[list[str]]:
-    return [line.split() for line in text.splitlines() if line.split()[:1] and line.split()[0] in names]
+def node_rows(output):
+    """Return the words of each table row that starts with a node ID."""
+    lines = [line.split() for line in output.splitlines() if line.strip()]
+    return [words for words in lines if words[0] in ("n1", "n2", "n3")]
 
 
-def test_lag_names_the_observer_that_is_missing_versions() -> None:
-    state = behind()
-    views = ViewsInWords(state)
-    owner = state.nodes[0]
-    assert views.lag(owner) == ("1", "n2")
-    assert [views.lag(node) for node in state.nodes[1:]] == [("0", ""), ("0", "")]
-    differing = [
-        (observer.node_id, replica.node_id)
-        for observer in state.observers
-        for replica in observer.replicas
-        if views.differs(observer, replica)
-    ]
-    assert differing == [("n2", "n1")]
-
-
-def test_state_lists_keys_only_on_request(capsys: pytest.CaptureFixture[str]) -> None:
-    state = behind()
-    assert "Delete" not in printed(capsys, state)
-    for options in ({"keys": True}, {"key": "l"}, {"observer": "n2", "keys": True}):
-        assert "Set" in printed(capsys, state, **options)
-    nodes = rows(printed(capsys, state), "n1", "n2", "n3")
-    assert [row[-1] for row in nodes] == ["1", "0", "0"], "a tombstone is no key"
-
-
-@pytest.mark.parametrize(("in_digest", "reason"), [(True, "sent to the node"), (False, "may have forgotten it")])
-def test_presumed_replica_gets_a_footnote_with_the_reason(
-    capsys: pytest.CaptureFixture[str], in_digest: bool, reason: str
-) -> None:
-    state = behind()
-    first, *others = state.observers
-    replica = replace(first.replicas[1], presumed=True, in_digest=in_digest)
-    observer = replace(first, replicas=[first.replicas[0], replica])
-    text = printed(capsys, replace(state, observers=[observer, *others]), observer=first.node_id)
-    assert [reason in line for line in text.splitlines() if line.startswith("?")] == [True]
-
-
-def test_state_differences_names_the_outdated_observer(capsys: pytest.CaptureFixture[str]) -> None:
-    for state, observers in ((behind(), ["n2"]), (engine_after_handshake().cluster.at()[0], [])):
-        found = narrowed(state, StateOptions(differences=True))
-        assert found is not None
-        shown = rows(printed(capsys, found, state, differences=True), "n1", "n2", "n3")
-        assert [row[2] for row in shown] == observers
+# --- filters ---
 
 
 @pytest.mark.parametrize(
-    "options",
+    ("options", "nodes", "observers"),
     [
-        *(("read", option) for option in ("--node", "--key", "--from", "--to")),
-        *(("state", option) for option in ("--node", "--key", "--observer")),
-        *(("timeline", option) for option in ("--node", "--key", "--not-key", "--observer")),
-        ("follow", "*", "--node"),
-        ("follow",),
+        pytest.param({}, ["n1", "n2"], ["n1", "n2"], id="no filter"),
+        pytest.param({"node": "n1"}, ["n1"], ["n1", "n2"], id="node"),
+        pytest.param({"observer": "n2"}, ["n1", "n2"], ["n2"], id="observer"),
+        pytest.param({"key": "k"}, ["n1"], ["n1", "n2"], id="key"),
     ],
-    ids=" ".join,
 )
-def test_brackets_in_a_name_filter_match_literally(tmp_path: Path, options: tuple[str, ...]) -> None:
-    """node[1] is a node, and not node1, for every option of every command; keys are no different."""
-    first = ScriptedNode(1, name="node[1]", advertised="10.0.0.1:7280")
-    second = ScriptedNode(1, name="node1", advertised="10.0.0.2:7280")
-    messages = (
-        Syn(cluster_id="c", digest=digest_records({first: Entry(heartbeat=4, max_version=1)})),
-        SynAck(
-            digest=digest_records({first: Entry(heartbeat=4), second: Entry(heartbeat=3, max_version=1)}),
-            delta=delta_records([Section(second, [kv("key1", version=1)])]),
-        ),
-        Ack(delta=delta_records([Section(first, [kv("key[1]", version=1)])])),
-    )
-    ends = ("10.0.0.1", "10.0.0.2")
-    sent = [(encode(message), *(ends[::-1] if message.type == "SynAck" else ends)) for message in messages]
-    for beat in range(10, 16):  # each hears the other until it considers that one alive
-        syn = encode(
-            Syn(
-                cluster_id="c",
-                digest=digest_records(
-                    {first: Entry(heartbeat=beat, max_version=1), second: Entry(heartbeat=beat, max_version=1)}
-                ),
-            )
-        )
-        sent += [(syn, *ends), (syn, *ends[::-1])]
-    capture = write_payloads(tmp_path / "names.pcap", sent)
-    word = "key" if options[-1] in ("--key", "--not-key", "follow") else "node"
-    with_brackets, without = (run(*options, f"{word}{end}", "--json", capture).stdout for end in ("[1]", "1"))
-    assert with_brackets != without
-    assert with_brackets
-    assert without
+def test_narrowed_keeps_only_matching_nodes_and_observers(two_nodes, options, nodes, observers):
+    state = narrowed(two_nodes, StateOptions(**options))
+    assert [node.node_id for node in state.nodes] == nodes
+    assert [observer.node_id for observer in state.observers] == observers
+
+
+def test_narrowed_returns_none_if_no_node_matches(two_nodes):
+    assert narrowed(two_nodes, StateOptions(node="nobody")) is None
+
+
+# --- the table of nodes ---
+
+
+def test_state_wide_marks_earlier_generations(render):
+    engine = engine_after_handshake()
+    restarted_a = ScriptedNode(1, generation=2)
+    engine.syn(restarted_a, B, {restarted_a: Entry(heartbeat=2)})
+    (state,) = engine.cluster.at()
+
+    rows = node_rows(render(state, wide=True))
+    assert [row[:2] for row in rows] == [["n1", "1"], ["n1", "2"], ["n2", "1"]]  # node and generation
+    assert [row[:2] for row in rows if "(earlier)" in row] == [["n1", "1"]]
+
+
+def test_liveness_is_unknown_until_a_peer_has_judged_the_node(two_nodes):
+    considered_alive_by, _ = ViewsInWords(two_nodes).alive(two_nodes.nodes[0])
+    assert considered_alive_by == "unknown"
+
+
+def test_lag_names_the_observer_that_is_missing_versions(n2_is_behind):
+    views = ViewsInWords(n2_is_behind)
+    lags = {node.node_id: views.lag(node) for node in n2_is_behind.nodes}
+    assert lags == {"n1": ("1", "n2"), "n2": ("0", ""), "n3": ("0", "")}
+
+
+def test_key_count_leaves_out_deleted_keys(render, n2_is_behind):
+    key_counts = {row[0]: row[-1] for row in node_rows(render(n2_is_behind))}
+    assert key_counts == {"n1": "1", "n2": "0", "n3": "0"}
+
+
+# --- the table of keys ---
+
+
+def test_state_lists_no_keys_by_default(render, n2_is_behind):
+    assert "Keys" not in render(n2_is_behind)
+
+
+@pytest.mark.parametrize(
+    ("options", "expected_keys"),
+    [
+        pytest.param({"keys": True}, ["k", "l"], id="--keys"),
+        pytest.param({"key": "l"}, ["l"], id="--key"),
+        pytest.param({"observer": "n2", "keys": True}, ["k"], id="--observer --keys"),
+    ],
+)
+def test_key_options_print_a_table_of_the_selected_keys(render, n2_is_behind, options, expected_keys):
+    _, _, key_table = render(n2_is_behind, **options).partition("Keys")
+    assert [row[1] for row in node_rows(key_table)] == expected_keys
+
+
+# --- --observer ---
+
+
+def test_observer_table_starts_with_verdict_and_phi(render, two_nodes):
+    lines = [line.split() for line in render(two_nodes, observer="n2").splitlines()]
+    assert ["node", "verdict", "phi"] in [words[:3] for words in lines]
+
+
+def test_observer_is_0_heartbeats_behind_itself(two_nodes):
+    tables = StateTables(two_nodes, two_nodes, None, StateOptions(observer="n2", wide=True), Clock("start", 0))
+    (observer,) = (observer for observer in two_nodes.observers if observer.node_id == "n2")
+    (own_replica,) = (replica for replica in observer.replicas if replica.node_id == "n2")
+    cells = tables._replica_row(observer, own_replica)
+    assert (cells["verdict"], cells["heartbeats behind"]) == ("itself", "0")
+
+
+@pytest.mark.parametrize(("in_digest", "reason"), [(True, "sent to the node"), (False, "may have forgotten it")])
+def test_presumed_replica_gets_a_footnote_with_the_reason(render, two_nodes, in_digest, reason):
+    observer = two_nodes.observers[0]
+    own_replica, other_replica = observer.replicas
+    presumed_replica = replace(other_replica, presumed=True, in_digest=in_digest)
+    state = replace(two_nodes, observers=[replace(observer, replicas=[own_replica, presumed_replica])])
+
+    output = render(state, observer=observer.node_id)
+    footnotes = [line for line in output.splitlines() if line.startswith("?")]
+    assert len(footnotes) == 1
+    assert reason in footnotes[0]
+
+
+# --- --differences ---
+
+
+def test_state_differences_lists_only_the_outdated_replica(render, n2_is_behind):
+    rows = node_rows(render(n2_is_behind, differences=True))
+    assert [(node, observer) for node, _generation, observer, *_ in rows] == [("n1", "n2")]
+
+
+def test_state_differences_has_no_rows_if_all_observers_agree(render, two_nodes):
+    output = render(two_nodes, differences=True)
+    assert node_rows(output) == []
+    assert "agree" in output
+
+
+# --- notes ---
+
+
+def test_gaps_has_no_note_for_complete_nodes_or_earlier_generations(two_nodes):
+    node = two_nodes.nodes[0]
+    assert list(gaps([replace(node, complete=True), replace(node, complete=False, run="earlier")])) == []
+
+
+def test_gaps_suggests_probe_for_a_node_whose_keys_were_not_sent(two_nodes):
+    (note,) = gaps([replace(two_nodes.nodes[0], complete=False)])
+    assert "only send changes" in note
+    assert "probe" in note
+
+
+def test_gaps_does_not_blame_the_capture_for_a_stuck_node(two_nodes):
+    (note,) = gaps([replace(two_nodes.nodes[0], complete=False, stuck=True)])
+    assert "too large" in note
+    assert "capture" not in note
+
+
+def test_gaps_names_each_node_in_the_note_for_its_own_reason(two_nodes):
+    n1, n2 = two_nodes.nodes
+    stuck_note, unsent_note = gaps([replace(n1, complete=False), replace(n2, complete=False, stuck=True)])
+    assert " from n2 " in stuck_note
+    assert " of n1 " in unsent_note
+
+
+def test_gaps_names_at_most_three_nodes(two_nodes):
+    nodes = [replace(two_nodes.nodes[0], node_id=name, complete=False) for name in "abcd"]
+    assert " a, b and c " in next(gaps(nodes[:3]))
+    assert " a, b, c and 1 more " in next(gaps(nodes))
+
+
+def coverage_notes(**text_by_cluster):
+    return [
+        Coverage(cluster_id=cluster_id, nodes=[], captured=[], share=None, pairs=[], text=text)
+        for cluster_id, text in text_by_cluster.items()
+    ]
+
+
+def test_lacks_merges_clusters_with_the_same_coverage_note():
+    coverages = coverage_notes(a="Half.", b="", c="Half.", d="Nothing.")
+    assert list(lacks(coverages)) == ["a and c: Half.", "d: Nothing."]
+
+
+def test_lacks_leaves_out_the_cluster_id_if_only_one_cluster_is_selected():
+    assert list(lacks(coverage_notes(a="Half.", c="Nothing."), "c")) == ["Nothing."]
+
+
+def test_lacks_has_no_note_for_a_fully_captured_cluster():
+    assert list(lacks(coverage_notes(a=""))) == []

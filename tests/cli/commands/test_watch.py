@@ -1,19 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The arguments that ``watch`` requires."""
-
-from __future__ import annotations
+"""Tests for the checks that ``watch`` makes before it starts. Its screens are tested in tests/watch."""
 
 import pytest
 
-from scapy_chitchat.cli.commands import watch
-from scapy_chitchat.cli.common import CommandFailed, WrongUsage
-from scapy_chitchat.cli.options.live import LiveOptions
 from tests.support.captures import THREE_NODES_PCAP
+from tests.support.commands import run
 
 
-def test_watch_requires_either_files_or_an_interface() -> None:
-    for files, interface in (([str(THREE_NODES_PCAP)], ["lo"]), ([], [])):
-        with pytest.raises(WrongUsage, match="specify either capture files or an interface"):
-            watch.watch(LiveOptions(interface), watch.WatchOptions(), files)
-    with pytest.raises(CommandFailed, match="terminal"):
-        watch.watch(LiveOptions(), watch.WatchOptions(), [str(THREE_NODES_PCAP)])
+@pytest.mark.parametrize("arguments", [["-i", "lo", THREE_NODES_PCAP], ["--utc"]], ids=["both", "neither"])
+def test_watch_requires_either_files_or_an_interface(arguments):
+    result = run("watch", *arguments)
+    assert result.returncode == 2
+    assert "either capture files or an interface" in result.stderr
+
+
+def test_watch_without_a_terminal_exits_1():
+    result = run("watch", THREE_NODES_PCAP)
+    assert result.returncode == 1
+    assert "needs a terminal" in result.stderr

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The warnings of the ``--metrics`` exporter."""
-
-from __future__ import annotations
+"""Tests for the warnings that ``--metrics`` prints. The metrics themselves are tested in tests/metrics."""
 
 import pytest
 
@@ -9,15 +7,30 @@ from scapy_chitchat.capture import Counters
 from scapy_chitchat.cli.options.metrics import Metrics
 
 
-def test_metrics_warns_once_about_more_than_16_clusters(capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.fixture
+def exporter():
     exporter = Metrics(metrics="127.0.0.1:0").exporter(Counters())
-    try:
-        exporter._current_families(0, 0)
-        assert capsys.readouterr().err == ""
-        for number in range(17):
-            exporter._tally.labels.of(f"c{number}")
-        for _ in range(2):
-            exporter._current_families(0, 0)
-        assert capsys.readouterr().err.count("16 clusters get their own metrics") == 1
-    finally:
-        exporter._server.server_close()
+    yield exporter
+    exporter._server.server_close()
+
+
+def add_clusters(exporter, count):
+    for number in range(count):
+        exporter._tally.labels.of(f"cluster-{number}")
+
+
+def scrape(exporter):
+    exporter._current_families(0, 0)
+
+
+def test_metrics_does_not_warn_about_16_clusters(exporter, capsys):
+    add_clusters(exporter, 16)
+    scrape(exporter)
+    assert capsys.readouterr().err == ""
+
+
+def test_metrics_warns_once_about_more_than_16_clusters(exporter, capsys):
+    add_clusters(exporter, 17)
+    scrape(exporter)
+    scrape(exporter)
+    assert capsys.readouterr().err.count("16 clusters get their own metrics") == 1

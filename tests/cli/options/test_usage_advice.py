@@ -1,26 +1,31 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a command advises after wrong usage does what the user wanted."""
+"""Tests that the alternative which a usage error suggests does what the user wanted.
+
+People who know tcpdump add a BPF expression after ``sniff -i lo``. We don't accept one, but say what to use instead.
+"""
 
 import re
 import shlex
 import subprocess
-import sys
 
 import pytest
 
 from scapy_chitchat import diagnosis
-from scapy_chitchat.cli.commands.timeline import KINDS
+from scapy_chitchat.cli.commands import timeline
 from tests.support import PCAPS
 from tests.support.commands import run
 from tests.support.programs import needs_programs
+from tests.support.systems import IS_WINDOWS
 
-SEVERAL_PORTS = PCAPS / "v0-ipv6.pcap"
+
+def usage_error(command_line):
+    result = run(*command_line.split())
+    assert (result.returncode, result.stdout) == (2, "")
+    assert result.stderr.count("\n") == 1
+    return result.stderr
 
 
-def advice(expression, command="sniff"):
-    done = run(command, "-i", "lo", *expression.split())
-    assert (done.returncode, done.stderr.count("\n")) == (2, 1)
-    return done.stderr
+# --- BPF expressions ---
 
 
 @pytest.mark.parametrize(
@@ -33,40 +38,53 @@ def advice(expression, command="sniff"):
     ],
 )
 def test_bpf_port_filter_suggests_the_equivalent_options(expression, options):
-    assert re.search(f"use {options} instead of", advice(expression))
+    assert f"use {options} instead of" in usage_error(f"sniff -i lo {expression}")
 
 
-OTHERS = [
-    *("not host ::1", "udp and not port 7282", "portrange 7281-7282", "src port 7281", "port 7281 and port 7282"),
-    *("host ::1", "! port 7281", "(dst port 7280)", "greater 300", "udp[8] = 0x53"),
-]
-
-
-@pytest.mark.parametrize("expression", OTHERS)
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "host ::1",
+        "not host ::1",
+        "udp and not port 7282",
+        "! port 7281",
+        "portrange 7281-7282",
+        "src port 7281",
+        "(dst port 7280)",
+        "port 7281 and port 7282",
+        "greater 300",
+        "udp[8] = 0x53",
+    ],
+)
 def test_unsupported_bpf_filter_suggests_a_tcpdump_pipe(expression):
-    said = advice(expression)
-    assert not re.search("--(port|from|to)", said)
-    assert ("dumpcap -i lo -f" if sys.platform == "win32" else "tcpdump -i lo -U -w - ") in said
+    error = usage_error(f"sniff -i lo {expression}")
+    assert ("dumpcap -i lo -f" if IS_WINDOWS else "tcpdump -i lo -U -w - ") in error
+    assert re.findall("--port|--from|--to", error) == []
 
 
 @pytest.mark.long
 @needs_programs("tcpdump")
 @pytest.mark.parametrize(("command", "reader"), [("sniff", "read"), ("diagnose", "diagnose"), ("watch", "watch")])
 def test_suggested_tcpdump_pipe_applies_the_filter(command, reader):
-    pipe = re.search(rf"sudo (tcpdump .*) \| scapy-chitchat {reader} -;", advice("udp and not port 7282", command))
-    words = shlex.split(pipe[1].replace("-i lo", "-r -"))
-    captured = subprocess.run(words, input=SEVERAL_PORTS.read_bytes(), capture_output=True, check=True).stdout
-    printed = run("read", "-", stdin=captured).stdout
-    assert ":7281" in printed
-    assert ":7282" not in printed
+    error = usage_error(f"{command} -i lo udp and not port 7282")
+    (tcpdump,) = re.findall(rf"sudo (tcpdump .*) \| scapy-chitchat {reader} -;", error)
+
+    tcpdump_on_stdin = shlex.split(tcpdump.replace("-i lo", "-r -"))
+    capture_with_several_ports = (PCAPS / "v0-ipv6.pcap").read_bytes()
+    filtered = subprocess.check_output(tcpdump_on_stdin, input=capture_with_several_ports)
+    messages = run("read", "-", stdin=filtered).stdout
+    assert ":7281" in messages
+    assert ":7282" not in messages
 
 
-@pytest.mark.parametrize("kind", sorted({*diagnosis.KINDS} - {*KINDS}))
-def test_timeline_kind_of_problem_suggests_diagnose(kind):
-    done = run("timeline", "--kind", f"dead,{kind}", SEVERAL_PORTS)
-    assert done.returncode == 2
-    assert f"{kind!r} is a kind of problem, not a kind of event: run 'scapy-chitchat diagnose'" in done.stderr
+# --- timeline --kind ---
 
 
-def test_timeline_unknown_kind_lists_the_event_kinds():
-    assert "choose from joined, " in run("timeline", "--kind", "nonsense", SEVERAL_PORTS).stderr
+@pytest.mark.parametrize("kind", sorted(set(diagnosis.KINDS) - set(timeline.KINDS)))
+def test_timeline_with_a_diagnosis_kind_suggests_diagnose(kind):
+    error = usage_error(f"timeline --kind dead,{kind} capture.pcap")
+    assert f"{kind!r} is a kind of problem, not a kind of event: run 'scapy-chitchat diagnose'" in error
+
+
+def test_timeline_with_an_unknown_kind_lists_the_event_kinds():
+    assert "unknown kind 'died'; choose from joined, restarted" in usage_error("timeline --kind died capture.pcap")

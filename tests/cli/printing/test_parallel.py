@@ -1,215 +1,162 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``read --jobs``: several processes print what one prints, and end as one does."""
+"""Tests that ``read --jobs`` behaves like a single process, and never leaves its workers behind."""
 
-from __future__ import annotations
-
-import gc
 import os
 import signal
 import subprocess
-import sys
-import time
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from scapy_chitchat.cli.printing import parallel
-from scapy_chitchat.util.workers import Worker, WorkerDied, Workers
 from tests.support import PCAPS
+from tests.support.capture_files import pcap_header
 from tests.support.captures import THREE_NODES_PCAP, UNUSUAL_CAPTURES
 from tests.support.commands import COMMAND, run
 from tests.support.rotated import split_capture
+from tests.support.waiting import TIMEOUT, wait_until_equal
 
-pytestmark = pytest.mark.long
-
-MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
-
-OPTIONS = [
-    ["--json"],
-    [],
-    ["-v", "--limit", "5"],
-    ["--findings"],
-    ["--fields", "frame,time,type,digest.node_id"],
-    ["--rows", "--fields", "time,delta.key,delta.value", "--status", "Set"],
-    ["--summary", "--json"],
-    ["--key", "key-*", "--type", "SynAck"],
-    ["--since", "+3", "--until", "+9.5"],
-    ["--from", "node-1"],
-    ["--to", "node-2", "--since", "+5", "--summary"],
-    ["--cluster", "prod", "--type", "Ack", "--json"],
-    ["--cluster", "nobody"],
-    ["--from", "nobody", "--findings"],
-    ["--key", "nothing", "--until", "+9"],
-    ["-c", "7"],
-]
-"""Ways to choose and to show messages; some in which one message decides about those behind it."""
+FRAGMENTED_PCAP = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 
 
-@pytest.fixture
-def small_batches(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Batches of which even small captures have many."""
+@pytest.fixture(autouse=True)
+def _small_batches(monkeypatch):
+    """Make sure that even small captures are spread over several workers."""
     monkeypatch.setattr(parallel, "MAX_BYTES", 20_000)
 
 
-@pytest.mark.usefixtures("small_batches")
-@pytest.mark.parametrize("options", OPTIONS, ids=" ".join)
-def test_jobs_output_equals_single_process_output(options: list[str]) -> None:
-    assert run("read", "--jobs", 3, *options, THREE_NODES_PCAP, MIXED) == run("read", *options, THREE_NODES_PCAP, MIXED)
+@pytest.mark.parametrize("jobs", ["0", "-1", "many", "1.5", "99999"])
+def test_invalid_jobs_value_exits_2(jobs):
+    result = run("read", "--jobs", jobs, THREE_NODES_PCAP)
+    assert result.returncode == 2
+    assert "not a number from 1 to" in result.stderr
 
 
-@pytest.mark.usefixtures("small_batches")
-def test_jobs_reports_damaged_files_like_a_single_process() -> None:
-    found = run("read", "--jobs", 2, "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP)
-    assert found == run("read", "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP)
-    assert found.returncode == 1
+# --- the same results as one process ---
 
 
-@pytest.mark.usefixtures("small_batches")
-def test_jobs_reassembles_fragments_across_rotated_files(tmp_path: Path) -> None:
-    parts = split_capture(MIXED, tmp_path)
-    fields = ("--fields", "time,source,type,length")  # not the frame, because each file numbers its own
-    assert run("read", "--jobs", 2, *fields, *parts) == run("read", *fields, MIXED)
-    assert run("read", "--jobs", 2, "--summary", *parts) == run("read", "--summary", *parts)
+def test_jobs_applies_filters_that_depend_on_earlier_batches():
+    """Node IDs, clusters and the time of the first message all come from messages that another worker has seen."""
+    arguments = ["--from", "node-1", "--cluster", "prod", "--since", "+3", THREE_NODES_PCAP]
+    expected = run("read", *arguments)
+    assert expected.stdout != ""
+    assert run("read", "--jobs", 2, *arguments) == expected
 
 
-@pytest.mark.usefixtures("small_batches")
-@pytest.mark.parametrize("options", [["--type", "SynAck"], ["--from", "node-1"]], ids=" ".join)
-def test_jobs_writes_the_same_capture_as_a_single_process(tmp_path: Path, options: list[str]) -> None:
-    one, several = tmp_path / "one.pcapng", tmp_path / "several.pcapng"
-    run("read", *options, "-w", one, MIXED)
-    run("read", *options, "-w", several, "--jobs", 2, MIXED)
-    assert several.read_bytes() == one.read_bytes()
-    assert len(one.read_bytes()) > 10_000
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "options",
+    [
+        # formats
+        "",
+        "--json",
+        "-v --limit 5 --until +2",
+        "--findings",
+        "--fields frame,time,type,digest.node_id",
+        "--rows --fields time,delta.key,delta.value --status Set",
+        "--summary --json",
+        # filters
+        "--key key-* --type SynAck",
+        "--since +3 --until +9.5",
+        "--from node-1",
+        "--to node-2 --since +5 --summary",
+        "--cluster prod --type Ack --json",
+        "-c 7",
+        # filters that match nothing, so that the workers have to collect values for the hint
+        "--cluster nobody",
+        "--from nobody --findings",
+        "--key nothing --until +9",
+    ],
+)
+def test_jobs_output_equals_single_process_output(options):
+    arguments = [*options.split(), THREE_NODES_PCAP, FRAGMENTED_PCAP]
+    assert run("read", "--jobs", 3, *arguments) == run("read", *arguments)
 
 
-@pytest.mark.parametrize("wrong", ["0", "-1", "many", "1.5", "99999"])
-def test_invalid_jobs_value_exits_2(wrong: str) -> None:
-    done = run("read", "--jobs", wrong, THREE_NODES_PCAP)
-    assert done.returncode == 2
-    assert "not a number from 1 to" in done.stderr
+@pytest.mark.long
+def test_jobs_reports_damaged_files_like_a_single_process():
+    expected = run("read", "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP)
+    assert expected.returncode == 1
+    assert run("read", "--jobs", 2, "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP) == expected
 
 
-# --- ends of all kinds ---
+@pytest.mark.long
+def test_jobs_reassembles_fragments_across_rotated_files(tmp_path):
+    files = split_capture(FRAGMENTED_PCAP, tmp_path)
+    fields = ["--fields", "time,source,type,length"]  # Frame numbers would differ, since each file starts at 1.
+    assert run("read", "--jobs", 2, *fields, *files) == run("read", *fields, FRAGMENTED_PCAP)
+    assert run("read", "--jobs", 2, "--summary", *files) == run("read", "--summary", *files)
 
-READ = [*COMMAND, "read", "--json", "--jobs", "2"]
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", ["--type SynAck", "--from node-1"])
+def test_jobs_writes_the_same_capture_as_a_single_process(tmp_path, options):
+    single, several = tmp_path / "single.pcapng", tmp_path / "several.pcapng"
+    run("read", *options.split(), "-w", single, FRAGMENTED_PCAP)
+    run("read", *options.split(), "-w", several, "--jobs", 2, FRAGMENTED_PCAP)
+    assert single.stat().st_size > 10_000
+    assert several.read_bytes() == single.read_bytes()
+
+
+# --- stopping early ---
 
 
 @pytest.fixture
-def reading(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """Two jobs at work on a capture of many seconds, in the middle of it; nobody reads what they print any more."""
-    large = tmp_path / "large.pcap"
-    data = THREE_NODES_PCAP.read_bytes()
-    large.write_bytes(data[:24] + data[24:] * 400)
-    with subprocess.Popen([*READ, large], stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
-        assert process.stdout
-        assert process.stdout.read(1000)
+def process(tmp_path):
+    """A ``read --jobs 2`` that is stuck in the middle of a large capture, because nobody reads its output."""
+    capture = THREE_NODES_PCAP.read_bytes()
+    records = capture[len(pcap_header()) :]
+    (tmp_path / "large.pcap").write_bytes(capture + records * 100)
+    command = [*COMMAND, "read", "--json", "--jobs", "2", tmp_path / "large.pcap"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
+        assert process.stdout.read(1000) != b""
         yield process
         process.kill()
 
 
-def _children(process: subprocess.Popen[bytes]) -> list[int]:
-    """The workers; Python also starts a process that looks after what they share."""
+@pytest.fixture
+def worker_pids(process):
     children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text("utf-8").split()
-    return [int(process) for process in children if b"spawn_main" in Path(f"/proc/{process}/cmdline").read_bytes()]
-
-
-def _are_gone(processes: list[int]) -> bool:
-    until = time.monotonic() + 10
-    while any(Path(f"/proc/{process}").exists() for process in processes):
-        if time.monotonic() > until:
-            return False
-        time.sleep(0.02)
-    return True
-
-
-def test_ctrl_c_stops_all_workers_and_exits_130(reading: subprocess.Popen[bytes]) -> None:
-    workers = _children(reading)
+    # Python's resource tracker is a child too.
+    workers = [int(pid) for pid in children if b"spawn_main" in Path(f"/proc/{pid}/cmdline").read_bytes()]
     assert len(workers) == 2
-    for process in (*workers, reading.pid):  # a terminal sends it to all of them
-        os.kill(process, signal.SIGINT)
-    out, told = reading.communicate(timeout=20)
-    assert (reading.returncode, told) == (130, b"")
-    assert out.endswith(b"\n")
-    assert _are_gone(workers)
+    return workers
 
 
-def test_closed_stdout_stops_all_workers_and_exits_0(reading: subprocess.Popen[bytes]) -> None:
-    workers = _children(reading)
-    assert reading.stdout
-    reading.stdout.close()
-    assert reading.wait(20) == 0
-    assert reading.stderr
-    assert reading.stderr.read() == b""
-    assert _are_gone(workers)
+def wait_until_gone(pids):
+    wait_until_equal(lambda: [pid for pid in pids if Path(f"/proc/{pid}").exists()], [])
 
 
-def test_killed_worker_exits_1_with_one_line(reading: subprocess.Popen[bytes]) -> None:
-    workers = _children(reading)
-    os.kill(workers[0], signal.SIGKILL)
-    _, told = reading.communicate(timeout=20)
-    assert reading.returncode == 1
-    assert told.decode() == (
+@pytest.mark.long
+def test_ctrl_c_stops_all_workers_and_exits_130(process, worker_pids):
+    for pid in (*worker_pids, process.pid):  # A terminal signals the whole process group.
+        os.kill(pid, signal.SIGINT)
+    stdout, stderr = process.communicate(timeout=TIMEOUT)
+    assert (process.returncode, stderr) == (130, b"")
+    assert stdout.endswith(b"\n")
+    wait_until_gone(worker_pids)
+
+
+@pytest.mark.long
+def test_closed_stdout_stops_all_workers_and_exits_0(process, worker_pids):
+    process.stdout.close()
+    assert process.wait(TIMEOUT) == 0
+    assert process.stderr.read() == b""
+    wait_until_gone(worker_pids)
+
+
+@pytest.mark.long
+def test_killed_worker_exits_1_with_one_line(process, worker_pids):
+    os.kill(worker_pids[0], signal.SIGKILL)
+    _, stderr = process.communicate(timeout=TIMEOUT)
+    assert process.returncode == 1
+    assert stderr.decode() == (
         "scapy-chitchat: a worker process was killed by signal 9, possibly because memory ran out: try fewer --jobs\n"
     )
-    assert _are_gone(workers)
+    wait_until_gone(worker_pids)
 
 
-def test_workers_exit_when_the_main_process_is_killed(reading: subprocess.Popen[bytes]) -> None:
-    workers = _children(reading)
-    reading.kill()
-    assert _are_gone(workers)
-
-
-# --- the workers themselves ---
-
-
-class Sums:
-    """Something to ask."""
-
-    def __init__(self, start: int) -> None:
-        self._sum = start
-
-    def add(self, number: int) -> int:
-        self._sum += number
-        return self._sum
-
-    def fail(self) -> None:
-        raise ValueError("as asked")
-
-    def end(self) -> None:
-        os._exit(3)
-
-
-def test_in_order_yields_results_in_task_order_and_reraises_errors() -> None:
-    with Workers(Worker(Sums, 0) for _ in range(3)) as workers:
-
-        def asked(number: int) -> int:
-            return number
-
-        def slow(number: int, worker: Worker) -> int:
-            time.sleep(0.01 * (number % 3))
-            worker.ask("add", number)
-            return asked(number)
-
-        tasks = (lambda worker, number=number: slow(number, worker) for number in range(20))
-        assert list(workers.in_order(tasks)) == list(range(20))
-        with pytest.raises(ValueError, match="as asked"):
-            list(workers.in_order([lambda worker: worker.ask("fail")]))
-        with pytest.raises(WorkerDied, match="exited with code 3"):
-            list(workers.in_order([lambda worker: worker.ask("end")]))
-
-
-def test_asking_a_dead_worker_raises_worker_died_and_nothing_else(monkeypatch: pytest.MonkeyPatch) -> None:
-    complaints: list[object] = []
-    monkeypatch.setattr(sys, "unraisablehook", complaints.append)
-    worker = Worker(Sums, 0)
-    worker.end()
-    try:
-        worker.ask("add", 1)
-    except WorkerDied as error:
-        error.args = (error,)  # a cycle, as threads leave one
-    else:
-        raise AssertionError("nobody was there to answer")
-    gc.collect()
-    assert not complaints
+@pytest.mark.long
+def test_workers_exit_when_the_main_process_is_killed(process, worker_pids):
+    process.kill()
+    wait_until_gone(worker_pids)

@@ -1,28 +1,40 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The batches and the output buffer of ``read --jobs``, without worker processes."""
-
-from __future__ import annotations
+"""Tests for the parts of ``read --jobs`` that can run without worker processes."""
 
 import io
 
 from scapy_chitchat.cli.options.shared import ReadOptions
+from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.cli.printing.message_output import Output
-from scapy_chitchat.cli.printing.parallel import _batches, _OutputBuffer
 from scapy_chitchat.cli.reading.captures import Sources
-from tests.support.captures import THREE_NODES_PCAP
 
 
-def test_a_small_capture_is_one_batch() -> None:
+def batch_sizes(capture):
     options = ReadOptions()
     output = Output(options)
-    sources = Sources([str(THREE_NODES_PCAP)], output.counters, as_given=False, silent=True)
-    (batch,) = _batches(sources, output, options, [])
-    assert len(batch.datagrams) > 10
+    sources = Sources([str(capture)], output.counters, as_given=False)
+    return [len(batch.datagrams) for batch in parallel._batches(sources, output, options, unprinted=[])]
 
 
-def test_output_buffer_uses_the_encoding_and_error_handler_of_stdout() -> None:
-    written, terminal = io.BytesIO(), io.TextIOWrapper(io.BytesIO(), encoding="latin-1", errors="backslashreplace")
-    page = _OutputBuffer(written, terminal)
-    print("é日", file=page, flush=True)
+def test_small_capture_fits_in_one_batch(short_capture):
+    assert batch_sizes(short_capture) == [90]
+
+
+def test_batch_is_closed_once_it_exceeds_max_bytes(short_capture, monkeypatch):
+    monkeypatch.setattr(parallel, "MAX_BYTES", 1)
+    assert batch_sizes(short_capture) == [1] * 90
+
+
+def test_output_is_split_into_pieces_only_between_lines(monkeypatch):
+    monkeypatch.setattr(parallel, "PIECE_BYTES", 5)
+    pieces = parallel._pieces(b"a\nb\nc\nlong line\nd\n")
+    assert [bytes(piece) for piece in pieces] == [b"a\nb\n", b"c\n", b"long line\n", b"d\n"]
+
+
+def test_output_buffer_copies_the_encoding_error_handler_and_isatty_of_stdout():
+    stdout = io.TextIOWrapper(io.BytesIO(), encoding="latin-1", errors="backslashreplace")
+    written = io.BytesIO()
+    buffer = parallel._OutputBuffer(written, stdout)
+    print("é日", file=buffer, flush=True)
     assert written.getvalue() == b"\xe9\\u65e5\n"
-    assert not page.isatty()
+    assert not buffer.isatty()

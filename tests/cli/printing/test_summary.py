@@ -1,103 +1,117 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tables of what was met: what is listed, and from which row on it is summed up."""
-
-from __future__ import annotations
+"""Tests for the tables that ``read --summary`` prints."""
 
 import re
-from pathlib import Path
 
 import pytest
 
-from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, NodeDigest, NodeOp, read_messages
+from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, NodeDigest, NodeOp, encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli.common import console
-from scapy_chitchat.cli.printing.summary import MAX_ROWS, Summary
-from scapy_chitchat.cli.printing.tables import WIDEST, print_table
+from scapy_chitchat.cli.printing.summary import Summary, _Sizes
 from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.records.classes import Syn
+
+MAX_ROWS = 20
 
 
-def printed(path: Path, kinds: int, capsys: pytest.CaptureFixture[str]) -> str:
-    """The tables of a capture in which each of so many nodes gossips in a cluster of its own, the first the most."""
-    with CaptureWriter(path) as out:
-        for index in range(kinds):
-            for _ in range(kinds - index):
-                data = bytes(Chitchat() / ChitchatSyn(cluster_id=f"cluster-{index}"))
-                out.datagram(Endpoints("127.0.0.1", 20000 + index, "127.0.0.1", 7280), data, 10**18)
-    summary = Summary()
-    for captured in read_messages(path):
-        summary.add(captured)
-    summary.print(stderr=False)
-    return capsys.readouterr().out
+@pytest.fixture
+def summarize(tmp_path, capsys):
+    """A function that returns the summary of some (Endpoints, payload) pairs."""
+
+    def summarize(datagrams):
+        with CaptureWriter(tmp_path / "capture.pcapng") as writer:
+            for endpoints, payload in datagrams:
+                writer.datagram(endpoints, payload, 10**18)
+        summary = Summary()
+        for message in read_messages(tmp_path / "capture.pcapng"):
+            summary.add(message)
+        summary.print(stderr=False)
+        return capsys.readouterr().out
+
+    return summarize
 
 
-@pytest.mark.parametrize("more", [0, 1, 3])
-def test_summary_merges_clusters_and_pairs_beyond_20_rows(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], more: int
-) -> None:
-    assert MAX_ROWS == 20
-    text = printed(tmp_path / "many.pcapng", 20 + more, capsys)
-    clusters, pairs = text[text.index("Clusters") : text.index("Node pairs")], text[text.index("Node pairs") :]
-    assert len(set(re.findall(r"cluster-\d+", clusters))) == 20
-    assert len(set(re.findall(r"127\.0\.0\.1:2\d{4}", pairs))) == 20
-    rest = more * (more + 1) // 2
-    assert re.findall(r"(\d+) more clusters +(\d+)", clusters) == ([(str(more), str(rest))] if more else [])
-    assert re.findall(r"(\d+) more pairs +(\d+)", pairs) == ([(str(more), str(rest))] if more else [])
+def ports(source, destination=7280):
+    return Endpoints("10.0.0.1", source, "10.0.0.2", destination)
 
 
-def test_summary_shows_message_sizes_per_type_and_pair(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    text = printed(tmp_path / "few.pcapng", 2, capsys)
-    size = len(bytes(Chitchat() / ChitchatSyn(cluster_id="cluster-0")))
-    assert re.search(rf"Syn +V0 +3 +{3 * size} +{size} +{size}\b", text)
-    assert re.search(rf"127\.0\.0\.1:20000 +127\.0\.0\.1:7280 +2 +{2 * size} +{size} +{size}\b", text)
+def syn(cluster_id="c"):
+    return encode(Syn(cluster_id=cluster_id))
 
 
-def test_summary_counts_findings_by_pair_and_by_receiver(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def table_rows(output, title):
+    """Return the words in each row of the table with this title."""
+    body = re.search(rf"(?s){title}.*?─ *\n(.*?)(\n *\n|\Z)", output)[1]
+    return [line.split() for line in body.splitlines()]
+
+
+# --- sizes ---
+
+
+def test_summary_shows_message_sizes_per_type_and_pair(summarize):
+    output = summarize([(ports(1), syn()), (ports(1), syn()), (ports(2), syn())])
+    size = len(syn())
+    assert re.search(rf"Syn +V0 +3 +{3 * size} +{size} +{size}\b", output)
+    assert re.search(rf"10\.0\.0\.1:1 +10\.0\.0\.2:7280 +2 +{2 * size} +{size} +{size}\b", output)
+
+
+def test_size_cells_are_0_without_any_message():
+    assert set(_Sizes().cells()) == {"0"}
+
+
+# --- findings ---
+
+
+def test_summary_counts_findings_by_pair_and_by_receiver(summarize):
     reset = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="n", last_gc_version=4)]))
-    twice = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id="a")] * 2))
-    summary = Summary()
-    path = tmp_path / "findings.pcapng"
-    with CaptureWriter(path) as out:
-        for source, destination, data in [(1, 9, reset), (1, 9, reset), (2, 9, reset), (2, 8, twice + b"x")]:
-            out.datagram(Endpoints("10.0.0.1", source, "10.0.0.2", destination), data, 10**18)
-    for captured in read_messages(path):
-        summary.add(captured)
-    summary.print(stderr=False)
-    text = capsys.readouterr().out
-    pairs, receivers = text[text.index("Findings by pair") :].split("Findings by receiver")
-    assert re.findall(r"^ +([a-z-]+) +10.0.0.1:(\d) +10.0.0.2:(\d) +(\d+)", pairs, re.MULTILINE) == [
-        ("reset", "1", "9", "2"),
-        ("duplicate-digest", "2", "8", "1"),
-        ("reset", "2", "9", "1"),
-        ("trailing-bytes", "2", "8", "1"),
+    duplicate_entry = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id="a")] * 2))
+    output = summarize(
+        [
+            (ports(source=1, destination=9), reset),
+            (ports(source=1, destination=9), reset),
+            (ports(source=2, destination=9), reset),
+            (ports(source=2, destination=8), duplicate_entry + b"trailing"),
+        ]
+    )
+    assert table_rows(output, "Findings by pair") == [
+        ["reset", "10.0.0.1:1", "10.0.0.2:9", "2"],
+        ["duplicate-digest", "10.0.0.1:2", "10.0.0.2:8", "1"],
+        ["reset", "10.0.0.1:2", "10.0.0.2:9", "1"],
+        ["trailing-bytes", "10.0.0.1:2", "10.0.0.2:8", "1"],
     ]
-    assert re.findall(r"^ +([a-z-]+) +10.0.0.2:(\d) +(\d+)", receivers, re.MULTILINE) == [
-        ("reset", "9", "3"),
-        ("duplicate-digest", "8", "1"),
-        ("trailing-bytes", "8", "1"),
+    assert table_rows(output, "Findings by receiver") == [
+        ["reset", "10.0.0.2:9", "3"],
+        ["duplicate-digest", "10.0.0.2:8", "1"],
+        ["trailing-bytes", "10.0.0.2:8", "1"],
     ]
 
 
-@pytest.mark.parametrize("more", [0, 2])
-def test_summary_merges_findings_beyond_20_pairs(tmp_path: Path, capsys: pytest.CaptureFixture[str], more: int) -> None:
-    data = bytes(Chitchat() / ChitchatSyn()) + b"x"
-    summary = Summary()
-    with CaptureWriter(tmp_path / "many.pcapng") as out:
-        for index in range(MAX_ROWS + more):
-            out.datagram(Endpoints("10.0.0.1", 100 + index, "10.0.0.2", 7280), data, 10**18)
-    for captured in read_messages(tmp_path / "many.pcapng"):
-        summary.add(captured)
-    summary.print(stderr=False)
-    text = capsys.readouterr().out
-    pairs, receivers = text[text.index("Findings by pair") :].split("Findings by receiver")
-    assert pairs.count("trailing-bytes") == MAX_ROWS
-    assert re.findall(r"(\d+) more pairs +(\d+)", pairs) == ([(str(more), str(more))] if more else [])
-    assert re.findall(r"trailing-bytes +10.0.0.2:7280 +(\d+)", receivers) == [str(MAX_ROWS + more)]
+# --- long tables ---
 
 
-def test_print_table_wraps_a_long_value_instead_of_widening_every_row(capsys: pytest.CaptureFixture[str]) -> None:
-    rows = [[f"key-{number}", "v", "7"] for number in range(300)] + [["long", "x" * 65_480, "8"]]
-    print_table(console(), "Keys", ["key", "value"], ["version"], rows)
-    text = capsys.readouterr().out
-    assert text.count("x") == 65_480
-    assert max(map(len, text.splitlines())) <= WIDEST
-    assert len(text) < 700 * WIDEST + 100_000
+def one_cluster_per_sender(count):
+    """Return Syns with trailing bytes from this many senders. The first MAX_ROWS send three, and the others two."""
+    datagrams = []
+    for number in range(count):
+        repeats = 3 if number < MAX_ROWS else 2
+        datagrams += [(ports(1000 + number), syn(f"cluster-{number}") + b"trailing")] * repeats
+    return datagrams
+
+
+def test_summary_lists_20_clusters_pairs_and_findings_in_full(summarize):
+    output = summarize(one_cluster_per_sender(MAX_ROWS))
+    for title in ("Clusters", "Node pairs", "Findings by pair"):
+        assert len(table_rows(output, title)) == MAX_ROWS, title
+    assert " more " not in output
+
+
+@pytest.mark.parametrize("extra", [1, 3])
+def test_summary_merges_the_smallest_rows_beyond_20_into_one(summarize, extra):
+    output = summarize(one_cluster_per_sender(MAX_ROWS + extra))
+    for title, noun in (("Clusters", "clusters"), ("Node pairs", "pairs"), ("Findings by pair", "pairs")):
+        *rows, last_row = table_rows(output, title)
+        assert len(rows) == MAX_ROWS, title
+        assert last_row[:4] == [str(extra), "more", noun, str(2 * extra)], title
+
+    all_messages = 3 * MAX_ROWS + 2 * extra
+    assert table_rows(output, "Findings by receiver") == [["trailing-bytes", "10.0.0.2:7280", str(all_messages)]]

@@ -1,272 +1,318 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""In a narrow terminal, each row of a table is one line, names are whole, and a line says what is missing."""
+"""Tests that output fits a narrow terminal.
 
-from __future__ import annotations
+Each table row must stay on one line, node names and addresses must stay whole, and a hint must say if anything was left
+out. Most tests compare what a terminal shows with what a pipe gets, because a pipe gets everything.
+"""
 
-import io
-import os
 import re
-import sys
-from collections.abc import Callable
-from functools import cache, partial
-from pathlib import Path
-from unittest.mock import patch
 
 import pytest
 from rich.cells import cell_len
-from rich.console import detect_legacy_windows
 
-from scapy_chitchat import Chitchat, ChitchatSyn, Cluster, read_messages
+from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli.application import run
 from scapy_chitchat.cli.commands.probe import _print_tables
 from scapy_chitchat.cli.commands.replay import AnswerOptions
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowed
 from scapy_chitchat.cli.common import console
-from scapy_chitchat.cli.printing.tables import print_table
+from scapy_chitchat.cli.printing.tables import WIDEST, print_table
 from scapy_chitchat.cli.printing.terminal_width import PAGER, PIPE, Fit, wrapped
-from scapy_chitchat.cluster import ClusterState
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node.members import KeyValue, Membership
 from scapy_chitchat.node.probe import Answer
 from scapy_chitchat.node.probe_answers import ToldMember
-from tests.support import PCAPS, commands
+from tests.cli.printing.fake_terminal import NO_TERMINAL, printed_by, printed_by_command
+from tests.support import PCAPS
+from tests.support.packets import SYN
+from tests.support.processes import run_on_terminal
 
 QUICKWIT = PCAPS / "quickwit-rolling-restart.pcap.gz"
+"""This capture has long Kubernetes pod names, and earlier generations of most nodes."""
 POD = "quickwit-control-plane-7c6b5f4d8-m9qzt"
-NAME = re.compile(r"quickwit-[\w-]+|\[[\da-f:]+\]:\d+")
+POD_OR_IPV6_ADDRESS = re.compile(r"quickwit-[\w-]+|\[[\da-f:]+\]:\d+")
 HINT = "For the full table, add "
-narrow = pytest.mark.parametrize("columns", [80, 100])
+NARROW_WIDTHS = (80, 100)
+each_narrow_width = pytest.mark.parametrize("columns", NARROW_WIDTHS)
 
 
-class Terminal(io.TextIOWrapper):
-    def isatty(self) -> bool:
-        return True
+def rows(output):
+    """Return the lines below the horizontal rule of each table."""
+    bodies = re.findall(r"(?m)^ ─+ *\n((?: *\S.*\n)+)", output)
+    return [line for body in bodies for line in body.splitlines()]
 
 
-def shown(columns: int, show: Callable[[], object], encoding: str = "utf-8") -> str:
-    """Return what a function prints on a terminal of so many columns; with 0, into a pipe."""
-    written = io.BytesIO()
-    stream = (Terminal if columns else io.TextIOWrapper)(written, encoding, newline="\n")
-    width = (columns or 80) + detect_legacy_windows()  # there, Rich leaves a column free
-    environment = {"COLUMNS": str(width), "TERM": "xterm", "NO_COLOR": "1"}
-    with patch.dict(os.environ, environment), patch.multiple(sys, stdout=stream, stderr=stream):
-        show()
-    stream.flush()
-    return written.getvalue().decode(encoding)
+def words_by_row(output):
+    return [row.split() for row in rows(output)]
 
 
-def command(columns: int, *arguments: object) -> str:
-    """Return what a command prints on a terminal of so many columns, without its remarks on standard error."""
-    with commands._process_as_before():
-        return re.sub(r"(?m)^scapy-chitchat: .*\n", "", shown(columns, partial(run, [*map(str, arguments)])))
+def names_by_row(output):
+    return [POD_OR_IPV6_ADDRESS.findall(row) for row in rows(output)]
 
 
-def rows(text: str) -> list[str]:
-    """Return the lines below the rule of each table."""
-    return [line for body in re.findall(r"(?m)^ ─+ *\n((?: *\S.*\n)+)", text) for line in body.splitlines()]
+def width_of(output):
+    return max(map(cell_len, output.splitlines()))
 
 
-def names(lines: list[str]) -> list[list[str]]:
-    return [NAME.findall(line) for line in lines]
-
-
-def widest(text: str) -> int:
-    return max(map(cell_len, text.splitlines()))
-
-
-def assert_fits(text: str, piped: str, columns: int) -> None:
-    """Assert that the tables in a text fit, have the rows and names of those in a pipe, and admit what they lack."""
-    assert widest(text) <= columns
-    assert any(names(rows(piped)))
-    for ours, theirs in zip(names(rows(text)), names(rows(piped)), strict=True):
-        assert ours[:1] == theirs[:1]
-        assert set(ours) <= set(theirs)
-    assert (HINT in text) == ([row.split() for row in rows(text)] != [row.split() for row in rows(piped)])
+def assert_tables_fit(output, piped, columns):
+    """Check that the tables fit, have the same rows as in the pipe, and have a hint only if something is missing."""
+    assert width_of(output) <= columns, output
+    assert POD_OR_IPV6_ADDRESS.search(piped)
+    for names, piped_names in zip(names_by_row(output), names_by_row(piped), strict=True):
+        assert names[:1] == piped_names[:1]
+        assert set(names) <= set(piped_names)
     assert HINT not in piped
+    if words_by_row(output) == words_by_row(piped):
+        assert HINT not in output
+    else:
+        assert HINT in output
+
+
+# --- print_table ---
+
+
+def table_on_80_columns(titles, cells, fit=None, *, number_titles=(), stderr=False, **terminal):
+    def show():
+        print_table(console(stderr=stderr), "Title", titles, list(number_titles), [cells], fit or Fit())
+
+    return printed_by(show, columns=80, **terminal)
+
+
+def test_print_table_never_splits_a_name_wider_than_the_terminal():
+    output = table_on_80_columns(["kind", "node"], ["dead", "n" * 90, "7"], number_titles=["events"])
+    assert words_by_row(output) == [["dead", "n" * 90], ["7"]]
+    assert f"Rows are wrapped. {HINT}{PAGER}\n" in output
+
+
+@pytest.mark.parametrize(("stderr", "advice"), [(False, PAGER), (True, f"2>&1 {PAGER}")], ids=["stdout", "stderr"])
+def test_print_table_hides_the_last_optional_column_first(stderr, advice):
+    cells = ["a" * 30, "b" * 30, "c" * 30]
+    output = table_on_80_columns(["a", "b", "c"], cells, Fit(optional=("c", "b")), stderr=stderr)
+    assert words_by_row(output) == [["a" * 30, "c" * 30]]
+    assert f"1 column is hidden. {HINT}{advice}\n" in output
+
+
+def test_print_table_truncates_with_three_dots_on_an_ascii_terminal():
+    output = table_on_80_columns(["value"], ["v" * 90], Fit(cut_end=("value",)), encoding="ascii")
+    assert f" {'v' * 76}...\n" in output
+
+
+def test_print_table_in_a_pipe_wraps_a_huge_value_instead_of_widening_every_row(capsys):
+    short_rows = [[f"key-{number}", "v", "7"] for number in range(50)]
+    print_table(console(), "Keys", ["key", "value"], ["version"], [*short_rows, ["long", "x" * 65_000, "8"]])
+    output = capsys.readouterr().out
+    assert output.count("x") == 65_000
+    assert width_of(output) <= WIDEST
+    assert len(output.splitlines()) < 200  # two lines per short row, and about 70 for the value
+
+
+def test_wrapped_does_not_count_colour_codes():
+    green_ab = "\x1b[32mab\x1b[0m"
+    assert wrapped(f"{green_ab} cd ef", width=5, indent=1) == f"{green_ab} cd\n ef"
 
 
 # --- state ---
 
 
-@cache
-def quickwit() -> ClusterState:
+@pytest.fixture(scope="module")
+def state_output():
+    """A function that returns what ``state`` prints for QUICKWIT, which is only analyzed once."""
     cluster = Cluster()
     for message in read_messages(QUICKWIT):
         cluster.feed(message)
-    return cluster.at()[0]
+    (state,) = cluster.at()
+
+    def state_output(options, columns):
+        def show():
+            StateTables(narrowed(state, options), state, None, options, Clock("start", state.time)).print_cluster()
+
+        return printed_by(show, columns)
+
+    return state_output
 
 
-def state(columns: int, options: StateOptions) -> str:
-    part = narrowed(quickwit(), options)
-    assert part
-    return shown(
-        columns, lambda: StateTables(part, quickwit(), None, options, Clock("start", part.time)).print_cluster()
-    )
+def numbers_of_rows_marked_earlier(output):
+    return [number for number, row in enumerate(rows(output)) if "(earlier)" in row]
 
 
 @pytest.mark.parametrize(
     "options",
     [
-        StateOptions(),
-        StateOptions(wide=True),
-        StateOptions(observer="*indexer-0"),
-        StateOptions(observer="*indexer-0", wide=True),
-        StateOptions(key=["readiness", "indexer.shard*"]),
+        pytest.param(StateOptions(), id="default"),
+        pytest.param(StateOptions(wide=True), id="--wide"),
+        pytest.param(StateOptions(observer="*indexer-0"), id="--observer"),
+        pytest.param(StateOptions(observer="*indexer-0", wide=True), id="--observer --wide"),
+        pytest.param(StateOptions(key=["readiness", "indexer.shard*"]), id="--key"),
     ],
-    ids=["plain", "wide", "observer", "observer-wide", "key"],
 )
-def test_state_tables_fit_a_narrow_terminal(options: StateOptions) -> None:
-    piped = state(0, options)
-    for columns in (80, 100):
-        text = state(columns, options)
-        assert_fits(text, piped, columns)
-        assert ["(earlier)" in row for row in rows(text)] == ["(earlier)" in row for row in rows(piped)]
+def test_state_tables_fit_a_narrow_terminal(state_output, options):
+    piped = state_output(options, NO_TERMINAL)
+    for columns in NARROW_WIDTHS:
+        output = state_output(options, columns)
+        assert_tables_fit(output, piped, columns)
+        assert numbers_of_rows_marked_earlier(output) == numbers_of_rows_marked_earlier(piped)
 
 
-def test_state_differences_uses_headings_if_two_names_do_not_fit() -> None:
-    text, wider, piped = (state(columns, StateOptions(differences=True)) for columns in (80, 100, 0))
-    assert_fits(wider, piped, 100)
-    assert widest(text) <= 80
-    pairs, heading = [], []
-    for row in rows(text):
-        if row.startswith("   "):
-            pairs.append(heading + NAME.findall(row))
+def test_state_differences_fits_100_columns(state_output):
+    options = StateOptions(differences=True)
+    assert_tables_fit(state_output(options, 100), state_output(options, NO_TERMINAL), 100)
+
+
+def test_state_differences_uses_headings_if_two_names_do_not_fit(state_output):
+    options = StateOptions(differences=True)
+    output = state_output(options, 80)
+    assert width_of(output) <= 80
+
+    node_observer_pairs = []
+    for row, names in zip(rows(output), names_by_row(output), strict=True):
+        is_heading = not row.startswith("   ")
+        if is_heading:
+            node = names
         else:
-            heading = NAME.findall(row)
-    assert pairs == names(rows(piped)) != []
+            node_observer_pairs.append(node + names)
+    assert node_observer_pairs != []
+    assert node_observer_pairs == names_by_row(state_output(options, NO_TERMINAL))
+
+
+@pytest.mark.long
+def test_state_fits_a_real_80_column_terminal(state_output):
+    output = run_on_terminal(80, "state", QUICKWIT, NO_COLOR="1").replace("\r\n", "\n")
+    assert rows(output) != []
+    assert rows(output) == rows(state_output(StateOptions(), 80))
 
 
 # --- probe ---
 
 
-def probe(columns: int, *members: ToldMember) -> str:
-    answer = Answer("10.42.3.12:7282", 1, 0.001, 1, 900, 1.0, Membership("c", list(members)), "")
-    return shown(columns, partial(_print_tables, answer, members, 200))
+def probe_output(members, columns):
+    answer = Answer(
+        address="10.42.3.12:7282",
+        version=1,
+        seconds=0.001,
+        answers=1,
+        size=900,
+        watched=1.0,
+        cluster=Membership("c", members),
+        trouble="",
+    )
+    return printed_by(lambda: _print_tables(answer, members, limit=200), columns)
 
 
-def member(*keys: KeyValue, name: str = POD, generation: int = 1798295980134526397) -> ToldMember:
-    return ToldMember(name, "10.42.3.12:7282", generation, key_values=list(keys), heartbeat_rise=9, state="alive")
+def member_with(key_value, *, node_id=POD, generation=1798295980134526397):
+    return ToldMember(node_id, "10.42.3.12:7282", generation, key_values=[key_value], heartbeat_rise=9, state="alive")
 
 
-@narrow
-def test_probe_tables_fit_a_narrow_terminal(columns: int) -> None:
-    members = [member(KeyValue("readiness", "NOT_READY"), name=f"{POD}{number}") for number in range(6)]
-    text = probe(columns, *members)
-    assert_fits(text, probe(0, *members), columns)
-    assert len(re.findall(rf"{POD}\d .* alive", text)) == len(re.findall(rf"{POD}\d +readiness +NOT_READY", text)) == 6
+@each_narrow_width
+def test_probe_tables_fit_a_narrow_terminal(columns):
+    members = [member_with(KeyValue("readiness", "NOT_READY"), node_id=f"{POD}{number}") for number in range(6)]
+    output = probe_output(members, columns)
+    assert_tables_fit(output, probe_output(members, NO_TERMINAL), columns)
+    assert len(re.findall(rf"{POD}\d .* alive", output)) == 6
+    assert len(re.findall(rf"{POD}\d +readiness +NOT_READY", output)) == 6
 
 
-@narrow
-@pytest.mark.parametrize("letter", ["x", "語"])
-def test_probe_shortens_long_keys_in_the_middle_and_values_at_the_end(columns: int, letter: str) -> None:
-    told = member(KeyValue(f"first{letter * 90}last", f"begin{letter * 90}"))
-    text = probe(columns, told)
-    assert_fits(text, probe(0, told), columns)
-    assert re.fullmatch(rf" {POD} first{letter}+ ?… ?{letter}*last begin{letter}+ ?…", rows(text)[-1])
-    assert f"3 columns are hidden and text is truncated. {HINT}{PAGER}\n" in text
+@each_narrow_width
+@pytest.mark.parametrize("letter", ["x", "語"], ids=["narrow", "double width"])
+def test_probe_shortens_long_keys_in_the_middle_and_values_at_the_end(columns, letter):
+    members = [member_with(KeyValue(f"first{letter * 90}last", f"begin{letter * 90}"))]
+    output = probe_output(members, columns)
+    assert_tables_fit(output, probe_output(members, NO_TERMINAL), columns)
+    assert re.fullmatch(rf" {POD} first{letter}+ ?… ?{letter}*last begin{letter}+ ?…", rows(output)[-1])
+    assert f"3 columns are hidden and text is truncated. {HINT}{PAGER}\n" in output
 
 
-def test_probe_marks_deleted_keys_and_earlier_generations_if_columns_are_hidden() -> None:
-    old = member(KeyValue("role", "v" * 90), generation=1)
-    new = member(KeyValue("role", "", status="Delete"))
-    assert [row.split()[1:3] for row in rows(probe(100, old, new))[2:]] == [
-        ["(earlier)", "role"],
-        ["role", "(Delete)"],
+def test_probe_marks_deleted_keys_and_earlier_generations_if_columns_are_hidden():
+    members = [
+        member_with(KeyValue("role", "v" * 90), generation=1),
+        member_with(KeyValue("role", "", status="Delete")),
     ]
-    assert not re.search(r"\((earlier|Delete)\)", probe(300, old, new))
+    *_member_rows, earlier_key, deleted_key = words_by_row(probe_output(members, columns=100))
+    assert earlier_key[:3] == [POD, "(earlier)", "role"]
+    assert deleted_key[:3] == [POD, "role", "(Delete)"]
+    assert re.findall(r"\((earlier|Delete)\)", probe_output(members, columns=300)) == []
 
 
-# --- the other commands ---
+# --- read and replay ---
 
 
-@narrow
-def test_read_summary_tables_fit_a_narrow_terminal(columns: int, tmp_path: Path) -> None:
-    ends = Endpoints("2600:1f18:24e6:b900:7c1d:9e2f:1a:2", 7280, "2600:1f18:24e6:b900:7c1d:9e2f:1a:3", 7280)
-    with CaptureWriter(tmp_path / "six.pcap") as out:
-        out.datagram(ends, bytes(Chitchat() / ChitchatSyn(cluster_id="c")) + b"x", 10**18)
-    text, piped = (command(each, "read", "--summary", "--stats", tmp_path / "six.pcap") for each in (columns, 0))
-    assert widest(text) <= columns < widest(piped)
-    assert NAME.findall(text) == NAME.findall(piped) != []
-    headings = [row for row in rows(text) if not row.split()[-1].isdigit()]
-    assert len(rows(text)) - len(headings) == len(rows(piped))
+def terminal_and_pipe(*arguments, columns):
+    """Run a command whose full output is too wide for the terminal. Return what the terminal and a pipe get."""
+    output = printed_by_command(*arguments, columns=columns)
+    piped = printed_by_command(*arguments, columns=NO_TERMINAL)
+    assert width_of(output) <= columns < width_of(piped)
+    return output, piped
+
+
+@each_narrow_width
+def test_read_summary_tables_fit_a_narrow_terminal(columns, tmp_path):
+    capture = tmp_path / "ipv6.pcapng"
+    endpoints = Endpoints("2600:1f18:24e6:b900:7c1d:9e2f:1a:2", 7280, "2600:1f18:24e6:b900:7c1d:9e2f:1a:3", 7280)
+    with CaptureWriter(capture) as writer:
+        writer.datagram(endpoints, SYN + b"trailing", 10**18)  # The finding adds two more tables.
+
+    output, piped = terminal_and_pipe("read", "--summary", "--stats", capture, columns=columns)
+    assert POD_OR_IPV6_ADDRESS.findall(output) == POD_OR_IPV6_ADDRESS.findall(piped) != []
+    rows_without_headings = [words for words in words_by_row(output) if words[-1].isdigit()]
+    assert len(rows_without_headings) == len(rows(piped))
 
 
 @pytest.mark.parametrize(
     ("columns", "hidden"), [(80, "Date, version, size, frame and digest"), (100, "Date, version and size")]
 )
-def test_read_hides_columns_to_keep_each_message_on_one_line(columns: int, hidden: str) -> None:
-    *lines, hint = command(columns, "read", "-c", 30, QUICKWIT).splitlines()
-    piped = command(0, "read", "-c", 30, QUICKWIT).splitlines()
-    assert max(map(len, lines)) <= columns < max(map(len, piped))
-    core = re.compile(r"(\d\d:\d\d:\d\d\.\d{3})\d*Z  (\S+ > \S+  \w+).*  (cluster=\S+|delta=.*)")
-    assert [core.findall(line)[0] for line in lines] == [core.findall(line)[0] for line in piped]
+def test_read_hides_columns_to_keep_each_message_on_one_line(columns, hidden):
+    def essentials(line):
+        """Return the time to the millisecond, the addresses with the type, and the cluster or delta."""
+        return re.search(r"(\d\d:\d\d:\d\d\.\d{3})\d*Z  (\S+ > \S+  \w+).*  (cluster=\S+|delta=.*)", line).groups()
+
+    output, piped = terminal_and_pipe("read", "--count", 30, QUICKWIT, columns=columns)
+    *lines, hint = output.splitlines()
+    assert [essentials(line) for line in lines] == [essentials(line) for line in piped.splitlines()]
     assert hint == f"{hidden} are hidden. To see them, add {PIPE}"
 
 
-def test_replay_answers_are_wrapped_without_losing_words() -> None:
-    def show() -> None:
-        printer = AnswerOptions(verbose=True).printer()
-        assert printer
-        printer(next(iter(read_messages(QUICKWIT))))
-
-    assert widest(shown(80, show)) <= 80 < widest(shown(0, show))
-    assert shown(80, show).split() == shown(0, show).split()
+def test_read_hides_nothing_on_a_wide_terminal():
+    arguments = ["read", "--count", 30, QUICKWIT]
+    assert printed_by_command(*arguments, columns=130) == printed_by_command(*arguments, columns=NO_TERMINAL)
 
 
-def test_read_hides_nothing_on_a_wide_terminal() -> None:
-    assert command(130, "read", "-c", 30, QUICKWIT) == command(0, "read", "-c", 30, QUICKWIT)
+def test_replay_answers_are_wrapped_without_losing_words():
+    def show():
+        print_answer = AnswerOptions(verbose=True).printer()
+        print_answer(next(read_messages(QUICKWIT)))
+
+    output, piped = printed_by(show, columns=80), printed_by(show, NO_TERMINAL)
+    assert width_of(output) <= 80 < width_of(piped)
+    assert output.split() == piped.split()
 
 
-@pytest.mark.long
-@narrow
-def test_follow_rows_fit_a_narrow_terminal(columns: int) -> None:
-    text, piped = (command(each, "follow", "readiness", "--last", 1, QUICKWIT) for each in (columns, 0))
-    assert widest(text) <= columns < widest(piped)
-    row = re.compile(r"(?m)^  (quickwit-\S+) .*?(\S+ s  ━|behind  .*)")
-    assert row.findall(text) == row.findall(piped) != []
-    assert (PAGER in text) == (text.count("(generation") < piped.count("(generation"))
+# --- the other commands ---
 
 
 @pytest.mark.long
-@narrow
-def test_long_sentences_are_wrapped_between_words(columns: int) -> None:
-    timeline = ("timeline", "--kind", "dead,joined", "--until", "+6", QUICKWIT)
-    for arguments in (timeline, ("fuzz", "list")):
-        text, piped = (command(each, *arguments) for each in (columns, 0))
-        assert widest(text) <= columns < widest(piped)
-        assert text.split() == piped.split()
+@each_narrow_width
+def test_follow_rows_fit_a_narrow_terminal(columns):
+    output, piped = terminal_and_pipe("follow", "readiness", "--last", 1, QUICKWIT, columns=columns)
+    observer_and_delay = re.compile(r"(?m)^  (quickwit-\S+) .*?(\S+ s  ━|behind  .*)")
+    assert observer_and_delay.findall(output) == observer_and_delay.findall(piped) != []
+    hides_generations = output.count("(generation") < piped.count("(generation")
+    assert (PAGER in output) == hides_generations, output
+
+
+@each_narrow_width
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        pytest.param(["timeline", "--kind", "dead,joined", "--until", "+6", QUICKWIT], id="timeline"),
+        pytest.param(["fuzz", "list"], id="fuzz list"),
+    ],
+)
+def test_long_sentences_are_wrapped_between_words(arguments, columns):
+    output, piped = terminal_and_pipe(*arguments, columns=columns)
+    assert output.split() == piped.split()
 
 
 @pytest.mark.long
-@narrow
-def test_timeline_summary_fits_a_narrow_terminal(columns: int) -> None:
-    text, piped = (command(each, "timeline", "--summary", QUICKWIT) for each in (columns, 0))
-    assert_fits(text, piped, columns)
-
-
-# --- the mechanism ---
-
-
-def test_wrapped_does_not_count_colour_codes() -> None:
-    assert wrapped("\x1b[32mab\x1b[0m cd ef", 5, 1) == "\x1b[32mab\x1b[0m cd\n ef"
-
-
-def test_print_table_never_splits_a_name_wider_than_the_terminal() -> None:
-    text = shown(80, lambda: print_table(console(), "T", ["kind", "node"], ["n"], [["dead", "n" * 90, "7"]]))
-    assert [row.split() for row in rows(text)] == [["dead", "n" * 90], ["7"]]
-    assert f"Rows are wrapped. {HINT}{PAGER}\n" in text
-
-
-@pytest.mark.parametrize(("stderr", "advice"), [(False, PAGER), (True, f"2>&1 {PAGER}")])
-def test_print_table_hides_the_last_optional_column_first(stderr: bool, advice: str) -> None:
-    cells, fit = [["a" * 30, "b" * 30, "c" * 30]], Fit(optional=("c", "b"))
-    text = shown(80, lambda: print_table(console(stderr=stderr), "T", ["a", "b", "c"], [], cells, fit))
-    assert [row.split() for row in rows(text)] == [["a" * 30, "c" * 30]]
-    assert f"1 column is hidden. {HINT}{advice}\n" in text
-
-
-def test_print_table_truncates_with_three_dots_on_an_ascii_terminal() -> None:
-    text = shown(80, lambda: print_table(console(), "T", ["v"], [], [["v" * 90]], Fit(cut_end=("v",))), "ascii")
-    assert f" {'v' * 76}...\n" in text
+def test_timeline_summary_fits_a_narrow_terminal():
+    piped = printed_by_command("timeline", "--summary", QUICKWIT, columns=NO_TERMINAL)
+    assert_tables_fit(printed_by_command("timeline", "--summary", QUICKWIT, columns=80), piped, 80)

@@ -1,225 +1,286 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Every command that reads captures takes every form of input, with the same result and the same notes.
+"""Tests that every command which reads captures accepts every form of input, and gets the same messages from it.
 
-The commands come from the program's own list. A new one is run as ``COMMAND FILE``; if it needs more, it fails here
-until it has a line in ``MORE``.
+The commands are discovered automatically. A new one is run as ``COMMAND FILE``, so if it needs other arguments, add
+them to EXTRA_ARGUMENTS. The commands print very different things, so we check the datagrams that they read instead.
 """
-
-from __future__ import annotations
 
 import gzip
 import os
-import shutil
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Sequence
 from contextlib import ExitStack
-from importlib import import_module
-from pathlib import Path
-from typing import NamedTuple
+from dataclasses import dataclass
+from itertools import islice
 from unittest.mock import patch
 
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.capture import messages as capture_messages
+from scapy_chitchat.capture import DatagramReader
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE
-from scapy_chitchat.cli.declarations import Option, parameters_of
 from scapy_chitchat.net.packets import Endpoints, ip_packets
-from tests.support import commands
 from tests.support.captures import THREE_NODES_PCAP
+from tests.support.commands import run
+from tests.support.options import ALL_OPTIONS
 from tests.support.replaying import mock_node
+from tests.support.systems import needs_unix
 from tests.support.waiting import wait_until
 
+CAPTURE_OPTIONS = {
+    option.command: option.option
+    for option in ALL_OPTIONS
+    if option.role == "captures" and option.parameter.declared.metavar == "FILE"  # This leaves out --corpus FOLDER.
+}
+"""The commands that read captures, each with the option that goes before a file name, if any."""
 
-def reading_commands(package=COMMANDS_PACKAGE, names=COMMANDS, before=()) -> Iterator[tuple[str, str]]:
-    """Each command that reads captures, with the option that names one; empty for a positional argument."""
-    for name in names:
-        module = import_module(f"{package}.{name}")
-        if group := getattr(module, "GROUP", None):
-            yield from reading_commands(module.__name__, group.commands, (*before, name))
-            continue
-        for parameter in parameters_of(module.COMMAND.run)[1]:
-            declared = parameter.declared
-            if declared.role == "captures" and declared.metavar == "FILE":  # not the folder of a corpus
-                yield " ".join((*before, name)), declared.names[-1] if isinstance(declared, Option) else ""
-
-
-READERS = dict(reading_commands())
-MORE = {
+EXTRA_ARGUMENTS = {
     "follow": "*",
-    "report": "-o OUT",
-    "export": "-o OUT --jsonl --jobs 1",
-    "replay": "-w OUT",
+    "report": "-o {output}",
+    "export": "-o {output} --jsonl --jobs 1",
+    "replay": "-w {output}",
     "watch": "--speed 1000000",
-    "fuzz generate": "-n 1 -w OUT",
-    "fuzz run": "--to NODE --cluster-id prod -n 1 --strategy truncation -o OUT",
-}
-"""What commands need besides captures."""
-
-MESSAGES = [captured.data for captured in read_messages(THREE_NODES_PCAP)][:12]
-START = 1_800_000_000 * 10**9
-
-
-def packets(number: int) -> list[tuple[bytes, int]]:
-    """The fragments of a message, with their time."""
-    ends = Endpoints(*(("127.0.0.1", 7280, "127.0.0.2", 7280), ("127.0.0.2", 7280, "127.0.0.1", 7280))[number % 3 == 1])
-    return [(packet, START + number * 10**8) for packet in ip_packets(ends, MESSAGES[number], number + 1, mtu=68)]
-
-
-WHOLE = [packet for number in range(len(MESSAGES)) for packet in packets(number)]
-EVEN, ODD = ([packet for number in range(first, len(MESSAGES), 2) for packet in packets(number)] for first in (0, 1))
-WITHIN = len(packets(0)) + 1
-"""An index of WHOLE between two fragments of the second message."""
-
-
-class Given(NamedTuple):
-    """A form of input, and what every command must make of it."""
-
-    words: list[object]
-    messages: list[bytes] = MESSAGES
-    note: str = ""
-    stdin: bytes = b""
-    flags: tuple[str, ...] = ()
-
-
-def written(path: Path, frames: list[tuple[bytes, int]]) -> Path:
-    path.parent.mkdir(exist_ok=True)
-    with CaptureWriter(path) as writer:
-        for packet, time in frames:
-            writer.write(packet, time)
-    return path
-
-
-def changed(path: Path, change: Callable[[bytes], bytes]) -> Path:
-    path.write_bytes(change(path.read_bytes()))
-    return path
-
-
-def piped(path: Path, stack: ExitStack) -> str:
-    """What a shell makes of ``<(cat path)``."""
-    reading, writing = os.pipe()
-    stack.callback(os.close, reading)
-    with open(writing, "wb") as pipe:
-        pipe.write(path.read_bytes())
-    return f"/dev/fd/{reading}"
-
-
-def named_pipe(path: Path) -> Path:
-    os.mkfifo(fifo := path.with_suffix(".fifo"))
-    threading.Thread(target=fifo.write_bytes, args=[path.read_bytes()], daemon=True).start()
-    return fifo
-
-
-def ring(folder: Path) -> Path:
-    """Rotated files whose names are not in the order of their times, among other files."""
-    written(folder / "ring" / "b.pcap", WHOLE[:WITHIN])
-    written(folder / "ring" / "a.pcap", WHOLE[WITHIN:])
-    (folder / "ring" / "notes.txt").write_text("no capture")
-    return folder / "ring"
-
-
-FORMS: dict[str, Callable[[Path, ExitStack], Given]] = {
-    "folder": lambda at, _: Given([ring(at)], note="notes.txt"),
-    "pattern": lambda at, _: Given([ring(at) / "*.pcap"]),
-    "pattern of folders": lambda at, _: Given([ring(at).parent / "r*"], note="notes.txt"),
-    "compressed": lambda at, _: Given([changed(written(at / "a", WHOLE), gzip.compress)]),
-    "stdin": lambda at, _: Given(["-"], stdin=written(at / "a", WHOLE).read_bytes()),
-    "named pipe": lambda at, _: Given([named_pipe(written(at / "a", WHOLE))]),
-    "two pipes": lambda at, stack: Given([piped(written(at / "a", ODD), stack), piped(written(at / "b", EVEN), stack)]),
-    "two hosts": lambda at, _: Given([written(at / "a", ODD), written(at / "b", EVEN)]),
-    "as given": lambda at, _: Given(
-        [written(at / "a", ODD), written(at / "b", EVEN)], MESSAGES[1::2] + MESSAGES[::2], flags=("--as-given",)
-    ),
-    "cut": lambda at, _: Given(
-        [changed(written(at / "a", WHOLE), lambda data: data[:-9])], MESSAGES[:-1], "is cut off after frame"
-    ),
-    "cut, then whole": lambda at, _: Given(
-        [changed(written(at / "a", WHOLE[:WITHIN]), lambda data: data + b"\6\0"), written(at / "b", WHOLE[WITHIN:])],
-        note="is cut off after frame",
-    ),
-    "one is missing": lambda at, _: Given([at / "typo", written(at / "a", WHOLE)], note="typo: No such file"),
-    "fragment lost": lambda at, _: Given(
-        [written(at / "a", WHOLE[:WITHIN] + WHOLE[len(packets(0) + packets(1)) :])],
-        [MESSAGES[0], *MESSAGES[2:]],
-        "later fragments are not in the capture",
-    ),
+    "fuzz generate": "-c 1 -w {output}",
+    "fuzz run": "--to {node} --cluster-id prod -c 1 --strategy truncation -o {output}",
 }
 
+# --- running a command ---
 
-class Screen:
-    """Stands for the terminal application of ``watch``, and quits at the end of the captures."""
+
+class HeadlessWatchApp:
+    """Replaces the user interface of ``watch``, and quits at the end of the captures."""
 
     return_code = 0
 
-    def __init__(self, watcher, *_, **__) -> None:
+    def __init__(self, watcher, *_, **__):
         self.watcher = watcher
 
-    def interrupt(self) -> None:
+    def interrupt(self):
         raise KeyboardInterrupt
 
-    def run(self) -> None:
+    def run(self):
         self.watcher.start()
-        wait_until(lambda: self.watcher.at_end)
+        wait_until(lambda: self.watcher.at_end, evidence=lambda: self.watcher.failures)
 
 
-def messages_taken(
-    command: str, given: Given, folder: Path, stack: ExitStack
-) -> tuple[list[bytes], commands.CommandResult]:
-    """Run a command. Return the messages that it took from its captures, and what it printed."""
-    taken: list[bytes] = []
-    pick = capture_messages.DatagramReader.read
+def run_on(command, files, output, *, flags=(), stdin=b""):
+    """Run a command on some files. Return its result and the payloads of the datagrams that it read."""
+    payloads = []
+    read_frame = DatagramReader.read
 
-    def spy(reader, frame):
-        if (datagram := pick(reader, frame)) is not None:
-            taken.append(datagram.data)
+    def read_and_record(reader, frame):
+        datagram = read_frame(reader, frame)
+        if datagram is not None:
+            payloads.append(datagram.data)
         return datagram
 
-    stack.enter_context(patch.object(capture_messages.DatagramReader, "read", spy))
-    more = MORE.get(command, "").replace("OUT", str(folder / "out")).split()
-    if "NODE" in more:
-        more[more.index("NODE")], _ = stack.enter_context(mock_node("prod"))
-    if command == "watch":
-        stack.enter_context(patch("scapy_chitchat.watch.app.WatchApp", Screen))
-        stack.enter_context(patch("scapy_chitchat.cli.commands.watch._has_terminal", lambda: True))
-        stack.enter_context(patch("scapy_chitchat.cli.commands.watch._moved_input", lambda: "-"))
-    files = [word for file in given.words for word in (READERS[command], file) if word]
-    return taken, commands.run(*command.split(), *more, *given.flags, *files, stdin=given.stdin)
-
-
-def test_command_discovery_finds_the_known_capture_readers() -> None:
-    assert {"read", "diagnose", "watch", "replay", "export", "fuzz run", "fuzz generate"} <= set(READERS)
-
-
-@pytest.mark.skipif(not shutil.which("mkfifo"), reason="needs pipes with paths")
-@pytest.mark.parametrize("form", FORMS)
-@pytest.mark.parametrize(
-    "command", [pytest.param(name, marks=[pytest.mark.long] * (name in ("report", "fuzz run"))) for name in READERS]
-)
-def test_command_reads_the_expected_messages_from_each_form_of_input(command: str, form: str, tmp_path: Path) -> None:
     with ExitStack() as stack:
-        given = FORMS[form](tmp_path, stack)
-        taken, done = messages_taken(command, given, tmp_path, stack)
-    assert taken == given.messages, done.stderr
-    assert done.returncode != 2, done.stderr
-    assert "Traceback" not in done.stderr
-    if given.note:
-        assert done.stderr.count(given.note) == 1, done.stderr
+        stack.enter_context(patch.object(DatagramReader, "read", read_and_record))
+        node = None
+        if command == "fuzz run":
+            node, _ = stack.enter_context(mock_node("prod"))
+        if command == "watch":
+            stack.enter_context(patch("scapy_chitchat.watch.app.WatchApp", HeadlessWatchApp))
+            stack.enter_context(patch("scapy_chitchat.cli.commands.watch._has_terminal", return_value=True))
+            stack.enter_context(patch("scapy_chitchat.cli.commands.watch._moved_input", return_value="-"))
+        arguments = [word.format(output=output, node=node) for word in EXTRA_ARGUMENTS.get(command, "").split()]
+        for file in files:
+            arguments += [*CAPTURE_OPTIONS[command], file]
+        return run(*command.split(), *flags, *arguments, stdin=stdin), payloads
+
+
+# --- the forms of input ---
+
+
+@dataclass
+class Input:
+    """What to pass to a command, and what should come of it."""
+
+    files: list
+    expected_payloads: list[bytes]
+    expected_note: str = ""
+    """Part of the one note that the command should print about this input."""
+    flags: Sequence[str] = ()
+    stdin: bytes = b""
+
+
+class Inputs:
+    """Provides the same twelve messages in different forms. Each public method creates one form."""
+
+    def __init__(self, folder, stack):
+        self._folder, self._stack = folder, stack
+        self._payloads = [message.data for message in islice(read_messages(THREE_NODES_PCAP), 12)]
+        self._all = self._fragments(range(12))
+        self._even, self._odd = self._fragments(range(0, 12, 2)), self._fragments(range(1, 12, 2))
+        inside_second_message = len(self._fragments([0])) + 1
+        self._head, self._tail = self._all[:inside_second_message], self._all[inside_second_message:]
+
+    def _fragments(self, message_numbers):
+        """Return the tiny IP fragments of some messages, with their times. The messages are 0.1 seconds apart."""
+        request, reply = (
+            Endpoints("127.0.0.1", 7280, "127.0.0.2", 7280),
+            Endpoints("127.0.0.2", 7280, "127.0.0.1", 7280),
+        )
+        fragments = []
+        for number in message_numbers:
+            is_syn_ack = number % 3 == 1
+            packets = ip_packets(reply if is_syn_ack else request, self._payloads[number], number + 1, mtu=68)
+            fragments += [(packet, 1_800_000_000 * 10**9 + number * 10**8) for packet in packets]
+        return fragments
+
+    def _write(self, name, fragments):
+        path = self._folder / name
+        path.parent.mkdir(exist_ok=True)
+        with CaptureWriter(path) as writer:
+            for packet, nanoseconds in fragments:
+                writer.write(packet, nanoseconds)
+        return path
+
+    def _rotated_files(self):
+        """Return a folder in which b.pcap comes before a.pcap in time, and a third file isn't a capture."""
+        self._write("ring/b.pcap", self._head)
+        self._write("ring/a.pcap", self._tail)
+        (self._folder / "ring" / "notes.txt").write_text("not a capture")
+        return self._folder / "ring"
+
+    def _process_substitution(self, path):
+        """Do what a shell does for ``<(cat path)``."""
+        read_end, write_end = os.pipe()
+        self._stack.callback(os.close, read_end)
+        with open(write_end, "wb") as pipe:
+            pipe.write(path.read_bytes())
+        return f"/dev/fd/{read_end}"
+
+    def folder(self):
+        return Input([self._rotated_files()], self._payloads, expected_note="notes.txt")
+
+    def pattern(self):
+        return Input([self._rotated_files() / "*.pcap"], self._payloads)
+
+    def pattern_of_folders(self):
+        return Input([self._rotated_files().with_name("r*")], self._payloads, expected_note="notes.txt")
+
+    def compressed_file(self):
+        path = self._write("a", self._all)
+        path.write_bytes(gzip.compress(path.read_bytes()))
+        return Input([path], self._payloads)
+
+    def stdin(self):
+        return Input(["-"], self._payloads, stdin=self._write("a", self._all).read_bytes())
+
+    def named_pipe(self):
+        fifo = self._folder / "fifo"
+        os.mkfifo(fifo)
+        threading.Thread(target=fifo.write_bytes, args=[self._write("a", self._all).read_bytes()], daemon=True).start()
+        return Input([fifo], self._payloads)
+
+    def two_overlapping_files(self):
+        return Input([self._write("a", self._odd), self._write("b", self._even)], self._payloads)
+
+    def two_overlapping_pipes(self):
+        return Input([self._process_substitution(path) for path in self.two_overlapping_files().files], self._payloads)
+
+    def two_files_as_given(self):
+        odd_then_even = self._payloads[1::2] + self._payloads[::2]
+        return Input(self.two_overlapping_files().files, odd_then_even, flags=["--as-given"])
+
+    def cut_off_file(self):
+        path = self._write("a", self._all)
+        path.write_bytes(path.read_bytes()[:-9])
+        return Input([path], self._payloads[:-1], expected_note="is cut off after frame")
+
+    def cut_off_file_and_its_successor(self):
+        first = self._write("a", self._head)
+        first.write_bytes(first.read_bytes() + b"\6\0")  # the start of another packet block
+        return Input([first, self._write("b", self._tail)], self._payloads, expected_note="is cut off after frame")
+
+    def missing_file_and_a_good_one(self):
+        files = [self._folder / "typo", self._write("a", self._all)]
+        return Input(files, self._payloads, expected_note="typo: No such file")
+
+    def missing_fragments(self):
+        path = self._write("a", self._head + self._fragments(range(2, 12)))
+        all_but_the_second = [self._payloads[0], *self._payloads[2:]]
+        return Input([path], all_but_the_second, expected_note="later fragments are not in the capture")
+
+
+def assert_reads_correctly(command, form, folder):
+    with ExitStack() as stack:
+        case = form(Inputs(folder, stack))
+        result, payloads = run_on(command, case.files, folder / "out", flags=case.flags, stdin=case.stdin)
+
+    assert payloads == case.expected_payloads, result.stderr
+    assert result.returncode != 2, result.stderr
+    assert "Traceback" not in result.stderr
+    if case.expected_note:
+        assert result.stderr.count(case.expected_note) == 1, result.stderr
     else:
-        assert not any(word in done.stderr for word in ("pcap", "skipped", "cut off")), done.stderr
+        assert [word for word in ("pcap", "skipped", "cut off") if word in result.stderr] == [], result.stderr
     if command == "replay":
-        assert [captured.data for captured in read_messages(tmp_path / "out")] == given.messages
+        assert [message.data for message in read_messages(folder / "out")] == case.expected_payloads
 
 
-@pytest.mark.parametrize("name", ["typo.pcap", "notes.txt", "empty", "*.none"])
-@pytest.mark.parametrize("command", READERS)
-def test_input_without_a_capture_fails_with_one_line_and_no_output(command: str, name: str, tmp_path: Path) -> None:
-    (tmp_path / "notes.txt").write_text("no capture")
-    (tmp_path / "empty").mkdir()
-    with ExitStack() as stack:
-        _, done = messages_taken(command, Given([tmp_path / name]), tmp_path, stack)
-    assert done.returncode == (2 if command.startswith("fuzz") else 1), "1 would say that a fuzzed node has failed"
-    assert done.stdout == ""
-    assert done.stderr.count("\n") == 1
-    assert name in done.stderr
+# --- the tests ---
+
+
+def test_command_discovery_finds_the_known_capture_readers():
+    assert {"read", "diagnose", "watch", "replay", "export", "fuzz run", "fuzz generate"} <= CAPTURE_OPTIONS.keys()
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        Inputs.folder,
+        Inputs.stdin,
+        pytest.param(Inputs.two_overlapping_pipes, marks=needs_unix("/dev/fd")),
+        Inputs.two_files_as_given,
+        Inputs.cut_off_file_and_its_successor,
+        Inputs.missing_file_and_a_good_one,
+        Inputs.missing_fragments,
+    ],
+)
+@pytest.mark.parametrize(
+    "command",
+    [
+        pytest.param(name, marks=pytest.mark.long) if name in ("report", "fuzz run") else name
+        for name in CAPTURE_OPTIONS
+    ],
+)
+def test_every_command_merges_its_inputs_and_reports_their_faults_once(command, form, tmp_path):
+    assert_reads_correctly(command, form, tmp_path)
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        Inputs.pattern,
+        Inputs.pattern_of_folders,
+        Inputs.compressed_file,
+        pytest.param(Inputs.named_pipe, marks=needs_unix("FIFOs")),
+        Inputs.two_overlapping_files,
+        Inputs.cut_off_file,
+    ],
+)
+def test_read_gets_the_messages_from_patterns_fifos_and_compressed_or_cut_off_files(form, tmp_path):
+    """All commands share the code that handles these forms, so it's enough to try them with one."""
+    assert_reads_correctly("read", form, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("command", "name"),
+    [
+        *((command, name) for command in CAPTURE_OPTIONS for name in ("missing.pcap", "not-a-capture.txt")),
+        ("read", "empty-folder"),
+        ("read", "*.nomatch"),
+    ],
+)
+def test_input_without_a_capture_fails_with_one_line_and_no_output(command, name, tmp_path):
+    (tmp_path / "not-a-capture.txt").write_text("just some text")
+    (tmp_path / "empty-folder").mkdir()
+    result, _ = run_on(command, [tmp_path / name], tmp_path / "out")
+
+    expected_code = 2 if command.startswith("fuzz") else 1  # For fuzz, 1 would mean that the node failed.
+    assert (result.returncode, result.stdout) == (expected_code, "")
+    assert name in result.stderr
+    assert result.stderr.count("\n") == 1
     assert not (tmp_path / "out").exists()

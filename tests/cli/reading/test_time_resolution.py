@@ -1,26 +1,31 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A pcapng file may have times that are finer than nanoseconds."""
+"""Tests for pcapng files whose timestamps are more precise than the nanoseconds that the engine uses."""
 
 import pytest
-from scapy.utils import rdpcap
 
-from tests.support.capture_files import RAW_IP, interface_block, packet_block, section_block
-from tests.support.captures import THREE_NODES_PCAP
+from scapy_chitchat.capture import CaptureFile
+from tests.support.capture_files import interface_block, packet_block, section_block
 from tests.support.commands import json_output_of
 
 IF_TSRESOL = 9
+"""The pcapng option that says how many decimal places an interface's timestamps have."""
 
 
-def with_decimals(folder, decimals):
-    blocks = [section_block(), interface_block(options=[(IF_TSRESOL, bytes([decimals]))], linktype=RAW_IP)]
-    for milliseconds, packet in enumerate(rdpcap(str(THREE_NODES_PCAP), 30), 1000):
-        data, ticks = bytes(packet["IP"]), milliseconds * 10 ** (decimals - 3)
-        blocks.append(packet_block(data=data, ticks=ticks))
-    (path := folder / f"{decimals}.pcapng").write_bytes(b"".join(blocks))
+def copy_with_resolution(capture, folder, *, decimals):
+    """Copy a capture, putting its frames a millisecond apart. They start in 1970 so that picoseconds fit in 64 bits."""
+    with CaptureFile(capture) as file:
+        frames = list(file)
+    blocks = [section_block(), interface_block(options=[(IF_TSRESOL, bytes([decimals]))], linktype=frames[0].linktype)]
+    ticks_per_millisecond = 10 ** (decimals - 3)
+    for milliseconds, frame in enumerate(frames, start=1000):
+        blocks.append(packet_block(data=frame.data, ticks=milliseconds * ticks_per_millisecond))
+    path = folder / f"{decimals}-decimals.pcapng"
+    path.write_bytes(b"".join(blocks))
     return path
 
 
 @pytest.mark.parametrize("command", ["timeline", "state"])
-def test_picoseconds_give_the_same_results_as_nanoseconds(command, tmp_path):
-    fine, usual = (json_output_of(command, "--json", with_decimals(tmp_path, decimals)) for decimals in (12, 9))
-    assert fine == usual != []
+def test_picoseconds_give_the_same_results_as_nanoseconds(command, short_capture, tmp_path):
+    expected = json_output_of(command, copy_with_resolution(short_capture, tmp_path, decimals=9))
+    assert expected != []
+    assert json_output_of(command, copy_with_resolution(short_capture, tmp_path, decimals=12)) == expected
