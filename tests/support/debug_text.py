@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads the text that the crate's ``{:?}`` makes of a message, to compare what a real node read with what we read.
+"""Parses the Rust debug output (``{:?}``) of a message, so that we can compare what a real node read with what we read.
 
-A digest is a map to a node and a delta is grouped by node, so ``to_debug_form`` brings a message of ours into the
-same form.
+A node stores a digest as a map, and groups a delta by node. ``to_debug_form`` converts our messages to the same form.
 """
 
 from __future__ import annotations
@@ -18,9 +17,8 @@ Identity = tuple[str, int, str, int]
 _ESCAPE = re.compile(r"\\(?:u\{([0-9a-f]+)\}|(.))", re.DOTALL)
 _ESCAPED = {"n": "\n", "r": "\r", "t": "\t", "0": "\0"}
 _STRING = r'"((?:[^"\\]|\\.)*)"'
-_IDENTITY = (
-    r"(.*?):(\d+):((?:\d+\.){3}\d+|\[[0-9a-f:.]+\]):(\d+)"  # a node_id is written as it is, so the shortest fits
-)
+# A node_id is printed without quotes or escapes, so take the shortest one that lets the rest match.
+_IDENTITY = r"(.*?):(\d+):((?:\d+\.){3}\d+|\[[0-9a-f:.]+\]):(\d+)"
 _ENVELOPE = re.compile(r"ChitchatEnvelope \{ version: V(\d+), message: (\w+)")
 _CLUSTER = re.compile(rf" \{{ cluster_id: {_STRING}, digest: ")
 _DIGEST = re.compile(r"(?: \{ digest: )?Digest \{ node_digests: \{")
@@ -42,26 +40,28 @@ _NODE_END = re.compile(r"\], max_version: (\d+) \}")
 _DELTA_END = re.compile(r"\], serialized_len: \d+ \}")
 
 
-class _Text:
+class _Scanner:
+    """Consumes a string from left to right, one regular expression at a time."""
+
     def __init__(self, text: str) -> None:
         self.text = text
         self.pos = 0
 
     def try_take(self, pattern: re.Pattern[str]) -> re.Match[str] | None:
-        found = pattern.match(self.text, self.pos)
-        if found:
-            self.pos = found.end()
-        return found
+        match = pattern.match(self.text, self.pos)
+        if match:
+            self.pos = match.end()
+        return match
 
     def take(self, pattern: re.Pattern[str]) -> re.Match[str]:
-        found = self.try_take(pattern)
-        if not found:
-            raise ValueError(f"not {pattern.pattern!r}: {self.text[self.pos : self.pos + 60]!r}")
-        return found
+        match = self.try_take(pattern)
+        if not match:
+            raise ValueError(f"expected {pattern.pattern!r}, found {self.text[self.pos : self.pos + 60]!r}")
+        return match
 
 
-def _string(text: str) -> str:
-    return _ESCAPE.sub(lambda found: chr(int(found[1], 16)) if found[1] else _ESCAPED.get(found[2], found[2]), text)
+def _unescape(text: str) -> str:
+    return _ESCAPE.sub(lambda match: chr(int(match[1], 16)) if match[1] else _ESCAPED.get(match[2], match[2]), text)
 
 
 def _identity(node_id: str, generation_id: str, ip: str, port: str) -> Identity:
@@ -69,36 +69,35 @@ def _identity(node_id: str, generation_id: str, ip: str, port: str) -> Identity:
 
 
 def parse(debug: str) -> dict[str, Any]:
-    """A message as a node keeps it: version, type and, as the type has them, cluster_id, digest and delta.
+    """Return a message's version and type, and its cluster_id, digest and delta if it has them. Raises ValueError.
 
-    ``digest`` maps an identity to heartbeat, last_gc_version and max_version. ``delta`` maps an identity to
-    last_gc_version, from_version_excluded, max_version and a list of (key, value, version, status).
-    Raises ValueError for other text.
+    ``digest`` maps each Identity to (heartbeat, last_gc_version, max_version). ``delta`` maps each Identity to
+    (last_gc_version, from_version_excluded, max_version, keys), where each key is (key, value, version, status).
     """
-    text = _Text(debug)
-    version, kind = text.take(_ENVELOPE).groups()
+    scanner = _Scanner(debug)
+    version, kind = scanner.take(_ENVELOPE).groups()
     message: dict[str, Any] = {"version": int(version), "type": kind}
     if kind == "Syn":
-        message["cluster_id"] = _string(text.take(_CLUSTER)[1])
+        message["cluster_id"] = _unescape(scanner.take(_CLUSTER)[1])
     if kind in ("Syn", "SynAck"):
-        text.take(_DIGEST)
+        scanner.take(_DIGEST)
         message["digest"] = digest = {}
-        while entry := text.try_take(_ENTRY):
+        while entry := scanner.try_take(_ENTRY):
             *identity, heartbeat, last_gc_version, max_version = entry.groups()
             digest[_identity(*identity)] = (int(heartbeat), int(last_gc_version), int(max_version))
-        text.take(re.compile(r"\} \}"))
+        scanner.take(re.compile(r"\} \}"))
     if kind in ("SynAck", "Ack"):
-        text.take(_DELTA)
+        scanner.take(_DELTA)
         message["delta"] = delta = {}
-        while node := text.try_take(_NODE):
+        while node := scanner.try_take(_NODE):
             *identity, excluded, last_gc_version = node.groups()
             key_values = []
-            while pair := text.try_take(_KEY_VALUE):
-                key_values.append((_string(pair[1]), _string(pair[2]), int(pair[3]), pair[4]))
-            max_version = text.take(_NODE_END)[1]
+            while pair := scanner.try_take(_KEY_VALUE):
+                key_values.append((_unescape(pair[1]), _unescape(pair[2]), int(pair[3]), pair[4]))
+            max_version = scanner.take(_NODE_END)[1]
             delta[_identity(*identity)] = (int(last_gc_version), int(excluded), int(max_version), key_values)
-        text.take(_DELTA_END)
-    text.take(re.compile(r"( \})+$|$"))
+        scanner.take(_DELTA_END)
+    scanner.take(re.compile(r"( \})+$|$"))
     return message
 
 
@@ -107,32 +106,34 @@ def _identity_of(item: Mapping[str, Any]) -> Identity:
     return _identity(item["node_id"], item["generation_id"], ip, port)
 
 
-def _digest_kept(digest: Iterable[Mapping[str, Any]]) -> dict[Identity, Any]:
-    return {_identity_of(each): (each["heartbeat"], each["last_gc_version"], each["max_version"]) for each in digest}
+def _digest_by_node(digest: Iterable[Mapping[str, Any]]) -> dict[Identity, Any]:
+    return {
+        _identity_of(entry): (entry["heartbeat"], entry["last_gc_version"], entry["max_version"]) for entry in digest
+    }
 
 
-def _delta_kept(delta: Iterable[Mapping[str, Any]]) -> dict[Identity, Any]:
-    sections: dict[Identity, Any] = {}
-    section: list[Any] = []
+def _delta_by_node(delta: Iterable[Mapping[str, Any]]) -> dict[Identity, Any]:
+    sections = {}
     for item in delta:
         if item["op"] == "Node":
-            section = sections[_identity_of(item)] = [item["last_gc_version"], item["from_version_excluded"], 0, []]
+            node, max_version, keys = item, 0, []
         elif item["op"] == "KeyValue":
-            section[2] = item["version"]
-            section[3].append((item["key"], item["value"], item["version"], item["status"]))
+            max_version = item["version"]
+            keys.append((item["key"], item["value"], item["version"], item["status"]))
         else:
-            section[2] = item["max_version"]
-    return {identity: tuple(section) for identity, section in sections.items()}
+            max_version = item["max_version"]
+        sections[_identity_of(node)] = (node["last_gc_version"], node["from_version_excluded"], max_version, keys)
+    return sections
 
 
 def to_debug_form(message: Mapping[str, Any]) -> dict[str, Any]:
-    """A message as in JSON (interfaces: version, type, cluster_id, digest, delta) in the form that ``parse`` gives."""
-    kept = {key: message[key] for key in ("version", "type", "cluster_id") if key in message}
+    """Convert a message from our JSON form to the form that ``parse`` returns."""
+    result = {key: message[key] for key in ("version", "type", "cluster_id") if key in message}
     if "digest" in message:
-        kept["digest"] = _digest_kept(message["digest"])
+        result["digest"] = _digest_by_node(message["digest"])
     if "delta" in message:
-        kept["delta"] = _delta_kept(message["delta"])
-    return kept
+        result["delta"] = _delta_by_node(message["delta"])
+    return result
 
 
 CODES_BY_CRATE_ERROR = {
@@ -153,4 +154,4 @@ CODES_BY_CRATE_ERROR = {
     r"Condition failed: `!self.existing_nodes.contains": {"duplicate-node"},
     r"kv version should be striclty increasing": {"version-order"},
 }
-"""What the crate says, and which codes mean the same."""
+"""Our finding codes, by a pattern for the crate's equivalent error message. "striclty" is the crate's spelling."""

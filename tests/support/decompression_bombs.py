@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Messages that are far larger after decompression."""
+"""Builds valid messages that expand to many megabytes."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ ACK_HEADER = b"\x53\xb0\0\2"
 
 
 def dense_ack(number: int, blocks: int = MAX_DATAGRAM) -> bytes:
-    """Return an Ack with 7,281 operations in each block: as many blocks as fit, which hold 140 MB, or ``blocks``.
+    """Return an Ack with up to ``blocks`` blocks of 7,281 operations each.
 
-    Each number gives another message.
+    By default, it has as many as fit in a datagram, and expands to 140 MB. Each ``number`` gives a different message.
     """
     start = ACK_HEADER + block_bytes(*compress_block(bytes(NodeOp(node_id=f"node-{number}"))))
     operation = bytes(SetMaxVersionOp(max_version=number))

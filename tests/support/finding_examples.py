@@ -1,12 +1,22 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-# ruff: noqa: F403, F405  (the names of the package, imported as users do)
-"""An example of each finding that a whole datagram can have."""
+"""An example message for each finding code, except those that need a truncated capture or an oversized message."""
 
 from __future__ import annotations
 
 import zstandard
 
-from scapy_chitchat import *
+from scapy_chitchat import (
+    ABSENT,
+    Block,
+    Chitchat,
+    ChitchatAck,
+    ChitchatBadCluster,
+    ChitchatSyn,
+    KeyValueOp,
+    NodeDigest,
+    NodeOp,
+    SetMaxVersionOp,
+)
 
 NODE = NodeOp(node_id="n")
 
@@ -59,4 +69,4 @@ FINDING_EXAMPLES = {
         None,
     ),
 }
-"""By code: a message with only this finding, and the offset of the finding, or None to leave that unchecked."""
+"""Maps each code to a message that has only this finding, and to the offset of the finding (None: don't check it)."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A cluster all of whose strings are hostile to whoever shows them: markup, ends of scripts, escapes, bidi marks."""
+"""Writes a capture whose strings attack whatever displays them, with HTML, terminal escapes and bidi marks."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ HOSTILE_NAMES = (
     "<b>bold</b>",
     "<a href='javascript:alert(4)'>$\\alpha$ <b>bold</b></a>{{ 7*7 }}%{x}\u2028\u2066",
 )
-"""The node_ids; the cluster_id, keys and values are of the same kind."""
+"""The node IDs. The keys and values are made from them too."""
 
 SILENT_FROM = 12
-"""The round from which on the last node says nothing and answers nobody."""
+"""The first round in which the last node doesn't send anything."""
 
 
-class Hostile(SyntheticCluster):
-    """Gossip of such nodes."""
+class HostileCluster(SyntheticCluster):
+    """A cluster with a hostile cluster ID, node IDs, keys and values."""
 
     def __init__(self) -> None:
         super().__init__(len(HOSTILE_NAMES))
@@ -33,18 +33,22 @@ class Hostile(SyntheticCluster):
             node.identity = node.identity._replace(node_id=name)
 
     def _sections(self, node: Node, known: list[int]) -> Iterator[DeltaItem]:
-        for each in super()._sections(node, known):
-            if isinstance(each, NodeOp):
-                yield each
-            elif isinstance(each, KeyValueOp):
-                name = HOSTILE_NAMES[each.version % len(HOSTILE_NAMES)]
-                yield KeyValueOp(f"{name}{each.version % 3}", f"{name}{each.version}", each.version, each.status)
+        for operation in super()._sections(node, known):
+            if isinstance(operation, NodeOp):
+                yield operation
+            elif isinstance(operation, KeyValueOp):
+                name = HOSTILE_NAMES[operation.version % len(HOSTILE_NAMES)]
+                yield KeyValueOp(
+                    f"{name}{operation.version % 3}", f"{name}{operation.version}", operation.version, operation.status
+                )
 
 
 def write_hostile_capture(path: Path) -> None:
-    """A capture of them: all well at first, then the last node falls silent."""
-    cluster = Hostile()
-    last = cluster.nodes[-1].identity.gossip_advertise_addr
-    packets = [*cluster.rounds(SILENT_FROM)]
-    packets += [each for each in cluster.rounds(15, SILENT_FROM) if last not in each[1:2]]
+    """Write a capture in which the cluster is healthy at first, and then its last node falls silent."""
+    cluster = HostileCluster()
+    silent_address = cluster.nodes[-1].identity.gossip_advertise_addr
+    packets = list(cluster.rounds(SILENT_FROM))
+    for time, source, destination, message in cluster.rounds(15, first=SILENT_FROM):
+        if source != silent_address:
+            packets.append((time, source, destination, message))
     write_synthetic_capture(path, packets)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures whose messages have any number of items, in the shapes that may tempt a reader to compare all with all."""
+"""Writes captures with large messages, in all the shapes that might make a reader do quadratic work."""
 
 from __future__ import annotations
 
@@ -23,24 +23,24 @@ PORT = 7280
 
 
 class Shape(NamedTuple):
-    """What a SynAck holds, besides the digest entries of its sender and its receiver."""
+    """The contents of a SynAck, apart from the digest entries of its sender and its receiver."""
 
     digest: Sequence[NodeDigest] = ()
     delta: Sequence[DeltaItem] = ()
     pack: Callable[[bytes], bytes] = stream_bytes
-    """Makes blocks of the bytes of the delta."""
+    """Turns the bytes of the delta into blocks."""
 
 
-def _who(name: str, host: str, generation: int = 1) -> dict[str, Any]:
+def _identity(name: str, host: str, generation: int = 1) -> dict[str, Any]:
     return {"node_id": name, "generation_id": generation, "gossip_advertise_addr": f"{host}:{PORT}"}
 
 
 def _member(name: int, host: int, generation: int = 1) -> dict[str, Any]:
-    return _who(f"m{name:05}", f"127.1.{host >> 8}.{host & 255}", generation)
+    return _identity(f"m{name:05}", f"127.1.{host >> 8}.{host & 255}", generation)
 
 
-def _entry(who: dict[str, Any], max_version: int = 0) -> NodeDigest:
-    return NodeDigest(**who, heartbeat=5, last_gc_version=0, max_version=max_version)
+def _entry(identity: dict[str, Any], max_version: int = 0) -> NodeDigest:
+    return NodeDigest(**identity, heartbeat=5, last_gc_version=0, max_version=max_version)
 
 
 def _key(key: str, version: int, status: str = "Set") -> KeyValueOp:
@@ -48,20 +48,20 @@ def _key(key: str, version: int, status: str = "Set") -> KeyValueOp:
 
 
 def _digest(members: Iterable[dict[str, Any]]) -> Shape:
-    return Shape([_entry(each) for each in members])
+    return Shape([_entry(member) for member in members])
 
 
 def _section(changes: Iterable[DeltaItem], after: int = 0) -> Shape:
-    return Shape(delta=[NodeOp(**_who("b", B), last_gc_version=0, from_version_excluded=after), *changes])
+    return Shape(delta=[NodeOp(**_identity("b", B), last_gc_version=0, from_version_excluded=after), *changes])
 
 
-def _sections(members: Sequence[dict[str, Any]], change: DeltaItem, collected: int = 0) -> Shape:
-    nodes = [NodeOp(**each, last_gc_version=collected, from_version_excluded=0) for each in members]
-    return Shape([_entry(each, 9) for each in members], [op for node in nodes for op in (node, change)])
+def _sections(members: Sequence[dict[str, Any]], change: DeltaItem, last_gc_version: int = 0) -> Shape:
+    nodes = [NodeOp(**member, last_gc_version=last_gc_version, from_version_excluded=0) for member in members]
+    return Shape([_entry(member, max_version=9) for member in members], [op for node in nodes for op in (node, change)])
 
 
 def _tiny_blocks(stream: bytes) -> bytes:
-    blocks = (block_bytes(BlockType.Uncompressed, stream[at : at + 8]) for at in range(0, len(stream), 8))
+    blocks = (block_bytes(BlockType.Uncompressed, stream[start : start + 8]) for start in range(0, len(stream), 8))
     return b"".join(blocks) + block_bytes(BlockType.NoMoreBlocks)
 
 
@@ -79,33 +79,36 @@ SHAPES: dict[str, Callable[[range], Shape]] = {
     "generations": lambda numbers: _digest(_member(1, 1, n) for n in numbers),
     "falling-generations": lambda numbers: _digest(_member(1, 1, n) for n in reversed(numbers)),
     "moving-generations": lambda numbers: _digest(_member(1, n, n) for n in numbers),
-    "generations-of-the-sender": lambda numbers: _digest(_who("b", B, n + 1) for n in numbers),
+    "generations-of-the-sender": lambda numbers: _digest(_identity("b", B, n + 1) for n in numbers),
     "one-address": lambda numbers: _digest(_member(n, 1) for n in numbers),
     "one-name": lambda numbers: _digest(_member(1, n) for n in numbers),
     "names-in-pairs": lambda numbers: _digest(_member(n // 2, n) for n in numbers),
-    "odd-addresses": lambda numbers: _digest(_who(f"m{n:05}", "0.0.0.0") for n in numbers),
-    "resets": lambda numbers: _sections([_member(n, n) for n in numbers], _key("k", 9), collected=3),
+    "odd-addresses": lambda numbers: _digest(_identity(f"m{n:05}", "0.0.0.0") for n in numbers),
+    "resets": lambda numbers: _sections([_member(n, n) for n in numbers], _key("k", 9), last_gc_version=3),
     "sections-of-generations": lambda numbers: _sections([_member(1, 1, n) for n in numbers], _key("k", 9, "Delete")),
     "sections-alone": lambda numbers: SHAPES["resets"](numbers)._replace(digest=()),
     "blocks": lambda numbers: _section(SetMaxVersionOp(max_version=n) for n in numbers)._replace(pack=_tiny_blocks),
     "last-version-falls": lambda numbers: _section(_key(f"é{n}", n) for n in (*numbers, 1)),
-    "last-byte-missing": lambda numbers: SHAPES["keys"](numbers)._replace(pack=lambda held: stream_bytes(held[:-1])),
+    "last-byte-missing": lambda numbers: SHAPES["keys"](numbers)._replace(
+        pack=lambda stream: stream_bytes(stream[:-1])
+    ),
 }
-"""Each function makes a shape with an item or a section for each number."""
+"""Each function returns a shape with one item or section per number in its argument."""
 
 
 def write_exchanges(path: Path, name: str, size: int, seconds: int = 2, present: range = range(2)) -> Path:
-    """Write a capture with one exchange a second. Node b sends a shape of ``size`` items in the seconds ``present``.
+    """Write a capture with one handshake per second between the nodes a and b.
 
-    Node a takes over the digest, but stays behind in the versions of b.
+    During the seconds in ``present``, the SynAck of b has the shape ``name`` with ``size`` items. Node a repeats that
+    digest in its Syn, but never catches up with the versions of b.
     """
     shape = SHAPES[name](range(1, size + 1))
     delta = shape.pack(b"".join(item_bytes(op, 1) for op in shape.delta))
-    entries = [_entry(_who("a", A)), _entry(_who("b", B), 10**6), *shape.digest]
+    entries = [_entry(_identity("a", A)), _entry(_identity("b", B), max_version=10**6), *shape.digest]
     packets = []
     for second in range(seconds):
-        named, blocks = (entries, delta) if second in present else (entries[:2], stream_bytes(b""))
-        a, b, *others = (structs.replace(entry, heartbeat=5 + 2 * second) for entry in named)
+        current_entries, blocks = (entries, delta) if second in present else (entries[:2], stream_bytes(b""))
+        a, b, *others = (structs.replace(entry, heartbeat=5 + 2 * second) for entry in current_entries)
         known = (a, structs.replace(b, max_version=10**5), *others) if second else (a,)
         exchange = [
             (A, B, encode(Syn(version=1, cluster_id="demo", digest=known))),

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Frames in the formats of zstd 0.1 to 0.7, which nodes read but never write."""
+"""Builds frames in the formats of zstd 0.1 to 0.7, which nodes read but never write."""
 
 from __future__ import annotations
 
@@ -17,9 +17,11 @@ LEGACY_HEADERS = {
 """The shortest frame header of each minor version, with the smallest window."""
 
 END_BLOCK = b"\xc0\0\0"
+"""The block that ends a frame."""
 
 
 def raw_block(data: bytes) -> bytes:
+    """Return a block that has ``data`` without any compression."""
     return struct.pack(">BH", 0x40, len(data)) + data
 
 

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Iterable
 from typing import Any
 
@@ -12,7 +13,6 @@ from scapy.packet import Packet, Raw
 import scapy_chitchat
 from scapy_chitchat import (
     Chitchat,
-    ChitchatAck,
     ChitchatSyn,
     ChitchatSynAck,
     KeyValueOp,
@@ -22,12 +22,25 @@ from scapy_chitchat import (
 )
 
 EVAL_NAMESPACE: dict[str, Any] = {name: getattr(scapy_chitchat, name) for name in scapy_chitchat.__all__} | {"Raw": Raw}
+"""The names that evaluating the ``command()`` of a message needs."""
+
 both_versions = pytest.mark.parametrize("version", [0, 1])
 
-SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")]))
-LARGE_SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
+
+def _v0_syn(node_ids: list[str]) -> bytes:
+    """Return a Syn from the cluster "c", whose entries have the address 127.0.0.1:7280 and zeros for all numbers.
+
+    It is packed by hand, so that a bug in the layers can't stop pytest from collecting the tests that import this.
+    """
+    after_node_id = struct.pack("<QB4BHQQQ", 0, 4, 127, 0, 0, 1, 7280, 0, 0, 0)
+    entries = [struct.pack("<H", len(node_id)) + node_id.encode() + after_node_id for node_id in node_ids]
+    return b"\x53\xb0\0\0" + struct.pack("<H", len(entries)) + b"".join(entries) + b"\1\0c"
+
+
+SYN = _v0_syn(["a"])
+LARGE_SYN = _v0_syn([f"n{number:04}" for number in range(300)])
 """Too large for one Ethernet frame."""
-EMPTY_ACK = bytes(Chitchat() / ChitchatAck())
+EMPTY_ACK = b"\x53\xb0\0\2\0"
 
 
 def syn_layers(cluster_id: str = "c", digest: Iterable[Packet] = ()) -> Packet:
@@ -40,7 +53,8 @@ def syn_bytes(cluster_id: str) -> bytes:
 
 
 def built_syn_ack(version: int) -> Packet:
-    message: Packet = Chitchat(version=version) / ChitchatSynAck(
+    """Return a handmade SynAck with two digest entries, and a delta that has every kind of operation."""
+    return Chitchat(version=version) / ChitchatSynAck(
         digest=[NodeDigest(node_id="a", heartbeat=1), NodeDigest(node_id="b", ip="::2", max_version=9)],
         delta=[
             NodeOp(node_id="a"),
@@ -50,14 +64,13 @@ def built_syn_ack(version: int) -> Packet:
             SetMaxVersionOp(max_version=9),
         ],
     )
-    return message
 
 
 def dissected_syn_ack(version: int) -> Packet:
-    """The same off the wire."""
+    """Return ``built_syn_ack`` as if it had been captured."""
     return Chitchat(bytes(built_syn_ack(version)))
 
 
 def redissect(message: Packet) -> Packet:
-    """What another reader makes of it."""
+    """Build a message and dissect it again, to see what its receiver would."""
     return Chitchat(bytes(message))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The reader of the crate's Debug text, against texts that the crate has written."""
+"""Tests the parser for a real node's debug output, on samples that chitchat 0.13.0 printed."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.debug_text import parse, to_debug_form
 
-# written by chitchat 0.13.0
+# The strings and node IDs contain the quotes, colons and brackets that could confuse the parser.
 SYN = (
     r'ChitchatEnvelope { version: V0, message: Syn { cluster_id: "a\"b\\c\n\u{7f}é", digest: Digest { node_digests: '
     r"{n1:18446744073709551615:[::1]:80: NodeDigest { heartbeat: Heartbeat(1), last_gc_version: 2, max_version: 3 }, "
@@ -30,6 +30,7 @@ def test_parse_returns_the_cluster_id_and_digest_of_a_syn() -> None:
         "type": "Syn",
         "cluster_id": 'a"b\\c\n\x7fé',
         "digest": {
+            # heartbeat, last_gc_version, max_version
             ("n:0", 1, "127.0.0.1", 7280): (92, 0, 7),
             ("n1", 18446744073709551615, "::1", 80): (1, 2, 3),
         },
@@ -37,16 +38,13 @@ def test_parse_returns_the_cluster_id_and_digest_of_a_syn() -> None:
 
 
 def test_parse_returns_the_delta_of_an_ack_by_node() -> None:
+    keys = [("k } ]", '日本"', 16, "Set"), ("", "", 17, "DeleteAfterTtl")]
     assert parse(ACK) == {
         "version": 1,
         "type": "Ack",
         "delta": {
-            ("node-2", 17, "127.0.0.3", 7280): (
-                4,
-                15,
-                17,
-                [("k } ]", '日本"', 16, "Set"), ("", "", 17, "DeleteAfterTtl")],
-            ),
+            # last_gc_version, from_version_excluded, max_version, keys
+            ("node-2", 17, "127.0.0.3", 7280): (4, 15, 17, keys),
             ("", 0, "127.0.0.3", 7280): (0, 0, 9, []),
         },
     }
@@ -56,9 +54,18 @@ def test_parse_returns_only_version_and_type_for_bad_cluster() -> None:
     assert parse("ChitchatEnvelope { version: V0, message: BadCluster }") == {"version": 0, "type": "BadCluster"}
 
 
-@pytest.mark.parametrize("text", ["", "Chitchat", SYN[:-40], ACK[:-3] + "x", SYN.replace("Heartbeat(", "(")])
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param("", id="empty"),
+        pytest.param("Chitchat", id="no envelope"),
+        pytest.param(SYN[:-40], id="truncated"),
+        pytest.param(ACK[:-3] + "x", id="garbage at the end"),
+        pytest.param(SYN.replace("Heartbeat(", "("), id="garbled entry"),
+    ],
+)
 def test_parse_raises_value_error_for_other_text(text: str) -> None:
-    with pytest.raises(ValueError, match="not"):
+    with pytest.raises(ValueError, match="expected"):
         parse(text)
 
 
@@ -70,8 +77,8 @@ def test_to_debug_form_groups_the_digest_and_delta_by_node() -> None:
         {"op": "KeyValue", "key": "k", "value": "v", "version": 6, "status": "Set"},
         {"op": "SetMaxVersion", "max_version": 9},
     ]
-    kept = to_debug_form({"version": 1, "type": "SynAck", "digest": [{**entry, "heartbeat": 0}, entry], "delta": delta})
-    assert kept == {
+    digest = [{**entry, "heartbeat": 0}, entry]  # a node keeps the last of two entries with the same identity
+    assert to_debug_form({"version": 1, "type": "SynAck", "digest": digest, "delta": delta}) == {
         "version": 1,
         "type": "SynAck",
         "digest": {("n", 1, "::1", 80): (1, 2, 3)},

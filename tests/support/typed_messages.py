@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Messages of a known type, for a checker and for the test."""
+"""Asserts that a decoded message has the expected type."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ M = TypeVar("M", bound=Message)
 
 
 def decode_as(kind: type[M], data: bytes, **limits: int) -> M:
-    """The message in a datagram, which is of this type."""
+    """Decode a message, and assert that it is an instance of ``kind``."""
     return expect_type(kind, decode(data, **limits))
 
 
 def expect_type(kind: type[M], message: Message) -> M:
-    """The message, which is of this type."""
+    """Assert that the message is an instance of ``kind``, and return it."""
     assert isinstance(message, kind)
     return message
