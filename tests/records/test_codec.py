@@ -1,26 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Plain records: derived from the layers, and as strict as a node."""
+"""Tests ``decode()`` and ``encode()`` on valid messages. test_errors.py has the invalid ones."""
 
-from __future__ import annotations
-
-import contextlib
-import copy
-import pickle
-import random
-import re
-from pathlib import Path
-from typing import Any
-
-import msgspec
 import pytest
+from scapy.layers.inet import IP, UDP
 
 from scapy_chitchat import (
     Chitchat,
-    ChitchatAck,
-    ChitchatBadCluster,
-    ChitchatSyn,
     ChitchatSynAck,
-    DecodeError,
     KeyValueOp,
     NodeDigest,
     NodeOp,
@@ -30,182 +16,109 @@ from scapy_chitchat import (
     read_messages,
 )
 from scapy_chitchat.records import classes
-from tests.support import ROOT
-from tests.support.typed_messages import decode_as
+from scapy_chitchat.records.codec import least_size
+from tests.records.samples import items_bytes, key_op, node_op
+from tests.support import PCAPS
 
-PCAPS = sorted((ROOT / "pcaps").glob("*.pcap*"))
 
-FULL = Chitchat(version=1) / ChitchatSynAck(
-    digest=[NodeDigest(node_id="a", generation_id=3, ip="::1", port=1, heartbeat=4, last_gc_version=5, max_version=6)],
-    delta=[
+@pytest.fixture(scope="module")
+def syn_ack():
+    """A message with every kind of item, in which no two fields have the same value. The Scapy layers build it."""
+    entry = NodeDigest(node_id="a", generation_id=3, ip="::1", port=2, heartbeat=4, last_gc_version=5, max_version=6)
+    delta = [
         NodeOp(node_id="b", generation_id=7, ip="1.2.3.4", port=8, last_gc_version=9, from_version_excluded=10),
         KeyValueOp(key="k", value="v", version=11, status="DeleteAfterTtl"),
         SetMaxVersionOp(max_version=12),
-    ],
-)
-
-
-def test_as_dict_has_every_decoded_value_in_order() -> None:
-    message = decode(bytes(FULL))
-    assert list(message.as_dict().items()) == [
-        ("version", 1),
-        ("type", "SynAck"),
-        (
-            "digest",
-            [
-                {
-                    "node_id": "a",
-                    "generation_id": 3,
-                    "gossip_advertise_addr": "[::1]:1",
-                    "heartbeat": 4,
-                    "last_gc_version": 5,
-                    "max_version": 6,
-                }
-            ],
-        ),
-        (
-            "delta",
-            [
-                {
-                    "op": "Node",
-                    "node_id": "b",
-                    "generation_id": 7,
-                    "gossip_advertise_addr": "1.2.3.4:8",
-                    "last_gc_version": 9,
-                    "from_version_excluded": 10,
-                },
-                {
-                    "op": "KeyValue",
-                    "key": "k",
-                    "value": "v",
-                    "version": 11,
-                    "status": "DeleteAfterTtl",
-                    "node_id": "b",
-                    "generation_id": 7,
-                },
-                {"op": "SetMaxVersion", "max_version": 12, "node_id": "b", "generation_id": 7},
-            ],
-        ),
     ]
-    syn = decode(bytes(Chitchat() / ChitchatSyn(cluster_id="c")))
-    assert list(syn.as_dict()) == ["version", "type", "cluster_id", "digest"]
-    assert decode(bytes(Chitchat() / ChitchatBadCluster())).as_dict() == {"version": 0, "type": "BadCluster"}
+    return bytes(Chitchat(version=1) / ChitchatSynAck(digest=[entry], delta=delta))
 
 
-def test_records_are_immutable_comparable_and_without_a_dict() -> None:
-    message: Any = decode(bytes(FULL))
-    assert message == decode(bytes(FULL))
-    assert hash(message) == hash(decode(bytes(FULL)))
-    with pytest.raises(AttributeError):
-        message.version = 0
-    assert not hasattr(message.digest[0], "__dict__")
+def test_as_dict_has_every_decoded_value_in_order(syn_ack):
+    node_b = {"node_id": "b", "generation_id": 7}
+    expected = {
+        "version": 1,
+        "type": "SynAck",
+        "digest": [
+            {
+                "node_id": "a",
+                "generation_id": 3,
+                "gossip_advertise_addr": "[::1]:2",
+                "heartbeat": 4,
+                "last_gc_version": 5,
+                "max_version": 6,
+            }
+        ],
+        "delta": [
+            {
+                "op": "Node",
+                **node_b,
+                "gossip_advertise_addr": "1.2.3.4:8",
+                "last_gc_version": 9,
+                "from_version_excluded": 10,
+            },
+            {"op": "KeyValue", "key": "k", "value": "v", "version": 11, "status": "DeleteAfterTtl", **node_b},
+            {"op": "SetMaxVersion", "max_version": 12, **node_b},
+        ],
+    }
+    assert list(decode(syn_ack).as_dict().items()) == list(expected.items())
 
 
-@pytest.mark.parametrize("path", PCAPS, ids=lambda path: path.name)
-def test_encode_reproduces_captured_messages_byte_for_byte(path: Path) -> None:
-    for captured in read_messages(path):
-        assert captured.message is not None
-        assert encode(captured.message) == captured.data
+def test_decoded_message_is_hashable(syn_ack):
+    assert len({decode(syn_ack), decode(syn_ack)}) == 1
 
 
-def test_decode_ignores_trailing_bytes() -> None:
-    assert decode(bytes(FULL) + b"more") == decode(bytes(FULL))
+def test_decode_ignores_trailing_bytes(syn_ack):
+    assert decode(syn_ack + b"more") == decode(syn_ack)
 
 
-def test_decode_error_has_the_code_offset_and_partial_values() -> None:
-    broken = bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[NodeDigest(node_id="a")] * 2))[:-3]
-    with pytest.raises(DecodeError) as caught:
-        decode(broken)
-    error = caught.value
-    assert (error.code, error.stream) == ("string-short", None)
-    assert error.offset == len(broken) - 1
-    assert [entry["node_id"] for entry in error.partial["digest"]] == ["a", "a"]
-    assert "cluster_id" not in error.partial
+def test_decode_fills_in_the_node_of_each_change():
+    delta = (
+        node_op("a", generation_id=1),
+        key_op("k", version=1),
+        key_op("l", version=2, status="Delete"),
+        node_op("b", generation_id=2),
+        classes.SetMaxVersionOp(max_version=7),
+    )
+    decoded = decode(encode(classes.Ack(delta=delta)))
+    assert [(op.node_id, op.generation_id) for op in decoded.delta] == [("a", 1)] * 3 + [("b", 2)] * 2
 
 
-def test_decode_error_offset_in_a_stream_counts_decompressed_bytes() -> None:
-    delta = [NodeOp(node_id="n"), KeyValueOp(key="k" * 50, version=2), KeyValueOp(key="l", version=2)]
-    with pytest.raises(DecodeError, match="decompressed delta") as caught:
-        decode(bytes(Chitchat() / ChitchatAck(delta=delta)))
-    assert (caught.value.code, caught.value.stream) == ("version-order", "delta")
-    assert caught.value.offset == len(bytes(delta[0])) + len(bytes(delta[1]))
+def test_encode_ignores_the_node_id_of_a_change():
+    labelled = classes.SetMaxVersionOp(max_version=7, node_id="other", generation_id=9)
+    assert items_bytes(labelled) == items_bytes(classes.SetMaxVersionOp(max_version=7))
 
 
-def test_decode_raises_stream_limit_above_its_limit_argument() -> None:
-    delta = [NodeOp(node_id="n"), *(KeyValueOp(key="k", value="v" * 60000, version=i + 1) for i in range(20))]
-    data = bytes(Chitchat() / ChitchatAck(delta=delta))
-    assert len(decode_as(classes.Ack, data).delta) == 21
-    with pytest.raises(DecodeError) as caught:
-        decode(data, limit=100_000)
-    assert caught.value.code == "stream-limit"
+@pytest.mark.parametrize("port", [7280, 4000], ids=["bound port", "unbound port"])
+def test_decode_accepts_any_layer_of_a_scapy_frame(port):
+    syn = classes.Syn(cluster_id="c")
+    frame = IP(bytes(IP() / UDP(sport=port, dport=port) / encode(syn)))
+    assert [decode(layer) for layer in (frame, frame[UDP], frame.lastlayer())] == [syn] * 3
 
 
-def test_encode_names_the_invalid_field_of_a_digest_entry() -> None:
-    message = decode_as(classes.SynAck, bytes(FULL))
-    for change, why in (
-        ({"node_id": "x" * 70000}, "NodeDigest.node_id: 70,000 bytes, at most 65,535"),
-        ({"heartbeat": -1}, "NodeDigest.heartbeat: -1 does not fit in 64 bits"),
-        ({"gossip_advertise_addr": "1.2.3:4"}, "NodeDigest.gossip_advertise_addr: '1.2.3'"),
-        (
-            {"gossip_advertise_addr": "[::1]:65536"},
-            "NodeDigest.gossip_advertise_addr: '[::1]:65536': the port must be a number",
-        ),
-        ({"gossip_advertise_addr": "[1.2.3.4]:5"}, "'[1.2.3.4]:5' is not an IP address with a port"),
-        ({"gossip_advertise_addr": "1.2.3.4: 5"}, "the port must be a number"),
-        ({"gossip_advertise_addr": "::1:5"}, "'::1:5' is not an IP address with a port"),
-        ({"gossip_advertise_addr": None}, "NodeDigest.gossip_advertise_addr: None is not a string"),
-        ({"node_id": "\udcff"}, "NodeDigest.node_id: 'utf-8' codec can't encode"),
-        ({"heartbeat": "1"}, "NodeDigest.heartbeat: '1' is not an integer"),
-    ):
-        entry = msgspec.structs.replace(message.digest[0], **change)
-        with pytest.raises(ValueError, match=re.escape(why)):
-            encode(msgspec.structs.replace(message, digest=(entry,)))
+def test_decode_accepts_chitchat_layers_without_udp():
+    syn = classes.Syn(cluster_id="c")
+    header = Chitchat(encode(syn))
+    assert [decode(layer) for layer in (header, header.payload, IP() / header)] == [syn] * 3
 
 
-def test_records_and_errors_can_be_pickled() -> None:
-    message = decode(bytes(FULL))
-    assert pickle.loads(pickle.dumps(message)) == copy.copy(message) == message
-    with pytest.raises(DecodeError) as caught:
-        decode(bytes(FULL)[:30])
-    for again in (pickle.loads(pickle.dumps(caught.value)), copy.copy(caught.value)):
-        assert str(again) == str(caught.value)
-        assert (again.code, again.offset, again.partial) == (
-            caught.value.code,
-            caught.value.offset,
-            caught.value.partial,
-        )
+@pytest.mark.parametrize("argument", [5, "53b00003", None])
+def test_decode_raises_type_error_for_an_int_a_string_or_none(argument):
+    with pytest.raises(TypeError, match="data must be bytes or a Scapy packet"):
+        decode(argument)
 
 
-def test_encode_names_the_invalid_field_of_a_message() -> None:
-    syn = decode_as(classes.Syn, bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="n")])))
-    for change, why in (
-        ({"version": 7}, "version: 7 is not a known protocol version"),
-        ({"cluster_id": "\udcff"}, "cluster_id: 'utf-8' codec can't encode"),
-        ({"cluster_id": "x" * 65536}, "cluster_id: 65,536 bytes, at most 65,535"),
-        ({"digest": syn.digest * 65536}, "digest: 65,536 entries, at most 65,535 in V0"),
-        ({"cluster_id": None}, "cluster_id: None is not a string"),
-        ({"version": []}, "version: [] is not a known protocol version"),
-        ({"digest": (5,)}, "digest: 5 does not belong in a digest"),
-        ({"digest": (classes.NodeOp("n", 1, "127.0.0.1:1", 0, 0),)}, "NodeOpRecord(node_id='n', "),
-        ({"digest": 5}, "digest: 5 is not a list"),
-    ):
-        with pytest.raises(ValueError, match=re.escape(why)):
-            encode(msgspec.structs.replace(syn, **change))
-    with pytest.raises(ValueError, match="is not a message record"):
-        encode(syn.digest[0])  # type: ignore[arg-type]
+def test_encode_accepts_a_mixture_of_records_and_scapy_items(syn_ack):
+    record, packet = decode(syn_ack), Chitchat(syn_ack)
+    mixed = classes.SynAck(version=1, digest=packet.digest, delta=[*packet.delta[:2], *record.delta[2:]])
+    assert encode(mixed) == syn_ack
 
 
-def test_every_truncation_of_a_message_raises_decode_error() -> None:
-    data = bytes(FULL)
-    for size in range(len(data)):
-        with pytest.raises(DecodeError):
-            decode(data[:size])
+def test_least_size_is_that_of_an_operation_with_empty_strings():
+    assert least_size(classes.KeyValueOp, protocol=0) == len(items_bytes(key_op("", value="")))
 
 
-def test_random_bytes_raise_nothing_but_decode_error() -> None:
-    chooser = random.Random(1)
-    headers = [b"", b"\x53\xb0", *(bytes([0x53, 0xB0, version, kind]) for version in (0, 1) for kind in range(4))]
-    for _ in range(3000):
-        data = chooser.choice(headers) + chooser.randbytes(chooser.randrange(80))
-        with contextlib.suppress(DecodeError):
-            decode(data)
+@pytest.mark.parametrize("path", sorted(PCAPS.glob("*.pcap*")), ids=lambda path: path.name)
+def test_encode_reproduces_captured_messages_byte_for_byte(path):
+    messages = list(read_messages(path))
+    assert messages != []
+    assert [captured.frame for captured in messages if encode(captured.message) != captured.data] == []

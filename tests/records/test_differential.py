@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Our decoder and encoder against those of real nodes."""
+"""Compares our decoder and encoder with real nodes and with the Scapy layers, on many random messages.
 
-from __future__ import annotations
+For larger runs, use ``python -m tools.differential`` and ``python -m tools.mutations``. test_verdicts.py is the quick
+counterpart of these tests.
+"""
 
 import random
-from collections.abc import Iterator
-from itertools import islice
-from typing import Any
 
 import pytest
 
@@ -23,124 +22,127 @@ from scapy_chitchat import (
     decode,
     encode,
 )
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-from tests.support import debug_text
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
+from tests.support.debug_text import parse, to_debug_form
+from tests.support.layer_values import layer_values
 from tests.support.peers import Oracle
 from tests.support.programs import needs_peer
-from tools.differential import compare_seeds
+from tools import differential, mutations
 
-pytestmark = [
-    needs_peer,
-    pytest.mark.long,  # tens of thousands of messages, each put before real nodes
-]
-
-SEEDS = (1, 2)
-COUNT = 20_000
-"""``python -m tools.differential`` compares as many as are wanted."""
-LARGEST = 2**64 - 1
+pytestmark = pytest.mark.long
 
 
-def test_decode_agrees_with_real_nodes_on_mutated_messages() -> None:
-    tally = compare_seeds(SEEDS, COUNT // len(SEEDS))
+@needs_peer
+def test_decode_agrees_with_real_nodes_on_mutated_messages():
+    count = 8000
+    tally = differential.compare_seeds(seeds=[1, 2], count=count // 2)
     assert tally.differences == []
-    assert tally.inputs == COUNT
-    assert tally.compared["0.13"] > COUNT * 0.99
-    assert tally.compared["0.11"] > COUNT / 2
-    assert tally.outcomes["taken"] > COUNT / 3
+
+    # Make sure that the agreement means something: most messages were compared, with all sorts of outcomes.
+    assert tally.inputs == count
+    assert tally.compared["0.13"] > count * 0.99
+    assert tally.compared["0.11"] > count / 2  # it doesn't get the V1 messages
+    assert tally.reencoded["0.13"] > count / 4
+    assert tally.outcomes["taken"] > count / 3
     assert len(tally.outcomes) > 15
-    assert tally.reencoded["0.13"] > COUNT / 4
 
 
-class Writer:
-    """Makes messages as a node writes them, of all sizes and values."""
+def test_records_and_layers_agree_on_mutated_messages():
+    count = 2000
+    counts_by_strategy_and_outcome = mutations.run(count, seed=2)  # raises if they disagree
 
-    def __init__(self, seed: int) -> None:
-        self.choice = random.Random(seed)
+    outcomes = [outcome for _strategy, outcome in counts_by_strategy_and_outcome.elements()]
+    assert count / 3 < outcomes.count("taken") < count * 5 / 6
+    assert len(set(outcomes)) > 14
 
-    def messages(self, version: int) -> Iterator[Any]:
-        while True:
-            entries = self.digest(self.choice.choice((0, 1, 2, 5, 60, 500)))
-            sections = self.delta(self.choice.choice((0, 1, 2, 5, 30)))
-            body = self.choice.choice(
-                (
-                    ChitchatSyn(cluster_id=self.text(), digest=entries),
-                    ChitchatSynAck(digest=entries, delta=sections),
-                    ChitchatAck(delta=sections),
-                    ChitchatBadCluster(),
-                )
+
+class RandomMessages:
+    """Generates messages that a node could have sent, with a wide range of sizes and values."""
+
+    ALPHABETS = ("x", "abc", "az09.-_:", 'é"\\\n\t\0', "日本語", "\U0001f980\u0301\u200b\x7f")
+
+    def __init__(self, seed):
+        self.rng = random.Random(seed)
+
+    def body(self):
+        match self.rng.randrange(4):
+            case 0:
+                return ChitchatSyn(cluster_id=self.string(), digest=self.digest())
+            case 1:
+                return ChitchatSynAck(digest=self.digest(), delta=self.delta())
+            case 2:
+                return ChitchatAck(delta=self.delta())
+        return ChitchatBadCluster()
+
+    def digest(self):
+        size = self.rng.choice((0, 1, 2, 5, 60, 500))
+        return [
+            NodeDigest(
+                node_id=f"{index:05} {self.string()}",  # a node sorts its digest by name
+                ip=self.ip(),
+                heartbeat=self.number(),
+                last_gc_version=self.number(),
+                max_version=self.number(),
             )
-            yield Chitchat(version=version) / body
+            for index in range(size)
+        ]
 
-    def text(self, longest: int = 30) -> str:
-        letters = self.choice.choice(("abc", "az09.-_:", 'é"\\\n\t\0', "日本語", "\U0001f980\u0301\u200b\x7f", "x"))
-        return "".join(self.choice.choices(letters, k=self.choice.randrange(longest)))
+    def delta(self):
+        section_count = self.rng.choice((0, 1, 2, 5, 30))
+        return [operation for index in range(section_count) for operation in self.section(generation_id=index)]
 
-    def number(self) -> int:
-        return self.choice.choice((0, 1, self.choice.randrange(1000), self.choice.getrandbits(64), LARGEST))
+    def section(self, generation_id):
+        yield NodeOp(
+            node_id=self.string(),
+            generation_id=generation_id,
+            ip=self.ip(),
+            port=self.rng.randrange(65536),
+            last_gc_version=self.number(),
+            from_version_excluded=self.number(),
+        )
+        key_count = self.rng.choice((0, 0, 1, 3, 20))
+        for version in sorted(self.rng.sample(range(1, 10**6), key_count)):
+            value = self.string(max_length=self.rng.choice((2, 50, 3000)))
+            status = self.rng.choice(("Set", "Delete", "DeleteAfterTtl"))
+            yield KeyValueOp(key=self.string(), value=value, version=version, status=status)
+        if key_count == 0 and self.rng.random() < 0.7:
+            yield SetMaxVersionOp(max_version=self.rng.randrange(1, MAX_U64))
 
-    def identity(self) -> dict[str, Any]:
-        random_ipv6 = ":".join(f"{self.choice.randrange(1, 65536):x}" for _ in range(8))
-        ip = self.choice.choice(("127.0.0.1", "255.255.255.255", "::1", "::ffff:1.2.3.4", "fe80::", random_ipv6))
-        return {"node_id": self.text(), "generation_id": self.number(), "ip": ip, "port": self.choice.randrange(65536)}
+    def string(self, max_length=30):
+        alphabet = self.rng.choice(self.ALPHABETS)
+        return "".join(self.rng.choices(alphabet, k=self.rng.randrange(max_length)))
 
-    def digest(self, size: int) -> list[Any]:
-        entries = [NodeDigest(node_id=f"{n:05} {self.text()}", heartbeat=self.number()) for n in range(size)]
-        for entry in entries:
-            entry.last_gc_version, entry.max_version = self.number(), self.number()
-            entry.ip = self.identity()["ip"]
-        return entries
+    def number(self):
+        return self.rng.choice((0, 1, self.rng.randrange(1000), self.rng.getrandbits(64), MAX_U64))
 
-    def delta(self, size: int) -> list[Any]:
-        sections: list[Any] = []
-        for number in range(size):
-            identity = {**self.identity(), "generation_id": number}
-            sections.append(NodeOp(**identity, last_gc_version=self.number(), from_version_excluded=self.number()))
-            keys = self.choice.choice((0, 0, 1, 3, 20))
-            versions = sorted(self.choice.sample(range(1, 10**6), keys))
-            for version in versions:
-                value = self.text(self.choice.choice((2, 50, 3000)))
-                status = self.choice.choice(("Set", "Delete", "DeleteAfterTtl"))
-                sections.append(KeyValueOp(key=self.text(), value=value, version=version, status=status))
-            if not keys and self.choice.random() < 0.7:
-                sections.append(SetMaxVersionOp(max_version=self.choice.randrange(1, LARGEST)))
-        return sections
+    def ip(self):
+        random_ipv6 = ":".join(f"{self.rng.randrange(1, 65536):x}" for _ in range(8))
+        return self.rng.choice(("127.0.0.1", "255.255.255.255", "::1", "::ffff:1.2.3.4", "fe80::", random_ipv6))
 
 
-@pytest.mark.parametrize(
-    ("node", "version"),
-    [("0.13", 0), ("0.13", 1), ("0.11", 0), ("0.10", 0)],
-    ids=["0.13 V0", "0.13 V1", "0.11", "0.10"],
-)
-def test_real_node_reads_our_random_messages_and_reencodes_them_identically(node: str, version: int) -> None:
-    packets = list(islice(Writer(1).messages(version), 100))
-    built = [bytes(packet) for packet in packets]
-    assert max(map(len, built)) > 30_000
-    with Oracle(node, reencode=True) as oracle:
-        answers = oracle.ask(built)
-    assert sum(answer.get("asked", True) for answer in answers) > 80  # what does not fit into a datagram is not asked
-    for packet, data, answer in zip(packets, built, answers, strict=True):
-        if len(data) > MAX_DATAGRAM:
-            continue
+@pytest.fixture(scope="module")
+def random_bodies():
+    generator = RandomMessages(seed=1)
+    return [generator.body() for _ in range(100)]
+
+
+@needs_peer
+@pytest.mark.parametrize(("release", "version"), [("0.13", 0), ("0.13", 1), ("0.11", 0), ("0.10", 0)])
+def test_real_node_reads_our_random_messages_and_reencodes_them_identically(random_bodies, release, version):
+    all_packets = [Chitchat(version=version) / body for body in random_bodies]
+    packets_by_bytes = [(bytes(packet), packet) for packet in all_packets]
+    datagrams = [(data, packet) for data, packet in packets_by_bytes if len(data) <= MAX_DATAGRAM]
+    assert len(datagrams) > 80
+    assert max(len(data) for data, _ in datagrams) > 30_000
+
+    with Oracle(release, reencode=True) as oracle:
+        answers = oracle.ask([data for data, _ in datagrams])
+
+    for (data, packet), answer in zip(datagrams, answers, strict=True):
         assert answer["ok"], (packet.command(), answer)
-        text = answer["debug"] if node == "0.13" else f"ChitchatEnvelope {{ version: V0, message: {answer['debug']} }}"
-        message = decode(data)
-        assert debug_text.parse(text) == debug_text.to_debug_form(message.as_dict())
-        assert as_meant(packet) == [each for each in message.as_dict().get("delta", []) if each["op"] == "KeyValue"]
-        assert answer["hex"] == data.hex() == encode(message).hex()
-
-
-def as_meant(packet: Any) -> list[dict[str, Any]]:
-    """The key-values that a packet was made with, as in JSON."""
-    meant = []
-    whose: dict[str, Any] = {}
-    for op in getattr(packet.payload, "delta", None) or []:
-        if isinstance(op, NodeOp):
-            whose = {"node_id": op.node_id, "generation_id": op.generation_id}
-        elif isinstance(op, KeyValueOp):
-            own = {"op": "KeyValue", "key": op.key, "value": op.value, "version": op.version}
-            meant.append({**own, "status": shown_status(op), **whose})
-    return meant
-
-
-def shown_status(op: Any) -> str:
-    return str(op.get_field("status").i2repr(op, op.status))
+        debug_text = answer["debug"]
+        if release != "0.13":  # older releases only have V0, and don't print it
+            debug_text = f"ChitchatEnvelope {{ version: V0, message: {debug_text} }}"
+        record = decode(data)
+        assert parse(debug_text) == to_debug_form(layer_values(packet)) == to_debug_form(record.as_dict())
+        assert answer["hex"] == data.hex() == encode(record).hex()

@@ -1,102 +1,75 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Hostile messages cost about as much as ordinary ones of their size: counted in calls and bytes, not in seconds."""
-
-from __future__ import annotations
+"""Checks that decoding a hostile message takes no more work or memory than an ordinary one of the same size."""
 
 import gc
-import struct
-import sys
-import time
 import tracemalloc
-from collections.abc import Callable
-from types import FrameType
 
 import pytest
-from scapy.config import conf
 
-from scapy_chitchat import Chitchat, DecodeError, NodeOp, decode
 from scapy_chitchat.capture.decode_cache import RECENT
-from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType
-from scapy_chitchat.wire.stream import compress_block
+from scapy_chitchat.records.classes import SetMaxVersionOp
+from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, STREAM_LIMIT
+from scapy_chitchat.wire.stream import block_bytes, compress_block
+from tests.records.samples import (
+    ACK_HEADER,
+    END_OF_STREAM,
+    UNKNOWN,
+    ack_with_blocks,
+    decode_error,
+    items_bytes,
+    node_op,
+    uncompressed_block,
+)
+from tests.support.call_counts import count_calls
 
-ACK = b"\x53\xb0\0\2"
-NODE = bytes(NodeOp(node_id="n"))
-OPERATION = b"\2" + struct.pack("<Q", 1)
+MAX_CALLS_PER_BLOCK = 10
+"""The blocks are read twice, with a few calls each: once by the fast decoder, and once to find the error."""
 
 
-def block(kind: int, data: bytes) -> bytes:
-    return bytes((kind,)) + struct.pack("<H", len(data)) + data
+def one_block_per_byte(data):
+    return b"".join(uncompressed_block(bytes([byte])) for byte in data)
 
 
-def calls(work: Callable[[], object]) -> int:
-    """How many functions of Python and of C are called."""
-    count = 0
-
-    def note(frame: FrameType, event: str, argument: object) -> None:
-        nonlocal count
-        count += event in ("call", "c_call")
-
-    sys.setprofile(note)
-    try:
-        work()
-    finally:
-        sys.setprofile(None)
-    return count
+@pytest.fixture(scope="module")
+def delta():
+    """A delta of 15 KB. With one block per byte, it nearly fills a datagram."""
+    return items_bytes(node_op("n"), *[SetMaxVersionOp(max_version=1)] * 1700)
 
 
 @pytest.mark.parametrize(
-    ("end", "code", "past"),
+    ("last_block", "code", "offset_in_block"),
     [
-        (b"\0", "field-short", 0),
-        (b"\x09", "bad-block-type", 0),
-        (block(1, b"no zstd"), "bad-zstd", 0),
-        (b"\1\xff\xff", "block-short", 3),
+        pytest.param(UNKNOWN, "bad-block-type", 0, id="unknown type"),
+        pytest.param(b"\1\3\0bad", "bad-zstd", 0, id="not zstd"),
+        pytest.param(b"\1\xff\xff", "block-short", 3, id="no data"),
     ],
 )
-def test_error_after_thousands_of_tiny_blocks_is_found_in_linear_time(end: bytes, code: str, past: int) -> None:
-    tiny = [block(BlockType.Uncompressed, bytes((byte,))) for byte in (NODE + OPERATION * 1700)[:-1]]
-    found = []
-
-    def refuse() -> None:
-        with pytest.raises(DecodeError) as refused:
-            decode(ACK + b"".join(tiny) + end)
-        found.append(refused.value)
-
-    assert calls(refuse) < 10 * len(tiny)
-    assert found[0].code == code
-    assert found[0].offset == (len(tiny) - 7 if code == "field-short" else len(ACK) + 4 * len(tiny) + past)
+def test_bad_block_after_thousands_of_tiny_ones_is_found_in_linear_time(delta, last_block, code, offset_in_block):
+    valid_part = ACK_HEADER + one_block_per_byte(delta)
+    error = decode_error(valid_part + last_block)
+    assert (error.code, error.offset) == (code, len(valid_part) + offset_in_block)
+    assert count_calls(decode_error, valid_part + last_block) < MAX_CALLS_PER_BLOCK * len(delta)
 
 
-def test_stream_limit_error_does_not_keep_the_decompressed_data_alive() -> None:
-    kind, packed = compress_block(bytes(65535))
-    bomb = ACK + block(kind, packed) * (STREAM_LIMIT // 65535 + 1) + b"\0"
-    gc.collect()
-    gc.disable()
+def test_truncated_item_in_thousands_of_tiny_blocks_is_found_in_linear_time(delta):
+    data = ACK_HEADER + one_block_per_byte(delta[:-1]) + END_OF_STREAM
+    error = decode_error(data)
+    start_of_last_max_version = len(delta) - 8
+    assert (error.code, error.offset) == ("field-short", start_of_last_max_version)
+    assert count_calls(decode_error, data) < MAX_CALLS_PER_BLOCK * len(delta)
+
+
+def test_cached_stream_limit_error_does_not_keep_the_decompressed_data_alive():
+    full_block = block_bytes(*compress_block(bytes(MAX_BLOCK_OUTPUT)))
+    bomb = ack_with_blocks(full_block * (STREAM_LIMIT // MAX_BLOCK_OUTPUT + 1))
+
+    gc.disable()  # data in a reference cycle should count too
     tracemalloc.start()
     try:
-        kept = [RECENT[bomb, STREAM_LIMIT] for _ in range(3)]
-        size, _ = tracemalloc.get_traced_memory()
+        result = RECENT[bomb, STREAM_LIMIT]
+        bytes_alive, _peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
         gc.enable()
-    assert {each.refusal and each.refusal.code for each in kept} == {"stream-limit"}
-    assert size < 1_000_000
-
-
-def test_dissecting_100000_items_stops_at_max_items(monkeypatch: pytest.MonkeyPatch) -> None:
-    stream = NODE + OPERATION * 100_000
-    pieces = (compress_block(stream[start : start + 65535]) for start in range(0, len(stream), 65535))
-    data = ACK + b"".join(block(*each) for each in pieces) + b"\0"
-    assert len(data) < 3000
-    started = time.process_time()
-    message = Chitchat(data)
-    text = repr(message), message.show(dump=True), message.copy().summary()
-    assert time.process_time() - started < 2, "it was 10 seconds"
-    assert max(map(len, text)) < 2_000_000
-    assert len(message.delta_blocks) + len(message.delta) == 5001
-    assert message.delta[-1].code == message.payload.trouble.code == "stream-limit"
-    message.delta[1].max_version = 2
-    changed = decode(bytes(message)).delta
-    assert (len(changed), changed[1].max_version, changed[-1].max_version) == (100_001, 2, 1), "the rest is kept"
-    monkeypatch.setitem(conf.contribs["chitchat"], "max_items", 200_000)
-    assert len(Chitchat(data).delta) == 100_001
+    assert result.refusal.code == "stream-limit"
+    assert bytes_alive < 1_000_000

@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Records do without Scapy, which takes longer to load than most captures to read."""
+"""Checks that records work without Scapy, which takes longer to import than most captures take to read."""
 
-from __future__ import annotations
-
-import subprocess
-import sys
-
+from tests.support import ROOT
 from tests.support.captures import FIVE_NODES_PCAP
+from tests.support.processes import run_python
 
-WITHOUT_SCAPY = f"""
+USE_RECORDS = f"""
 import sys
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.cluster import Cluster
@@ -18,29 +15,27 @@ from scapy_chitchat.records.codec import decode, encode
 
 data = next(read_messages({str(FIVE_NODES_PCAP)!r})).data
 assert encode(decode(data)) == data
+
+# The code that explains errors is imported on demand, so provoke an error in each direction.
 assert findings(data[:9])
 try:
     encode(None)
 except ValueError:
-    print("scapy" in sys.modules)
+    print([name for name in sys.modules if name.partition(".")[0] == "scapy"])
 """
 
-WITH_SCAPY = """
+IMPORT_SCAPY_AFTERWARDS = """
 from scapy_chitchat import decode
 from scapy.layers.inet import UDP
 
-print(UDP(bytes.fromhex("1c701c70000c0000" "53b00003")).lastlayer().name)
+udp_header, bad_cluster = "1c70 1c70 000c 0000", "53b0 00 03"
+print(UDP(bytes.fromhex(udp_header + bad_cluster)).lastlayer().name)
 """
 
 
-def printed_by(script: str) -> str:
-    """What a program prints."""
-    return subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.strip()
+def test_decode_encode_and_findings_do_not_import_scapy():
+    assert run_python(USE_RECORDS, ROOT) == "[]\n"
 
 
-def test_decode_encode_and_findings_do_not_import_scapy() -> None:
-    assert printed_by(WITHOUT_SCAPY) == "False"
-
-
-def test_importing_only_decode_still_binds_the_scapy_layers() -> None:
-    assert printed_by(WITH_SCAPY) == "ChitchatBadCluster"
+def test_importing_only_decode_still_binds_the_scapy_layers():
+    assert run_python(IMPORT_SCAPY_AFTERWARDS, ROOT) == "ChitchatBadCluster\n"

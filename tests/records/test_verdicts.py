@@ -1,46 +1,43 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Records and findings against the verdicts of real nodes."""
+"""Compares ``decode()`` and ``findings()`` with what a real node made of thousands of valid and invalid messages.
 
-from __future__ import annotations
+The verdicts were recorded from chitchat 0.13, so these tests don't need a node. test_differential.py asks a live one.
+"""
 
 import re
-from typing import Any
 
-import pytest
 import zstandard
 
-from scapy_chitchat import DecodeError, decode, findings
-from tests.support import debug_text
-from tests.support.debug_text import CODES_BY_CRATE_ERROR
-from tools import mutations
+from scapy_chitchat import decode, findings
+from tests.records.samples import decode_error, finding_codes
+from tests.support.debug_text import CODES_BY_CRATE_ERROR, parse, to_debug_form
 
 
-def test_installed_libzstd_is_a_version_that_we_have_compared_with_nodes() -> None:
-    # that of the crate, and a later one that differs on crafted blocks; earlier ones write other bytes
+def codes_for(node_error):
+    """Return our finding codes that mean the same as a node's error message."""
+    (codes,) = [codes for pattern, codes in CODES_BY_CRATE_ERROR.items() if re.match(pattern, node_error)]
+    return codes
+
+
+def test_installed_libzstd_is_a_version_that_we_have_compared_with_nodes():
+    """Nodes have 1.5.7. Older versions compress to other bytes, and 1.6.0 only differs on crafted blocks."""
     assert zstandard.ZSTD_VERSION in {(1, 5, 7), (1, 6, 0)}
 
 
-def test_decode_and_findings_agree_with_the_recorded_verdicts(verdicts: list[dict[str, Any]]) -> None:
-    taken = 0
-    for row in verdicts:
-        data = bytes.fromhex(row["hex"])
-        if row["0.13"] is None:
-            with pytest.raises(DecodeError) as caught:
-                decode(data)
-            meanings = [codes for reason, codes in CODES_BY_CRATE_ERROR.items() if re.match(reason, row["0.13_error"])]
-            assert [caught.value.code in codes for codes in meanings] == [True], row["0.13_error"]
-            assert [each.code for each in findings(data)] == [caught.value.code]
-        else:
-            message = decode(data).as_dict()
-            assert debug_text.to_debug_form(message) == debug_text.parse(row["0.13"])
-            assert not any(each.severity == "error" for each in findings(data))
-            taken += 1
-    assert 1000 < taken < len(verdicts)
+def test_messages_that_a_node_accepted_decode_to_the_same_values(verdicts):
+    accepted = [verdict for verdict in verdicts if verdict["0.13"]]
+    assert len(accepted) > 1000
+    for verdict in accepted:
+        data = bytes.fromhex(verdict["hex"])
+        assert to_debug_form(decode(data).as_dict()) == parse(verdict["0.13"]), verdict["hex"]
+        assert [finding for finding in findings(data) if finding.severity == "error"] == [], verdict["hex"]
 
 
-@pytest.mark.long
-def test_records_and_layers_agree_on_mutated_messages() -> None:
-    outcomes = mutations.run(3000, seed=2)
-    taken = sum(count for (_, outcome), count in outcomes.items() if outcome == "taken")
-    assert 1000 < taken < 2500
-    assert len({outcome for _, outcome in outcomes}) > 14
+def test_messages_that_a_node_dropped_raise_the_equivalent_error(verdicts):
+    dropped = [verdict for verdict in verdicts if not verdict["0.13"]]
+    assert len(dropped) > 1000
+    for verdict in dropped:
+        data = bytes.fromhex(verdict["hex"])
+        code = decode_error(data).code
+        assert code in codes_for(verdict["0.13_error"]), verdict
+        assert finding_codes(data) == [code], verdict

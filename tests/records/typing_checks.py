@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a type checker knows of messages. It is checked by mypy and never run.
+"""Checks what a type checker can infer about records. mypy checks this file, and it is never run.
 
-An ``ignore`` stands where there must be an error: mypy reports one that ignores nothing.
+Each ``type: ignore`` marks a line that must be an error. If it isn't one, mypy reports the comment as unused.
 """
 
 from typing_extensions import assert_type
