@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Each alert fires for its own fault, and stays silent for a healthy cluster, also where one host's traffic is seen."""
+"""Checks that each alert in dashboards/alerts.yml fires for its own fault, and that none fires for a healthy cluster.
+
+promtool evaluates the rules on the metrics of a capture. One second of the capture becomes 30 seconds for Prometheus,
+as tests/support/alerts.py explains. An alert *pages* if its severity is "critical".
+"""
 
 import math
 import re
@@ -14,156 +18,168 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support import PCAPS
 from tests.support.alerts import (
-    SCRAPE_INTERVAL,
     alert_rules,
     firing_alerts,
+    last_minute,
     needs_promtool,
+    run_rule_test,
     scrape_capture,
     to_time_series,
 )
-from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PCAP
-from tests.support.scripted_messages import A, B, Entry, ScriptedEngine, ScriptedNode, Section
+from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PCAP, THREE_NODES_PCAP
+from tests.support.scripted_messages import A, B, Entry, ScriptedEngine, ScriptedNode, Section, kv
 from tests.support.trust.capture_methods import CAPTURE_METHODS, with_random_loss
 from tests.support.trust.recorded import load_recording, write_frames
 
 HERE = Path(__file__).parent
-DEAD = {"ChitchatMemberDead", "ChitchatMemberStaysDead"}
-"""The warning and the page about a node that no scale-down removes."""
+FAULTS = DIAGNOSIS_CAPTURES / "faults"
+DEAD_NODE_ALERTS = {"ChitchatMemberDead", "ChitchatMemberStaysDead"}
+"""The first is a warning. The second pages, because the death doesn't look like a scale-down."""
 
-FAULTS = {
-    DIAGNOSIS_CAPTURES / "one-name-two-living.pcap.gz": {"ChitchatSameName"},
-    DIAGNOSIS_CAPTURES / "far-node.pcapng.gz": {"ChitchatSlow"},
-    HERE / "losing.pcap.xz": {"ChitchatNotRead"},
-    DIAGNOSIS_CAPTURES / "old-node-asked-in-v1.pcap.gz": {"ChitchatIgnored"},
-    DIAGNOSIS_CAPTURES / "faults" / "alone.pcap.xz": {"ChitchatAlone"},
-    DIAGNOSIS_CAPTURES / "faults" / "seed-leads-back.pcap.xz": {"ChitchatAlone"},
-    DIAGNOSIS_CAPTURES / "faults" / "two-clusters-of-one-name.pcap.xz": {"ChitchatApart"},
-    DIAGNOSIS_CAPTURES / "faults" / "cut-off-from-two.pcap.xz": {"ChitchatNotRead"},
-    DIAGNOSIS_CAPTURES / "faults" / "large-answers-lost.pcap.xz": {"ChitchatNotRead"},
-    DIAGNOSIS_CAPTURES / "faults" / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", *DEAD},
-    DIAGNOSIS_CAPTURES / "faults" / "gone-before-the-capture.pcap.xz": {"ChitchatMemberDead"},
-    DIAGNOSIS_CAPTURES / "faults" / "same-generation.pcap.xz": DEAD,
-    DIAGNOSIS_CAPTURES / "faults" / "stands-still-again.pcap.xz": {"ChitchatSlow"},
-    HERE / "two-of-four-killed.pcap.xz": {"ChitchatMembersLost", *DEAD},
-}
-"""Captures of real nodes with faults that last, and the alerts that these deserve."""
 
-needs_time = pytest.mark.long
+def long(*values, **options):
+    """Return a test case that is marked ``long``."""
+    return pytest.param(*values, marks=pytest.mark.long, **options)
+
+
+def series_of(messages, minutes=25, dropped_per_second=0):
+    """Return the time series for some messages. 25 minutes are enough for even the slowest alert to fire."""
+    return to_time_series(scrape_capture(messages, dropped_per_second), minutes=minutes)
 
 
 @pytest.fixture
-def fired(tmp_path):
-    """Return which alerts fire for a capture: a path, frames or messages."""
-
-    def alerts(captured, **options):
-        if not isinstance(captured, Path) and not isinstance(captured[0], CapturedMessage):
-            captured = write_frames(captured, tmp_path / "captured.pcapng")
-        messages = read_messages(captured) if isinstance(captured, Path) else captured
-        return set(firing_alerts(tmp_path, to_time_series(scrape_capture(messages, **options), minutes=25)))
-
-    return alerts
+def alerts_for(tmp_path):
+    """A function that returns the names of the alerts that ever fire for some time series."""
+    return lambda series: set(firing_alerts(tmp_path, series))
 
 
-def seen(name, way):
-    """Return the frames of a recording as somebody captured it."""
-    return CAPTURE_METHODS[way](load_recording(name)).files[0]
+@pytest.fixture
+def recorded(tmp_path):
+    """A function that returns the messages in a recording of real nodes, as a capture method would see them."""
+
+    def messages(name, capture_method):
+        (frames,) = capture_method(load_recording(name)).files
+        return read_messages(write_frames(frames, tmp_path / "captured.pcapng"))
+
+    return messages
+
+
+def alerts_ever_and_at_end(folder, series):
+    times_by_alert = firing_alerts(folder, series)
+    end = f"{last_minute(series)}m"
+    return set(times_by_alert), {name for name, times in times_by_alert.items() if end in times}
+
+
+def paging(alerts):
+    return alerts & {rule["alert"] for rule in alert_rules() if rule["labels"]["severity"] == "critical"}
+
+
+# --- captures of real nodes ---
 
 
 @needs_promtool
 @pytest.mark.parametrize(
-    "way",
-    [
-        "whole",
-        "another host",
-        pytest.param("every second host", marks=needs_time),
-        pytest.param("each frame three times", marks=needs_time),
-    ],
+    "method", ["another host", long("whole"), long("every second host"), long("each frame three times")]
 )
-def test_no_alert_fires_for_a_healthy_cluster(fired, way):
-    assert fired(seen("healthy", way)) == set()
+def test_no_alert_fires_for_a_healthy_cluster(alerts_for, recorded, method):
+    assert alerts_for(series_of(recorded("healthy", CAPTURE_METHODS[method]))) == set()
 
 
 @needs_promtool
-@pytest.mark.parametrize("name", ["rollout-of-a-deployment", "after-a-rollout", "decommissioned"])
-def test_no_alert_fires_during_or_after_a_rollout(fired, name):
-    assert fired(DIAGNOSIS_CAPTURES / "faults" / f"{name}.pcap.xz") == set()
+@pytest.mark.parametrize("name", ["decommissioned", long("rollout-of-a-deployment"), long("after-a-rollout")])
+def test_no_alert_fires_during_or_after_a_rollout(alerts_for, name):
+    assert alerts_for(series_of(read_messages(FAULTS / f"{name}.pcap.xz"))) == set()
 
 
 @needs_promtool
 @pytest.mark.parametrize(
-    ("name", "way", "alerts"),
+    ("fault", "method", "expected"),
     [
-        pytest.param("split", "whole", {"ChitchatSplit"}, marks=needs_time),
         ("split", "another host", {"ChitchatSplit"}),
-        pytest.param("split", "the faulty host", {"ChitchatSplit"}, marks=needs_time),
-        pytest.param("killed", "whole", DEAD, marks=needs_time),
-        ("killed", "another host", DEAD),
-        # this host has no other node, so no message passes
-        pytest.param("killed", "the faulty host", {*DEAD, "ChitchatSilent"}, marks=needs_time),
+        long("split", "whole", {"ChitchatSplit"}),
+        long("split", "the faulty host", {"ChitchatSplit"}),
+        ("killed", "another host", DEAD_NODE_ALERTS),
+        long("killed", "whole", DEAD_NODE_ALERTS),
+        # The killed node was the only one on its host, so that exporter also stops seeing messages.
+        long("killed", "the faulty host", {*DEAD_NODE_ALERTS, "ChitchatSilent"}),
     ],
 )
-def test_fault_fires_its_alert_wherever_it_is_captured(fired, name, way, alerts):
-    assert fired(seen(name, way)) == alerts
+def test_fault_fires_its_alert_wherever_it_is_captured(alerts_for, recorded, fault, method, expected):
+    assert alerts_for(series_of(recorded(fault, CAPTURE_METHODS[method]))) == expected
 
 
-def ever_and_at_the_end(folder, capture, minutes=25):
-    """Return which alerts fire for a capture at any time, and which at its end."""
-    stored = to_time_series(scrape_capture(read_messages(capture)), minutes=minutes)
-    last = f"{max(map(len, stored.values())) * SCRAPE_INTERVAL // 60 - 1}m"
-    found = firing_alerts(folder, stored)
-    return set(found), {name for name, minutes in found.items() if last in minutes}
+ALERTS_BY_CAPTURE = {
+    DIAGNOSIS_CAPTURES / "one-name-two-living.pcap.gz": {"ChitchatSameName"},
+    DIAGNOSIS_CAPTURES / "far-node.pcapng.gz": {"ChitchatSlow"},
+    DIAGNOSIS_CAPTURES / "old-node-asked-in-v1.pcap.gz": {"ChitchatIgnored"},
+    FAULTS / "alone.pcap.xz": {"ChitchatAlone"},
+    FAULTS / "seed-leads-back.pcap.xz": {"ChitchatAlone"},
+    FAULTS / "two-clusters-of-one-name.pcap.xz": {"ChitchatApart"},
+    FAULTS / "cut-off-from-two.pcap.xz": {"ChitchatNotRead"},
+    FAULTS / "large-answers-lost.pcap.xz": {"ChitchatNotRead"},
+    FAULTS / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", *DEAD_NODE_ALERTS},
+    FAULTS / "gone-before-the-capture.pcap.xz": {"ChitchatMemberDead"},
+    FAULTS / "same-generation.pcap.xz": DEAD_NODE_ALERTS,
+    FAULTS / "stands-still-again.pcap.xz": {"ChitchatSlow"},
+    HERE / "losing.pcap.xz": {"ChitchatNotRead"},
+    HERE / "two-of-four-killed.pcap.xz": {"ChitchatMembersLost", *DEAD_NODE_ALERTS},
+}
 
 
 @needs_promtool
-@needs_time
-@pytest.mark.parametrize("capture", FAULTS, ids=lambda path: path.name)
+@pytest.mark.long
+@pytest.mark.parametrize("capture", ALERTS_BY_CAPTURE, ids=lambda path: path.name)
 def test_lasting_fault_keeps_firing_exactly_its_own_alerts(tmp_path, capture):
-    assert ever_and_at_the_end(tmp_path, capture) == (FAULTS[capture], FAULTS[capture])
+    ever, at_end = alerts_ever_and_at_end(tmp_path, series_of(read_messages(capture)))
+    assert ever == at_end == ALERTS_BY_CAPTURE[capture]
 
 
 @needs_promtool
-@needs_time
+@pytest.mark.long
 def test_alerts_resolve_once_their_fault_is_over(tmp_path):
-    """A node stands still for 16 s, which are eight minutes for Prometheus."""
-    lasting = {"ChitchatStuck", "ChitchatBadCluster", "ChitchatResets"}
-    ever = lasting | {"ChitchatSplit", "ChitchatMemberDead"}
-    assert ever_and_at_the_end(tmp_path, STORY_PCAP, minutes=40) == (ever, lasting)
+    """In this capture, a partition and a paused node both recover. The other faults last until the end."""
+    ever, at_end = alerts_ever_and_at_end(tmp_path, series_of(read_messages(STORY_PCAP), minutes=40))
+    assert at_end == {"ChitchatStuck", "ChitchatBadCluster", "ChitchatResets"}
+    assert ever - at_end == {"ChitchatSplit", "ChitchatMemberDead"}
 
 
 @needs_promtool
-@needs_time
+@pytest.mark.long
 def test_flapping_alert_resolves_when_the_stalls_stop(tmp_path):
     """One node stalls three times in the first half of the capture, and another keeps restarting in the second."""
-    ever, at_the_end = ever_and_at_the_end(tmp_path, DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")
-    assert (ever, at_the_end) == ({"ChitchatFlapping", "ChitchatRestarting"}, {"ChitchatRestarting"})
+    ever, at_end = alerts_ever_and_at_end(tmp_path, series_of(read_messages(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")))
+    assert ever == {"ChitchatFlapping", "ChitchatRestarting"}
+    assert at_end == {"ChitchatRestarting"}
 
 
 @needs_promtool
-@needs_time
-def test_exporter_that_misses_messages_fires_an_exporter_alert(fired):
-    assert fired(with_random_loss(0.15)(load_recording("healthy")).files[0]) == {"ChitchatExporterBlind"}
-    assert fired(seen("healthy", "whole"), dropped=3) == {"ChitchatExporterLoses"}
+@pytest.mark.parametrize(
+    ("capture", "expected"),
+    [
+        long(PCAPS / "quickwit-healthy.pcap.gz", set(), id="healthy"),
+        # Several pods are down at once for a few seconds, which are minutes for Prometheus.
+        long(PCAPS / "quickwit-rolling-restart.pcap.gz", {"ChitchatMembersLost"}, id="rolling restart"),
+        pytest.param(HERE / "quickwit-scaled-down.pcap.xz", {"ChitchatMemberDead"}, id="scale-down"),
+    ],
+)
+def test_routine_operations_on_a_real_quickwit_cluster_do_not_page(alerts_for, capture, expected):
+    alerts = alerts_for(series_of(read_messages(capture)))
+    assert alerts == expected
+    assert paging(alerts) == set()
 
 
 @needs_promtool
-def test_silent_alert_only_fires_if_no_exporter_sees_messages(tmp_path):
-    """It has never seen a message. That one host of several has no node is no fault."""
-    nothing = [families(Tally(), Counters(), 0, 0)] * 4
-    assert set(firing_alerts(tmp_path, to_time_series(nothing, minutes=10))) == {"ChitchatSilent"}
-    others = to_time_series(scrape_capture(read_messages(FIVE_NODES_PCAP)), "host-2", minutes=10)
-    assert set(firing_alerts(tmp_path, to_time_series(nothing, minutes=10) | others)) == set()
+def test_dead_metastore_in_a_real_quickwit_cluster_pages(alerts_for):
+    alerts = alerts_for(series_of(read_messages(PCAPS / "quickwit-metastore-killed.pcap.gz")))
+    assert alerts == DEAD_NODE_ALERTS
+    assert paging(alerts) == {"ChitchatMemberStaysDead"}
 
 
-@needs_promtool
-def test_exporter_gone_alert_only_fires_if_all_exporters_are_gone(tmp_path):
-    one, other = (f'chitchat_exporter_info{{job="chitchat",instance="{name}"}}' for name in "ab")
-    gone = [1] * 4 + [math.nan] * 36
-    assert set(firing_alerts(tmp_path, {one: gone, other: gone})) == {"ChitchatExporterGone"}
-    assert set(firing_alerts(tmp_path, {one: gone, other: [1] * 40})) == set()
+# --- scripted messages ---
 
 
-class Sent(ScriptedEngine):
-    """Messages made by hand."""
+class Script(ScriptedEngine):
+    """Collects scripted messages instead of feeding them to an engine."""
 
     def __post_init__(self):
         self.messages = []
@@ -172,125 +188,228 @@ class Sent(ScriptedEngine):
         self.messages.append(message)
 
 
-def quickwit(ends, not_ready=()):
-    """Return 75 s of a Quickwit cluster with five searchers. ``ends``: the second at which a node falls silent."""
+def quickwit_cluster(stop_seconds=None, not_ready=None):
+    """Return 75 s of an indexer's gossip with a metastore and five searchers.
+
+    ``stop_seconds`` maps the names of nodes to the second after which they stop. ``not_ready`` is the name of a node.
+    """
+    stop_seconds = stop_seconds or {}
     names = ["indexer-0", "metastore-5d8f7c9b6-x2k4p", *(f"searcher-{number}" for number in range(5))]
-    first, *others = nodes = [ScriptedNode(number, name=name) for number, name in enumerate(names, 1)]
-    engine = Sent()
-    for second in range(75):
-        said = {
-            node: Entry(heartbeat=20 * min(second, ends.get(node.name, second)) + 20, max_version=1) for node in nodes
-        }
-        for other in others:
-            if second == 0:
-                readiness = "NOT_READY" if other.name in not_ready else "READY"
-                engine.syn(first, other, {**said, other: Entry(heartbeat=20)})
-                engine.syn_ack(other, first, said, Section(other, [("readiness", readiness, 1, "Set")]))
-                engine.ack(first, other)
-                continue
-            engine.syn(first, other, said)
-            if second <= ends.get(other.name, second):
-                engine.syn_ack(other, first, said)
-                engine.ack(first, other)
-        engine.wait(1000)
-    return engine.messages
+    nodes = [ScriptedNode(number, name=name) for number, name in enumerate(names, 1)]
+    indexer, *peers = nodes
+    script = Script()
+
+    def digest_at(second):
+        uptimes = {node: min(second, stop_seconds.get(node.name, math.inf)) for node in nodes}
+        return {node: Entry(heartbeat=20 * (uptime + 1), max_version=1) for node, uptime in uptimes.items()}
+
+    for peer in peers:  # In the first round, each peer sends its readiness.
+        readiness = kv("readiness", value="NOT_READY" if peer.name == not_ready else "READY", version=1)
+        script.syn(indexer, peer, {**digest_at(0), peer: Entry(heartbeat=20, max_version=0)})
+        script.syn_ack(peer, indexer, digest_at(0), Section(peer, [readiness]))
+        script.ack(indexer, peer)
+    for second in range(1, 75):
+        script.wait(1000)
+        for peer in peers:
+            script.syn(indexer, peer, digest_at(second))
+            if second <= stop_seconds.get(peer.name, math.inf):
+                script.syn_ack(peer, indexer, digest_at(second))
+                script.ack(indexer, peer)
+    return script.messages
 
 
-def pages(alerts):
-    """Return those of the alerts that wake somebody up."""
-    return alerts & {rule["alert"] for rule in alert_rules() if rule["labels"]["severity"] == "critical"}
+def two_node_gossip(*extra_members):
+    """Return 10 s of gossip between A and B. Any extra members gossip with A."""
+    script = Script()
+    for heartbeat in range(2, 12):
+        digest = dict.fromkeys((A, B, *extra_members), Entry(heartbeat=heartbeat, max_version=1))
+        for sender, receiver in ((A, B), (B, A), *((member, A) for member in extra_members)):
+            script.syn(sender, receiver, digest)
+            script.syn_ack(receiver, sender, digest)
+        script.wait(1000)
+    return script.messages
 
 
 @needs_promtool
+@pytest.mark.long
 @pytest.mark.parametrize(
-    ("capture", "alerts"),
+    "stop_seconds",
     [
-        pytest.param(PCAPS / "quickwit-healthy.pcap.gz", set(), marks=needs_time),
-        # several pods are replaced at once, and these seconds are minutes for Prometheus
-        pytest.param(PCAPS / "quickwit-rolling-restart.pcap.gz", {"ChitchatMembersLost"}, marks=needs_time),
-        (HERE / "quickwit-scaled-down.pcap.xz", {"ChitchatMemberDead"}),
-        (PCAPS / "quickwit-metastore-killed.pcap.gz", DEAD),
+        pytest.param({"searcher-4": 15, "searcher-3": 15, "searcher-2": 15}, id="all at once"),
+        pytest.param({"searcher-4": 15, "searcher-3": 25, "searcher-2": 35}, id="one by one"),
     ],
-    ids=["healthy", "rolling restart", "scale-down", "metastore killed"],
 )
-def test_real_quickwit_cluster_only_pages_for_a_dead_metastore(fired, capture, alerts):
-    assert fired(capture) == alerts
-    assert bool(pages(alerts)) == ("metastore" in capture.name)
-
-
-@needs_promtool
-@needs_time
-@pytest.mark.parametrize("apart", [0, 10])
-def test_large_scale_down_warns_but_does_not_page(fired, apart):
-    alerts = fired(quickwit({f"searcher-{4 - place}": 15 + apart * place for place in range(3)}))
+def test_large_scale_down_warns_but_does_not_page(alerts_for, stop_seconds):
+    alerts = alerts_for(series_of(quickwit_cluster(stop_seconds)))
     assert {"ChitchatMemberDead", "ChitchatMembersLost"} <= alerts
-    assert not pages(alerts)
+    assert paging(alerts) == set()
 
 
 @needs_promtool
-@needs_time
-def test_dead_pod_in_the_middle_of_a_stateful_set_pages(fired):
-    assert pages(fired(quickwit({"searcher-1": 15}))) == {"ChitchatMemberStaysDead"}
+@pytest.mark.long
+def test_dead_pod_in_the_middle_of_a_stateful_set_pages(alerts_for):
+    """A scale-down would have removed the pods with the highest numbers."""
+    alerts = alerts_for(series_of(quickwit_cluster(stop_seconds={"searcher-1": 15})))
+    assert paging(alerts) == {"ChitchatMemberStaysDead"}
 
 
 @needs_promtool
-@needs_time
-def test_node_that_stays_not_ready_pages(fired):
-    assert pages(fired(quickwit({}, not_ready={"searcher-1"}))) == {"ChitchatNotReady"}
+@pytest.mark.long
+def test_node_that_stays_not_ready_pages(alerts_for):
+    alerts = alerts_for(series_of(quickwit_cluster(not_ready="searcher-1")))
+    assert paging(alerts) == {"ChitchatNotReady"}
 
 
 @needs_promtool
-@needs_time
-def test_scripted_faults_fire_their_alerts(fired, tmp_path):
-    away, engine = ScriptedNode(3, advertised="0.0.0.0:7280"), Sent()
-    for beat in range(2, 12):
-        for one, other in ((A, B), (B, A), (away, A)):
-            engine.syn(one, other, dict.fromkeys((A, B, away), Entry(heartbeat=beat, max_version=1)))
-            engine.syn_ack(other, one, dict.fromkeys((A, B, away), Entry(heartbeat=beat, max_version=1)))
-        engine.wait(1000)
-    assert "ChitchatBadAddress" in fired(engine.messages)
-    fast = Sent()
-    for beat in range(10, 50):
-        said = {A: Entry(heartbeat=beat, max_version=10 * beat), B: Entry(heartbeat=beat, max_version=1)}
-        fast.syn(A, B, said)
-        fast.syn_ack(B, A, {**said, A: Entry(heartbeat=beat, max_version=10 * beat - 80)})
-        fast.ack(A, B)
-        fast.wait(1000)
-    assert fired(fast.messages) == {"ChitchatBehind"}
-    garbage = [CapturedMessage(each.datagram._replace(data=b"S\xb0\x00\x09")) for each in engine.messages[:9]]
-    assert "ChitchatRefused" in fired(garbage + engine.messages[9:])
-    many = Sent()
+@pytest.mark.long
+def test_advertising_0_0_0_0_fires_the_bad_address_alert(alerts_for):
+    misconfigured = ScriptedNode(3, advertised="0.0.0.0:7280")
+    assert "ChitchatBadAddress" in alerts_for(series_of(two_node_gossip(misconfigured)))
+
+
+@needs_promtool
+@pytest.mark.long
+def test_invalid_messages_fire_the_refused_alert(alerts_for):
+    messages = two_node_gossip()
+    unknown_type = b"S\xb0\x00\x09"
+    messages[:6] = [CapturedMessage(message.datagram._replace(data=unknown_type)) for message in messages[:6]]
+    assert "ChitchatRefused" in alerts_for(series_of(messages))
+
+
+@needs_promtool
+@pytest.mark.long
+def test_observer_that_never_catches_up_fires_the_behind_alert(alerts_for):
+    script = Script()
+    for second in range(10, 50):  # A makes 10 changes per second, and B stays 8 seconds behind.
+        b_entry = Entry(heartbeat=second, max_version=1)
+        script.syn(A, B, {A: Entry(heartbeat=second, max_version=10 * second), B: b_entry})
+        script.syn_ack(B, A, {A: Entry(heartbeat=second, max_version=10 * (second - 8)), B: b_entry})
+        script.ack(A, B)
+        script.wait(1000)
+    assert alerts_for(series_of(script.messages)) == {"ChitchatBehind"}
+
+
+@needs_promtool
+@pytest.mark.long
+def test_more_than_16_clusters_fire_the_flooded_alert(alerts_for):
+    script = Script()
     for number in range(100):
-        many.syn(A, B, {A: Entry(heartbeat=number + 2, max_version=1)}, cluster_id=f"c{number % 20}")
-        many.wait(100)
-    assert "ChitchatExporterFlooded" in fired(many.messages)
-    healthy = to_time_series(scrape_capture(read_messages(FIVE_NODES_PCAP)), minutes=25)
-    quick = re.compile(r"le='(0|1|2|3|5|10|20|30)\.")
-    late = {name: [0.0] * len(each) if quick.search(name) else each for name, each in healthy.items()}
-    assert set(firing_alerts(tmp_path, late)) == {"ChitchatPropagationSlow"}
-    unread = {
-        name: [60.0 * scrape for scrape in range(len(each))] if "not_read" in name else each
-        for name, each in healthy.items()
+        script.syn(A, B, {A: Entry(heartbeat=number + 2, max_version=1)}, cluster_id=f"c{number % 20}")
+        script.wait(100)
+    assert "ChitchatExporterFlooded" in alerts_for(series_of(script.messages))
+
+
+# --- edited time series ---
+
+
+@needs_promtool
+@pytest.mark.long
+def test_propagation_slower_than_30_seconds_fires_its_alert(alerts_for):
+    series = series_of(read_messages(FIVE_NODES_PCAP))
+    for name, values in series.items():
+        bucket = re.search(r"le='([\d.]+)'", name)
+        if bucket and float(bucket[1]) <= 30:
+            series[name] = [0] * len(values)
+    assert alerts_for(series) == {"ChitchatPropagationSlow"}
+
+
+@needs_promtool
+@pytest.mark.long
+def test_steady_rate_of_unread_messages_fires_the_not_read_alert(alerts_for):
+    series = series_of(read_messages(FIVE_NODES_PCAP))
+    for name, values in series.items():
+        if name.startswith("chitchat_not_read_total"):
+            series[name] = [60 * scrape for scrape in range(len(values))]
+    assert alerts_for(series) == {"ChitchatNotRead"}
+
+
+def assert_digest_alert(folder, digest_sizes, is_firing_at):
+    """Check when ChitchatDigestNearLimit fires. ``digest_sizes`` has one value per minute, in promtool's notation."""
+    (rule,) = (rule for rule in alert_rules() if rule["alert"] == "ChitchatDigestNearLimit")
+    summary = re.sub(r"{{.*?}}", "prod", rule["annotations"]["summary"].replace("{{ $value }}", "60000"))
+    alert = {"exp_labels": {**rule["labels"], "cluster": "prod"}, "exp_annotations": {"summary": summary}}
+    test = {
+        "interval": "1m",
+        "input_series": [
+            {"series": 'chitchat_digest_bytes{cluster="prod",instance="a"}', "values": digest_sizes},
+            {"series": 'chitchat_digest_limit_bytes{instance="a"}', "values": "65507x120"},
+        ],
+        "alert_rule_test": [
+            {"eval_time": time, "alertname": rule["alert"], "exp_alerts": [alert] if is_firing else []}
+            for time, is_firing in is_firing_at.items()
+        ],
     }
-    assert set(firing_alerts(tmp_path, unread)) == {"ChitchatNotRead"}
+    result = run_rule_test(folder, test)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
-@pytest.mark.parametrize(("way", "nodes"), [("whole", 4), ("another host", 1)])
-def test_nodes_captured_counts_the_nodes_whose_traffic_is_visible(tmp_path, way, nodes):
-    stored = to_time_series(
-        scrape_capture(read_messages(write_frames(seen("healthy", way), tmp_path / "captured.pcapng")))
-    )
-    last = {name.partition("{")[0]: samples[-1] for name, samples in stored.items()}
-    assert last["chitchat_nodes_captured"] == nodes
-    assert last["chitchat_captured_ratio"] == 1
+@needs_promtool
+def test_digest_near_limit_alert_does_not_fire_at_58000_bytes(tmp_path):
+    assert_digest_alert(tmp_path, "30000x90 58000x30", is_firing_at={"1h": False, "2h": False})
+
+
+@needs_promtool
+def test_digest_near_limit_alert_fires_at_once_and_outlasts_the_traffic(tmp_path):
+    """The digest reaches 60,000 bytes after ten minutes. Two minutes later, the nodes panic and stop sending."""
+    is_firing_at = {"9m": False, "10m": True, "60m": True, "90m": False}
+    assert_digest_alert(tmp_path, "30000x9 60000x1 0x100", is_firing_at)
+
+
+# --- the exporter itself ---
+
+
+@needs_promtool
+@pytest.mark.long
+def test_missing_15_percent_of_the_traffic_fires_the_exporter_blind_alert(alerts_for, recorded):
+    assert alerts_for(series_of(recorded("healthy", with_random_loss(0.15)))) == {"ChitchatExporterBlind"}
+
+
+@needs_promtool
+@pytest.mark.long
+def test_kernel_drops_fire_the_exporter_loses_alert(alerts_for):
+    assert alerts_for(series_of(read_messages(THREE_NODES_PCAP), dropped_per_second=3)) == {"ChitchatExporterLoses"}
+
+
+@needs_promtool
+def test_silent_alert_only_fires_if_no_exporter_sees_messages(alerts_for):
+    """A lone silent exporter is probably on the wrong interface. One of several may have no node on its host."""
+    silent = to_time_series([families(Tally(), Counters(), dropped=0, now=0)], "host-1", minutes=5)
+    busy = to_time_series(scrape_capture(read_messages(THREE_NODES_PCAP)), "host-2", minutes=5)
+    assert alerts_for(silent) == {"ChitchatSilent"}
+    assert alerts_for(silent | busy) == set()
+
+
+@needs_promtool
+def test_exporter_gone_alert_only_fires_if_all_exporters_are_gone(alerts_for):
+    first, second = (f'chitchat_exporter_info{{job="chitchat",instance="{host}"}}' for host in ("host-1", "host-2"))
+    stays = [1] * 40
+    disappears = [1] * 4 + [math.nan] * 36
+    assert alerts_for({first: disappears, second: disappears}) == {"ChitchatExporterGone"}
+    assert alerts_for({first: disappears, second: stays}) == set()
+
+
+@pytest.mark.parametrize(("method", "visible_nodes"), [("whole", 4), ("another host", 1)])
+def test_nodes_captured_counts_the_nodes_whose_traffic_is_visible(recorded, method, visible_nodes):
+    series = series_of(recorded("healthy", CAPTURE_METHODS[method]), minutes=0)
+    last_values = {name.partition("{")[0]: values[-1] for name, values in series.items()}
+    assert last_values["chitchat_nodes_captured"] == visible_nodes
+    assert last_values["chitchat_captured_ratio"] == 1
+
+
+# --- completeness ---
+
+KINDS_WITHOUT_AN_ALERT = {
+    "address-taken",  # only a note
+    "digest-limit",  # ChitchatDigestNearLimit looks at the size itself
+}
 
 
 def test_every_kind_of_problem_that_needs_an_operator_has_an_alert():
-    asked = " ".join(rule["expr"].partition("unless")[0] for rule in alert_rules())
-    silent = {kind for kind in KINDS if not re.search(rf'kind=~?"([^"]*\|)?{kind}["|]', asked)}
-    assert silent == {"address-taken", "digest-limit"}, "notes, and what ChitchatDigestNearLimit measures"
+    conditions = " ".join(rule["expr"].partition("unless")[0] for rule in alert_rules())
+    kinds_with_an_alert = {kind for kinds in re.findall(r'kind=~?"([^"]*)"', conditions) for kind in kinds.split("|")}
+    assert set(KINDS) - kinds_with_an_alert == KINDS_WITHOUT_AN_ALERT
 
 
 def test_every_alert_has_a_test():
-    tests = Path(__file__).read_text("utf-8") + (HERE / "test_dashboards.py").read_text("utf-8")
-    assert not {rule["alert"] for rule in alert_rules()} - set(re.findall(r'"(Chitchat\w+)"', tests))
+    mentioned_here = set(re.findall(r'"(Chitchat\w+)"', Path(__file__).read_text("utf-8")))
+    assert {rule["alert"] for rule in alert_rules()} - mentioned_here == set()

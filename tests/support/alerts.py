@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Which alerts fire for a captured cluster.
+"""Works out which alerts in dashboards/alerts.yml would fire for a captured cluster.
 
-The exporter's own code turns the capture into metrics, once for each second. Prometheus gets these as scrapes that are
-half a minute apart: captures are short, and many alerts wait some minutes. So counters rise 30 times as much, which
-keeps their rates. After the end of the capture, everything goes on as it was.
+The exporter's own code computes the metrics once per second of the capture, and promtool evaluates the alert rules on
+them. Our captures are short, while many alerts wait for several minutes, so each second is stretched into a scrape
+interval of 30 seconds. Counters are multiplied by the same factor to keep their rates. After the capture ends, gauges
+keep their last value and counters keep their last rate.
 """
 
 from __future__ import annotations
@@ -15,11 +16,13 @@ import re
 import subprocess
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 import yaml
 from prometheus_client.metrics_core import Metric as Family
+from prometheus_client.samples import Sample
 
 from scapy_chitchat.capture import CapturedMessage, Counters
 from scapy_chitchat.metrics.families import families
@@ -34,85 +37,109 @@ needs_promtool = needs_programs(PROMTOOL)
 
 SECOND = 10**9
 SCRAPE_INTERVAL = 30
-"""Seconds of Prometheus for each second of a capture."""
+"""How many seconds pass for Prometheus during one second of a capture."""
 
 LAST_MESSAGE = "chitchat_last_message_timestamp_seconds"
-MISSING = float("nan")
+MISSING = math.nan
 
 Series = dict[str, list[float]]
-"""The samples of each metric with its labels."""
+"""One value per scrape for each time series, by a name such as ``chitchat_members{state='dead'}``."""
 
 
+@cache
 def alert_rules() -> list[dict[str, Any]]:
-    """The alerts."""
     return [rule for group in yaml.safe_load(ALERTS_FILE.read_text("utf-8"))["groups"] for rule in group["rules"]]
 
 
 def scrape_capture(captured: Iterable[CapturedMessage], dropped: int = 0) -> Iterator[list[Family]]:
-    """The metrics at each second of a capture. ``dropped``: frames that the kernel drops in each second."""
-    sightings, tally, due, lost = Sightings(live=True), Tally(), 0, 0
+    """Yield the metrics after each second of a capture. ``dropped`` simulates that many kernel drops per second."""
+    sightings, tally = Sightings(live=True), Tally()
+    next_scrape = total_dropped = 0
     for sighting in captured:
-        now = sighting.datagram.nanoseconds
-        due = due or now + SECOND
-        while now >= due:
-            for message in sightings.release(due):
+        next_scrape = next_scrape or sighting.nanoseconds + SECOND
+        while sighting.nanoseconds >= next_scrape:
+            for message in sightings.release(next_scrape):
                 tally.take(message)
-            lost += dropped
-            yield families(tally, Counters(), lost, due, per_node=True)
-            due += SECOND
+            total_dropped += dropped
+            yield families(tally, Counters(), total_dropped, next_scrape, per_node=True)
+            next_scrape += SECOND
         for message in sightings.take(sighting):
             tally.take(message)
 
 
 def to_time_series(scraped: Iterable[list[Family]], instance: str = "host-1", minutes: int = 0) -> Series:
-    """What Prometheus stores of these scrapes; its clock begins at 0. ``minutes``: how long it goes on, at least."""
-    found: defaultdict[str, list[float]] = defaultdict(list)
-    first = 0.0
-    for place, made in enumerate(scraped):
-        for family in made:
-            for each in family.samples:
-                labels = {**each.labels, "instance": instance, "job": "chitchat"}
-                name = f"{each.name}{{{','.join(f'{key}={value!r}' for key, value in sorted(labels.items()))}}}"
-                value = each.value
-                if each.name == LAST_MESSAGE and value:
-                    first = first or value
-                    value = 1 + (value - first) * SCRAPE_INTERVAL
+    """Return what Prometheus would store, on a clock that starts at 0. The series last for at least ``minutes``."""
+    series: defaultdict[str, list[float]] = defaultdict(list)
+    first_message_time = 0.0
+    for scrape_number, scrape in enumerate(scraped):
+        for family in scrape:
+            for sample in family.samples:
+                value = sample.value
+                if sample.name == LAST_MESSAGE and value:
+                    first_message_time = first_message_time or value
+                    value = 1 + (value - first_message_time) * SCRAPE_INTERVAL  # 0 would mean "never"
                 elif family.type in ("counter", "histogram"):
                     value *= SCRAPE_INTERVAL
-                samples = found[name]
-                samples += [MISSING] * (place - len(samples))
-                samples.append(value)
-    length = max(map(len, found.values()))
-    for name, samples in found.items():
-        rises = name.partition("{")[0].endswith(("_total", "_bucket", "_count", "_sum", LAST_MESSAGE))
-        step = (samples[-1] - samples[-4]) / 3 if rises and length > 3 else 0
-        if len(samples) == length:
-            samples += [samples[-1] + step * more for more in range(1, minutes * 60 // SCRAPE_INTERVAL - length + 1)]
-    return found
+                values = series[_series_name(sample, instance)]
+                values += [MISSING] * (scrape_number - len(values))
+                values.append(value)
+
+    scrapes = max(map(len, series.values()))
+    for name, values in series.items():
+        if len(values) == scrapes:  # a series that has disappeared doesn't come back
+            _extrapolate(name, values, length=minutes * 60 // SCRAPE_INTERVAL)
+    return series
+
+
+def _series_name(sample: Sample, instance: str) -> str:
+    labels = {**sample.labels, "instance": instance, "job": "chitchat"}
+    selector = ",".join(f"{name}={value!r}" for name, value in sorted(labels.items()))
+    return f"{sample.name}{{{selector}}}"
+
+
+def _extrapolate(name: str, values: list[float], length: int) -> None:
+    """Extend a series. One that only increases continues at the average rate of its last three intervals."""
+    is_increasing = name.partition("{")[0].endswith(("_total", "_bucket", "_count", "_sum", LAST_MESSAGE))
+    step = (values[-1] - values[-4]) / 3 if is_increasing and len(values) > 3 else 0
+    values += [values[-1] + step * number for number in range(1, length - len(values) + 1)]
+
+
+def last_minute(stored: Series) -> int:
+    """Return the last minute at which ``firing_alerts`` looks for alerts."""
+    return max(map(len, stored.values())) * SCRAPE_INTERVAL // 60 - 1
 
 
 def firing_alerts(folder: Path, stored: Series) -> dict[str, list[str]]:
-    """The alerts that promtool finds firing, and the minutes in which each does."""
-    length = max(map(len, stored.values()))
-    names = [rule["alert"] for rule in alert_rules()]
-    case = {
+    """Return the name of each alert that ever fires, with the times at which it does, such as "7m".
+
+    promtool can only check expectations, so we tell it to expect no alerts at all and read its complaints.
+    """
+    expressions = " ".join(rule["expr"] for rule in alert_rules())
+    used_series = {name: values for name, values in stored.items() if name.partition("{")[0] in expressions}
+    test = {
         "interval": f"{SCRAPE_INTERVAL}s",
         "input_series": [
-            {"series": name, "values": " ".join("_" if math.isnan(each) else f"{each:.6f}" for each in samples)}
-            for name, samples in stored.items()
+            {"series": name, "values": " ".join("_" if math.isnan(value) else f"{value:.6f}" for value in values)}
+            for name, values in used_series.items()
         ],
         "alert_rule_test": [
-            {"eval_time": f"{minute}m", "alertname": name, "exp_alerts": []}
-            for minute in range(1, length * SCRAPE_INTERVAL // 60)
-            for name in names
+            {"eval_time": f"{minute}m", "alertname": rule["alert"], "exp_alerts": []}
+            for minute in range(1, last_minute(stored) + 1)
+            for rule in alert_rules()
         ],
     }
+    result = run_rule_test(folder, test)
+    output = result.stdout + result.stderr
+    times_by_alert: defaultdict[str, list[str]] = defaultdict(list)
+    for name, time in re.findall(r"alertname: ?(\w+), time: ?(\w+)", output):
+        times_by_alert[name].append(time)
+    assert times_by_alert or result.returncode == 0, output
+    return times_by_alert
+
+
+def run_rule_test(folder: Path, test: dict[str, Any]) -> subprocess.CompletedProcess[str]:
+    """Run ``promtool test rules`` on one test group, evaluating the rules once per interval of its input."""
     path = folder / "alerts_test.yml"
-    tests = {"rule_files": [str(ALERTS_FILE)], "evaluation_interval": f"{SCRAPE_INTERVAL}s", "tests": [case]}
-    path.write_text(json.dumps(tests))
-    done = subprocess.run([PROMTOOL, "test", "rules", path], capture_output=True, text=True, check=False)
-    found: defaultdict[str, list[str]] = defaultdict(list)
-    for name, minute in re.findall(r"alertname: ?(\w+), time: ?(\w+)", done.stdout + done.stderr):
-        found[name].append(minute)
-    assert found or done.returncode == 0, done.stdout + done.stderr
-    return found
+    contents = {"rule_files": [str(ALERTS_FILE)], "evaluation_interval": test["interval"], "tests": [test]}
+    path.write_text(json.dumps(contents))  # JSON is valid YAML, and much faster to write
+    return subprocess.run([PROMTOOL, "test", "rules", path], capture_output=True, text=True, check=False)
