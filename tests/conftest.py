@@ -29,15 +29,15 @@ from tests.support.private_network import enter_private_network
 from tests.support.udp import UdpReceiver
 
 NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL)
-"""How the reason of a skip names the processor, or the kernel, as what is missing."""
+"""If the reason for a skip contains one of these, installing something wouldn't help, so CI allows the skip."""
 
 _FORCE_COLOURS = ("GITHUB_ACTIONS", "FORCE_COLOR", "PY_COLORS", "TTY_COMPATIBLE")
-"""With these variables, typer or rich write colours even into a pipe."""
+"""These environment variables make typer or rich use colours even in a pipe."""
 
 
 @pytest.fixture(scope="session")
 def captures() -> list[Path]:
-    """All captures."""
+    """The paths of all the captures ``pcaps/v*``."""
     return capture_paths()
 
 
@@ -47,7 +47,7 @@ def captures() -> list[Path]:
     ids=capture_id,
 )
 def capture(request: pytest.FixtureRequest) -> Path:
-    """Each capture."""
+    """Runs the test once for each of those captures. All but the smallest are marked ``long``."""
     path: Path = request.param
     return path
 
@@ -63,7 +63,10 @@ def namespaces() -> None:
 
 @pytest.fixture(scope="session")
 def verdicts() -> list[dict[str, Any]]:
-    """Messages, as ``hex``, with what a real node read of them, its Debug text, as ``0.13``."""
+    """What a real node made of many valid and invalid messages.
+
+    In each dict, "hex" is the message. "0.13" is that version's debug output for it, or None if it dropped the message.
+    """
     with gzip.open(ROOT / "tests" / "verdicts.jsonl.gz", "rt", encoding="utf-8") as lines:
         return [json.loads(line) for line in lines]
 
@@ -117,7 +120,7 @@ def short_fuzzer_waits(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(scope="session")
 def peer() -> Path:
-    """The program in tests/peer."""
+    """The path of the program in tests/peer, which runs real nodes. The test is skipped if it hasn't been built."""
     try:
         return peer_program()
     except NoPeer as missing:
@@ -126,28 +129,25 @@ def peer() -> Path:
 
 @pytest.fixture(scope="session")
 def ask_oracle(peer: Path) -> Callable[[list[bytes]], list[dict[str, Any]]]:
-    """A function that gives the answers of chitchat 0.13 to messages, with its own encoding of what it read."""
+    """A function that has chitchat 0.13 decode some messages and encode them again, and returns its results."""
 
     def ask(messages: list[bytes]) -> list[dict[str, Any]]:
         command = [str(peer), "oracle", "--version", "0.13", "--reencode"]
         lines = "".join(message.hex() + "\n" for message in messages)
-        answer = subprocess.run(command, input=lines, capture_output=True, text=True, check=True)
-        return [json.loads(line) for line in answer.stdout.splitlines()]
+        result = subprocess.run(command, input=lines, capture_output=True, text=True, check=True)
+        return [json.loads(line) for line in result.stdout.splitlines()]
 
     return ask
 
 
 def pytest_configure() -> None:
-    """Undo what is inherited and slows or stops tests.
-
-    Tests start hundreds of commands, each of which would compile the package anew. Background jobs of a shell ignore
-    SIGINT, those of nohup SIGHUP, and tests stop commands by both. The variables in ``_FORCE_COLOURS`` put
-    escape sequences into the output that tests compare.
-    """
+    """Reset the inherited settings that would slow down or break the commands that tests start."""
+    # Without cached bytecode, each of hundreds of commands would compile the package again.
     sys.dont_write_bytecode = False
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     for name in _FORCE_COLOURS:
         os.environ.pop(name, None)
+    # Tests stop commands with these signals, but a shell's background jobs ignore SIGINT, and nohup ignores SIGHUP.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     if hasattr(signal, "SIGHUP"):
         signal.signal(signal.SIGHUP, signal.SIG_DFL)
@@ -155,10 +155,10 @@ def pytest_configure() -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """In continuous integration no test is skipped: what it needs has to be installed, where that can be done."""
+    """In CI, turn a skip into a failure, unless the missing thing can't be installed."""
     report = yield
     skipped = report.skipped and not hasattr(report, "wasxfail")
-    if skipped and os.environ.get("CI") and not any(each in str(report.longrepr) for each in NOT_INSTALLABLE):
+    if skipped and os.environ.get("CI") and not any(text in str(report.longrepr) for text in NOT_INSTALLABLE):
         report.outcome = "failed"
         report.longrepr = f"skipped in CI: {report.longrepr}"
     return report

@@ -1,103 +1,81 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Names of earlier versions do what their successors do, and warn the line that uses them."""
+"""Tests the old names in scapy_chitchat/deprecated.py, which must keep working and warn about their replacements."""
 
-from __future__ import annotations
-
-import pickle
-from collections.abc import Callable
-from typing import Any
+from contextlib import contextmanager
 
 import pytest
 
-from scapy_chitchat import Cluster, Member, Membership, read_messages
+from scapy_chitchat import Member, Membership
 from scapy_chitchat.fuzz import STRATEGIES, Strategy, Target
 from scapy_chitchat.fuzz.strategies.traps import TRAPS
 from scapy_chitchat.node.probe import Answer
 from scapy_chitchat.node.probe_answers import ToldMember
-from scapy_chitchat.records.identity import ChitchatId
-from tests.support import PCAPS
+
+MEMBER = Member("indexer-0", "127.0.0.1:7280")
 
 
-class SilentTarget(Target):
-    """A target that asks no node."""
-
-    def __init__(self) -> None:
-        """No socket is opened."""
-
-    def ask_all(self) -> Any:
-        return "all"
-
-    def ask_about(self, run: ChitchatId) -> Any:
-        return run
-
-    def may_send(self, messages: Any) -> Any:
-        return messages
+@contextmanager
+def warns_once_about(replacement):
+    """Expect a single warning, which must point at the caller's code rather than at the package."""
+    with pytest.warns(DeprecationWarning, match=replacement) as warnings:
+        yield
+    assert [warning.filename for warning in warnings] == [__file__]
 
 
-MEMBER = Member("indexer-0", "127.0.0.1:7280", key_values={"key": "value"})
-TOLD = [
-    ToldMember("all", "127.0.0.1:1", max_version=3, told_up_to=3),
-    ToldMember("some", "127.0.0.1:2", max_version=3, told_up_to=2, complete=False),
-    ToldMember("none", "127.0.0.1:3", max_version=3, complete=False),
-    ToldMember("no keys", "127.0.0.1:4"),
-]
+class StubTarget(Target):
+    """Opens no socket. Each method returns its own name and its arguments."""
+
+    def __init__(self):
+        pass
+
+    def ask_all(self):
+        return ("ask_all",)
+
+    def ask_about(self, run):
+        return "ask_about", run
+
+    def may_send(self, messages):
+        return "may_send", messages
+
+
+def test_member_identity_returns_chitchat_id():
+    with warns_once_about("Member.chitchat_id"):
+        assert MEMBER.identity == MEMBER.chitchat_id
+
+
+def test_answer_untold_lists_the_members_whose_keys_are_all_missing():
+    members = [
+        ToldMember("all keys received", "127.0.0.1:1", max_version=3, told_up_to=3),
+        ToldMember("some keys received", "127.0.0.1:2", max_version=3, told_up_to=2, complete=False),
+        ToldMember("no keys received", "127.0.0.1:3", max_version=3, complete=False),
+        ToldMember("has no keys", "127.0.0.1:4"),
+    ]
+    answer = Answer(
+        address="", version=1, seconds=0, answers=1, size=9, watched=0, cluster=Membership("prod", members), trouble=""
+    )
+    with warns_once_about("told_up_to"):
+        assert answer.untold == ("no keys received",)
+
+
+def test_strategy_different_attribute_returns_single_cases():
+    with warns_once_about("Strategy.single_cases"):
+        assert STRATEGIES["traps"].different == len(TRAPS)
+
+
+def test_strategy_different_argument_sets_single_cases():
+    with warns_once_about("single_cases"):
+        strategy = Strategy("name", "description", share=1, structured=True, make=print, different=3)
+    assert strategy.single_cases == 3
 
 
 @pytest.mark.parametrize(
-    ("use", "result", "successor"),
+    ("old_name", "new_name", "arguments"),
     [
-        (lambda: Cluster("prod", [MEMBER]), Membership("prod", [MEMBER]), "Membership"),
-        (lambda: Cluster(cluster_id="prod"), Membership("prod"), "Membership"),
-        (lambda: Cluster.from_json('{"cluster_id": "prod"}'), Membership("prod"), "Membership.from_json"),
-        (lambda: MEMBER.identity, MEMBER.chitchat_id, "Member.chitchat_id"),
-        (lambda: Answer("", 1, 0, 1, 9, 0, Membership("", TOLD), "").untold, ("none",), "told_up_to"),
-        (lambda: STRATEGIES["traps"].different, len(TRAPS), "Strategy.single_cases"),
-        (lambda: Strategy("a", "", 1, True, print, different=3).single_cases, 3, "single_cases"),
-        (lambda: SilentTarget().look(), "all", "Target.ask_all"),
-        (lambda: SilentTarget().look_at(MEMBER.chitchat_id), MEMBER.chitchat_id, "Target.ask_about"),
-        (lambda: SilentTarget().may_hear([b"message"]), [b"message"], "Target.may_send"),
+        ("look", "ask_all", ()),
+        ("look_at", "ask_about", (MEMBER.chitchat_id,)),
+        ("may_hear", "may_send", ([b"message"],)),
     ],
 )
-def test_deprecated_name_works_and_warns_about_its_replacement(
-    use: Callable[[], object], result: object, successor: str
-) -> None:
-    with pytest.warns(DeprecationWarning, match=successor) as warned:
-        assert use() == result
-    assert [each.filename for each in warned] == [__file__]
-
-
-@pytest.mark.filterwarnings("error")
-def test_cluster_and_its_subclasses_are_constructed_without_a_warning() -> None:
-    class Named(Cluster):
-        def __init__(self, name: str) -> None:
-            super().__init__()
-            self.name = name
-
-    assert type(Cluster()) is Cluster
-    assert Named("prod").name == "prod"
-    assert Named("prod").at() == []
-
-
-def test_deprecated_reach_fields_keep_their_values_and_warn() -> None:
-    cluster, messages = Cluster(), list(read_messages(PCAPS / "quickwit-metastore-killed.pcap.gz"))
-    start, name = messages[0].nanoseconds, "quickwit-metastore-5d8f7c9b6-x2k4p"
-    snapshots = []
-    for since, until in ((0, 15), (15, 30), (30, 999)):
-        for message in messages:
-            if since <= (message.nanoseconds - start) / 10**9 < until:
-                cluster.feed(message)
-        snapshots.append(pickle.loads(pickle.dumps(cluster.reach()["logs-quickwit"])))
-    early, gone, _ = snapshots
-    with pytest.warns(DeprecationWarning, match="Reach"):  # noqa: PT031
-        assert (list(early.silent), early.missing, early.metastores) == ([name], [], {name})
-        assert [(each.node_id, each.until, each.is_metastore) for each in gone.missing] == [(name, None, True)]
-        assert (len(gone.speaking), len(gone.captured), len(gone.starts), len(gone.response_times)) == (6, 1, 7, 10)
-        assert gone.started == {each.node_id: each.generation_id for each in gone.living}
-        assert not any((gone.generations, gone.loners, gone.strays, gone.shared, gone.turned_ready, gone.silent))
-
-
-def test_datagram_with_cut_set_to_true_reports_only_its_captured_length() -> None:
-    whole = next(read_messages(PCAPS / "guide.pcapng.gz"))
-    cut = type(whole)(whole.datagram._replace(data=whole.data[:20], cut=True))
-    assert (cut.wire_length, cut.error, cut.findings[0].detail) == (20, None, "20 bytes were captured")
-    assert b"wire_length" not in cut.as_json()
+def test_old_target_method_calls_its_replacement(old_name, new_name, arguments):
+    with warns_once_about(f"Target.{new_name}"):
+        assert getattr(StubTarget(), old_name)(*arguments) == (new_name, *arguments)

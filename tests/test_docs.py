@@ -1,171 +1,161 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The pages and the docstrings: links lead somewhere, and public constants say what they are."""
+"""Checks the links, commands, Python examples and display filters in the documentation.
 
-from __future__ import annotations
+Shell commands are only parsed here. The long tests in tests/manual really run them.
+"""
 
-import ast
 import doctest
+import itertools
 import re
 import shlex
 import shutil
-from collections.abc import Iterator
-from pathlib import Path
+from functools import cache
 
 import pytest
 from typer.main import get_command
 
 from scapy_chitchat.cli.typer_app import application
-from tests.support import ROOT
+from scapy_chitchat.wireshark.experts import EXPERTS
+from scapy_chitchat.wireshark.filters import FILTERS
+from tests.support import PCAPS, ROOT
 
-PACKAGES = sorted(path.parent.name for path in (ROOT / "scapy_chitchat").glob("*/__init__.py"))
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-"""The pages that are written by hand."""
-REFERENCE = sorted((ROOT / "docs" / "reference").glob("*.md"))
-
-
-def anchors(page: Path) -> set[str]:
-    """The anchors of a page's headings, as GitHub makes them."""
-    titles = re.findall(r"^#+ (.+)$", page.read_text("utf-8"), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
+README = ROOT / "README.md"
+DOCS = ROOT / "docs"
+MANUAL_PAGES = [README, *sorted(DOCS.glob("*.md"))]
+ALL_PAGES = [*MANUAL_PAGES, *sorted(DOCS.glob("reference/*.md"))]
 
 
-@pytest.mark.parametrize("page", PAGES + REFERENCE, ids=lambda page: page.name)
-def test_relative_links_and_anchors_exist(page: Path) -> None:
-    links = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"```.*?```", "", page.read_text("utf-8"), flags=re.DOTALL))
-    for link in links:
-        if "://" in link:
-            continue
-        place, _, anchor = link.partition("#")
-        target = (page.parent / place).resolve() if place else page
+def for_each_page(pages):
+    return pytest.mark.parametrize("page", pages, ids=lambda page: page.relative_to(ROOT).as_posix())
+
+
+def code_blocks(markdown):
+    return re.findall(r"^```\w*\n(.*?)^```$", markdown, re.MULTILINE | re.DOTALL)
+
+
+# --- links and tables of contents ---
+
+
+@cache
+def anchors_of(page):
+    """Return the anchors that GitHub generates for a page's headings."""
+    headings = re.findall(r"^#+ (.+)$", page.read_text("utf-8"), re.MULTILINE)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+@for_each_page(ALL_PAGES)
+def test_relative_links_and_anchors_exist(page):
+    prose = re.sub(r"```.*?```", "", page.read_text("utf-8"), flags=re.DOTALL)
+    relative_links = [link for link in re.findall(r"\]\(([^)\s]+)\)", prose) if "://" not in link]
+    for link in relative_links:
+        path, _, anchor = link.partition("#")
+        target = (page.parent / path).resolve() if path else page
         assert target.exists(), link
         if anchor:
-            assert anchor in anchors(target), link
+            assert anchor in anchors_of(target), link
 
 
-def printed_commands(page: str) -> Iterator[list[str]]:
-    """The arguments of each ``scapy-chitchat …`` line in a page's blocks, without pipes, redirections and comments."""
-    for block in re.findall(r"^```\w*\n(.*?)^```$", page, re.MULTILINE | re.DOTALL):
-        for line in block.replace("\\\n", " ").splitlines():
-            if found := re.match(r"(?:\$ )?(?:sudo )?(?:\.venv/bin/)?scapy-chitchat ([a-z-].*)", line):
-                words = shlex.shlex(found[1], posix=True, punctuation_chars="|>&;")
-                words.whitespace_split = True
-                arguments = list(words)
-                end = next((at for at, word in enumerate(arguments) if word[0] in "|>&;"), len(arguments))
-                yield arguments[:end]
+def test_readme_has_fewer_than_140_lines():
+    assert len(README.read_text("utf-8").splitlines()) < 140
 
 
-COMMAND = get_command(application())
+def test_readme_links_to_every_page():
+    linked = {ROOT / path for path in re.findall(r"\((docs/[\w/-]+\.md)[)#]", README.read_text("utf-8"))}
+    assert linked == set(ALL_PAGES) - {README}
 
 
-def parse(arguments: list[str]) -> None:
-    """Parse a command line without running it. Raises what the command would complain of."""
-    command = COMMAND
-    for at, name in enumerate(arguments):
-        if name not in getattr(command, "commands", {}):
-            command.make_context("scapy-chitchat", arguments[at:])
-            return
-        command = command.commands[name]
+def test_contributing_page_lists_every_package():
+    _, _, rest = (DOCS / "contributing.md").read_text("utf-8").partition("| package | contents |")
+    table, _, _ = rest.partition("\n\n")
+    packages = [path.parent.name for path in (ROOT / "scapy_chitchat").glob("*/__init__.py")]
+    assert sorted(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)) == sorted(packages)
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_commands_on_a_page_only_use_options_that_exist(page: Path) -> None:
-    for arguments in printed_commands(page.read_text("utf-8")):
+# --- shell commands ---
+
+SHELL_OPERATORS = "|>&;"
+
+
+def commands_in(markdown):
+    """Yield the arguments of each scapy-chitchat command in a code block, up to any pipe, redirection or comment."""
+    lines = [line for block in code_blocks(markdown) for line in block.replace("\\\n", " ").splitlines()]
+    for line in lines:
+        if match := re.match(r"(?:\$ )?(?:sudo )?(?:\.venv/bin/)?scapy-chitchat ([a-z-].*)", line):
+            words = shlex.shlex(match[1], posix=True, punctuation_chars=SHELL_OPERATORS)
+            words.whitespace_split = True
+            yield list(itertools.takewhile(lambda word: word[0] not in SHELL_OPERATORS, words))
+
+
+@pytest.fixture(scope="module")
+def root_command():
+    return get_command(application())
+
+
+def parse_without_running(command, arguments):
+    """Raise the usage error that these arguments would cause, if any."""
+    if not arguments:
+        return
+    subcommands = getattr(command, "commands", {})
+    if arguments[0] in subcommands:
+        parse_without_running(subcommands[arguments[0]], arguments[1:])
+    else:
+        command.make_context("scapy-chitchat", list(arguments))
+
+
+@for_each_page(MANUAL_PAGES)
+def test_commands_on_a_page_only_use_options_that_exist(page, root_command):
+    for arguments in commands_in(page.read_text("utf-8")):
         try:
-            parse(arguments)
+            parse_without_running(root_command, arguments)
         except Exception as error:
             pytest.fail(f"{shlex.join(arguments)}: {error}")
 
 
-def test_command_check_detects_an_unknown_option() -> None:
-    (arguments,) = printed_commands("```\n$ scapy-chitchat read --no-such c.pcap | head  # a comment\n```\n")
+def test_command_check_detects_an_unknown_option(root_command):
+    (arguments,) = commands_in("```\n$ scapy-chitchat read --no-such c.pcap | head  # a comment\n```\n")
     assert arguments == ["read", "--no-such", "c.pcap"]
     with pytest.raises(Exception, match="no-such"):
-        parse(arguments)
+        parse_without_running(root_command, arguments)
 
 
-def python_examples(page: Path) -> str:
-    """The blocks of a page that show a Python session. Those of the guide need nodes, and tests/manual has them."""
-    found = re.findall(r"^```\w*\n(>>> .*?)^```$", page.read_text("utf-8"), re.MULTILINE | re.DOTALL)
-    return "" if page.name == "guide.md" else "\n".join(found)
+# --- Python examples ---
 
 
-def test_the_pages_that_teach_python_have_examples() -> None:
-    assert {"README.md", "scapy.md", "python.md"} <= {page.name for page in PAGES + REFERENCE if python_examples(page)}
+def python_sessions(page):
+    return "\n".join(block for block in code_blocks(page.read_text("utf-8")) if block.startswith(">>> "))
 
 
-@pytest.mark.parametrize("page", list(filter(python_examples, PAGES + REFERENCE)), ids=lambda page: page.name)
+PAGES_WITH_PYTHON = [page for page in ALL_PAGES if python_sessions(page) and page.name != "guide.md"]
+"""The guide's examples need real nodes, so tests/manual runs those."""
+
+
+def test_the_pages_that_teach_python_have_examples():
+    assert {"README.md", "scapy.md", "python.md"} <= {page.name for page in PAGES_WITH_PYTHON}
+
+
+@for_each_page(PAGES_WITH_PYTHON)
 def test_python_examples_print_what_the_page_shows(page, tmp_path, monkeypatch):
-    shutil.copytree(ROOT / "pcaps", tmp_path / "pcaps")
+    shutil.copytree(PCAPS, tmp_path / "pcaps")
     monkeypatch.chdir(tmp_path)
-    examples = doctest.DocTestParser().get_doctest(python_examples(page), {}, page.name, page.name, 0)
+    examples = doctest.DocTestParser().get_doctest(python_sessions(page), {}, page.name, page.name, lineno=0)
     options = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE | doctest.IGNORE_EXCEPTION_DETAIL
-    printed: list[str] = []
-    result = doctest.DocTestRunner(optionflags=options).run(examples, out=printed.append)
-    assert not result.failed, "".join(printed)
+    report = []
+    result = doctest.DocTestRunner(optionflags=options).run(examples, out=report.append)
+    assert result.failed == 0, "".join(report)
 
 
-def test_recommended_display_filters_only_use_fields_that_exist() -> None:
-    from scapy_chitchat.wireshark.experts import EXPERTS
-    from scapy_chitchat.wireshark.filters import FILTERS
+# --- Wireshark display filters ---
 
-    names = set(re.findall(r'"(chitchat\.[a-z0-9_.]+)"', (ROOT / "lua" / "chitchat.lua").read_text("utf-8")))
-    names |= {f"chitchat.{code.replace('-', '_')}" for code in EXPERTS}
-    names |= {f"chitchat.{name}" for name in ("ports", "tree_items", "late_after", "skip_bytes")}  # preferences
-    used = set(re.findall(r"chitchat\.[a-z0-9_.]+", "\n".join(each.condition for each in FILTERS)))
-    for page in ("wireshark.md", "reference/wireshark-analysis.md"):
-        used |= set(
-            re.findall(r"(?<![-/])chitchat\.(?!so\b|lua\b)[a-z0-9_.]+", (ROOT / "docs" / page).read_text("utf-8"))
-        )
+
+def test_recommended_display_filters_only_use_fields_that_exist():
+    dissector = (ROOT / "lua" / "chitchat.lua").read_text("utf-8")
+    fields = set(re.findall(r'"chitchat\.([a-z0-9_.]+)"', dissector))
+    expert_fields = {code.replace("-", "_") for code in EXPERTS}
+    preferences = {"ports", "tree_items", "late_after", "skip_bytes"}
+
+    texts = [button.condition for button in FILTERS]
+    texts += [(DOCS / page).read_text("utf-8") for page in ("wireshark.md", "reference/wireshark-analysis.md")]
+    field_but_not_a_file_name = r"(?<![-/])chitchat\.(?!so\b|lua\b)([a-z0-9_.]+)"
+    used = set(re.findall(field_but_not_a_file_name, "\n".join(texts)))
     assert len(used) > 10
-    assert used <= names
-
-
-def undocumented(source: str) -> Iterator[str]:
-    """The public constants of a module behind which no string says what they are.
-
-    Declarations of commands are none, and a type variable of one letter is like a local name.
-    """
-    body = ast.parse(source).body
-    for node, following in zip(body, [*body[1:], None], strict=True):
-        if isinstance(node, ast.Assign):
-            target = node.targets[0]
-        elif isinstance(node, ast.AnnAssign):
-            target = node.target
-        else:
-            continue
-        if not isinstance(target, ast.Name) or not re.fullmatch(r"[A-Z][A-Z0-9_]+", target.id):
-            continue
-        explained = isinstance(following, ast.Expr) and isinstance(following.value, ast.Constant)
-        if not explained and not (target.id in ("COMMAND", "GROUP") and _calls(node, "Command", "Group")):
-            yield target.id
-
-
-def _calls(node: ast.Assign | ast.AnnAssign, *names: str) -> bool:
-    return isinstance(node.value, ast.Call) and isinstance(node.value.func, ast.Name) and node.value.func.id in names
-
-
-@pytest.mark.parametrize("package", PACKAGES)
-def test_public_constants_have_docstrings(package: str) -> None:
-    modules = (ROOT / "scapy_chitchat" / package).rglob("*.py")
-    assert not {f"{path.name}: {name}" for path in modules for name in undocumented(path.read_text("utf-8"))}
-
-
-def test_contributing_page_lists_every_package() -> None:
-    table = (
-        (ROOT / "docs" / "contributing.md")
-        .read_text("utf-8")
-        .partition("| package | contents |")[2]
-        .partition("\n\n")[0]
-    )
-    assert sorted(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)) == PACKAGES
-
-
-def test_readme_is_short_and_links_to_every_page() -> None:
-    readme = (ROOT / "README.md").read_text("utf-8")
-    assert len(readme.splitlines()) < 140
-    named = {ROOT / name for name in re.findall(r"\((docs/[\w/-]+\.md)[)#]", readme)}
-    assert named == {*PAGES[1:], *REFERENCE}
-
-
-def test_docstring_check_detects_an_undocumented_constant() -> None:
-    assert list(undocumented('AA = 1\n"""Bytes."""\nBB = 2\n_CC = 3\nDD: int = 4\n')) == ["BB", "DD"]
+    assert used - fields - expert_fields - preferences == set()

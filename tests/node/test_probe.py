@@ -120,7 +120,7 @@ def test_a_version_that_a_node_does_not_know_gets_no_answer(nodes: RunningNodes)
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
-@pytest.mark.skipif(IS_WINE, reason="Wine does not pass ICMP errors on; tests/test_systems.py imitates them")
+@pytest.mark.skipif(IS_WINE, reason="Wine drops ICMP errors; test_socket_portability.py simulates them")
 def test_nobody_there_is_said_at_once(host: str) -> None:
     target = f"[{host}]:{free_port(host)}" if ":" in host else f"{host}:{free_port(host)}"
     started = time.monotonic()
