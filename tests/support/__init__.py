@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What tests, tools and benchmarks share: real nodes, networks of our own, tshark, and where things are."""
+"""Helpers that tests, tools and benchmarks share. README.md is the index."""
 
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-"""The repository."""
+"""The top of the repository."""
 PCAPS = ROOT / "pcaps"
-"""Small captures of real nodes."""
+"""The folder of sample captures, which were all recorded from real nodes."""

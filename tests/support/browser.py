@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A real browser, Debian's Chromium, that opens a page offline and tells what went wrong with it."""
+"""Opens a page in Chromium without network access, and records its errors and the requests that it tries to make."""
 
 from __future__ import annotations
 
@@ -15,26 +15,26 @@ from tests.support.programs import program_skip_reason
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, ConsoleMessage, Dialog, Page, Request, Route
 
-BOUND = 120_000
-"""Milliseconds after which a page that is not drawn never will be."""
+_TIMEOUT_MS = 120_000
+"""This is generous, because drawing the charts is slow on a busy machine."""
 
 
 def chromium_path() -> str | None:
-    """Where Chromium is; None where it is not installed."""
+    """Return the path of Chromium, or None if it isn't installed."""
     return shutil.which("chromium")
 
 
 def browser_skip_reason() -> str:
-    """Why no page can be looked at here; nothing where one can."""
+    """Return why the browser can't be used here, or an empty string if it can."""
     if find_spec("playwright") is None:
-        return "playwright, of the extra dev, is not installed"
+        return "playwright, from the dev extra, is not installed"
     return program_skip_reason("chromium")
 
 
 @contextmanager
 def chromium() -> Iterator[Browser]:
-    """The browser. Without its sandbox, which wants another user than root; pages are our own."""
-    from playwright.sync_api import sync_playwright  # which only the extra dev brings
+    """Start the browser. Its sandbox doesn't work as root, so it is turned off. We only open our own pages."""
+    from playwright.sync_api import sync_playwright  # only installed with the dev extra
 
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium_path(), args=["--no-sandbox"])
@@ -45,15 +45,15 @@ def chromium() -> Iterator[Browser]:
 
 
 class OpenPage:
-    """A page that is open and drawn."""
+    """A browser tab, with everything that has gone wrong in it."""
 
     def __init__(self, page: Page) -> None:
         self.page = page
         self.errors: list[str] = []
-        """Console errors and warnings, errors of scripts, dialogs."""
+        """Errors and warnings in the console, uncaught exceptions, and dialogs such as ``alert()``."""
         self.requests: list[str] = []
-        """What it asked for beside its own file."""
-        page.set_default_timeout(BOUND)
+        """The URLs that the page requested, apart from its own file. They are all blocked."""
+        page.set_default_timeout(_TIMEOUT_MS)
         page.on("console", self._console)
         page.on("pageerror", lambda error: self.errors.append(str(error)))
         page.on("dialog", self._dialog)
@@ -75,7 +75,7 @@ class OpenPage:
         route.abort()
 
     def go(self, path: Path) -> None:
-        """Open the file, and wait until its pictures are drawn."""
+        """Open a report, and wait until its charts have been drawn."""
         self.page.goto(path.as_uri())
         self.page.wait_for_function("document.documentElement.dataset.drawn === 'yes'")
 
@@ -84,11 +84,11 @@ class OpenPage:
 def open_page(
     browser: Browser, path: Path, width: int = 1280, scheme: Literal["light", "dark"] = "light"
 ) -> Iterator[OpenPage]:
-    """The page at this width, in these colours."""
+    """Open a report in a window that is ``width`` pixels wide, with a light or dark colour scheme."""
     context = browser.new_context(viewport={"width": width, "height": 900}, color_scheme=scheme)
     try:
-        found = OpenPage(context.new_page())
-        found.go(path)
-        yield found
+        tab = OpenPage(context.new_page())
+        tab.go(path)
+        yield tab
     finally:
         context.close()

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs the command line for tests.
 
-Use ``run``. It stays in this process, because starting another takes longer than most tests. A test of signals, pipes,
-terminals or namespaces needs a process, and starts ``COMMAND``.
+Prefer ``run``, which stays in this process, because starting a new one takes longer than most tests. To test signals,
+pipes, terminals or namespaces, start ``COMMAND`` as a subprocess.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from scapy_chitchat.util import workers
 from tests.support.private_network import is_in_private_network
 
 PROGRAM = "from scapy_chitchat.cli import main; main()"
-"""The command line as a script, for a test that puts code in front of it."""
+"""The command line as a script, for tests that need to run their own code first."""
 COMMAND = [sys.executable, "-c", PROGRAM]
 
-ENDING = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)]
+_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)]
 
 
 class CommandResult(NamedTuple):
-    """What came of a command."""
+    """The same attributes as in ``subprocess.CompletedProcess``."""
 
     returncode: int
     stdout: str
@@ -53,7 +53,7 @@ def run(
     ``read_from`` and ``append_to`` do what ``<`` and ``>>`` do in a shell.
     """
     with ExitStack() as stack:
-        # files, so that each stream has a number, as those of a process; a command may turn that number elsewhere
+        # Use real files, because commands work with their streams' file descriptors, and may redirect them.
         files = [stack.enter_context(TemporaryFile()) for _ in range(3)]
         files[0].write(stdin)
         files[0].seek(0)
@@ -62,7 +62,7 @@ def run(
             stack.enter_context(append_to.open("ab")) if append_to else files[1],
             files[2],
         ]
-        stack.enter_context(_process_as_before())
+        stack.enter_context(_restoring_process_state())
         stack.enter_context(patch.object(workers, "get_context", lambda _: worker_context()))
         if env is not None:
             stack.enter_context(patch.dict(os.environ, env, clear=True))
@@ -73,25 +73,25 @@ def run(
         code = 0
         try:
             main()
-        except SystemExit as ended:
-            code = int(ended.code or 0)
+        except SystemExit as exit_request:
+            code = int(exit_request.code or 0)
         sys.stdout.flush()
         sys.stderr.flush()
-        return CommandResult(code, *map(_written, files[1:]))
+        return CommandResult(code, *map(_contents, files[1:]))
 
 
 def output_of(*arguments: object) -> str:
     """Run a command that must succeed, and return what it prints on both streams."""
-    done = run(*arguments)
-    assert done.returncode == 0, done.stderr
-    return done.stdout + done.stderr
+    result = run(*arguments)
+    assert result.returncode == 0, result.stderr
+    return result.stdout + result.stderr
 
 
 def error_of(*arguments: object) -> str:
     """Run a command that must fail, and return its message without the program's name."""
-    done = run(*arguments)
-    assert done.returncode != 0, done.stdout
-    return done.stderr.removeprefix("scapy-chitchat: ").strip()
+    result = run(*arguments)
+    assert result.returncode != 0, result.stdout
+    return result.stderr.removeprefix("scapy-chitchat: ").strip()
 
 
 def worker_context() -> BaseContext:
@@ -107,15 +107,15 @@ def worker_context() -> BaseContext:
     return context
 
 
-def _written(file: IO[bytes]) -> str:
+def _contents(file: IO[bytes]) -> str:
     file.seek(0)
     return file.read().decode()
 
 
 @contextmanager
-def _process_as_before() -> Iterator[None]:
-    """Put back what commands change of their process."""
-    handlers = {each: signal.getsignal(each) for each in ENDING}
+def _restoring_process_state() -> Iterator[None]:
+    """Restore the process-wide settings that commands change."""
+    handlers = {number: signal.getsignal(number) for number in _SIGNALS}
     thresholds, interval, level = gc.get_threshold(), sys.getswitchinterval(), logging.getLogger("scapy").level
     try:
         yield
@@ -129,6 +129,7 @@ def _process_as_before() -> Iterator[None]:
 
 
 def json_output_of(*arguments: object) -> list[dict[str, Any]]:
-    done = run(*arguments, "--json")
-    assert (done.returncode, done.stderr) == (0, "")
-    return [json.loads(line) for line in done.stdout.splitlines()]
+    """Run a command with ``--json``, and parse each line. It must succeed without any warnings."""
+    result = run(*arguments, "--json")
+    assert (result.returncode, result.stderr) == (0, "")
+    return [json.loads(line) for line in result.stdout.splitlines()]

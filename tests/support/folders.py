@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads all files of a folder, and limits the size of new ones."""
+"""Reads back a whole folder, and simulates a full disk."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def folder_contents() -> dict[Path, bytes]:
 
 @contextmanager
 def file_size_limit() -> Iterator[None]:
-    """No file can be larger than 1,000 bytes: of what is written, the first part is taken."""
+    """Limit files to 1,000 bytes. As on a full disk, a write stores what still fits, and the next one fails."""
     resource = unix_module("resource")
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))

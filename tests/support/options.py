@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Lists the options of all commands, for rules that each of them must follow."""
+"""Lists the options of all commands, for tests of rules that apply to every option."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ class CommandOption(NamedTuple):
 
     @property
     def option(self) -> list[str]:
+        """The words that go before the value: the option's first name, or nothing for a positional argument."""
         declared = self.parameter.declared
         return declared.names[:1] if isinstance(declared, Option) else []
 
@@ -33,13 +34,14 @@ class CommandOption(NamedTuple):
 def all_options(
     package: str = cli.COMMANDS_PACKAGE, commands: Collection[str] = cli.COMMANDS, before: str = ""
 ) -> Iterator[CommandOption]:
-    """Yield all options and arguments of all commands."""
+    """Yield every option and argument. ``before`` is the name of the enclosing group of commands, such as "fuzz "."""
     for name in commands:
         module = import_module(f"{package}.{name}")
         if hasattr(module, "GROUP"):
             yield from all_options(module.__name__, module.GROUP.commands, f"{name} ")
         else:
-            yield from (CommandOption(before + name, each) for each in parameters_of(module.COMMAND.run)[1])
+            _, parameters = parameters_of(module.COMMAND.run)
+            yield from (CommandOption(before + name, parameter) for parameter in parameters)
 
 
 ALL_OPTIONS = list(all_options())

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Runs the command line, Python and pytest in processes of their own."""
+"""Runs the command line, Python or pytest in a subprocess."""
 
 from __future__ import annotations
 
@@ -17,23 +17,23 @@ from tests.support.systems import unix_module
 
 
 def run_on_terminal(columns: int, *arguments: object, **environment: str) -> str:
-    """What a terminal of so many columns shows."""
+    """Run a command on a pseudo-terminal of this width, and return its output, including escape sequences."""
     master, slave = unix_module("pty").openpty()
     command = [*COMMAND, *map(str, arguments)]
-    settled = {"TERM": "xterm", "COLUMNS": str(columns), "PATH": os.environ["PATH"], **environment}
-    process = subprocess.Popen(command, stdout=slave, stderr=slave, env=settled)
+    variables = {"TERM": "xterm", "COLUMNS": str(columns), "PATH": os.environ["PATH"], **environment}
+    process = subprocess.Popen(command, stdout=slave, stderr=slave, env=variables)
     os.close(slave)
-    seen = b""
-    with contextlib.suppress(OSError):  # the other end is closed
-        while piece := os.read(master, 65536):
-            seen += piece
+    output = b""
+    with contextlib.suppress(OSError):  # how Linux reports that the other end is closed
+        while chunk := os.read(master, 65536):
+            output += chunk
     os.close(master)
     process.wait()
-    return seen.decode()
+    return output.decode()
 
 
 def run_and_interrupt(*arguments: object) -> tuple[int, str]:
-    """Exit code and complaints of a command that gets a capture from standard input, and Ctrl-C when it wants more."""
+    """Pipe a capture into a command, and press Ctrl-C once it waits for more. Return its exit code and stderr."""
     process = subprocess.Popen(
         [*COMMAND, *map(str, arguments)],
         stdin=subprocess.PIPE,
@@ -53,8 +53,8 @@ def run_and_interrupt(*arguments: object) -> tuple[int, str]:
 
 
 def run_python(text: str, folder: Path, **environment: str) -> str:
-    """What Python prints when it runs this in a folder that is not ours."""
-    done = subprocess.run(
+    """Run a script in ``folder``, and return its output. It must succeed without writing to stderr."""
+    result = subprocess.run(
         [sys.executable, "-c", text],
         cwd=folder,
         env={**os.environ, **environment},
@@ -62,12 +62,12 @@ def run_python(text: str, folder: Path, **environment: str) -> str:
         text=True,
         check=False,
     )
-    assert (done.returncode, done.stderr) == (0, "")
-    return done.stdout
+    assert (result.returncode, result.stderr) == (0, "")
+    return result.stdout
 
 
 def run_pytest(folder: Path, *arguments: str | Path) -> tuple[int, str]:
-    """Exit code and output of pytest in an empty folder."""
+    """Run pytest in ``folder``, without our configuration. Return its exit code and output."""
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", folder, *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, check=False, cwd=folder, timeout=300)
-    return done.returncode, done.stdout + done.stderr
+    result = subprocess.run(command, capture_output=True, text=True, check=False, cwd=folder, timeout=300)
+    return result.returncode, result.stdout + result.stderr

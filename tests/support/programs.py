@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Programs that tests run. Where one is missing or does not work, tests that need it are skipped, and say why."""
+"""Skips a test, with a reason, if a program that it needs is missing or doesn't work."""
 
 from __future__ import annotations
 
@@ -9,42 +9,42 @@ from functools import cache
 
 import pytest
 
-ASKED = {"ip": "-V", "setcap": "-h", "lua5.1": "-v", "lua5.2": "-v", "lua5.3": "-v", "lua5.4": "-v", "luajit": "-v"}
-"""What makes a program print its version, unless it is --version."""
+_HARMLESS_OPTIONS = {"ip": "-V", "setcap": "-h"}
+"""How to try out programs that have no --version. Lua's programs, which also don't, all use -v."""
 
 
 @cache
 def program_skip_reason(program: str) -> str:
-    """Return why a program cannot be used here, or nothing if it works.
+    """Return why a program cannot be used here, or an empty string if it works.
 
-    It is run once: ``rustc`` without a toolchain, for example, is installed and cannot do anything.
+    Finding the program isn't enough, so we run it once. For example, rustup installs ``rustc`` without a toolchain.
     """
     if not shutil.which(program):
         return f"{program} is not installed"
-    asked = ASKED.get(program, "-v" if program.startswith("luac") else "--version")
+    option = _HARMLESS_OPTIONS.get(program, "-v" if program.startswith("lua") else "--version")
     try:
-        done = subprocess.run([program, asked], capture_output=True, text=True, timeout=60, check=False)
+        result = subprocess.run([program, option], capture_output=True, text=True, timeout=60, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:
         return f"{program} does not work: {error}"
-    return f"{program} does not work: {_first_line(done)}" if done.returncode else ""
+    return f"{program} does not work: {_first_line(result)}" if result.returncode else ""
 
 
-def _first_line(done: subprocess.CompletedProcess[str]) -> str:
-    said = (done.stderr.strip() or done.stdout.strip()).splitlines()
-    return said[0] if said else f"exit code {done.returncode}"
+def _first_line(result: subprocess.CompletedProcess[str]) -> str:
+    lines = (result.stderr.strip() or result.stdout.strip()).splitlines()
+    return lines[0] if lines else f"exit code {result.returncode}"
 
 
 def skip_unless_installed(*programs: str) -> None:
-    """Skip the test that runs unless all these programs work."""
-    for each in programs:
-        if why := program_skip_reason(each):
-            pytest.skip(why)
+    """Skip the current test unless all these programs work."""
+    for program in programs:
+        if reason := program_skip_reason(program):
+            pytest.skip(reason)
 
 
 def needs_programs(*programs: str) -> pytest.MarkDecorator:
     """Return a mark that skips a test unless the programs work."""
-    why = next(filter(None, map(program_skip_reason, programs)), "")
-    return pytest.mark.skipif(bool(why), reason=why)
+    reason = next(filter(None, map(program_skip_reason, programs)), "")
+    return pytest.mark.skipif(bool(reason), reason=reason)
 
 
 needs_peer = pytest.mark.usefixtures("peer")

@@ -13,23 +13,23 @@ from tests.support import ROOT
 
 
 def run_python_in_copy(folder: Path, *arguments: str, exit_codes: tuple[int, ...] = (0,)) -> str:
-    """Run Python in the copy, and return what it prints. It has to end with one of these exit codes."""
-    # without a real node, which knows no changed format; with CI, a test that needs one would fail instead of skipping
+    """Run Python in the copy, and return what it prints. It must exit with one of ``exit_codes``."""
+    # A real node wouldn't understand a changed protocol, so skip the tests that need one. With CI set, they would fail.
     environment = {**os.environ, "PYTHONPATH": str(folder), "CHITCHAT_PEER": "/none"}
     environment.pop("CI", None)
-    ran = subprocess.run(
+    result = subprocess.run(
         [sys.executable, *arguments],
         cwd=folder,
         env=environment,
         capture_output=True,
         text=True,
     )
-    assert ran.returncode in exit_codes, ran.stdout + ran.stderr
-    return ran.stdout
+    assert result.returncode in exit_codes, result.stdout + result.stderr
+    return result.stdout
 
 
 def copy_project(folder: Path, *names: str) -> Path:
-    """A copy of parts of the project."""
+    """Copy these top-level files and folders of the project into ``folder``, and return that."""
     for name in names:
         if (ROOT / name).is_dir():
             shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__", "target"))

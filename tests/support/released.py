@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The files that earlier releases wrote, and the error about a newer format."""
+"""Locates the files that earlier releases wrote, and matches the error for a file from a later release."""
 
 from __future__ import annotations
 

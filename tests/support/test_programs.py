@@ -1,31 +1,40 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A program that is installed and does not work is named with its own words."""
-
-from __future__ import annotations
-
-from pathlib import Path
+"""Tests the reasons that programs.py gives for skipping a test."""
 
 import pytest
 
 from tests.support.programs import program_skip_reason, skip_unless_installed
 from tests.support.systems import needs_unix
 
-
-def installed(folder: Path, name: str, text: str) -> None:
-    (folder / name).write_text(f"#!/bin/sh\n{text}\n")
-    (folder / name).chmod(0o755)
+pytestmark = needs_unix("shell scripts")
 
 
-@needs_unix("shell scripts")
-def test_a_program_is_run_before_a_test_relies_on_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture(autouse=True)
+def fake_programs(tmp_path, monkeypatch):
+    scripts = {
+        "working": "exit 0",
+        "complaining": "echo 'error: no default toolchain' >&2; echo more >&2; exit 1",
+        "silent": "exit 3",
+    }
+    for name, script in scripts.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    installed(tmp_path, "works-here", "exit 0")
-    installed(tmp_path, "no-toolchain", "echo 'error: no default toolchain' >&2; echo more >&2; exit 1")
-    installed(tmp_path, "silent-here", "exit 3")
-    assert program_skip_reason("works-here") == ""
-    assert program_skip_reason("no-toolchain") == "no-toolchain does not work: error: no default toolchain"
-    assert program_skip_reason("silent-here") == "silent-here does not work: exit code 3"
-    assert program_skip_reason("not-there") == "not-there is not installed"
-    skip_unless_installed("works-here")
-    with pytest.raises(pytest.skip.Exception, match="no-toolchain does not work"):
-        skip_unless_installed("works-here", "no-toolchain")
+
+
+@pytest.mark.parametrize(
+    ("program", "reason"),
+    [
+        ("working", ""),
+        ("complaining", "complaining does not work: error: no default toolchain"),
+        ("silent", "silent does not work: exit code 3"),
+        ("missing", "missing is not installed"),
+    ],
+)
+def test_program_skip_reason_says_why_a_program_cannot_be_used(program, reason):
+    assert program_skip_reason(program) == reason
+
+
+def test_skip_unless_installed_skips_for_the_first_broken_program():
+    with pytest.raises(pytest.skip.Exception, match="complaining does not work"):
+        skip_unless_installed("working", "complaining", "missing")

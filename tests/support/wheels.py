@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The package as its users install it: from a wheel."""
+"""Installs the package from a wheel, as users do, to test that the wheel contains everything."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ import scapy
 
 from tests.support import ROOT
 
-PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check", "-q", "wheel", "--no-deps", "-w"]
-UV = ["uv", "build", "-q", "--offline", "--wheel", "-o"]
+_BUILD_WITH_PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check", "-q", "wheel", "--no-deps", "-w"]
+_BUILD_WITH_UV = ["uv", "build", "-q", "--offline", "--wheel", "-o"]
 
 
 def install_wheel(folder: Path) -> dict[str, str]:
     """Build a wheel, install it below ``folder``, and return the environment in which Python imports it from there.
 
-    Where no wheel can be built, the test is skipped; in continuous integration it fails.
+    If no wheel can be built, the test is skipped, or fails in CI.
     """
     source, wheels, installed = folder / "source", folder / "wheels", folder / "installed"
     shutil.copytree(ROOT / "scapy_chitchat", source / "scapy_chitchat", ignore=shutil.ignore_patterns("__pycache__"))
@@ -31,12 +31,13 @@ def install_wheel(folder: Path) -> dict[str, str]:
         shutil.copy(ROOT / name, source)
     if not (find_spec("pip") or shutil.which("uv")):
         pytest.skip("no wheel can be built here: there is neither pip nor uv")
-    built = subprocess.run([*(PIP if find_spec("pip") else UV), wheels, source], capture_output=True, text=True)
-    if built.returncode:
+    build_command = _BUILD_WITH_PIP if find_spec("pip") else _BUILD_WITH_UV
+    result = subprocess.run([*build_command, wheels, source], capture_output=True, text=True)
+    if result.returncode:
         if "CI" in os.environ:
-            pytest.fail(built.stderr)
-        pytest.skip("no wheel can be built here: its build wants setuptools 77 from a package index")
+            pytest.fail(result.stderr)
+        pytest.skip("no wheel can be built here: the build needs setuptools 77 from a package index")
     (wheel,) = wheels.glob("*.whl")
     ZipFile(wheel).extractall(installed)
-    others = Path(scapy.__file__).parent.parent  # where what it depends on is
-    return {**os.environ, "PYTHONPATH": os.pathsep.join((str(installed), str(others)))}
+    dependencies = Path(scapy.__file__).parent.parent
+    return {**os.environ, "PYTHONPATH": os.pathsep.join((str(installed), str(dependencies)))}
