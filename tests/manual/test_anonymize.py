@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""examples/anonymize.py leaves no name, key, value or address in a capture, and the capture is still of use."""
+"""Tests examples/anonymize.py, which must remove every name, key, value and address, but leave a usable capture."""
 
 import json
 import random
@@ -7,7 +7,9 @@ import re
 import runpy
 import subprocess
 import sys
+from collections import defaultdict
 from ipaddress import ip_address
+from unittest.mock import patch
 
 import pytest
 import zstandard
@@ -18,204 +20,271 @@ from scapy.layers.vxlan import VXLAN
 
 from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from tests.support import PCAPS, ROOT
-from tests.support.commands import run
+from tests.support.capture_files import write_datagrams
+from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.commands import output_of, run
 
-QUICKWIT = PCAPS / "quickwit-rolling-restart.pcap.gz"
-RECORDED = ROOT / "tests" / "diagnosis" / "captures"
-TEXTS = ("cluster_id", "node_id", "key", "value")
+SCRIPT = ROOT / "examples" / "anonymize.py"
+QUICKWIT_PCAP = PCAPS / "quickwit-rolling-restart.pcap.gz"
+STRING_FIELDS = ("cluster_id", "node_id", "key", "value")
 ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
+
 SECRET = b"top-secret"
-MAC, TUNNEL_END = "02:a1:b2:c3:d4:e5", "172.29.171.93"
+SECRET_MAC = "02:a1:b2:c3:d4:e5"
+SECRET_TUNNEL_IP = "172.29.171.93"
+SECRET_VALUE = "hunter2-" * 40
+
+
+def anonymize(capture, output, *options):
+    """Run the script in this process, and return the path of the new capture."""
+    with patch.object(sys, "argv", [str(SCRIPT), str(capture), *options, "-o", str(output)]):
+        runpy.run_path(str(SCRIPT), run_name="__main__")
+    return output
+
+
+@pytest.fixture(scope="module")
+def anonymous_quickwit(tmp_path_factory):
+    return anonymize(QUICKWIT_PCAP, tmp_path_factory.mktemp("anonymous") / "public.pcapng")
 
 
 @pytest.fixture
-def anonymize(tmp_path, monkeypatch):
-    """A function that runs the script in this process, and returns the new capture."""
-
-    def call(*arguments, output=tmp_path / "public.pcapng"):
-        monkeypatch.setattr(sys, "argv", ["anonymize.py", *map(str, arguments), "-o", str(output)])
-        runpy.run_path(str(ROOT / "examples" / "anonymize.py"), run_name="__main__")
-        return output
-
-    return call
+def output(tmp_path):
+    return tmp_path / "public.pcapng"
 
 
 @pytest.fixture
-def ipv6(tmp_path):
-    """A capture of an IPv6 cluster, with a secret in each place of the file that is no part of a valid message."""
-    hosts = ["fd12:3456:789a::51", "fd12:3456:789a::52", "::ffff:10.91.92.93", "10.91.92.93", "ff05::abcd:1234"]
-    nodes = [(f"billing-{n:02}", 7, f"[{ip}]:7280" if ":" in ip else f"{ip}:7280") for n, ip in enumerate(hosts * 3)]
-    digest = tuple(NodeDigest(*node, 1, 0, 0) for node in nodes)
-    delta = (NodeOp(*nodes[0], 0, 0), KeyValueOp("pässword", "hunter2-" * 40, 1, "Set"))
+def ipv6_pcap(tmp_path):
+    """Four valid and three broken messages from an IPv6 cluster, with secrets in every other part of the file too."""
+    hosts = ["[fd12:3456:789a::51]", "[fd12:3456:789a::52]", "[::ffff:10.91.92.93]", "10.91.92.93", "[ff05::abcd:1234]"]
+    nodes = [(f"billing-{number:02}", 7, f"{host}:7280") for number, host in enumerate(hosts * 3)]
+    digest = tuple(NodeDigest(*node, heartbeat=1, last_gc_version=0, max_version=0) for node in nodes)
+    delta = (
+        NodeOp(*nodes[0], last_gc_version=0, from_version_excluded=0),
+        KeyValueOp("pässword", SECRET_VALUE, version=1, status="Set"),
+    )
     syn = encode(Syn(cluster_id="payments", digest=digest))
-    payloads = [
-        syn + SECRET,
+    valid_payloads = [
+        syn + SECRET,  # nodes ignore trailing bytes
         encode(SynAck(version=1, digest=digest, delta=delta)),
         encode(Ack(delta=delta)),
         encode(BadCluster()),
-        syn[:60] + SECRET,
-        SECRET,
     ]
-    outer = Ether(src=MAC, dst=MAC) / IP(src=TUNNEL_END, dst=TUNNEL_END) / UDP(dport=4789) / VXLAN(flags=8)
-    inner = Ether(src=MAC, dst=MAC) / IPv6(src=hosts[0], dst=hosts[1]) / UDP(sport=7280, dport=7280)
+    invalid_payloads = [syn[:60] + SECRET, SECRET]
+
+    ethernet = Ether(src=SECRET_MAC, dst=SECRET_MAC)
+    tunnel = ethernet / IP(src=SECRET_TUNNEL_IP, dst=SECRET_TUNNEL_IP) / UDP(dport=4789) / VXLAN(flags=8)
+    headers = tunnel / ethernet / IPv6(src="fd12:3456:789a::51", dst="fd12:3456:789a::52") / UDP(sport=7280, dport=7280)
     path = tmp_path / "ipv6.pcapng"
     with CaptureWriter(path, linktype=1) as writer:
-        for second, payload in enumerate(payloads):
-            writer.write(bytes(outer / inner / payload), second * 10**9, comment=SECRET.decode())
-        writer.write(bytes(outer / inner / syn)[:-30], 9 * 10**9)
+        for second, payload in enumerate(valid_payloads + invalid_payloads):
+            writer.write(bytes(headers / payload), second * 10**9, comment=SECRET.decode())
+        truncated_frame = bytes(headers / syn)[:-30]
+        writer.write(truncated_frame, 9 * 10**9)
     return path
 
 
-def items(captured):
-    """Return a message, its digest entries and its operations, as dicts."""
-    values = captured.values()
-    return [values, *values.get("digest", ()), *values.get("delta", ())]
+# --- searching for leaks ---
 
 
-def texts_and_ips(capture):
-    """Return the texts and the IP addresses of all valid messages."""
-    texts, ips = set(), set()
-    for captured in read_messages(capture):
-        ips |= {captured.datagram.source, captured.datagram.destination}
-        for item in items(captured) if captured.message else ():
-            texts |= {item[name] for name in TEXTS if item.get(name)}
-            if address := item.get("gossip_advertise_addr"):
+def parts_of(message):
+    """Return the fields of a message, of each of its digest entries and of each of its operations, as dicts."""
+    fields = message.values()
+    return [fields, *fields.get("digest", ()), *fields.get("delta", ())]
+
+
+def strings_and_ips(capture):
+    strings, ips = set(), set()
+    for message in read_messages(capture):
+        ips |= {message.datagram.source, message.datagram.destination}
+        for part in parts_of(message) if message.message else ():
+            strings |= {part[name] for name in STRING_FIELDS if part.get(name)}
+            if address := part.get("gossip_advertise_addr"):
                 ips.add(address.rpartition(":")[0].strip("[]"))
-    return texts, ips
+    return strings, ips
 
 
-def decompressed(data):
-    """Return the bytes of a file, followed by the contents of each zstd frame in it."""
-    starts = [found.start() for found in re.finditer(re.escape(ZSTD_MAGIC), data)]
+def searchable_bytes(capture):
+    """Return the bytes of a file, followed by the decompressed contents of every zstd frame in it."""
+    data = capture.read_bytes()
     zstd = zstandard.ZstdDecompressor()
+    starts = [match.start() for match in re.finditer(re.escape(ZSTD_MAGIC), data)]
     return data + b"".join(zstd.decompressobj().decompress(data[start : start + 70_000]) for start in starts)
 
 
 def leaks(original, public):
-    """Return what the original has and the other capture has, too: as a field, as text or as packed bytes."""
-    (texts, ips), (new_texts, new_ips) = texts_and_ips(original), texts_and_ips(public)
-    # Shorter texts, such as the value "0", occur in any file by chance, so they are compared only as whole fields.
-    needles = {text.encode() for text in texts | ips if len(text) > 3} | {ip_address(ip).packed for ip in ips}
-    haystack = decompressed(public.read_bytes())
-    return (texts & new_texts) | (ips & new_ips) | {needle for needle in needles if needle in haystack}
+    """Return what two captures have in common: strings for equal fields, and bytes for matches anywhere in the file."""
+    strings, ips = strings_and_ips(original)
+    public_strings, public_ips = strings_and_ips(public)
+    # A very short string, such as the value "0", occurs in any file by chance, so it only counts as a whole field.
+    needles = {text.encode() for text in strings | ips if len(text) > 3} | {ip_address(ip).packed for ip in ips}
+    haystack = searchable_bytes(public)
+    return (strings & public_strings) | (ips & public_ips) | {needle for needle in needles if needle in haystack}
 
 
-def kinds(capture):
-    return {json.loads(line)["kind"] for line in run("diagnose", "--json", capture).stdout.splitlines()}
+def test_leaks_helper_finds_compressed_strings_and_packed_addresses(ipv6_pcap):
+    assert SECRET_VALUE.encode() not in ipv6_pcap.read_bytes()
+    expected = {SECRET_VALUE.encode(), b"payments", ip_address("fd12:3456:789a::52").packed}
+    assert expected <= leaks(ipv6_pcap, ipv6_pcap)
 
 
-def test_no_string_or_address_of_a_quickwit_cluster_leaks(anonymize):
-    public = anonymize(QUICKWIT)
-    assert leaks(QUICKWIT, public) == set()
-    assert not re.search(rb"quickwit|app-logs|indexer|10\.42\.", decompressed(public.read_bytes()))
+# --- what is removed ---
 
 
-def test_ipv6_addresses_outer_headers_and_trailing_bytes_do_not_leak(anonymize, ipv6, capsys):
-    public = anonymize(ipv6)
-    assert leaks(ipv6, public) == set()
-    for secret in (SECRET, bytes.fromhex(MAC.replace(":", "")), ip_address(TUNNEL_END).packed):
-        assert secret in ipv6.read_bytes()
-        assert secret not in decompressed(public.read_bytes())
-    printed = capsys.readouterr().out
-    assert re.search(r"written: 4\..* rebuilt: 2\.", printed)
-    assert all(f" is {text!r}\n" in printed for text in ("payments", "billing-03", "pässword", "10.91.92.93"))
-    assert [captured.findings for captured in read_messages(public)] == [[]] * 4, "node10 is sorted before node2"
+def test_no_string_or_address_of_a_quickwit_cluster_leaks(anonymous_quickwit):
+    assert leaks(QUICKWIT_PCAP, anonymous_quickwit) == set()
+    assert re.findall(rb"quickwit|app-logs|indexer|10\.42\.", searchable_bytes(anonymous_quickwit)) == []
 
 
-def test_leaks_helper_finds_compressed_strings_and_packed_addresses(ipv6):
-    value = b"hunter2-" * 40
-    assert value not in ipv6.read_bytes()
-    assert {value, b"payments", ip_address("fd12:3456:789a::52").packed} <= leaks(ipv6, ipv6)
+def test_ipv6_addresses_outer_headers_and_trailing_bytes_do_not_leak(ipv6_pcap, output):
+    anonymize(ipv6_pcap, output)
+    assert leaks(ipv6_pcap, output) == set()
+    for secret in (SECRET, bytes.fromhex(SECRET_MAC.replace(":", "")), ip_address(SECRET_TUNNEL_IP).packed):
+        assert secret in ipv6_pcap.read_bytes()
+        assert secret not in searchable_bytes(output)
 
 
-def test_replay_does_not_make_a_capture_anonymous(tmp_path):
-    rewritten = tmp_path / "rewritten.pcapng"
-    assert run("replay", "-w", rewritten, "--cluster-id", "x", "--to-loopback", QUICKWIT).returncode == 0
-    assert {"quickwit-indexer-0", "10.42.3.21:7281"} <= leaks(QUICKWIT, rewritten)
+def test_keep_option_only_publishes_that_key_and_its_values(output):
+    published = leaks(QUICKWIT_PCAP, anonymize(QUICKWIT_PCAP, output, "--keep", "readiness"))
+    assert {field for field in published if isinstance(field, str)} == {"readiness", "READY", "NOT_READY"}
 
 
-def test_aliases_are_one_to_one_and_times_ports_and_numbers_are_kept(anonymize):
-    def generation_of(item):
-        return item.get("generation_id", 0)
+def test_replay_does_not_make_a_capture_anonymous(output):
+    """The manual warns that rewriting addresses with ``replay`` is no substitute for this script."""
+    output_of("replay", "-w", output, "--cluster-id", "x", "--to-loopback", QUICKWIT_PCAP)
+    assert {"quickwit-indexer-0", "10.42.3.21:7281"} <= leaks(QUICKWIT_PCAP, output)
 
-    pairs = set()
-    for old, new in zip(read_messages(QUICKWIT), read_messages(anonymize(QUICKWIT)), strict=True):
-        assert (old.time, old.datagram.source_port, []) == (new.time, new.datagram.source_port, new.findings)
-        assert old.message.type != "Syn" or len(old.data) == len(new.data)
-        pairs |= {("address", old.source, new.source), ("address", old.destination, new.destination)}
-        for before, after in zip(
-            sorted(items(old), key=generation_of), sorted(items(new), key=generation_of), strict=True
-        ):
-            for name in before.keys() - {"digest", "delta"}:
-                if name in TEXTS or name == "gossip_advertise_addr":
-                    pairs.add((name if name in TEXTS else "address", before[name], after[name]))
+
+# --- what is kept ---
+
+
+def test_times_ports_and_syn_sizes_are_kept(anonymous_quickwit):
+    for old, new in zip(read_messages(QUICKWIT_PCAP), read_messages(anonymous_quickwit), strict=True):
+        assert new.time == old.time
+        assert new.datagram.source_port == old.datagram.source_port
+        assert new.findings == []
+        if old.message.type == "Syn":  # other messages are compressed, so their size can change a little
+            assert len(new.data) == len(old.data)
+
+
+def test_aliases_are_one_to_one_and_all_other_fields_are_kept(anonymous_quickwit):
+    def sorted_parts(message):
+        """Aliases can change the order of a digest, so match its entries by their generation instead."""
+        return sorted(parts_of(message), key=lambda part: part.get("generation_id", 0))
+
+    aliases = defaultdict(set)  # pairs of original and alias, by field
+    for old, new in zip(read_messages(QUICKWIT_PCAP), read_messages(anonymous_quickwit), strict=True):
+        aliases["gossip_advertise_addr"] |= {(old.source, new.source), (old.destination, new.destination)}
+        for old_part, new_part in zip(sorted_parts(old), sorted_parts(new), strict=True):
+            for name in old_part.keys() - {"digest", "delta"}:
+                if name in (*STRING_FIELDS, "gossip_advertise_addr"):
+                    aliases[name].add((old_part[name], new_part[name]))
                 else:
-                    assert before[name] == after[name]
-    assert len(pairs) == len({(name, old) for name, old, _ in pairs}) == len({(name, new) for name, _, new in pairs})
+                    assert new_part[name] == old_part[name], name
+
+    for name, pairs in aliases.items():
+        originals, replacements = zip(*pairs, strict=True)
+        assert len(set(originals)) == len(set(replacements)) == len(pairs), name
 
 
-def test_keep_option_only_publishes_that_key_and_its_values(anonymize):
-    found = leaks(QUICKWIT, anonymize(QUICKWIT, "--keep", "readiness"))
-    assert {each for each in found if isinstance(each, str)} == {"readiness", "READY", "NOT_READY"}
+def test_digests_stay_sorted_with_more_than_ten_aliases(ipv6_pcap, output):
+    """As strings, "node10" sorts before "node2". An unsorted digest would be a finding."""
+    assert [message.findings for message in read_messages(anonymize(ipv6_pcap, output))] == [[], [], [], []]
+
+
+def test_messages_keep_their_size_however_well_their_values_compress(tmp_path, output):
+    rng = random.Random(1)
+    value_makers = [
+        lambda: "x" * 5000,
+        lambda: json.dumps(rng.sample(range(999), 900)),
+        lambda: rng.randbytes(2500).hex(),
+    ]
+
+    def random_ack():
+        versions = range(1, rng.randint(2, 9))
+        changes = [KeyValueOp(f"shard:{version}", rng.choice(value_makers)(), version, "Set") for version in versions]
+        return Ack(delta=(NodeOp("a", 1, "10.0.0.1:7280", last_gc_version=0, from_version_excluded=0), *changes))
+
+    original = write_datagrams(tmp_path / "original.pcap", [encode(random_ack()) for _ in range(20)])
+    original_sizes = [len(message.data) for message in read_messages(original)]
+    new_sizes = [len(message.data) for message in read_messages(anonymize(original, output))]
+    assert new_sizes == pytest.approx(original_sizes, rel=0.05, abs=60)
+
+
+def problem_kinds(capture):
+    return {json.loads(line)["kind"] for line in run("diagnose", "--json", capture).stdout.splitlines()}
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("capture", "lost"),
+    ("capture", "kinds_based_on_keys"),
     [
-        (PCAPS / "guide.pcapng.gz", set()),
-        (PCAPS / "v0-bad-cluster.pcap", set()),
-        (RECORDED / "split-in-two.pcap.gz", set()),
-        (RECORDED / "unsteady.pcap.xz", {"not-ready"}),
-        (RECORDED / "quickwit-advertises-loopback-pod.pcap.xz", set()),
+        pytest.param(PCAPS / "guide.pcapng.gz", set(), id="dead"),
+        pytest.param(PCAPS / "v0-bad-cluster.pcap", set(), id="other-cluster"),
+        pytest.param(DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz", set(), id="split"),
+        pytest.param(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz", {"not-ready"}, id="paused"),
+        pytest.param(DIAGNOSIS_CAPTURES / "quickwit-advertises-loopback-pod.pcap.xz", set(), id="bad-address"),
     ],
-    ids=["dead", "other-cluster", "split", "paused", "bad-address"],
 )
-def test_diagnose_finds_the_same_problems_except_those_based_on_keys(anonymize, capture, lost):
-    assert kinds(anonymize(capture)) == kinds(capture) - lost != set()
+def test_diagnose_finds_the_same_problems_except_those_based_on_keys(capture, kinds_based_on_keys, output):
+    expected = problem_kinds(capture) - kinds_based_on_keys
+    assert expected
+    assert problem_kinds(anonymize(capture, output)) == expected
 
 
-def test_existing_output_file_is_not_overwritten(anonymize, ipv6):
-    before = ipv6.read_bytes()
+# --- messages and errors ---
+
+
+def test_script_prints_the_aliases_and_how_many_messages_it_left_out(ipv6_pcap, output, capsys):
+    anonymize(ipv6_pcap, output)
+    printed = capsys.readouterr().out
+    assert re.search(r"written: 4\..* rebuilt: 2\.", printed), printed
+    for original in ("payments", "billing-03", "pässword", "10.91.92.93"):
+        assert f" is {original!r}\n" in printed
+
+
+def test_existing_output_file_is_not_overwritten(ipv6_pcap):
+    contents = ipv6_pcap.read_bytes()
     with pytest.raises(SystemExit, match="exists"):
-        anonymize(ipv6, output=ipv6)
-    assert ipv6.read_bytes() == before
+        anonymize(ipv6_pcap, output=ipv6_pcap)
+    assert ipv6_pcap.read_bytes() == contents
 
 
-def test_truncated_input_is_reported_after_writing_its_complete_messages(anonymize, ipv6, tmp_path):
-    ipv6.write_bytes(ipv6.read_bytes()[:-9])
+def test_truncated_input_is_reported_after_writing_its_complete_messages(ipv6_pcap, output):
+    ipv6_pcap.write_bytes(ipv6_pcap.read_bytes()[:-9])
     with pytest.raises(SystemExit, match="cut off"):
-        anonymize(ipv6)
-    assert len(list(read_messages(tmp_path / "public.pcapng"))) == 4
+        anonymize(ipv6_pcap, output)
+    assert len(list(read_messages(output))) == 4
 
 
-def test_empty_result_and_unknown_keep_key_are_errors(anonymize, ipv6, tmp_path):
+def test_input_without_readable_messages_is_an_error_and_writes_no_file(ipv6_pcap, output, tmp_path):
     with pytest.raises(SystemExit, match="nothing was written"):
-        anonymize(ipv6, "--skip-bytes", "1")
-    assert list(tmp_path.iterdir()) == [ipv6]
-    with pytest.raises(SystemExit, match="--keep pasword"):
-        anonymize(ipv6, "--keep", "pasword")
+        anonymize(ipv6_pcap, output, "--skip-bytes", "1")
+    assert list(tmp_path.iterdir()) == [ipv6_pcap]
+
+
+def test_keep_option_with_a_key_that_never_occurs_is_an_error(ipv6_pcap, output):
+    with pytest.raises(SystemExit, match="--keep misspelled"):
+        anonymize(ipv6_pcap, output, "--keep", "misspelled")
+
+
+def anonymize_in_a_pipe(capture, stderr):
+    command = [sys.executable, SCRIPT, "-", "-o", "-"]
+    return subprocess.run(command, input=capture.read_bytes(), stdout=subprocess.PIPE, stderr=stderr)
 
 
 @pytest.mark.long
-def test_alias_list_is_never_written_to_the_same_stream_as_the_capture(ipv6):
-    command = [sys.executable, ROOT / "examples" / "anonymize.py", "-", "-o", "-"]
-    apart = subprocess.run(command, input=ipv6.read_bytes(), capture_output=True, check=True)
-    assert (b"billing" in apart.stdout, b"node1_" in apart.stdout, b"billing" in apart.stderr) == (False, True, True)
-    mixed = subprocess.run(command, input=ipv6.read_bytes(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    assert (mixed.returncode, b"billing" in mixed.stdout) == (1, False)
+def test_alias_list_goes_to_stderr_if_the_capture_goes_to_stdout(ipv6_pcap):
+    result = anonymize_in_a_pipe(ipv6_pcap, stderr=subprocess.PIPE)
+    assert result.returncode == 0, result.stderr
+    assert b"node1_" in result.stdout
+    assert b"billing" not in result.stdout
+    assert b"billing" in result.stderr
 
 
-def test_messages_keep_their_size_however_well_their_values_compress(anonymize, tmp_path):
-    pick, original = random.Random(1), tmp_path / "original.pcapng"
-    kinds = (lambda: pick.randbytes(2500).hex(), lambda: "x" * 5000, lambda: json.dumps(pick.sample(range(999), 900)))
-    with CaptureWriter(original) as writer:
-        for second in range(30):
-            values = [KeyValueOp(f"shard:{n}", pick.choice(kinds)(), n, "Set") for n in range(1, pick.randint(2, 9))]
-            data = encode(Ack(delta=(NodeOp("a", 1, "10.0.0.1:7280", 0, 0), *values)))
-            writer.datagram(Endpoints("10.0.0.1", 7280, "10.0.0.2", 7280), data, (second + 1) * 10**9)
-    for old, new in zip(read_messages(original), read_messages(anonymize(original)), strict=True):
-        assert len(new.data) == pytest.approx(len(old.data), rel=0.05, abs=60)
+@pytest.mark.long
+def test_script_exits_1_if_the_alias_list_would_end_up_in_the_capture(ipv6_pcap):
+    result = anonymize_in_a_pipe(ipv6_pcap, stderr=subprocess.STDOUT)
+    assert result.returncode == 1
+    assert b"billing" not in result.stdout

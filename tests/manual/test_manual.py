@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The examples of the manual work as printed, against real nodes."""
+"""Runs the examples in the manual against real nodes, and checks their output. reader.py explains how."""
 
 import os
 import re
@@ -9,93 +9,114 @@ import sys
 
 import pytest
 
-from tests.manual.reader import blocks, commands, lacking
+from tests.manual.reader import missing_lines, runnable_blocks, shell_commands
 from tests.support import ROOT
 from tests.support.captures import STORY_PCAP
-from tests.support.commands import COMMAND
+from tests.support.commands import run
 from tests.support.namespaces import namespace
-from tests.support.programs import needs_programs
+from tests.support.programs import needs_peer, needs_programs
 
-GUIDE = ROOT / "docs" / "guide.md"
-WIRESHARK_REFERENCE = ROOT / "docs" / "reference" / "wireshark-analysis.md"
-PAGES = [
+DOCS = ROOT / "docs"
+GUIDE = DOCS / "guide.md"
+CONTRIBUTING = DOCS / "contributing.md"  # left out, because its commands run the tests
+OTHER_PAGES_WITH_EXAMPLES = [
     page
-    for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), WIRESHARK_REFERENCE)
-    if page.name not in ("guide.md", "contributing.md") and any(blocks(page.read_text("utf-8")))
+    for page in (ROOT / "README.md", *sorted(DOCS.glob("*.md")), DOCS / "reference" / "wireshark-analysis.md")
+    if page not in (GUIDE, CONTRIBUTING) and any(runnable_blocks(page.read_text("utf-8")))
 ]
-"""contributing.md has the commands that run the tests, and says which of its others they leave out."""
 
 
-def follow(page, folder, *options):
-    folder.chmod(0o777)  # tcpdump writes as another user
-    with namespace("reader") as inside:
-        command = [*inside, sys.executable, "-m", "tests.manual.reader", page, *options]
-        environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-        return subprocess.run(
-            command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True
-        )
+@pytest.fixture
+def follow_page(tmp_path, namespaces):
+    """A function that runs reader.py on a page, in a fresh folder and network namespace."""
+
+    def follow(page, *options):
+        tmp_path.chmod(0o777)  # tcpdump writes as another user
+        with namespace("reader") as in_namespace:
+            return subprocess.run(
+                [*in_namespace, sys.executable, "-m", "tests.manual.reader", page, *options],
+                cwd=tmp_path,
+                env={**os.environ, "PYTHONPATH": str(ROOT)},
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+            )
+
+    return follow
+
+
+@pytest.mark.long
+@needs_peer
+@needs_programs("tshark")
+def test_the_guide_works_as_printed(follow_page):
+    result = follow_page(GUIDE)
+    assert result.returncode == 0, result.stdout
+    assert "$ examples/cluster.sh stop\n" in result.stdout
 
 
 @pytest.mark.long
 @needs_programs("tshark")
-@pytest.mark.usefixtures("namespaces", "peer")
-def test_the_guide_works_as_printed(tmp_path):
-    done = follow(GUIDE, tmp_path)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert "$ examples/cluster.sh stop\n" in done.stdout
-
-
-@pytest.mark.long
-@needs_programs("tshark")
-@pytest.mark.usefixtures("namespaces")
-def test_the_guide_works_without_rust(tmp_path):
-    done = follow(GUIDE, tmp_path, "--without-nodes")
-    assert done.returncode == 0, done.stdout + done.stderr
+def test_the_guide_works_without_rust(follow_page):
+    result = follow_page(GUIDE, "--without-nodes")
+    assert result.returncode == 0, result.stdout
     for step in ("scapy-chitchat read", "$ tshark", "findings(forged)", "scapy-chitchat diagnose", "sniff -i lo"):
-        assert step in done.stdout
+        assert step in result.stdout
 
 
 @pytest.mark.long
+@needs_peer
 @needs_programs("tshark", "tcpdump", "jq")
-@pytest.mark.usefixtures("namespaces", "peer")
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_examples_on_a_page_work_as_printed(page, tmp_path):
-    done = follow(page, tmp_path, "--quick")
-    assert done.returncode == 0, done.stdout + done.stderr
-
-
-@pytest.mark.long
-@pytest.mark.usefixtures("namespaces")
-@pytest.mark.parametrize(
-    "example",
-    [
-        "```sh\nfalse\n```",
-        "```\n$ echo one\ntwo\n```",
-        "```\n$ scapy-chitchat read -c 1 --fields frame,type pcaps/quickwit-healthy.pcap.gz\n2 Syn\n```",
-        "```python\n>>> 1\n2\n```",
-        "```sh\nsudo scapy-chitchat -h\n```",
-    ],
-)
-def test_reader_exits_1_on_a_wrong_example(example, tmp_path):
-    (tmp_path / "page.md").write_text(example)
-    assert follow(tmp_path / "page.md", tmp_path).returncode == 1
+@pytest.mark.parametrize("page", OTHER_PAGES_WITH_EXAMPLES, ids=lambda page: page.name)
+def test_examples_on_a_page_work_as_printed(follow_page, page):
+    result = follow_page(page, "--quick")
+    assert result.returncode == 0, result.stdout
 
 
 @pytest.mark.long
 def test_commands_in_the_troubleshooting_questions_table_succeed():
-    page = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
-    found = re.findall(r"(?m)^\| [^|]+\? \| `([^`]+)` \|", page)
-    assert len(found) == 7
-    for words in found:
-        command = [*COMMAND, *shlex.split(words), STORY_PCAP]
-        done = subprocess.run(command, capture_output=True, text=True)
-        assert done.returncode == 0, (words, done.stderr)
+    page = (DOCS / "troubleshooting.md").read_text("utf-8")
+    commands = re.findall(r"(?m)^\| [^|]+\? \| `([^`]+)` \|", page)
+    assert len(commands) == 7
+    for command in commands:
+        result = run(*shlex.split(command), STORY_PCAP)
+        assert result.returncode == 0, f"{command}: {result.stderr}"
 
 
-def test_expected_output_is_matched_ignoring_numbers_unless_exact():
-    block = '$ one \\\n  two\n7 keys of bob, …\n…\n$ three "a\nb"\n'
-    (first, shown), second = commands(block)
-    assert (first, second) == ("one \\\n  two", ('three "a\nb"', []))
-    assert lacking(shown, "else\n  1,200   keys of bob, and more") == []
-    assert lacking(shown, "8 keys of bob, and more", exact=True) == ["7 keys of bob, …"]
-    assert lacking(shown, "7 keys of carol, and more") == ["7 keys of bob, …"]
+# --- reader.py itself ---
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "example",
+    [
+        pytest.param("```sh\nfalse\n```", id="command fails"),
+        pytest.param("```\n$ echo one\ntwo\n```", id="wrong text"),
+        pytest.param(
+            "```\n$ scapy-chitchat read -c 1 --fields frame,type pcaps/quickwit-healthy.pcap.gz\n2 Syn\n```",
+            id="wrong number from a sample capture",
+        ),
+        pytest.param("```python\n>>> 1\n2\n```", id="wrong result in Python"),
+        pytest.param("```sh\nsudo scapy-chitchat -h\n```", id="sudo without the full path"),
+    ],
+)
+def test_reader_exits_1_on_a_wrong_example(follow_page, example, tmp_path):
+    (tmp_path / "page.md").write_text(example)
+    assert follow_page(tmp_path / "page.md").returncode == 1
+
+
+def test_shell_commands_joins_continued_lines_and_collects_the_output():
+    block = '$ one \\\n  two\noutput\n…\n$ three "a\nb"\n'
+    assert list(shell_commands(block)) == [("one \\\n  two", ["output", "…"]), ('three "a\nb"', [])]
+
+
+def test_missing_lines_ignores_spacing_numbers_and_text_in_place_of_an_ellipsis():
+    assert missing_lines(["7 keys of bob, …", "…"], "another line\n  1,200   keys of bob, and more") == []
+
+
+def test_missing_lines_reports_a_different_word():
+    assert missing_lines(["7 keys of bob"], "7 keys of carol") == ["7 keys of bob"]
+
+
+def test_missing_lines_reports_a_different_number_if_exact():
+    assert missing_lines(["7 keys of bob"], "8 keys of bob", exact=True) == ["7 keys of bob"]

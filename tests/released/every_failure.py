@@ -30,6 +30,7 @@ MATCHES = "# matches: "
 """In the sample ``--known`` file, this comment lists the findings that the entries below it match."""
 
 LIVES = ("returns", "restarts", "twin", "node-name", "gossip-address")
+"""The subjects of findings that are about a member's life cycle rather than one of its keys."""
 
 
 def _panic_at(place: str, message: str) -> Failure:
@@ -70,12 +71,12 @@ def findings() -> dict[str, CampaignFinding]:
         "stack-overflow": _exit(-11, "thread 'main' has overflowed its stack"),
         "allocation": _exit(-11, "memory allocation of 99 bytes failed"),
     }
-    found = {name: _finding(failure) for name, failure in failures.items()}
-    found["cause-unknown"] = _finding(_panic_at("src/roles.rs:5", "no role"), deviations={"a": ""})
+    by_name = {name: _finding(failure) for name, failure in failures.items()}
+    by_name["cause-unknown"] = _finding(_panic_at("src/roles.rs:5", "no role"), deviations={"a": ""})
     subjects = {"key": Deviation("shard-12"), **{life: Deviation(life=life) for life in LIVES}}
     for code, (name, deviation) in enumerate(subjects.items(), 20):
-        found[f"subject-{name}"] = _finding(_exit(code, ""), subject=deviation.subject)
-    return found
+        by_name[f"subject-{name}"] = _finding(_exit(code, ""), subject=deviation.subject)
+    return by_name
 
 
 def names_of(finding: CampaignFinding) -> dict[str, object]:
@@ -90,9 +91,9 @@ def names_of(finding: CampaignFinding) -> dict[str, object]:
     }
 
 
-def matched_by(known: Known, found: dict[str, CampaignFinding]) -> list[str]:
+def matched_by(known: Known, by_name: dict[str, CampaignFinding]) -> list[str]:
     """Return the names of the findings that ``known`` accepts."""
-    return [name for name, finding in found.items() if known.has(finding.group, finding.symptom, finding.release)]
+    return [name for name, finding in by_name.items() if known.has(finding.group, finding.symptom, finding.release)]
 
 
 def _entries(finding: CampaignFinding) -> Iterator[str]:
@@ -105,13 +106,19 @@ def _entries(finding: CampaignFinding) -> Iterator[str]:
         yield from (finding.symptom, f"{finding.group} {finding.symptom[:-3]}*")
 
 
-if __name__ == "__main__":
+def write_samples() -> None:
     all_findings = findings()
     by_matches: dict[str, list[str]] = {}
-    for entry in dict.fromkeys(["crate", *(entry for finding in all_findings.values() for entry in _entries(finding))]):
-        by_matches.setdefault(" ".join(matched_by(Known([entry]), all_findings)), []).append(entry)
+    entries_of_findings = (entry for finding in all_findings.values() for entry in _entries(finding))
+    for entry in dict.fromkeys(["crate", *entries_of_findings]):
+        matches = " ".join(matched_by(Known([entry]), all_findings))
+        by_matches.setdefault(matches, []).append(entry)
     blocks = ("\n".join([MATCHES + matches, *entries, ""]) for matches, entries in by_matches.items())
     names = {name: names_of(finding) for name, finding in all_findings.items()}
     SAMPLES.mkdir(exist_ok=True)
     (SAMPLES / "known.txt").write_text("\n".join(blocks), "utf-8")
     (SAMPLES / "names.json").write_text(json.dumps(names, indent=2) + "\n", "utf-8")
+
+
+if __name__ == "__main__":
+    write_samples()

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Files that released versions wrote: each is opened as it was then. README.md says what wrote them."""
+"""Checks that files written by earlier releases still load, and that files from future releases are refused.
 
-from __future__ import annotations
+README.md says where each sample came from. The samples are older than format versions, so they count as version 1.
+"""
 
 import json
 import shutil
 import sys
-from pathlib import Path
 
 import pyarrow.parquet as pq
 import pytest
@@ -23,34 +23,70 @@ from tests.support.commands import run
 from tests.support.fuzzing import FAKE_NODE_SCRIPT
 from tests.support.peers import free_port
 from tests.support.released import NEWER_FORMAT_ERROR, RELEASED_FOLDER
+from tests.support.systems import needs_spawn
+
+CLUSTER_FILE = RELEASED_FOLDER / "cluster.json"
+FINDING = RELEASED_FOLDER / "finding"
+CORPUS = RELEASED_FOLDER / "corpus"
 
 
-def test_released_cluster_file_still_loads() -> None:
-    keys = [KeyValue("readiness", "READY", 2), KeyValue("gone", "", 3, "Delete"), KeyValue("zone", "Zürich", 5)]
-    assert as_membership(RELEASED_FOLDER / "cluster.json") == Membership(
-        "prod",
-        [
-            Member("indexer-0", "127.0.0.1:17411", 3, 3, 1, 5, keys),
-            Member("searcher-0", "127.0.0.2:17411", 1795625420371140489, 3, 0, 1, {"enabled_services": "searcher"}),
+def with_format(sample, format_line):
+    """Return the contents of a JSON sample, with a format version added."""
+    return {"format": format_line, **json.loads(sample.read_bytes())}
+
+
+# --- the output of probe --json ---
+
+
+def test_released_cluster_file_still_loads():
+    indexer = Member(
+        "indexer-0",
+        "127.0.0.1:17411",
+        generation_id=3,
+        heartbeat=3,
+        last_gc_version=1,
+        max_version=5,
+        key_values=[
+            KeyValue("readiness", "READY", version=2),
+            KeyValue("gone", "", version=3, status="Delete"),
+            KeyValue("zone", "Zürich", version=5),
         ],
     )
+    searcher = Member(
+        "searcher-0",
+        "127.0.0.2:17411",
+        generation_id=1795625420371140489,
+        heartbeat=3,
+        last_gc_version=0,
+        max_version=1,
+        key_values={"enabled_services": "searcher"},
+    )
+    assert as_membership(CLUSTER_FILE) == Membership("prod", [indexer, searcher])
 
 
-def test_a_cluster_file_of_a_newer_format_is_refused(tmp_path: Path) -> None:
-    plain = json.loads((RELEASED_FOLDER / "cluster.json").read_bytes())
-    for version in (1, 2):
-        plain["format"] = f"scapy-chitchat.cluster {version}"
-        (tmp_path / f"{version}.json").write_text(json.dumps(plain))
-    assert as_membership(tmp_path / "1.json") == as_membership(RELEASED_FOLDER / "cluster.json")
+def test_cluster_file_of_format_1_loads_like_one_without_a_format(tmp_path):
+    path = tmp_path / "cluster.json"
+    path.write_text(json.dumps(with_format(CLUSTER_FILE, "scapy-chitchat.cluster 1")))
+    assert as_membership(path) == as_membership(CLUSTER_FILE)
+
+
+def test_cluster_file_of_a_newer_format_is_refused(tmp_path):
+    contents = with_format(CLUSTER_FILE, "scapy-chitchat.cluster 2")
     with pytest.raises(NewerFormat, match=NEWER_FORMAT_ERROR):
-        Membership.from_json(json.dumps(plain))
+        as_membership(contents)
     with pytest.raises(NewerFormat, match=NEWER_FORMAT_ERROR):
-        as_membership(plain)
-    with pytest.raises(ValueError, match=rf"2\.json: scapy-chitchat\.cluster 2 {NEWER_FORMAT_ERROR}"):
-        as_membership(tmp_path / "2.json")
+        Membership.from_json(json.dumps(contents))
+
+    path = tmp_path / "cluster.json"
+    path.write_text(json.dumps(contents))
+    with pytest.raises(ValueError, match=rf"cluster\.json: scapy-chitchat\.cluster 2 {NEWER_FORMAT_ERROR}"):
+        as_membership(path)
 
 
-def test_released_known_file_still_loads() -> None:
+# --- the fuzzer's files ---
+
+
+def test_released_known_file_still_loads():
     assert Known.of((RELEASED_FOLDER / "known.txt").read_text("utf-8")).patterns == (
         "chitchat-0.13.0/src/state.rs:237",
         "chitchat-*/src/listener.rs:*",
@@ -58,65 +94,72 @@ def test_released_known_file_still_loads() -> None:
     )
 
 
-def test_known_file_of_a_newer_format_is_refused() -> None:
-    assert Known.of("# scapy-chitchat.known 1\nx").patterns == ("x",)
+def test_known_file_of_a_newer_format_is_refused():
+    assert Known.of("# scapy-chitchat.known 1\npattern").patterns == ("pattern",)
     with pytest.raises(NewerFormat, match=NEWER_FORMAT_ERROR):
-        Known.of("# scapy-chitchat.known 2\nx")
+        Known.of("# scapy-chitchat.known 2\npattern")
 
 
-def test_released_finding_loads_and_is_written_back_unchanged(tmp_path: Path) -> None:
-    finding = read_finding(RELEASED_FOLDER / "finding")
-    assert (finding.group, finding.spawn) == ("ended with exit code 7", "python3 node.py 17412 exit")
-    assert finding.messages == (b"\x53\xb0\0\2\0",)
+def test_released_finding_still_loads():
+    finding = read_finding(FINDING)
+    assert finding.group == "ended with exit code 7"
+    assert finding.spawn == "python3 node.py 17412 exit"
+    assert finding.messages == (b"\x53\xb0\x00\x02\x00",)
+
+
+def test_rewriting_a_released_finding_only_adds_the_format(tmp_path):
+    finding = read_finding(FINDING)
     write_finding(finding, tmp_path)
     written = json.loads((tmp_path / "finding.json").read_bytes())
-    assert written == {
-        "format": "scapy-chitchat.finding 1",
-        **json.loads((RELEASED_FOLDER / "finding/finding.json").read_bytes()),
-    }
+    assert written == with_format(FINDING / "finding.json", "scapy-chitchat.finding 1")
     assert read_finding(tmp_path).messages == finding.messages
 
 
-def test_a_finding_of_a_newer_format_is_refused(tmp_path: Path) -> None:
-    shutil.copytree(RELEASED_FOLDER / "finding", tmp_path / "new")
-    path = tmp_path / "new" / "finding.json"
-    path.write_text(path.read_text("utf-8").replace("{", '{"format": "scapy-chitchat.finding 2",', 1))
-    with pytest.raises(ValueError, match=rf"new: scapy-chitchat\.finding 2 {NEWER_FORMAT_ERROR}$"):
-        read_finding(tmp_path / "new")
+def test_finding_of_a_newer_format_is_refused(tmp_path):
+    folder = shutil.copytree(FINDING, tmp_path / "newer")
+    (folder / "finding.json").write_text(json.dumps(with_format(FINDING / "finding.json", "scapy-chitchat.finding 2")))
+    with pytest.raises(ValueError, match=rf"newer: scapy-chitchat\.finding 2 {NEWER_FORMAT_ERROR}$"):
+        read_finding(folder)
 
 
 @pytest.mark.long
-def test_released_finding_can_still_be_reproduced(tmp_path: Path) -> None:
+@needs_spawn
+def test_released_finding_can_still_be_reproduced(tmp_path, private_network):
+    """The fuzzer sends to the node's port while it is starting and after it has exited, hence the private network."""
     (tmp_path / "node.py").write_text(FAKE_NODE_SCRIPT)
     port = free_port()
-    spawn = f"{sys.executable} {tmp_path / 'node.py'} {port} exit"
-    done = run(
-        "fuzz", "reproduce", RELEASED_FOLDER / "finding", "--to", f"127.0.0.1:{port}", "--spawn", spawn, "-n", "1"
-    )
-    assert (done.returncode, done.stdout.splitlines()[1:]) == (1, ["  1 of 1: failed", "  failed 1 of 1 time"])
+    node_command = f"{sys.executable} {tmp_path / 'node.py'} {port} exit"
+    result = run("fuzz", "reproduce", FINDING, "--to", f"127.0.0.1:{port}", "--spawn", node_command, "-n", "1")
+    assert result.returncode == 1
+    assert result.stdout.splitlines()[1:] == ["  1 of 1: failed", "  failed 1 of 1 time"]
 
 
-def test_released_corpus_loads_and_keeps_its_file_names(tmp_path: Path) -> None:
-    """A case that is added names the format, and is written as it was then."""
-    cases = Corpus(RELEASED_FOLDER / "corpus").cases
-    assert [len(b"".join(case)) for case in cases] == [59, 240]
+def test_released_corpus_still_loads():
+    assert [sum(map(len, messages)) for messages in Corpus(CORPUS).cases] == [59, 240]
+
+
+def test_rewriting_a_released_corpus_keeps_its_file_names_and_adds_the_format(tmp_path):
+    cases = Corpus(CORPUS).cases
     Corpus(tmp_path).replace(cases)
-    names = {path.name for path in (RELEASED_FOLDER / "corpus").iterdir()}
-    assert {path.name for path in tmp_path.iterdir()} == names | {FORMAT_FILE}
+    assert {path.name for path in tmp_path.iterdir()} == {path.name for path in CORPUS.iterdir()} | {FORMAT_FILE}
     assert Corpus(tmp_path).cases == cases
 
 
-def test_a_corpus_of_a_newer_format_is_refused(tmp_path: Path) -> None:
+def test_corpus_of_a_newer_format_is_refused(tmp_path):
     (tmp_path / FORMAT_FILE).write_text("scapy-chitchat.corpus 2\n")
     with pytest.raises(ValueError, match=rf"scapy-chitchat\.corpus 2 {NEWER_FORMAT_ERROR}"):
         Corpus(tmp_path)
 
 
-def test_released_table_columns_keep_their_names_and_types() -> None:
-    """While VERSION is 1 each column keeps its name and type."""
-    assert VERSION == 1
-    for table, schema in SCHEMAS.items():
-        (path,) = (RELEASED_FOLDER / "tables" / table).rglob("*.parquet")
-        released = pq.read_schema(path)
-        assert released.metadata[b"scapy-chitchat.tables"] == b"1"
-        assert {each.name: each.type for each in released}.items() <= {each.name: each.type for each in schema}.items()
+# --- exported tables ---
+
+
+@pytest.mark.parametrize("table", SCHEMAS)
+def test_released_table_columns_keep_their_names_and_types(table):
+    """Columns can be added, but any other change needs a new version of the format."""
+    (path,) = (RELEASED_FOLDER / "tables" / table).rglob("*.parquet")
+    released_schema = pq.read_schema(path)
+    assert int(released_schema.metadata[b"scapy-chitchat.tables"]) == VERSION == 1
+    released_types = {field.name: field.type for field in released_schema}
+    current_types = {field.name: field.type for field in SCHEMAS[table]}
+    assert {name: current_types.get(name) for name in released_types} == released_types

@@ -1,32 +1,30 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""An interrupted export by several machines: ``python -m tests.released.unfinished`` writes the folder unfinished-N.
+"""Writes a sample of an interrupted distributed export, in the current format.
 
-N is the version of the notes' format. Paths are relative to the folder ``ring``, so that the files hold no others.
+    python -m tests.released.unfinished
+
+The folder is called unfinished-N, where N is the format's version. All paths are relative to ``ring/``, so that the
+sample contains none from this machine.
 """
-
-from __future__ import annotations
 
 import os
 import shutil
-from contextlib import suppress
 from pathlib import Path
 
 from scapy_chitchat.export.distributed.plan import FORMAT
-from scapy_chitchat.export.distributed.tasks import Work
-from tests.support.distributed import InlineExecutor, export_work, run_plan
+from tests.support.distributed import export_work, interrupt_plan
+from tests.support.released import RELEASED_FOLDER
 
-RELEASED = Path(__file__).parent
 CAPTURES = [Path(f"ring-{number}.pcapng") for number in range(3)]
-NAME = f"unfinished-{FORMAT.version}"
 
 
-def work(name: str) -> Work:
-    """The export whose folder has this name, beside the current one, which is ``ring``."""
-    return export_work(CAPTURES, f"../{name}")
+def work(folder_name):
+    """Describe an export of CAPTURES to a folder next to ``ring/``, which must be the current folder."""
+    return export_work(CAPTURES, f"../{folder_name}")
 
 
 if __name__ == "__main__":
-    shutil.rmtree(RELEASED / NAME, ignore_errors=True)
-    os.chdir(RELEASED / "ring")
-    with suppress(KeyboardInterrupt):
-        run_plan(work(NAME), InlineExecutor(7))
+    name = f"unfinished-{FORMAT.version}"
+    shutil.rmtree(RELEASED_FOLDER / name, ignore_errors=True)
+    os.chdir(RELEASED_FOLDER / "ring")
+    interrupt_plan(work(name), after_steps=7)  # by then, it has written both messages and events

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The public surface: every name that users write down, and a test that the released ones still work."""
+"""released.json lists every option, key, field and Python name that has been released. They must all keep working."""

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What was released keeps working: the present surface has every released entry."""
+"""Checks that nothing in released.json has been removed or changed incompatibly, and tests the tools that check it.
 
-from __future__ import annotations
+The *surface* is a dict with an entry for everything that users can rely on, such as an option or a parameter. The
+entry's value describes what must stay the same about it.
+"""
 
 import pkgutil
 
@@ -14,76 +16,114 @@ from tools.surface.python_names import imported_by_pages, python_names
 from tools.surface.released import broken, load
 
 
-def test_every_released_name_still_exists_unchanged() -> None:
-    released = load()
-    lines = list(broken(released, surface(released)))
-    assert not lines, "\n".join(lines)
+@pytest.fixture(scope="module")
+def released():
+    return load()
 
 
-@pytest.mark.parametrize(
-    ("before", "now", "line"),
-    [
-        ({"a x": "flag"}, {"a y": "flag"}, "a x: removed or renamed"),
-        ({"a x": "uint64"}, {"a x": "string"}, "a x: was 'uint64', is 'string'"),
-        ({"a x": "argument 1, required"}, {"a x": "argument 2, required"}, "a x: was 'argument 1, required', is"),
-        ({"a x": "argument 1, default 5"}, {"a x": "argument 1, required"}, "a x: was 'argument 1, default 5', is"),
-        ({"a": "function"}, {"a": "function", "a x": "by name, required"}, "a x: new, but required"),
-        ({"a.x": "item 0"}, {"a.x": "item 0", "a.y": "item 1"}, "a.y: new, but programs unpack the tuple"),
-    ],
-)
-def test_broken_reports_an_incompatible_change(before: dict[str, str], now: dict[str, str], line: str) -> None:
-    (found,) = broken(before, now)
-    assert found.startswith(line)
+@pytest.fixture(scope="module")
+def current(released):
+    return surface(released)
 
 
-@pytest.mark.parametrize(
-    ("before", "now"),
-    [
-        (
-            {"a": "function"},
-            {"a": "function", "a x": "by name, default 'one, two'", "b": "function", "b x": "required"},
-        ),
-        ({"a x": "argument 1, required"}, {"a x": "argument 1, default 'one, two'"}),
-        ({"a <1>": "required, one"}, {"a <1>": "default None, one"}),
-        ({"json a x": ""}, {"json a x": "text"}),
-        ({"a.x": "item 0"}, {"a.x": "item 0", "a.y": "attribute", "b.x": "item 0"}),
-    ],
-)
-def test_broken_accepts_a_compatible_change(before: dict[str, str], now: dict[str, str]) -> None:
-    assert list(broken(before, now)) == []
+def test_every_released_name_still_exists_unchanged(released, current):
+    assert list(broken(released, current)) == []
 
 
-def test_released_surface_records_constructor_parameters() -> None:
-    """So the first test sees a renamed argument, a signature that cannot be read, and fields in another order."""
-    released = load()
+def test_every_name_in_all_or_imported_by_the_manual_is_declared(released):
+    declared_objects = [name.thing for name in NAMES]
+    public_names = {f"scapy_chitchat.{name}" for name in scapy_chitchat.__all__} | imported_by_pages()
+    advice = "add these to tools/surface/declared.py, and run python -m tools.regenerate"
+    assert {name for name in public_names if pkgutil.resolve_name(name) not in declared_objects} == set(), advice
+    assert {name for name in public_names if f"python {name}" not in released} == set(), advice
+
+
+# --- what the surface contains ---
+
+
+def test_released_surface_records_constructor_parameters(released):
+    """That is how we notice a renamed argument, or fields in a different order."""
     assert released["python scapy_chitchat.fuzz.Strategy different"] == "by name, default None"
     assert released["python read_messages() datagram"] == "argument 1, required"
     assert released["python scapy_chitchat.cluster.ReplicaState presumed"] == "argument 12, required"
 
 
-def test_python_names_lists_our_methods_of_a_layer_but_not_scapys() -> None:
-    names = dict(python_names(["scapy_chitchat.KeyValueOp"]))
-    assert names["python scapy_chitchat.KeyValueOp.pack"] == "method"
-    assert names["python scapy_chitchat.KeyValueOp.pack key"] == "by name, required"
-    assert "python scapy_chitchat.KeyValueOp.show" not in names, "that is Scapy's promise"
+def test_surface_lists_our_methods_of_a_layer_but_not_scapys(current):
+    assert current["python scapy_chitchat.KeyValueOp.pack"] == "method"
+    assert current["python scapy_chitchat.KeyValueOp.pack key"] == "by name, required"
+    assert "python scapy_chitchat.KeyValueOp.show" not in current
 
 
-def test_every_name_in_all_or_imported_by_the_manual_is_declared() -> None:
-    declared = [each.thing for each in NAMES]
-    for name in (*(f"scapy_chitchat.{name}" for name in scapy_chitchat.__all__), *imported_by_pages()):
-        assert pkgutil.resolve_name(name) in declared, name
-        assert f"python {name}" in load(), "add it to surface/declared.py, and regenerate"
+def test_surface_lists_the_types_of_results(current):
+    assert current["python Cluster.reach().living ->"] == "Sequence[ChitchatId]"
+    assert current["python scapy_chitchat.capture.Datagram.cut ->"] == "int"
+    assert current["python scapy_chitchat.probe ->"] == "Answer"
 
 
-def test_undeclared_new_method_is_not_promised(monkeypatch) -> None:
-    monkeypatch.setattr(scapy_chitchat.Cluster, "helper", lambda self: None, raising=False)
-    now = dict(python_names(["scapy_chitchat.Cluster"]))
-    assert "python scapy_chitchat.Cluster.helper" in now.keys() - promised(now).keys()
-    assert "python scapy_chitchat.Cluster.at time" in promised(now)
+def test_undeclared_new_method_is_not_promised(monkeypatch):
+    monkeypatch.setattr(scapy_chitchat.Cluster, "new_helper", lambda self: None, raising=False)
+    names = dict(python_names(["scapy_chitchat.Cluster"]))
+    assert "python scapy_chitchat.Cluster.new_helper" in names
+
+    promised_names = promised(names)
+    assert "python scapy_chitchat.Cluster.new_helper" not in promised_names
+    assert "python scapy_chitchat.Cluster.at time" in promised_names
 
 
-def test_python_names_lists_the_types_of_results() -> None:
-    now = dict(python_names([]))
-    assert now["python Cluster.reach().living ->"] == "Sequence[ChitchatId]"
-    assert now["python scapy_chitchat.capture.Datagram.cut ->"] == "int"
-    assert now["python scapy_chitchat.probe ->"] == "Answer"
+# --- comparing two surfaces ---
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "complaint"),
+    [
+        pytest.param({"read -a": "flag"}, {"read -b": "flag"}, "read -a: removed or renamed", id="renamed"),
+        pytest.param({"size": "uint64"}, {"size": "string"}, "size: was 'uint64', is 'string'", id="different type"),
+        pytest.param(
+            {"f x": "argument 1, required"},
+            {"f x": "argument 2, required"},
+            "f x: was 'argument 1, required', is",
+            id="moved parameter",
+        ),
+        pytest.param(
+            {"f x": "argument 1, default 5"},
+            {"f x": "argument 1, required"},
+            "f x: was 'argument 1, default 5', is",
+            id="removed default",
+        ),
+        pytest.param(
+            {"f": "function"},
+            {"f": "function", "f x": "by name, required"},
+            "f x: new, but required",
+            id="new required parameter",
+        ),
+        pytest.param(
+            {"Point.x": "item 0"},
+            {"Point.x": "item 0", "Point.y": "item 1"},
+            "Point.y: new, but programs unpack the tuple",
+            id="longer tuple",
+        ),
+    ],
+)
+def test_broken_reports_an_incompatible_change(before, after, complaint):
+    (line,) = broken(before, after)
+    assert line.startswith(complaint)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        pytest.param(
+            {"f": "function"}, {"f": "function", "f x": "by name, default 'a, b'"}, id="new optional parameter"
+        ),
+        pytest.param({}, {"f": "function", "f x": "required"}, id="new function"),
+        pytest.param({"f x": "argument 1, required"}, {"f x": "argument 1, default 'a, b'"}, id="new default"),
+        pytest.param({"read <1>": "required, one"}, {"read <1>": "default None, one"}, id="argument becomes optional"),
+        pytest.param({"json read key": ""}, {"json read key": "text"}, id="type was unknown"),
+        pytest.param(
+            {"Point.x": "item 0"}, {"Point.x": "item 0", "Point.y": "attribute"}, id="new attribute of a tuple"
+        ),
+        pytest.param({"Point.x": "item 0"}, {"Point.x": "item 0", "Size.x": "item 0"}, id="new tuple"),
+    ],
+)
+def test_broken_accepts_a_compatible_change(before, after):
+    assert list(broken(before, after)) == []

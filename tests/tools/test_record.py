@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The recipe for captures: that what is to happen to nodes happens, is captured, and stands in the truth."""
+"""Tests tools/record.py, which puts real nodes through a scenario and captures their traffic.
 
-from __future__ import annotations
+Next to the capture, it writes the *truth*: a log of what was done to the nodes, and what they reported.
+"""
 
-from pathlib import Path
+from collections import Counter
 
 import pytest
 
@@ -11,81 +12,91 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
 from tests.support.judging.traffic import time_of
 from tests.support.programs import needs_peer, needs_programs
-from tests.support.truth import Truth, read_truth
+from tests.support.truth import read_truth
 from tools.record import main, record
 from tools.recording.scenario import Scenario, Step
-from tools.recording.scenarios import SCENARIOS, again, asleep, cut_off, on_loopback
+from tools.recording.scenarios import SCENARIOS, cut_off, on_loopback
 
-recording = [
-    needs_peer,
-    pytest.mark.usefixtures("namespaces"),
-    needs_programs("tcpdump"),
-]
+NODE_0, NODE_1 = "127.0.0.1:7280", "127.0.0.2:7280"
 
 
-def recorded(scenario: Scenario, capture: Path, seconds: float) -> Truth:
-    """The truth of a scenario that was recorded."""
+def record_with_truth(scenario, capture, seconds):
     record(scenario, capture, seconds)
     return read_truth(capture.with_suffix(".jsonl"))
 
 
-class TestRecording:
-    pytestmark = [*recording, pytest.mark.long]
-
-    def test_mixed_fragmented_scenario_captures_both_versions_and_fragments(self, tmp_path: Path) -> None:
-        path, counters = tmp_path / "mixed.pcap", Counters()
-        truth = recorded(SCENARIOS["mixed-fragmented"], path, 4)
-        messages = list(read_messages(path, counters=counters))
-        assert {each.message.version for each in messages if each.message} == {0, 1}
-        assert all(each.source.startswith("10.77.0.") for each in messages)
-        assert counters.reassembled > 3
-        assert {run.node_id for run in truth.runs} == {f"node-{n}" for n in range(1, 5)}
+@pytest.mark.long
+@pytest.mark.usefixtures("namespaces")
+@needs_peer
+@needs_programs("tcpdump")
+class TestWithRealNodes:
+    def test_mixed_fragmented_scenario_captures_both_versions_and_fragments(self, tmp_path):
+        capture = tmp_path / "mixed.pcap"
+        truth = record_with_truth(SCENARIOS["mixed-fragmented"], capture, seconds=4)
+        assert {run.node_id for run in truth.runs} == {"node-1", "node-2", "node-3", "node-4"}
         assert truth.states[0].nodes.keys() == truth.runs.keys()
 
-    def test_kill_pause_and_set_steps_happen_and_are_logged(self, tmp_path: Path) -> None:
+        counters = Counters()
+        messages = list(read_messages(capture, counters=counters))
+        assert {message.message.version for message in messages if message.message} == {0, 1}
+        assert {message.source.rpartition(".")[0] for message in messages} == {"10.77.0"}  # the veth pair's network
+        assert counters.reassembled > 3
+
+    def test_kill_pause_and_set_steps_happen_and_are_logged(self, tmp_path):
+        capture = tmp_path / "steps.pcap"
+        steps = [
+            Step(at=1, do="set", node="node-0", key="k", value="v"),
+            Step(at=1, do="kill", node="node-2"),
+            Step(at=1.5, do="start", node="node-2"),
+            Step(at=2, do="pause", node="node-1"),
+            Step(at=3, do="wake", node="node-1"),
+        ]
         nodes = on_loopback("0.13", "0.12/1", "0.9", interval=100)
-        steps = [*again("node-2", 1, 1.5), *asleep("node-1", (2, 3)), Step(1, "set", "node-0", key="k", value="v")]
-        truth = recorded(Scenario([nodes], steps=steps, changes=0), tmp_path / "deeds.pcap", 4)
-        assert [deed["ev"] for deed in truth.actions] == ["kill", "pause", "wake"]
+        truth = record_with_truth(Scenario([nodes], steps=steps, changes=0), capture, seconds=4)
+        assert [action["ev"] for action in truth.actions] == ["kill", "pause", "wake"]
         assert sorted(run.node_id for run in truth.runs) == ["node-0", "node-1", "node-2", "node-2"]
-        [change] = truth.changes
-        assert change[1:] == (change.run, 0, "k", "v", 1)
-        pause, wake = (deed["t"] for deed in truth.actions[1:])
-        spoken = [time_of(each) for each in read_messages(tmp_path / "deeds.pcap") if each.source == "127.0.0.2:7280"]
-        assert min(spoken) < pause
-        assert max(spoken) > wake
-        assert not [time for time in spoken if pause + 0.01 < time < wake]
+        (change,) = truth.changes
+        assert (change.op, change.key, change.value, change.version) == (0, "k", "v", 1)
+
+        _killed_at, paused_at, woken_at = (action["t"] for action in truth.actions)
+        send_times = [time_of(message) for message in read_messages(capture) if message.source == NODE_1]
+        assert min(send_times) < paused_at
+        assert [time for time in send_times if paused_at + 0.01 < time < woken_at] == []
+        assert max(send_times) > woken_at
 
     @needs_programs("nft")
-    def test_cut_off_node_still_answers_but_gets_no_answers(self, tmp_path: Path) -> None:
+    def test_cut_off_node_still_answers_but_gets_no_answers(self, tmp_path):
+        """What node-1 sends is dropped after it has been captured, but it still receives node-0's messages."""
+        capture = tmp_path / "cut.pcap"
         nodes = on_loopback("0.13", "0.13", interval=100)
-        truth = recorded(Scenario([nodes], steps=cut_off("node-1", 1, 2), changes=0), tmp_path / "cut.pcap", 3)
-        cut, mend = (deed["t"] for deed in truth.actions)
-        said = {"127.0.0.1:7280": 0, "127.0.0.2:7280": 0}
-        for each in read_messages(tmp_path / "cut.pcap"):
-            if cut + 0.05 < time_of(each) < mend and each.message and each.message.type != "Syn":
-                said[each.source] += 1
-        assert said["127.0.0.2:7280"] > 3, "it hears the other, and answers"
-        assert said["127.0.0.1:7280"] == 0, "nobody answers what nobody hears"
+        scenario = Scenario([nodes], steps=cut_off("node-1", since=1, to=2), changes=0)
+        cut_at, mended_at = (action["t"] for action in record_with_truth(scenario, capture, seconds=3).actions)
+
+        during_cut = [message for message in read_messages(capture) if cut_at + 0.05 < time_of(message) < mended_at]
+        answers_by_sender = Counter(message.source for message in during_cut if message.message.type != "Syn")
+        assert answers_by_sender[NODE_1] > 3
+        assert answers_by_sender[NODE_0] == 0
 
 
 @pytest.mark.parametrize(
-    ("steps", "wrong"),
+    ("steps", "error"),
     [
-        ([Step(1, "start", "node-0"), Step(2, "start", "node-0")], "needs node-0 to be away"),
-        ([Step(1, "wake", "node-0")], "needs node-0 to be asleep"),
-        ([Step(1, "kill", "node-0"), Step(2, "set", "node-0")], "needs node-0 to be at work"),
-        ([Step(1, "kill", "nobody")], "no node of this scenario"),
+        pytest.param([Step(1, "start", "node-0"), Step(2, "start", "node-0")], "node-0 to be away", id="start twice"),
+        pytest.param([Step(1, "wake", "node-0")], "node-0 to be asleep", id="wake without pause"),
+        pytest.param(
+            [Step(1, "kill", "node-0"), Step(2, "set", "node-0")], "node-0 to be at work", id="set after kill"
+        ),
+        pytest.param([Step(1, "kill", "nobody")], "no node of this scenario", id="unknown node"),
     ],
 )
-def test_impossible_step_is_rejected_when_the_scenario_is_built(steps: list[Step], wrong: str) -> None:
-    with pytest.raises(ValueError, match=wrong):
+def test_impossible_step_is_rejected_when_the_scenario_is_built(steps, error):
+    with pytest.raises(ValueError, match=error):
         Scenario([on_loopback("0.13")], steps=steps)
 
 
-def test_scenario_file_with_an_unknown_key_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    path = tmp_path / "mine.json"
-    path.write_text('{"ends": [[]], "stepps": []}')
+def test_scenario_file_with_an_unknown_key_is_reported(tmp_path, monkeypatch):
+    path = tmp_path / "scenario.json"
+    path.write_text('{"ends": [[]], "misspelled": []}')
     monkeypatch.setattr("sys.argv", ["record", str(path), str(tmp_path / "out.pcap")])
-    with pytest.raises(SystemExit, match="stepps"):
+    with pytest.raises(SystemExit, match="misspelled"):
         main()

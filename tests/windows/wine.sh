@@ -3,13 +3,13 @@
 #
 # Runs the project on Windows' own CPython, under Wine:
 #
-#     tests/windows/wine.sh FOLDER                  the README's tests, and a walk through the commands (walk.py)
-#     tests/windows/wine.sh FOLDER -m pytest -x     Python with these arguments instead
+#     tests/windows/wine.sh FOLDER                  run walk.py, and then the README's tests
+#     tests/windows/wine.sh FOLDER -m pytest -x     run Python with these arguments instead
 #
-# WINE_TESTS names the folders of the README's tests to run after the walk; by default, all.
-# FOLDER gets a Debian sid with Wine, because the Wine of Debian 12 cannot load pydantic_core. It may be the folder of
-# tests/wireshark/get_tshark.sh. Needs root, debootstrap, micromamba, uv and a built tests/peer. Everything runs in a
-# network namespace, on a copy of the project, beside two real nodes.
+# To run only some tests after walk.py, list their folders or files in WINE_TESTS.
+# Debian 12's Wine can't load pydantic_core, so this installs Debian sid in FOLDER, which it can share with
+# tests/wireshark/get_tshark.sh. It needs root, debootstrap, micromamba, uv and a built tests/peer. Everything runs on a
+# copy of the project, in a network namespace with two real nodes.
 set -euo pipefail
 if [ $# -lt 1 ]; then
     sed -n '4,12s/^# \{0,1\}//p' "$0"
@@ -29,7 +29,7 @@ set_up() {
     uv pip install -q --link-mode copy --python-platform x86_64-pc-windows-msvc --python-version 3.12 \
         --target "$python/Lib/site-packages" --extra test -r "$project/pyproject.toml" pip setuptools
     cat >"$python/Lib/site-packages/sitecustomize.py" <<'END'
-"""What Wine lacks and Windows has."""
+"""Works around a function that Windows has, but Wine doesn't."""
 import ctypes
 
 _find = ctypes.CDLL.__getitem__
@@ -41,7 +41,7 @@ END
         tar -x -C "$folder/project"
 }
 
-# Wine's servers outlive a command and hold its pipes. They end with the namespace of process IDs.
+# Wine's servers outlive a command and keep its pipes open. A PID namespace makes sure that they exit with us.
 if [ -z "${IN_NAMESPACE:-}" ]; then
     set_up
     IN_NAMESPACE=1 exec timeout -k 5 "${WINE_SECONDS:-1800}" unshare -n -m -p -f --kill-child "$0" "$folder" "$@"
@@ -56,7 +56,7 @@ in_folder() {
 }
 windows_python() { in_folder wine /opt/python/python.exe "$@"; }
 
-# Wine saves its registry only when its server ends by itself.
+# Wine saves its registry only when its server exits normally.
 [ -e "$folder/root/.wine/system.reg" ] || in_folder sh -c 'wine wineboot && /usr/lib/*/wine/wineserver -w' </dev/null
 
 peer=${CHITCHAT_PEER:-$project/tests/peer/target/release/chitchat-peer}
@@ -70,7 +70,7 @@ windows_python -m pip install -q --no-index --no-deps --no-build-isolation -e . 
 if [ $# -gt 0 ]; then
     windows_python "$@"
 else
-    # The walk presses Ctrl-C, so it needs a console of its own. Wine makes one of a terminal, and script makes that.
+    # walk.py presses Ctrl-C, so it needs its own console. Wine only creates one on a terminal, which script provides.
     in_folder script -qec 'wine /opt/python/python.exe -m pytest -q tests/windows/walk.py >/walk.out 2>&1' /dev/null \
         </dev/null >/dev/null && walk=0 || walk=$?
     cat "$folder/walk.out"
