@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What an export deletes, and what it says if it fails afterwards."""
-
-from __future__ import annotations
+"""Tests that ``export --force`` deletes the right tables, and admits to it if the export then fails."""
 
 import errno
 from pathlib import Path
@@ -12,56 +10,78 @@ import pytest
 from scapy_chitchat.capture.files.sources import expand
 from scapy_chitchat.export import formats
 from scapy_chitchat.export.distributed import dask
-from tests.support.captures import THREE_NODES_PCAP
+from tests.support import PCAPS
 from tests.support.commands import run
 
-OLD = "messages/cluster=old/hour=2020-01-01T00/part-000007.parquet"
-GONE = "some or all of the earlier export's tables have been deleted"
+CAPTURE = PCAPS / "v0-bad-cluster.pcap"
+DELETION_WARNING = "tables have been deleted"
 
-both_ways = pytest.mark.parametrize("scheme", ["", "file://"], ids=["path", "URL"])
-
-
-def with_old_table(folder: Path) -> Path:
-    (folder / OLD).parent.mkdir(parents=True)
-    (folder / OLD).write_text("old")
-    return folder
+with_path_and_url = pytest.mark.parametrize("scheme", ["", "file://"], ids=["path", "URL"])
+"""The two kinds of output folder are cleared by different code."""
 
 
-@both_ways
-def test_force_does_not_treat_the_output_folder_as_a_glob(scheme, tmp_path):
-    named, other = with_old_table(tmp_path / "run[1]"), with_old_table(tmp_path / "run1")
-    done = run("export", THREE_NODES_PCAP, "-o", f"{scheme}{named}", "--force")
-    assert (done.returncode, GONE in done.stderr) == (0, False)
-    assert ((named / OLD).exists(), (other / OLD).exists()) == (False, True)
+def add_old_table(folder):
+    """Make a folder look like the output of an earlier export, and return the file that was added."""
+    path = folder / "messages/cluster=old/hour=2020-01-01T00/part-000007.parquet"
+    path.parent.mkdir(parents=True)
+    path.write_text("old")
+    return path
 
 
-def test_expand_takes_an_existing_folder_literally_and_skips_subfolders(tmp_path):
-    for folder in ("run[1]", "run1", "run[1]/old.pcap"):
-        (tmp_path / folder).mkdir()
-        (tmp_path / folder / "a.pcap").touch()
-    for name in ("run[1]/*.pcap", "run[1]/"):
-        assert expand([f"file://{tmp_path.as_posix()}/{name}"]) == [f"file://{tmp_path.as_posix()}/run[1]/a.pcap"]
+@pytest.fixture
+def full_disk(monkeypatch):
+    """Make writing a CSV file fail. Cleaning up fails too, as it can on Windows, and must not hide the first error."""
+    real_unlink = Path.unlink
 
-
-@both_ways
-@pytest.mark.parametrize("has_tables", [True, False])
-def test_write_error_after_force_says_whether_old_tables_were_deleted(scheme, has_tables, tmp_path, monkeypatch):
-    unlink = Path.unlink
-
-    def locked(path, **options):
+    def unlink_unless_unfinished(path, **options):
         if path.name.endswith(".unfinished"):
             raise PermissionError(errno.EACCES, "Sharing violation", str(path))
-        unlink(path, **options)
+        real_unlink(path, **options)
 
     monkeypatch.setattr(formats._ExactCsv, "write", Mock(side_effect=OSError(errno.ENOSPC, "full")))
-    monkeypatch.setattr(Path, "unlink", locked)
-    folder = with_old_table(tmp_path) if has_tables else tmp_path
-    done = run("export", THREE_NODES_PCAP, "-o", f"{scheme}{folder}", "--force", "--csv", "--exact")
-    assert (done.returncode, GONE in done.stderr) == (1, has_tables)
-    assert done.stderr.endswith("No space left on device\n")
+    monkeypatch.setattr(Path, "unlink", unlink_unless_unfinished)
+
+
+@with_path_and_url
+def test_force_does_not_treat_the_output_folder_as_a_glob(scheme, tmp_path):
+    in_output_folder = add_old_table(tmp_path / "run[1]")
+    in_folder_matching_the_glob = add_old_table(tmp_path / "run1")
+    result = run("export", CAPTURE, "-o", f"{scheme}{tmp_path / 'run[1]'}", "--force")
+    assert result.returncode == 0
+    assert DELETION_WARNING not in result.stderr
+    assert not in_output_folder.exists()
+    assert in_folder_matching_the_glob.exists()
+
+
+@pytest.mark.parametrize("argument", ["run[1]/*.pcap", "run[1]/"])
+def test_expand_takes_an_existing_folder_literally_and_skips_subfolders(tmp_path, argument):
+    for folder in ("run[1]", "run1", "run[1]/subfolder.pcap"):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "a.pcap").touch()
+    base_url = f"file://{tmp_path.as_posix()}"
+    assert expand([f"{base_url}/{argument}"]) == [f"{base_url}/run[1]/a.pcap"]
+
+
+@with_path_and_url
+def test_write_error_after_force_warns_that_the_old_tables_are_gone(scheme, tmp_path, full_disk):
+    add_old_table(tmp_path)
+    result = run("export", CAPTURE, "-o", f"{scheme}{tmp_path}", "--force", "--csv", "--exact")
+    assert result.returncode == 1
+    assert DELETION_WARNING in result.stderr
+    assert result.stderr.endswith("No space left on device\n")
+
+
+@with_path_and_url
+def test_write_error_in_an_empty_folder_does_not_warn_about_old_tables(scheme, tmp_path, full_disk):
+    result = run("export", CAPTURE, "-o", f"{scheme}{tmp_path}", "--force", "--csv", "--exact")
+    assert result.returncode == 1
+    assert DELETION_WARNING not in result.stderr
+    assert result.stderr.endswith("No space left on device\n")
 
 
 def test_nothing_is_deleted_if_the_scheduler_cannot_be_reached(tmp_path, monkeypatch):
     monkeypatch.setattr(dask, "dask", Mock(side_effect=dask.NoCluster("no scheduler")))
-    done = run("export", THREE_NODES_PCAP, "-o", with_old_table(tmp_path), "--force", "--scheduler", "local")
-    assert (done.stderr, (tmp_path / OLD).exists()) == ("scapy-chitchat: no scheduler\n", True)
+    old_table = add_old_table(tmp_path)
+    result = run("export", CAPTURE, "-o", tmp_path, "--force", "--scheduler", "local")
+    assert result.stderr == "scapy-chitchat: no scheduler\n"
+    assert old_table.exists()

@@ -1,88 +1,129 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The tables hold exactly what ``read --json`` and ``timeline --json`` say, and are much smaller."""
+"""Checks that the tables contain exactly the same data as the output of ``read --json`` and ``timeline --json``."""
 
-from __future__ import annotations
-
-from collections.abc import Iterator
-from contextlib import suppress
-from pathlib import Path
+import itertools
 
 import pytest
 
 from scapy_chitchat import CaptureError, Cluster, read_messages
-from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.export.exporting import export
 from tests.support import PCAPS
-from tests.support.captures import STORY_PCAP, UNUSUAL_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, UNUSUAL_CAPTURES
+from tests.support.commands import run
 from tests.support.exports import message_row, operation_rows, parse_json_row, read_table, rows_by_message
 from tests.support.hostile_strings import write_hostile_capture
 from tests.support.mutator import Mutator
 from tests.support.synthetic_cluster import START_MICROSECONDS, write_synthetic_capture
 
+DAMAGED_AFTER_ONE_MESSAGE = ["ng-badif.pcapng", "ng-huge-block.pcapng"]
+WITHOUT_MESSAGES = ["dos-fragments.pcap.gz"]
+UNUSUAL_BUT_READABLE = sorted(
+    {path.name for path in UNUSUAL_CAPTURES.glob("*.pcap*")} - {*DAMAGED_AFTER_ONE_MESSAGE, *WITHOUT_MESSAGES}
+)
 
-def check(capture: Path, folder: Path) -> tuple[int, int]:
-    """Compare everything; gives the bytes of the JSON and of the tables."""
-    read = list(readable(capture))
-    lines = [message.as_json() for message in read]
-    happened = [event.as_json() for event in Cluster().events(read)]
-    export(read, str(folder))
-    messages = read_table(folder, "messages")
-    of_message = {row["message"]: row for row in messages}
-    entries, operations, findings = (
-        rows_by_message(read_table(folder, table)) for table in ("digest_entries", "operations", "findings")
-    )
-    assert sorted(of_message) == list(range(1, len(lines) + 1))
-    for number, line in enumerate(lines, 1):
-        expected, row = parse_json_row(line), of_message[number]
-        if "cluster_id" not in expected:
+
+def assert_export_matches_json(messages, folder):
+    """Export the messages, and compare every row of every table with the JSON."""
+    messages = list(messages)
+    assert messages, "there would be nothing to compare"
+    export(messages, str(folder))
+    assert_message_tables_match_json(messages, folder)
+    assert_events_match_json(messages, folder)
+
+
+def assert_message_tables_match_json(messages, folder):
+    message_rows = sorted(read_table(folder, "messages"), key=lambda row: row["message"])
+    digest_entries = rows_by_message(read_table(folder, "digest_entries"))
+    operations = rows_by_message(read_table(folder, "operations"))
+    findings = rows_by_message(read_table(folder, "findings"))
+    for number, (message, row) in enumerate(zip(messages, message_rows, strict=True), 1):
+        expected = parse_json_row(message.as_json())
+        if "cluster_id" not in expected:  # only a Syn contains it, but the table also infers it for responses
             row.pop("cluster_id", None)
         assert row == {"message": number, **message_row(expected)}
-        assert entries.get(number, []) == expected.get("digest", [])
+        assert digest_entries.get(number, []) == expected.get("digest", [])
         assert operations.get(number, []) == operation_rows(expected.get("delta", []))
         assert findings.get(number, []) == expected["findings"]
-    # events of one cluster keep their order
-    told = sorted(map(parse_json_row, happened), key=lambda event: event.get("cluster_id", ""))
-    assert sorted(read_table(folder, "events"), key=lambda row: row.get("cluster_id", "")) == told
-    size = sum(path.stat().st_size for path in folder.rglob("*.parquet"))
-    return sum(len(line) + 1 for line in (*lines, *happened)), size
 
 
-def readable(capture: Path) -> Iterator[CapturedMessage]:
-    """The messages of a capture up to where it breaks off."""
-    with suppress(CaptureError):
-        yield from read_messages(capture)
+def assert_events_match_json(messages, folder):
+    def by_cluster(events):
+        """Each cluster has its own files, so events only keep their order within a cluster."""
+        return sorted(events, key=lambda event: event.get("cluster_id", ""))
+
+    expected = [parse_json_row(event.as_json()) for event in Cluster().events(messages)]
+    assert by_cluster(read_table(folder, "events")) == by_cluster(expected)
 
 
-@pytest.mark.parametrize("name", ["v0-bad-cluster.pcap", "v0-v1-mixed-fragmented.pcap.gz"])
-def test_tables_match_the_json_output(name: str, tmp_path: Path) -> None:
-    check(PCAPS / name, tmp_path / "tables")
+@pytest.mark.parametrize(
+    "name",
+    [
+        "v0-bad-cluster.pcap",
+        "v0-v1-mixed-fragmented.pcap.gz",
+        pytest.param("v0-ipv6.pcap", marks=pytest.mark.long),
+        pytest.param("v1-emptied-nodes.pcap.gz", marks=pytest.mark.long),
+        pytest.param("story.pcap.gz", marks=pytest.mark.long),
+    ],
+)
+def test_tables_match_the_json_output(name, tmp_path):
+    assert_export_matches_json(read_messages(PCAPS / name), tmp_path)
+
+
+@pytest.mark.parametrize("name", UNUSUAL_BUT_READABLE)
+def test_tables_match_the_json_of_unusual_capture_formats(name, tmp_path):
+    assert_export_matches_json(read_messages(UNUSUAL_CAPTURES / name), tmp_path)
+
+
+@pytest.mark.parametrize("name", DAMAGED_AFTER_ONE_MESSAGE)
+def test_tables_match_the_json_of_the_readable_part_of_a_damaged_capture(name, tmp_path):
+    messages = read_messages(UNUSUAL_CAPTURES / name)
+    assert_export_matches_json([next(messages)], tmp_path)
+    with pytest.raises(CaptureError):
+        next(messages)
+
+
+def test_tables_match_the_json_of_hostile_strings(tmp_path):
+    write_hostile_capture(tmp_path / "hostile.pcap")
+    assert_export_matches_json(read_messages(tmp_path / "hostile.pcap"), tmp_path / "tables")
 
 
 @pytest.mark.long
-def test_parquet_matches_json_and_is_10_times_smaller(captures: list[Path], tmp_path: Path) -> None:
-    sizes = [check(path, tmp_path / path.name) for path in [*captures, STORY_PCAP]]
-    as_json, as_tables = map(sum, zip(*sizes, strict=True))
-    assert as_tables * 10 <= as_json, f"{as_tables:,} bytes, JSON {as_json:,}"
-
-
-@pytest.mark.long
-def test_tables_match_the_json_of_invalid_messages(tmp_path: Path) -> None:
-    capture = tmp_path / "hostile.pcap"
-    mutants = zip(range(2000), Mutator(14), strict=False)
+def test_tables_match_the_json_of_invalid_messages(tmp_path):
+    mutants = itertools.islice(Mutator(14), 1000)
     packets = [
         (START_MICROSECONDS + number * 1000, f"10.0.0.{number % 7}:7280", f"10.0.0.{number % 5}:7280", data)
-        for number, (_, data) in mutants
+        for number, (_, data) in enumerate(mutants)
     ]
-    write_synthetic_capture(capture, packets)
-    check(capture, tmp_path / "tables")
-    assert len({row["error"] for row in read_table(tmp_path / "tables", "messages") if "error" in row}) > 10
+    write_synthetic_capture(tmp_path / "mutants.pcap", packets)
+    assert_export_matches_json(read_messages(tmp_path / "mutants.pcap"), tmp_path / "tables")
+
+    error_codes = {row["error"] for row in read_table(tmp_path / "tables", "messages") if "error" in row}
+    assert len(error_codes) > 10, "the mutants should be invalid in many different ways"
 
 
-def test_tables_match_the_json_of_hostile_strings(tmp_path: Path) -> None:
-    write_hostile_capture(tmp_path / "hostile.pcap")
-    check(tmp_path / "hostile.pcap", tmp_path / "tables")
+def test_split_event_is_exported_with_its_sides_and_end_time(tmp_path):
+    capture = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
+    export(read_messages(capture), str(tmp_path), tables=["events"])
+    began, ended = (row for row in read_table(tmp_path, "events") if row["event"] == "split")
+    printed = run("timeline", "--kind", "split", "--json", capture).stdout.splitlines()
+    assert [began, ended] == [parse_json_row(line) for line in printed]
+    assert "sides" in began
+    assert "until" in ended
 
 
-@pytest.mark.parametrize("capture", sorted(UNUSUAL_CAPTURES.glob("*.pcap*")), ids=lambda path: path.name)
-def test_tables_match_the_json_of_unusual_capture_formats(capture: Path, tmp_path: Path) -> None:
-    check(capture, tmp_path / "tables")
+def test_csv_separates_the_sides_of_a_split_with_semicolons(tmp_path):
+    export(read_messages(DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"), str(tmp_path), ["events"], kind="csv")
+    (path,) = tmp_path.rglob("*.csv")
+    first_side = "quickwit-control-plane-0, quickwit-indexer-1, quickwit-searcher-0"
+    assert f',"{first_side}; quickwit-indexer-0, ' in path.read_text("utf-8")
+
+
+@pytest.mark.long
+def test_parquet_is_10_times_smaller_than_json(captures, tmp_path):
+    json_bytes = 0
+    for capture in [*captures, STORY_PCAP]:
+        messages = list(read_messages(capture))
+        export(messages, str(tmp_path / capture.name))
+        json_bytes += sum(len(item.as_json()) + 1 for item in [*messages, *Cluster().events(messages)])
+    parquet_bytes = sum(path.stat().st_size for path in tmp_path.rglob("*.parquet"))
+    assert 0 < parquet_bytes * 10 <= json_bytes

@@ -1,13 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``export --jobs``: the rows of one process, made by several."""
-
-from __future__ import annotations
+"""Tests ``export --jobs``, which shares the work between several processes."""
 
 import errno
 import os
-import re
-from pathlib import Path
-from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,50 +13,44 @@ from tests.support import PCAPS
 from tests.support.commands import run
 from tests.support.exports import read_tables
 
-MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
+CAPTURE = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 
 
-@pytest.mark.parametrize("wish", [[], ["--tables", "messages,findings"]], ids=["all", "some"])
-def test_three_jobs_write_the_same_rows_as_one(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wish: list[str]
-) -> None:
-    monkeypatch.setattr(parallel, "MAX_DATAGRAMS", 31)
-    one = run("export", "--jobs", 1, *wish, MIXED, "-o", tmp_path / "one")
-    several = run("export", *wish, "--jobs", 3, MIXED, "-o", tmp_path / "several")
-    assert (several.returncode, several.stderr) == (one.returncode, one.stderr) == (0, "")
-    assert read_tables(tmp_path / "several") == read_tables(tmp_path / "one")
-    assert read_tables(tmp_path / "one")["messages"]
-
-
-class Dying(parallel.MessageExporter):
-    """A worker that ends in the middle of its work."""
-
-    def add(self, *_: object) -> None:
+# Workers don't see what a test patches in its own process, but they do import and use these classes.
+class CrashingExporter(parallel.MessageExporter):
+    def add(self, *arguments):
         os._exit(3)
 
 
-class OnFullDisk(parallel.MessageExporter):
-    """A worker whose disk is full in the end."""
-
-    def __init__(self, *given: Any) -> None:
-        def fail(*_: object) -> None:
-            raise OSError(errno.ENOSPC, "Error writing bytes to file")
-
-        FORMATS["jsonl"].close = fail  # type: ignore[method-assign]
-        super().__init__(*given)
+class ExporterOnFullDisk(parallel.MessageExporter):
+    def __init__(self, *arguments):
+        FORMATS["jsonl"].close = Mock(side_effect=OSError(errno.ENOSPC, "Error writing bytes to file"))
+        super().__init__(*arguments)
 
 
-def test_crashed_worker_is_reported_with_its_exit_code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(parallel, "MessageExporter", Dying)
-    done = run("export", "--jobs", 2, MIXED, "-o", tmp_path / "tables")
-    assert done == (1, "", "scapy-chitchat: a worker process exited with code 3\n")
+@pytest.mark.parametrize("options", [[], ["--tables", "messages,findings"]], ids=["all tables", "without events"])
+def test_three_jobs_write_the_same_rows_as_one(tmp_path, monkeypatch, options):
+    monkeypatch.setattr(parallel, "MAX_DATAGRAMS", 31)  # small batches, so that every worker gets some
+    for jobs in ("1", "3"):
+        result = run("export", "--jobs", jobs, *options, CAPTURE, "-o", tmp_path / jobs)
+        assert (result.returncode, result.stderr) == (0, "")
+    expected = read_tables(tmp_path / "1")
+    assert expected["messages"]
+    assert read_tables(tmp_path / "3") == expected
 
 
-def test_full_disk_in_a_worker_exits_1_and_leaves_no_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(parallel, "MessageExporter", OnFullDisk)
-    done = run("export", "--jobs", 2, "--jsonl", MIXED, "-o", tmp_path)
-    assert (done.returncode, done.stdout) == (1, "")
-    assert re.fullmatch(
-        rf"scapy-chitchat: {re.escape(str(tmp_path))}\S+\.jsonl: No space left on device\n", done.stderr
-    )
-    assert not [path for path in tmp_path.rglob("*") if path.is_file()]
+def test_crashed_worker_is_reported_with_its_exit_code(tmp_path, monkeypatch):
+    monkeypatch.setattr(parallel, "MessageExporter", CrashingExporter)
+    result = run("export", "--jobs", 2, CAPTURE, "-o", tmp_path)
+    assert (result.returncode, result.stdout) == (1, "")
+    assert result.stderr == "scapy-chitchat: a worker process exited with code 3\n"
+
+
+def test_full_disk_in_a_worker_exits_1_and_leaves_no_files(tmp_path, monkeypatch):
+    monkeypatch.setattr(parallel, "MessageExporter", ExporterOnFullDisk)
+    result = run("export", "--jobs", 2, "--jsonl", CAPTURE, "-o", tmp_path)
+    assert (result.returncode, result.stdout) == (1, "")
+    (error,) = result.stderr.splitlines()
+    assert error.startswith(f"scapy-chitchat: {tmp_path}")
+    assert error.endswith(".jsonl: No space left on device")
+    assert [path for path in tmp_path.rglob("*") if path.is_file()] == []

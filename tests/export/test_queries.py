@@ -1,11 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The queries in examples/queries: DuckDB and Polars give the same answers for pcaps/story.pcap.gz."""
-
-from __future__ import annotations
+"""Runs the queries in examples/queries on an export of story.pcap.gz. Each exists in SQL and in Polars."""
 
 import runpy
-from pathlib import Path
-from typing import Any
 
 import duckdb
 import pyarrow as pa
@@ -17,7 +13,7 @@ from tests.support import ROOT
 from tests.support.captures import STORY_PCAP
 
 QUERIES = ROOT / "examples" / "queries"
-ROWS = {
+EXPECTED_ROW_COUNTS = {
     "bad_cluster": 1,
     "behind": 19,
     "changes": 11,
@@ -30,32 +26,34 @@ ROWS = {
     "restarts": 1,
     "too_large": 1,
 }
-"""The number of rows in the answer to each query."""
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("story")
-    export(read_messages(STORY_PCAP), str(folder / "tables"))
-    return folder
+def polars_queries(tmp_path_factory):
+    """The lazy Polars queries, by name. This also changes to a folder with the ``tables`` that all queries read."""
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.chdir(tmp_path_factory.mktemp("story"))
+        export(read_messages(STORY_PCAP), "tables")
+        yield runpy.run_path(str(QUERIES / "with_polars.py"))["queries"]
 
 
-def plain(rows: pa.Table) -> list[dict[str, Any]]:
-    """Return the rows with times as text, because DuckDB before version 2 gives them in microseconds."""
-    for place, each in enumerate(rows.schema):
-        if pa.types.is_timestamp(each.type):
-            times = rows.column(place).cast(pa.timestamp("ns"))
-            rows = rows.set_column(place, each.name, times.cast(pa.string()))
-    found: list[dict[str, Any]] = rows.to_pylist()
-    return found
+def comparable_rows(table):
+    """Return the rows with times as strings, because DuckDB before version 2 returns them in microseconds."""
+    for position, field in enumerate(table.schema):
+        if pa.types.is_timestamp(field.type):
+            times = table.column(position).cast(pa.timestamp("ns"))
+            table = table.set_column(position, field.name, times.cast(pa.string()))
+    return table.to_pylist()
 
 
-@pytest.mark.parametrize("name", sorted(path.stem for path in QUERIES.glob("*.sql")))
-def test_duckdb_and_polars_versions_of_a_query_agree(name: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(folder)
+def test_every_query_exists_in_both_sql_and_polars(polars_queries):
+    assert {path.stem for path in QUERIES.glob("*.sql")} == polars_queries.keys() == EXPECTED_ROW_COUNTS.keys()
+
+
+@pytest.mark.parametrize("name", EXPECTED_ROW_COUNTS)
+def test_duckdb_and_polars_versions_of_a_query_agree(name, polars_queries):
     with duckdb.connect() as connection:
-        found = plain(pa.table(connection.sql((QUERIES / f"{name}.sql").read_text("utf-8"))))
-    assert len(found) == ROWS[name]
-    with_polars = runpy.run_path(str(QUERIES / "with_polars.py"))["queries"]
-    assert with_polars.keys() == ROWS.keys()
-    assert plain(with_polars[name].collect().to_arrow()) == found
+        from_duckdb = comparable_rows(pa.table(connection.sql((QUERIES / f"{name}.sql").read_text("utf-8"))))
+    from_polars = comparable_rows(polars_queries[name].collect().to_arrow())
+    assert len(from_duckdb) == EXPECTED_ROW_COUNTS[name]
+    assert from_polars == from_duckdb

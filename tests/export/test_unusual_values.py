@@ -1,145 +1,171 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Clusters and times as strangers send them: every row is kept, in folders that are harmless and not too many."""
+"""Tests exports of cluster IDs, times and strings that an attacker could send.
 
-from __future__ import annotations
+Cluster IDs and times become folder names, so they must be escaped and limited in number, without losing any rows.
+"""
 
 import csv
 import json
 import os
-from collections.abc import Iterable
-from pathlib import Path
 
 import duckdb
 import polars as pl
-import pyarrow as pa
 import pytest
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.export import folders, writer
 from scapy_chitchat.export.exporting import export
-from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeOp, Syn, SynAck
+from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from tests.support.exports import read_table
+from tests.support.scripted_messages import ScriptedNode, Section, delta_records, kv
+from tests.support.systems import needs_linux
 
 NOON = 1_795_608_000
-"""Seconds since the epoch: 2026-11-25T12:00."""
+"""2026-11-25T12:00, in seconds since 1970."""
+NULL_PARTITION = "__HIVE_DEFAULT_PARTITION__"
 
 
-def sent(message: Message, time: int = NOON, source: str = "10.0.0.1") -> CapturedMessage:
-    """A message, at so many seconds."""
-    return CapturedMessage(Datagram(1, time, 0, source, 7280, "10.0.0.2", 7280, encode(message), cut=False))
+def captured(message, seconds=NOON, source="10.0.0.1"):
+    datagram = Datagram(
+        frame=1,
+        time=seconds,
+        decimals=0,
+        source=source,
+        source_port=7280,
+        destination="10.0.0.2",
+        destination_port=7280,
+        data=encode(message),
+        cut=False,
+    )
+    return CapturedMessage(datagram)
 
 
-def parts(folder: Path) -> set[str]:
-    """The folders below that of the messages."""
-    return {path.parent.relative_to(folder / "messages").as_posix() for path in folder.glob("messages/*/*/*.parquet")}
+def partitions(folder):
+    """Return the subfolders of the messages table, such as "cluster=prod/hour=2026-11-25T12"."""
+    table = folder / "messages"
+    return {path.parent.relative_to(table).as_posix() for path in table.glob("*/*/*.parquet")}
 
 
-def clusters(folder: Path) -> tuple[str | None, str | None]:
-    """The cluster_id of the only message, and the cluster that its folder says."""
-    found = pa.table(duckdb.sql(f"SELECT cluster_id, cluster FROM '{folder}/messages/**/*.parquet'"))
-    (row,) = found.to_pylist()
-    return row["cluster_id"], row["cluster"]
+def cluster_columns_in_duckdb(folder):
+    """Return two values of each message: ``cluster_id`` from its file, and ``cluster`` from the name of its folder."""
+    return duckdb.sql(f"SELECT cluster_id, cluster FROM '{folder}/messages/**/*.parquet'").fetchall()
+
+
+def cluster_columns_in_polars(folder):
+    return pl.scan_parquet(folder / "messages").select("cluster_id", "cluster").collect().rows()
+
+
+# --- folder names ---
 
 
 @pytest.mark.parametrize(
-    ("cluster_id", "name"),
+    ("cluster_id", "escaped"),
     [
-        ("prod", "prod"),
-        ("prod/eu west", "prod%2Feu%20west"),
-        ("..", ".%2E"),
-        ("a=b\0\n", "a%3Db%00%0A"),
-        ("日本", "%E6%97%A5%E6%9C%AC"),
-        ("", "__other__"),
-        ("x" * 60_000, "__other__"),
-        ("__HIVE_DEFAULT_PARTITION__", "__other__"),
+        pytest.param("prod", "prod", id="plain"),
+        pytest.param("prod/eu west", "prod%2Feu%20west", id="slash and space"),
+        pytest.param("..", ".%2E", id="parent folder"),
+        pytest.param("a=b\0\n", "a%3Db%00%0A", id="equals sign and control characters"),
+        pytest.param("日本", "%E6%97%A5%E6%9C%AC", id="non-ASCII"),
     ],
-    ids=lambda text: text[:20].encode("unicode_escape").decode(),
 )
-def test_cluster_id_is_escaped_in_the_folder_name_and_read_back_intact(
-    tmp_path: Path, cluster_id: str, name: str
-) -> None:
-    export([sent(Syn(cluster_id=cluster_id))], str(tmp_path))
-    assert parts(tmp_path) == {f"cluster={name}/hour=2026-11-25T12"}
-    by_duckdb = clusters(tmp_path)
-    by_polars = pl.scan_parquet(tmp_path / "messages").select("cluster_id", "cluster").collect().row(0)
-    assert by_duckdb[0] == by_polars[0] == cluster_id
-    assert by_duckdb[1] == by_polars[1] == (name if name == "__other__" else cluster_id)
+def test_cluster_id_is_escaped_in_the_folder_name_and_read_back_intact(tmp_path, cluster_id, escaped):
+    export([captured(Syn(cluster_id=cluster_id))], str(tmp_path))
+    assert partitions(tmp_path) == {f"cluster={escaped}/hour=2026-11-25T12"}
+    assert cluster_columns_in_duckdb(tmp_path) == cluster_columns_in_polars(tmp_path) == [(cluster_id, cluster_id)]
 
 
-def test_only_the_first_200_clusters_get_their_own_folder() -> None:
-    made = folders.Folders()
-    made.path(None, 0)
-    found = [made.path(f"c{number}", 0).split("/")[0] for number in range(202)]
-    assert found == [*(f"cluster=c{number}" for number in range(200)), *["cluster=__other__"] * 2]
-    assert made.path("c199", 0).startswith("cluster=c199/")
+@pytest.mark.parametrize("cluster_id", ["", "x" * 60_000, NULL_PARTITION], ids=["empty", "too long", "reserved"])
+def test_cluster_id_that_cannot_be_a_folder_name_goes_to_the_other_folder(tmp_path, cluster_id):
+    export([captured(Syn(cluster_id=cluster_id))], str(tmp_path))
+    assert partitions(tmp_path) == {"cluster=__other__/hour=2026-11-25T12"}
+    assert cluster_columns_in_duckdb(tmp_path) == cluster_columns_in_polars(tmp_path) == [(cluster_id, "__other__")]
 
 
-def test_clear_leaves_no_empty_folders_behind(tmp_path: Path) -> None:
-    export([sent(Syn(cluster_id="a")), sent(Syn(cluster_id="b"))], str(tmp_path))
-    assert list(tmp_path.iterdir())
+def test_message_of_an_unknown_cluster_goes_to_the_default_partition(tmp_path):
+    export([captured(SynAck())], str(tmp_path))
+    assert partitions(tmp_path) == {f"cluster={NULL_PARTITION}/hour=2026-11-25T12"}
+    assert cluster_columns_in_duckdb(tmp_path) == [(None, None)]
+
+
+def test_out_of_range_time_is_exported_as_null(tmp_path):
+    syn = Syn(cluster_id="prod")
+    export([captured(syn, seconds=2**60), captured(syn, seconds=NOON)], str(tmp_path))
+    assert partitions(tmp_path) == {"cluster=prod/hour=2026-11-25T12", f"cluster=prod/hour={NULL_PARTITION}"}
+    assert {row["message"]: row.get("time") for row in read_table(tmp_path, "messages")} == {1: None, 2: NOON * 10**9}
+
+
+def test_only_the_first_200_clusters_get_their_own_folder():
+    names = folders.Folders()
+
+    def folder_of(cluster_id):
+        return names.path(cluster_id, 0).partition("/")[0]
+
+    folder_of(None)  # the unknown cluster doesn't count towards the limit
+    assert [folder_of(f"c{number}") for number in range(200)] == [f"cluster=c{number}" for number in range(200)]
+    assert folder_of("c200") == folder_of("c201") == "cluster=__other__"
+    assert folder_of("c199") == "cluster=c199"
+
+
+def test_clear_leaves_no_empty_folders_behind(tmp_path):
+    export([captured(Syn(cluster_id="a")), captured(Syn(cluster_id="b"))], str(tmp_path))
+    assert len(partitions(tmp_path)) == 2
     folders.clear(str(tmp_path))
-    assert not list(tmp_path.iterdir())
-
-
-def test_message_of_an_unknown_cluster_goes_to_the_default_partition(tmp_path: Path) -> None:
-    export([sent(SynAck())], str(tmp_path))
-    assert parts(tmp_path) == {"cluster=__HIVE_DEFAULT_PARTITION__/hour=2026-11-25T12"}
-    assert clusters(tmp_path) == (None, None)
-
-
-def test_out_of_range_time_is_exported_as_null(tmp_path: Path) -> None:
-    export([sent(Syn(cluster_id="prod"), time) for time in (2**60, NOON)], str(tmp_path))
-    assert parts(tmp_path) == {"cluster=prod/hour=2026-11-25T12", "cluster=prod/hour=__HIVE_DEFAULT_PARTITION__"}
-    assert sorted(row.get("time", 0) for row in read_table(tmp_path, "messages")) == [0, NOON * 10**9]
-
-
-FORMULAS = ["=1+1", "+1", "-1", "@SUM(A1)", "\tx", "\rx", "\n=x", "＝1", "'=1", "''@x"]  # noqa: RUF001
-HARMLESS = ["a=1", "'quoted'", "1-1", "", "node-0"]
-
-
-def test_csv_escapes_spreadsheet_formulas_unless_exact(tmp_path: Path) -> None:
-    delta = (NodeOp("-n", 1, "10.0.0.1:7280", 0, 0),)
-    values = [*FORMULAS, *HARMLESS]
-    changes = tuple(KeyValueOp(f"k{place}", value, place + 1, "Set") for place, value in enumerate(values))
-    message = sent(Ack(delta=delta + changes))
-    found = {}
-    for kind in ("csv", "exact.csv", "jsonl"):
-        export([message], str(tmp_path / kind), ["operations"], kind=kind)
-        (path,) = (tmp_path / kind).rglob(f"*.{kind}")
-        found[kind] = (
-            path.read_text("utf-8")
-            if kind == "jsonl"
-            else list(csv.DictReader(path.open(newline="", encoding="utf-8")))
-        )
-    exact, escaped = found["exact.csv"], found["csv"]
-    assert [row["value"] for row in exact[1:]] == values
-    assert [row["value"] for row in escaped[1:]] == [*(f"'{each}" for each in FORMULAS), *HARMLESS]
-    assert {row["node_id"] for row in escaped} == {"'-n"}
-    assert [json.loads(line)["value"] for line in found["jsonl"].splitlines()[1:]] == values
-    for name in ("message", "time", "version", "generation_id", "op"):
-        assert [row[name] for row in escaped] == [row[name] for row in exact]
-
-
-def flood(count: int) -> Iterable[CapturedMessage]:
-    """Each message of another cluster, and of another hour."""
-    return (sent(Syn(cluster_id=f"c{n}"), NOON + n * 3600, f"10.1.{n >> 8}.{n & 255}") for n in range(count))
+    assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.long
-def test_flood_of_clusters_does_not_exceed_the_open_file_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@needs_linux("/proc")
+def test_flood_of_clusters_does_not_exceed_the_open_file_limit(tmp_path, monkeypatch):
     monkeypatch.setattr(folders, "MAX_CLUSTERS", 50)
     monkeypatch.setattr(folders, "MAX_HOURS", 100)
     monkeypatch.setattr(writer, "MAX_OPEN", 10)
     monkeypatch.setattr(writer, "MAX_WAITING", 1000)
-    open_files = []
+    cluster_ids = [f"c{number}" for number in range(3000)]
+    open_file_counts = []
 
-    def watched() -> Iterable[CapturedMessage]:
-        for message in flood(3000):
-            open_files.append(len(os.listdir("/proc/self/fd")))
-            yield message
+    def one_cluster_per_hour():
+        for number, cluster_id in enumerate(cluster_ids):
+            open_file_counts.append(len(os.listdir("/proc/self/fd")))
+            source = f"10.1.{number // 256}.{number % 256}"
+            yield captured(Syn(cluster_id=cluster_id), NOON + number * 3600, source)
 
-    export(watched(), str(tmp_path), ["messages"])
-    assert max(open_files) - open_files[0] <= 10
-    assert len(parts(tmp_path)) == 101
-    assert {row["cluster_id"] for row in read_table(tmp_path, "messages")} == {f"c{n}" for n in range(3000)}
+    export(one_cluster_per_hour(), str(tmp_path), ["messages"])
+    assert max(open_file_counts) - open_file_counts[0] <= writer.MAX_OPEN
+    assert len(partitions(tmp_path)) == folders.MAX_HOURS + 1  # and one that all the rest share
+    assert {row["cluster_id"] for row in read_table(tmp_path, "messages")} == set(cluster_ids)
+
+
+# --- spreadsheet formulas ---
+
+FORMULAS = ["=1+1", "+1", "-1", "@SUM(A1)", "\tx", "\rx", "\n=x", "＝1", "'=1", "''@x"]  # noqa: RUF001
+"""The last two only look like escaped formulas. They are escaped again, so that the escaping can be reversed."""
+HARMLESS = ["a=1", "'quoted'", "1-1", "", "node-0"]
+
+
+def export_operations(folder, kind):
+    """Export an Ack from node "-n" that sets a key to each of the strings above. Return the rows of those keys."""
+    changes = [kv(f"k{version}", value=value, version=version) for version, value in enumerate(FORMULAS + HARMLESS, 1)]
+    ack = Ack(delta=delta_records([Section(ScriptedNode(1, name="-n"), changes)]))
+    export([captured(ack)], str(folder / kind), ["operations"], kind=kind)
+    (path,) = (folder / kind).rglob(f"*.{kind}")
+    with path.open(newline="", encoding="utf-8") as file:
+        _node_op, *rows = map(json.loads, file) if kind == "jsonl" else csv.DictReader(file)
+    return rows
+
+
+def test_csv_escapes_spreadsheet_formulas_with_an_apostrophe(tmp_path):
+    rows = export_operations(tmp_path, "csv")
+    assert [row["value"] for row in rows] == [f"'{formula}" for formula in FORMULAS] + HARMLESS
+    assert {row["node_id"] for row in rows} == {"'-n"}
+
+
+@pytest.mark.parametrize("kind", ["exact.csv", "jsonl"])
+def test_exact_csv_and_jsonl_leave_spreadsheet_formulas_unchanged(tmp_path, kind):
+    assert [row["value"] for row in export_operations(tmp_path, kind)] == FORMULAS + HARMLESS
+
+
+def test_escaping_formulas_does_not_affect_numbers_and_times(tmp_path):
+    escaped, exact = export_operations(tmp_path, "csv"), export_operations(tmp_path, "exact.csv")
+    for column in ("message", "time", "version", "generation_id", "op"):
+        assert [row[column] for row in escaped] == [row[column] for row in exact]

@@ -1,35 +1,37 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The tables say of every message what a real node said of it."""
-
-from __future__ import annotations
-
-from pathlib import Path
-from typing import Any
+"""Compares the ``error`` column with what a real node made of the same messages, as recorded in ``verdicts``."""
 
 from scapy_chitchat import DecodeError, decode
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.export.exporting import export
 from tests.support.exports import read_table
 
-
-def test_error_column_is_set_exactly_when_a_real_node_drops_the_message(
-    verdicts: list[dict[str, Any]], tmp_path: Path
-) -> None:
-    messages = (
-        CapturedMessage(Datagram(1, 0, 0, "10.0.0.1", 7280, "10.0.0.2", 7280, bytes.fromhex(row["hex"]), cut=False))
-        for row in verdicts
-    )
-    export(messages, str(tmp_path), ["messages"])
-    errors = {row["message"]: row.get("error") for row in read_table(tmp_path, "messages")}
-    assert len(errors) == len(verdicts)
-    for number, row in enumerate(verdicts, 1):
-        assert errors[number] == _code(bytes.fromhex(row["hex"])), row["hex"]
-        assert (errors[number] is None) == (row["0.13"] is not None), row["hex"]
+EMPTY_DATAGRAM = Datagram(
+    frame=1,
+    time=0,
+    decimals=0,
+    source="10.0.0.1",
+    source_port=7280,
+    destination="10.0.0.2",
+    destination_port=7280,
+    data=b"",
+    cut=False,
+)
 
 
-def _code(data: bytes) -> str | None:
+def error_code_of(data):
     try:
         decode(data)
     except DecodeError as error:
         return error.code
     return None
+
+
+def test_error_column_is_set_exactly_when_a_real_node_drops_the_message(verdicts, tmp_path):
+    payloads = [bytes.fromhex(verdict["hex"]) for verdict in verdicts]
+    export((CapturedMessage(EMPTY_DATAGRAM._replace(data=data)) for data in payloads), str(tmp_path), ["messages"])
+    rows = sorted(read_table(tmp_path, "messages"), key=lambda row: row["message"])
+
+    dropped_by_node = [number for number, verdict in enumerate(verdicts, 1) if verdict["0.13"] is None]
+    assert [row["message"] for row in rows if "error" in row] == dropped_by_node
+    assert [row.get("error") for row in rows] == [error_code_of(data) for data in payloads]

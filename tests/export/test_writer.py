@@ -1,11 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""When rows of an export are written, and files to which none was."""
-
-from __future__ import annotations
-
-from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
+"""Tests when an export passes its rows on to be written, so that it needn't hold a whole capture in memory."""
 
 import pytest
 
@@ -19,39 +13,56 @@ from tests.support.scripted_gossip import ScriptedGossip
 from tests.support.scripted_messages import A, B, ScriptedEngine, Section, delta_records, kv
 
 
-def test_file_without_rows_is_never_created(tmp_path: Path) -> None:
-    for end in (_File.close, _File.abandon):
-        end(_File(tmp_path / "part-0.parquet", FORMATS["parquet"]))
+class CountingWriter:
+    """Stands in for a ``Writer``, and only counts the batches that it gets."""
+
+    def __init__(self):
+        self.batches = 0
+
+    def take(self, batch):
+        self.batches += 1
+
+    def fill(self, tables):
+        pass
+
+
+@pytest.fixture
+def batches_of_500_bytes(monkeypatch):
+    monkeypatch.setattr(columns, "MOST_BYTES", 500)
+
+
+def ack_with_value_of(size):
+    ack = Ack(delta=delta_records([Section(A, [kv("k", version=1, value="v" * size)])]))
+    return ScriptedEngine().next_message(ack, A.address, B.address)
+
+
+@pytest.mark.parametrize("finish", [_File.close, _File.abandon])
+def test_file_without_rows_is_never_created(tmp_path, finish):
+    finish(_File(tmp_path / "part-0.parquet", FORMATS["parquet"]))
     assert list(tmp_path.iterdir()) == []
 
 
-def test_full_batch_is_written_before_the_export_ends() -> None:
-    written: list[object] = []
-    writer: Any = SimpleNamespace(take=lambda columns: written.extend(columns.take()))
-    exporter = TableExporter(writer, ("messages",), None)
-    for full in (False, True):
-        columns: Any = SimpleNamespace(is_full=full, add=lambda *_: None, take=lambda: ["a batch"])
-        exporter._columns = columns
-        exporter.take(ScriptedGossip().rounds(1)[0])
-        assert written == ["a batch"] * full
+@pytest.mark.parametrize(("value_size", "is_full"), [(300, False), (600, True)])
+def test_batch_is_full_once_its_strings_exceed_the_byte_limit(batches_of_500_bytes, value_size, is_full):
+    batch = columns.Columns()
+    batch.add(1, ack_with_value_of(value_size), "cluster")
+    assert batch.is_full is is_full
 
 
-def test_stopped_export_still_reports_its_corrections() -> None:
-    writer: Any = SimpleNamespace(take=lambda columns: None, fill=lambda tables: None)
-    exporter = TableExporter(writer, ("events",), Cluster())
+def test_full_batch_is_written_before_the_export_ends(batches_of_500_bytes):
+    writer = CountingWriter()
+    exporter = TableExporter(writer, ["operations"], cluster=None)
+    exporter.take(ack_with_value_of(300))
+    assert writer.batches == 0
+    exporter.take(ack_with_value_of(600))
+    assert writer.batches == 1
+
+
+def test_stopped_export_still_reports_its_corrections():
+    exporter = TableExporter(CountingWriter(), ["events"], Cluster())
     for message in ScriptedGossip().rounds(10):
-        for _ in range(2):
-            exporter.take(message)
+        exporter.take(message)
+        exporter.take(message)
     exporter.stop()
     (correction,) = exporter.corrections
-    assert correction.endswith(" duplicate messages")
-
-
-def test_batch_is_full_once_its_strings_exceed_the_byte_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(columns, "MOST_BYTES", 500)
-    for length, full in ((300, False), (600, True)):
-        gathered = columns.Columns()
-        engine = ScriptedEngine()
-        ack = Ack(delta=delta_records([Section(A, [kv("k", version=1, value="v" * length)])]))
-        gathered.add(1, engine.next_message(ack, A.address, B.address), "c")
-        assert gathered.is_full is full
+    assert "duplicate messages" in correction

@@ -1,37 +1,42 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A Dask cluster for each test that wants one."""
+"""Starts a real Dask cluster for the tests that ask for one."""
 
-from __future__ import annotations
-
+import json
 import subprocess
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from tests.support.distributed import DASK_COMMAND, DaskCluster
-from tests.support.waiting import wait_until, wait_until_at_least
+from tests.support.waiting import wait_until_at_least, wait_until_contains
 
 
 @pytest.fixture
-def dask(tmp_path: Path) -> Iterator[DaskCluster]:
-    """A scheduler and two workers, which are not restarted if they die."""
-    file = tmp_path / "scheduler.json"
-    log = (tmp_path / "dask.log").open("wb")
-    shared = ["--scheduler-file", str(file), "--host", "127.0.0.1", "--no-dashboard"]
-    started = [subprocess.Popen([*DASK_COMMAND, "scheduler", *shared, "--port", "0"], stdout=log, stderr=log)]
+def dask(tmp_path):
+    """A scheduler and two workers on loopback. The workers have no nanny, so one that is killed stays dead."""
+    scheduler_file, log = tmp_path / "scheduler.json", tmp_path / "dask.log"
+    processes = []
+
+    def start(*arguments):
+        command = [
+            *DASK_COMMAND,
+            *arguments,
+            "--scheduler-file",
+            scheduler_file,
+            "--host",
+            "127.0.0.1",
+            "--no-dashboard",
+        ]
+        with log.open("ab") as output:
+            processes.append(subprocess.Popen(command, stdout=output, stderr=output))
+        return processes[-1]
+
     try:
-        wait_until(file.exists)
-        for _ in range(2):
-            command = [*DASK_COMMAND, "worker", *shared, "--nthreads", "1", "--no-nanny"]
-            started.append(subprocess.Popen(command, stdout=log, stderr=log))
-        wait_until_at_least(lambda: (tmp_path / "dask.log").read_text("utf-8").count("Registered to"), 2)
-        address = next(
-            word for word in (tmp_path / "dask.log").read_text("utf-8").split() if word.startswith("tcp://127.0.0.1")
-        )
-        yield DaskCluster(address, started[0], started[1:])
+        scheduler = start("scheduler", "--port", "0")
+        wait_until_contains(log.read_bytes, b"Scheduler at:")
+        workers = [start("worker", "--nthreads", "1", "--no-nanny") for _ in range(2)]
+        wait_until_at_least(lambda: log.read_bytes().count(b"Registered to"), len(workers))
+        yield DaskCluster(json.loads(scheduler_file.read_bytes())["address"], scheduler, workers)
     finally:
-        for each in reversed(started):
-            each.kill()
-            each.wait()
-        log.close()
+        for process in reversed(processes):
+            process.kill()
+            process.wait()

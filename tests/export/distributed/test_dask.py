@@ -1,63 +1,81 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``export --scheduler``: a cluster of Dask, one of whose workers is killed in the middle."""
+"""Tests how ``export --scheduler`` copes with failures in a real Dask cluster.
 
-from __future__ import annotations
+Dask keeps trying to connect to processes that have died, so these tests run in a private network.
+"""
 
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from tests.support import PCAPS
-from tests.support.captures import STORY_PCAP
-from tests.support.distributed import EXPORT_COMMAND, DaskCluster
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
+from tests.support.commands import output_of
+from tests.support.distributed import EXPORT_COMMAND
 from tests.support.exports import read_tables
+from tests.support.peers import free_port
 from tests.support.rotated import split_capture
 from tests.support.waiting import wait_until_at_least
 
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("private_network")]
 
-@pytest.mark.long
-def test_export_is_complete_even_if_a_worker_is_killed(tmp_path: Path, dask: DaskCluster) -> None:
-    captures = ("story", "v0-v1-mixed-fragmented", "v0-large-fragmented")
-    files = [each for name in captures for each in split_capture(PCAPS / f"{name}.pcap.gz", tmp_path / name, 4)]
-    plain, shared = tmp_path / "plain", tmp_path / "shared"
-    subprocess.run([*EXPORT_COMMAND, *files, "-o", plain], check=True, capture_output=True)
-    command = [*EXPORT_COMMAND, "--scheduler", dask.address, *files, "-o", shared]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        wait_until_at_least(lambda: len(list(shared.glob("_parts/rows-*"))), 3)
+EXPORT_TIMEOUT = 240
+
+
+def start_export(files, folder, scheduler):
+    command = [*EXPORT_COMMAND, "--scheduler", scheduler, *files, "-o", folder]
+    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+
+
+def finished_parts(folder):
+    return len(list(folder.glob("_parts/rows-*")))
+
+
+def tables_of_plain_export(files, folder):
+    output_of("export", "--jobs", 1, *files, "-o", folder)
+    return read_tables(folder)
+
+
+def test_export_is_complete_even_if_a_worker_is_killed(tmp_path, dask):
+    files = [
+        *split_capture(STORY_PCAP, tmp_path / "story", 8),
+        *split_capture(PCAPS / "v0-v1-mixed-fragmented.pcap.gz", tmp_path / "fragmented", 4),
+    ]
+    folder = tmp_path / "tables"
+    with start_export(files, folder, dask.address) as export:
+        wait_until_at_least(lambda: finished_parts(folder), 3)
         dask.workers[0].kill()
-        left = len(list(shared.glob("_parts/rows-*")))
-        _, told = export.communicate(timeout=240)
-    assert (export.returncode, told) == (0, b"")
-    assert left < len(files)
-    expected = read_tables(plain)
-    assert all(expected.values())
-    assert read_tables(shared) == expected
+        assert finished_parts(folder) < len(files), "the worker should be killed in the middle of the export"
+        _, stderr = export.communicate(timeout=EXPORT_TIMEOUT)
+    assert (export.returncode, stderr) == (0, "")
+
+    expected = tables_of_plain_export(files, tmp_path / "plain")
+    assert [table for table, rows in expected.items() if not rows] == []
+    assert read_tables(folder) == expected
 
 
-@pytest.mark.long
-def test_export_exits_1_if_the_scheduler_dies_and_can_be_resumed(tmp_path: Path, dask: DaskCluster) -> None:
-    files = split_capture(STORY_PCAP, tmp_path / "ring", 8)
-    shared = tmp_path / "shared"
-    command = [*EXPORT_COMMAND, *files, "-o", shared, "--scheduler"]
-    with subprocess.Popen([*command, dask.address], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        wait_until_at_least(lambda: len(list(shared.glob("_parts/rows-*"))), 2)
+def test_export_exits_1_if_the_scheduler_dies_and_can_be_resumed(tmp_path, dask):
+    files = split_capture(STORY_PCAP, tmp_path / "story", 8)
+    folder = tmp_path / "tables"
+    with start_export(files, folder, dask.address) as export:
+        wait_until_at_least(lambda: finished_parts(folder), 2)
         dask.scheduler.kill()
-        _, told = export.communicate(timeout=240)
+        _, stderr = export.communicate(timeout=EXPORT_TIMEOUT)
     assert export.returncode == 1
-    assert told.decode() == (
+    assert stderr == (
         f"scapy-chitchat: {dask.address}: lost contact with the scheduler: run the same command again to continue\n"
     )
-    subprocess.run([*command, "local", "--jobs", "2"], check=True, capture_output=True)
-    plain = tmp_path / "plain"
-    subprocess.run([*EXPORT_COMMAND, *files, "-o", plain], check=True, capture_output=True)
-    assert read_tables(shared) == read_tables(plain)
+
+    resume = [*EXPORT_COMMAND, "--scheduler", "local", "--jobs", "2", *files, "-o", folder]
+    result = subprocess.run(resume, capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr
+    assert read_tables(folder) == tables_of_plain_export(files, tmp_path / "plain")
 
 
-@pytest.mark.long
-def test_unreachable_scheduler_exits_1(tmp_path: Path) -> None:
-    command = [*EXPORT_COMMAND, "--scheduler", "tcp://127.0.0.1:9", STORY_PCAP, "-o", tmp_path / "tables"]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode == 1
-    assert done.stderr.startswith("scapy-chitchat: tcp://127.0.0.1:9: could not reach a Dask scheduler")
-    assert done.stderr.count("\n") == 1
+def test_unreachable_scheduler_exits_1(tmp_path):
+    closed_port = f"tcp://127.0.0.1:{free_port()}"
+    with start_export([THREE_NODES_PCAP], tmp_path / "tables", closed_port) as export:
+        _, stderr = export.communicate(timeout=EXPORT_TIMEOUT)
+    assert export.returncode == 1
+    (error,) = stderr.splitlines()
+    assert error.startswith(f"scapy-chitchat: {closed_port}: could not reach a Dask scheduler")

@@ -1,45 +1,52 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The files in examples/deploy can be parsed, and their commands use options that exist."""
-
-from __future__ import annotations
+"""Checks the commands in the Compose, Kubernetes and systemd files in examples/deploy, without running them."""
 
 import configparser
-from collections.abc import Iterator
-from typing import Any
 
+import pytest
 import yaml
 
 from tests.support import ROOT
-from tests.support.commands import run
+from tests.support.commands import output_of
 
 DEPLOY = ROOT / "examples" / "deploy"
 
 
-def _commands(what: Any) -> Iterator[list[str]]:
-    """Yield the value of each key ``command``, at any depth."""
-    if isinstance(what, list):
-        for each in what:
-            yield from _commands(each)
-    elif isinstance(what, dict):
-        for name, value in what.items():
-            if name == "command":
-                yield value.split() if isinstance(value, str) else value
+def commands_in_yaml(value):
+    """Yield the words of every ``command``, at any depth of a parsed document."""
+    if isinstance(value, list):
+        for item in value:
+            yield from commands_in_yaml(item)
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            if key == "command":
+                yield item.split() if isinstance(item, str) else item
             else:
-                yield from _commands(value)
+                yield from commands_in_yaml(item)
 
 
-def test_deployment_examples_only_use_options_that_exist() -> None:
-    commands = [
-        each for path in DEPLOY.glob("*.yaml") for each in _commands([*yaml.safe_load_all(path.read_text("utf-8"))])
-    ]
+@pytest.fixture(scope="module")
+def commands():
+    documents = [list(yaml.safe_load_all(path.read_text("utf-8"))) for path in DEPLOY.glob("*.yaml")]
     unit = configparser.ConfigParser()
     unit.read(DEPLOY / "chitchat-metrics.service")
-    commands.append(unit["Service"]["ExecStart"].rpartition("/")[2].split())
+    _folder, _, service_command = unit["Service"]["ExecStart"].rpartition("/")
+    return [*commands_in_yaml(documents), service_command.split()]
+
+
+def test_deployment_examples_only_run_scapy_chitchat_and_dask(commands):
     assert len(commands) == 8
-    for program, *words in commands:
+    others = {(program, subcommand) for program, subcommand, *_ in commands if program != "scapy-chitchat"}
+    assert others == {("dask", "scheduler"), ("dask", "worker")}
+
+
+def test_every_argument_is_a_string(commands):
+    """YAML parses an unquoted port as a number, which Kubernetes rejects."""
+    assert [word for command in commands for word in command if not isinstance(word, str)] == []
+
+
+def test_deployment_examples_only_use_options_that_exist(commands):
+    for program, subcommand, *arguments in commands:
         if program == "scapy-chitchat":
-            known = run(words[0], "-h").stdout
-            assert all(word in known for word in words if word.startswith("-"))
-        else:
-            assert (program, words[0]) in {("dask", "scheduler"), ("dask", "worker")}
-            assert all(isinstance(word, str) for word in words)
+            help_text = output_of(subcommand, "-h")
+            assert [word for word in arguments if word.startswith("-") and word not in help_text] == []
