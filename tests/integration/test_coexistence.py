@@ -27,12 +27,12 @@ print(UDP(bytes(UDP(sport=7280, dport=7280) / bytes.fromhex("53b00003"))).lastla
 
 
 @pytest.mark.parametrize("imports", [OURS + SCAPY, SCAPY + OURS], ids=["ours first", "Scapy first"])
-def test_other_protocols_on_our_ports_stay_what_they_are(imports: str, tmp_path: Path) -> None:
+def test_other_protocols_on_port_7280_are_still_dissected_by_scapy(imports: str, tmp_path: Path) -> None:
     layers = run_python(imports + DATAGRAMS, tmp_path).split()
     assert layers == ["DNS", "DNS", "VXLAN", "NTPControl", "Mine", "ChitchatBadCluster"]
 
 
-def test_a_pytest_run_without_the_fixture_does_not_import_the_package(tmp_path: Path) -> None:
+def test_pytest_plugin_does_not_import_the_package_until_it_is_needed(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text("import sys\ndef test_it():\n    assert 'scapy_chitchat' not in sys.modules\n")
     code, output = run_pytest(tmp_path, "--chitchat-findings", "known-to-the-plugin")
     assert code == 0, output
@@ -63,7 +63,7 @@ assert "class UDP" in importlib.util.find_spec("scapy.layers.inet").loader.get_s
 
 
 @pytest.mark.parametrize("case", FINDERS)
-def test_the_finder_keeps_the_contract_of_importlib(case: str, tmp_path: Path) -> None:
+def test_import_hook_binds_the_layers_once_alongside_other_importers(case: str, tmp_path: Path) -> None:
     count = (
         "from scapy.layers.inet import UDP\nprint([each.__name__ for _, each in UDP.payload_guess].count('Chitchat'))"
     )

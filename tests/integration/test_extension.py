@@ -59,7 +59,7 @@ CHECKS = {
 }
 
 
-def test_loaded_as_an_extension(tmp_path: Path) -> None:
+def test_package_works_as_a_scapy_extension(tmp_path: Path) -> None:
     text = LOADED
     for name, lines in CHECKS.items():
         text += f"print({name!r})\n" + "\n".join(line.strip() for line in lines.splitlines()) + "\n"
@@ -79,14 +79,14 @@ def test_explore_and_ls_list_the_layers(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("start", [LOADED, "from scapy.all import *\nfrom scapy_chitchat import *\n"])
 @pytest.mark.long
-def test_the_list_behind_the_graphical_explore_is_not_broken(start: str, tmp_path: Path) -> None:
+def test_conf_layers_can_list_modules_after_the_import(start: str, tmp_path: Path) -> None:
     shown = run_python(start + "print([name for name, _ in conf.layers.layers()])", tmp_path)
     assert "scapy.layers.inet" in shown
     assert ("scapy.contrib.chitchat" in shown) == (start is LOADED)
 
 
 @pytest.mark.long
-def test_it_works_from_an_installed_wheel(tmp_path: Path) -> None:
+def test_extension_loads_from_an_installed_wheel(tmp_path: Path) -> None:
     where = run_python(
         LOADED + "import scapy_chitchat, sys\nexplore('chitchat')\nprint(scapy_chitchat.__file__)",
         tmp_path,
@@ -97,14 +97,14 @@ def test_it_works_from_an_installed_wheel(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_explore_finds_the_layers_without_the_extension(tmp_path: Path) -> None:
+def test_explore_finds_the_layers_after_a_plain_import(tmp_path: Path) -> None:
     shown = run_python("from scapy.all import *\nfrom scapy_chitchat import *\nexplore('chitchat')", tmp_path)
     assert "Packets contained in scapy.contrib.chitchat" in shown
     assert "KeyValueOp" in shown
 
 
 @pytest.mark.long
-def test_the_import_registers_no_link_types(tmp_path: Path) -> None:
+def test_link_types_are_registered_by_the_session_and_not_on_import(tmp_path: Path) -> None:
     lines = """
 from scapy.all import *
 before = dict(conf.l2types.num2layer)

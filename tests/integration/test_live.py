@@ -27,7 +27,7 @@ def joining(*words):
 @pytest.mark.long
 @needs_programs("tcpdump")
 @pytest.mark.parametrize("mtu", ["65536", "1500"])
-def test_scapy_gets_what_tcpdump_gets(peer, mtu):
+def test_scapy_sniffs_the_same_messages_as_tcpdump(peer, mtu):
     result, warned = joining(mtu)
     assert result["same"], result
     assert result["large"] >= 8
@@ -38,7 +38,7 @@ def test_scapy_gets_what_tcpdump_gets(peer, mtu):
 
 @pytest.mark.long
 @needs_programs("tcpdump")
-def test_a_small_buffer_of_the_user_stays_and_its_drops_are_reported(peer):
+def test_small_conf_bufsize_is_respected_and_its_drops_are_reported(peer):
     result, warned = joining("1500", "4096")
     assert result["scapy"] < result["tcpdump"]
     assert "the kernel dropped" in warned
@@ -46,7 +46,7 @@ def test_a_small_buffer_of_the_user_stays_and_its_drops_are_reported(peer):
 
 
 @pytest.mark.parametrize(("asked", "expected"), [(None, 2**29), (2**29, 2**29), (50_000, 50_000)])
-def test_a_socket_may_exceed_the_limit_of_the_system_unless_it_has_its_own_size(monkeypatch, asked, expected):
+def test_enlarge_applies_conf_bufsize_unless_the_socket_has_its_own_size(monkeypatch, asked, expected):
     monkeypatch.setattr(type(conf), "bufsize", 2**29)
     with socket.socket(type=socket.SOCK_DGRAM) as receiver:
         if asked:
@@ -72,7 +72,7 @@ assert sniff(iface="lo", session=ChitchatSession, count=1, timeout=60, started_c
 @pytest.mark.long
 @needs_programs("tcpdump")  # which brings libpcap
 @pytest.mark.parametrize(("messages", "warnings"), [(1, 0), (500, 1)])
-def test_the_drops_of_libpcap_are_reported(messages, warnings):
+def test_session_warns_if_libpcap_drops_packets(messages, warnings):
     with namespace("libpcap") as inside:
         done = subprocess.run([*inside, sys.executable, "-c", BURST, str(messages)], capture_output=True, text=True)
     assert (done.returncode, done.stderr.count("libpcap dropped")) == (0, warnings), done.stderr

@@ -50,12 +50,12 @@ def udp(data: bytes, sport: int = 7280, dport: int = 7280) -> Packet:
 @pytest.mark.parametrize(
     "name", ["v0-three-nodes.pcap", "v0-ipv6.pcap", "v0-bad-cluster.pcap", "v0-large-fragmented.pcap.gz"]
 )
-def test_a_session_gives_the_messages_that_the_reader_of_captures_gives(name: str) -> None:
+def test_session_yields_the_same_messages_as_read_messages(name: str) -> None:
     seen = [bytes(packet[Chitchat]) for packet in sniff(offline=str(PCAPS / name), session=ChitchatSession)]
     assert seen == [each.data for each in read_messages(PCAPS / name)]
 
 
-def test_what_is_no_message_does_not_come_out() -> None:
+def test_session_drops_packets_that_are_not_chitchat() -> None:
     other = [
         in_ipv4(b"hello", dport=53),
         Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / IP() / ICMP(),
@@ -64,14 +64,14 @@ def test_what_is_no_message_does_not_come_out() -> None:
     assert [bytes(packet[Chitchat]) for packet in through([*other, in_ipv4(SMALL)])] == [SMALL]
 
 
-def test_a_message_on_any_port_is_dissected_and_keeps_its_packet() -> None:
+def test_message_on_any_port_is_dissected_and_keeps_its_headers() -> None:
     frame = in_ipv4(SMALL, sport=4000, dport=4001)
     (packet,) = through([frame])
     assert packet[ChitchatSyn].cluster_id == "c"
     assert bytes(packet) == bytes(frame)
 
 
-def test_ports_say_what_is_a_message() -> None:
+def test_ports_selects_datagrams_by_port_instead_of_by_content() -> None:
     packets = [in_ipv4(b"not gossip", dport=4001), in_ipv4(SMALL)]
     (packet,) = through(packets, ChitchatSession(ports=[4001]))
     assert packet[Chitchat].payload.code == "bad-magic"
@@ -79,7 +79,7 @@ def test_ports_say_what_is_a_message() -> None:
 
 @pytest.mark.parametrize("order", ["as sent", "reversed", "shuffled", "every one twice"])
 @pytest.mark.parametrize("family", ["IPv4", "IPv6"])
-def test_fragments_come_out_as_one_packet(family: str, order: str) -> None:
+def test_fragments_are_reassembled_into_one_packet(family: str, order: str) -> None:
     if family == "IPv4":
         packet = IP(src="10.0.0.1", dst="10.0.0.2", id=7) / udp(LARGE_SYN)
         fragments = fragment(packet, 1480)  # type: ignore[no-untyped-call]
@@ -104,7 +104,7 @@ def test_fragments_come_out_as_one_packet(family: str, order: str) -> None:
         assert (again[IP].len, int(again[IP].flags), again[IP].frag) == (len(LARGE_SYN) + 28, 0, 0)
 
 
-def test_scapy_keeps_the_link_type_of_frames_that_it_has_no_layer_for(tmp_path: Path) -> None:
+def test_unknown_link_type_survives_rdpcap_and_wrpcap(tmp_path: Path) -> None:
     ChitchatSession()  # registers link types
     captured, copied = str(tmp_path / "captured.pcap"), str(tmp_path / "copied.pcap")
     with RawPcapWriter(captured, linktype=TOKEN_RING) as file:
@@ -114,14 +114,14 @@ def test_scapy_keeps_the_link_type_of_frames_that_it_has_no_layer_for(tmp_path: 
         assert (file.linktype, next(file)[0]) == (TOKEN_RING, b"a frame")
 
 
-def test_a_session_counts_what_it_meets() -> None:
+def test_session_counts_fragments_and_other_datagrams() -> None:
     session = ChitchatSession()
     first, *rest = fragment(IP(id=1) / udp(LARGE_SYN), 1480)  # type: ignore[no-untyped-call]
     through([first, *rest, in_ipv4(b"hello", dport=53)], session)
     assert (session.counters.fragments, session.counters.reassembled, session.counters.other) == (len(rest) + 1, 1, 1)
 
 
-def test_messages_from_a_socket_need_no_root() -> None:
+def test_session_reads_from_a_plain_udp_socket() -> None:
     with udp_socket(socket.AF_INET) as receiver, udp_socket(socket.AF_INET) as sender:
         receiver.bind(("127.0.0.1", 0))
         sniffer = AsyncSniffer(opened_socket=StreamSocket(receiver, Chitchat), session=ChitchatSession, count=2)
@@ -134,7 +134,7 @@ def test_messages_from_a_socket_need_no_root() -> None:
 
 @needs_root
 @pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
-def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> None:
+def test_live_sniff_on_loopback_yields_each_message_once(kind: type[ChitchatSession]) -> None:
     port = free_port()
     began = threading.Event()
     seen: list[bytes] = []
@@ -158,7 +158,7 @@ def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> Non
 
 @needs_root
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
-def test_live_messages_come_off_an_interface(host: str) -> None:
+def test_live_sniff_yields_small_and_large_messages(host: str) -> None:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     port = free_port(host)
     seen: list[bytes] = []
@@ -182,7 +182,7 @@ def test_live_messages_come_off_an_interface(host: str) -> None:
 
 
 @pytest.mark.parametrize("keeps_all", [False, True])
-def test_a_session_warns_once_if_a_port_filter_took_the_fragments(keeps_all: bool, caplog) -> None:
+def test_lone_first_fragment_causes_a_warning_about_port_filters(keeps_all: bool, caplog) -> None:
     large = IP(dst="127.0.0.1") / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(cluster_id="c" * 4000)
     packets = [IP(bytes(each)) for each in fragment(large)[: None if keeps_all else 1]]
     logging.getLogger("scapy").addHandler(caplog.handler)
@@ -195,6 +195,6 @@ def test_a_session_warns_once_if_a_port_filter_took_the_fragments(keeps_all: boo
 
 
 @pytest.mark.parametrize("ports", [7280, "7280", ["7280"]])
-def test_ports_that_could_match_nothing_are_refused(ports):
+def test_ports_of_the_wrong_type_raise_type_error(ports):
     with pytest.raises(TypeError, match="ports must be"):
         ChitchatSession(ports=ports)

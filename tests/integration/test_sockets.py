@@ -60,7 +60,7 @@ def warned(monkeypatch):
 
 
 @pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
-def test_the_largest_message_is_read_whole_from_an_interface_and_from_a_file(kind, warned, tmp_path):
+def test_largest_message_is_read_in_full_from_an_interface_and_a_file(kind, warned, tmp_path):
     frame, path = ETHER / in_ip(LARGEST), str(tmp_path / "a.pcap")
     wrpcap(path, frame, snaplen=2**17)
     packets = [*kind().recv(MockSocket(bytes(frame))), *sniff(offline=path, session=kind)]
@@ -69,14 +69,14 @@ def test_the_largest_message_is_read_whole_from_an_interface_and_from_a_file(kin
 
 
 @pytest.mark.parametrize(("family", "warnings"), [(AF_PACKET, 1), (socket.AF_INET, 0)])
-def test_only_a_live_capture_is_blamed_for_a_message_without_its_end(warned, family, warnings):
+def test_truncated_message_causes_a_warning_only_on_a_packet_socket(warned, family, warnings):
     assert list(ChitchatSession().recv(MockSocket(bytes(ETHER / in_ip())[:-5], family)))
     assert ["got a truncated message" in line for line in warned] == [True] * warnings
 
 
 @pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
 @pytest.mark.parametrize(("data", "warnings"), [(LARGEST, 1), (SYN, 0)], ids=["largest", "small"])
-def test_a_message_that_libpcap_truncates_gets_one_warning(kind, data, warnings, warned):
+def test_message_truncated_by_libpcap_causes_one_warning(kind, data, warnings, warned):
     reader, sock = kind(), MockSocket(bytes(ETHER / in_ip(data))[:65_535])
     sock.ins, sock.pcap_fd = None, Mock()
     assert len([*reader.recv(sock), *reader.recv(sock)]) == 2
@@ -85,14 +85,14 @@ def test_a_message_that_libpcap_truncates_gets_one_warning(kind, data, warnings,
 
 @pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
 @pytest.mark.parametrize("nothing", [{"layer": None}, {"frame": b""}])
-def test_a_socket_may_have_no_frame(kind, nothing):
+def test_recv_yields_nothing_if_the_socket_has_no_frame(kind, nothing):
     reader, sock = kind(), MockSocket()
     vars(sock).update(nothing)
     assert (list(reader.recv(sock)), reader.counters.frames) == ([], 0)
 
 
 @pytest.mark.parametrize(("counter", "who"), [("drops", "the kernel"), ("libpcap_drops", "libpcap")])
-def test_drops_are_reported_once_and_explain_missing_fragments(kernel, warned, counter, who):
+def test_drops_cause_one_warning_and_none_about_missing_fragments(kernel, warned, counter, who):
     reader, sock = ChitchatSession(), MockSocket(bytes(ETHER / fragment(in_ip(), 64)[0]))
     list(reader.recv(sock))
     assert not warned
@@ -104,7 +104,7 @@ def test_drops_are_reported_once_and_explain_missing_fragments(kernel, warned, c
     assert kernel.enlarge.call_count == 1
 
 
-def test_no_filter_is_suspected_once_fragments_have_arrived(warned):
+def test_no_port_filter_warning_once_a_datagram_has_been_reassembled(warned):
     packets = [*fragment(in_ip(id=1), 64), fragment(in_ip(id=2), 64)[0]]
     assert (len(sniff(offline=packets, session=ChitchatSession)), warned) == (1, [])
 
@@ -113,7 +113,7 @@ def test_no_filter_is_suspected_once_fragments_have_arrived(warned):
     ("hardware", "outs", "is_changed"),
     [(LOOPBACK_HARDWARE, None, True), (LOOPBACK_HARDWARE, "its own", False), (ETHERNET_HARDWARE, None, False)],
 )
-def test_only_a_listener_on_loopback_is_made_to_skip_outgoing_packets(hardware, outs, is_changed):
+def test_only_a_receive_only_loopback_socket_skips_outgoing_packets(hardware, outs, is_changed):
     sock = MockSocket(hardware=hardware)
     sock.outs = outs
     list(ChitchatSession().recv(sock))
@@ -121,12 +121,12 @@ def test_only_a_listener_on_loopback_is_made_to_skip_outgoing_packets(hardware, 
 
 
 @pytest.mark.parametrize("header", [IP(src="127.0.0.1"), IPv6(src="::1")], ids=["IPv4", "IPv6"])
-def test_a_whole_frame_is_returned_itself(header):
+def test_process_returns_an_unfragmented_frame_itself(header):
     frame = Ether(bytes(ETHER / header / UDP(sport=7280, dport=7280) / SYN))
     assert ChitchatSession().process(frame) is frame
 
 
-def test_a_new_packet_has_the_comments_of_its_tunnel_or_else_of_its_frame():
+def test_rebuilt_packet_keeps_the_comments_of_its_frame():
     tunnelled, unknown = IP(bytes(IP(src="127.0.0.1") / in_ip())), ETHER / Raw(bytes(in_ip()))
     unknown.type, unknown.comments = 0x0800, [b"mine"]
     reader = ChitchatSession()
@@ -135,21 +135,21 @@ def test_a_new_packet_has_the_comments_of_its_tunnel_or_else_of_its_frame():
     assert reader.process(in_ip()).comments is None
 
 
-def test_a_capture_socket_is_closed():
+def test_capture_socket_closes_at_the_end_of_a_with_block():
     with CaptureSocket(THREE_NODES_PCAP) as sock:
         assert not sock.closed
     assert sock.closed
 
 
 @pytest.mark.parametrize(("waiting", "harmless"), [(0, 7), (900, 0)])
-def test_early_drops_are_harmless_unless_the_buffer_has_filled_up(waiting, harmless):
+def test_early_drops_are_ignored_unless_the_buffer_has_filled_up(waiting, harmless):
     receiver = Mock(getsockopt=lambda *_: buffers._MEMINFO.pack(waiting, 1000, 7))
     assert (buffers.drops(receiver), buffers.drops_while_opening(receiver)) == (7, harmless)
     assert buffers.drops(Mock(getsockopt=Mock(side_effect=OSError))) == 0
 
 
 @pytest.mark.parametrize(("status", "drops"), [(0, 7), (-1, 0)])
-def test_the_count_of_libpcap_is_used_unless_it_fails(monkeypatch, status, drops):
+def test_libpcap_drops_returns_ps_drop_or_zero_on_error(monkeypatch, status, drops):
     class Counts(Structure):
         _fields_ = [("ps_drop", c_uint)]
 

@@ -41,7 +41,7 @@ def congested(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("congested")
-def test_a_replay_sends_every_message() -> None:
+def test_replay_sends_every_message_despite_enobufs() -> None:
     with mock_node(THREE_NODES_CLUSTER_ID) as (address, received):
         result = replay_captures(THREE_NODES_PCAP, address, asap=True, verify=False)
     assert result.ok
@@ -49,13 +49,13 @@ def test_a_replay_sends_every_message() -> None:
 
 
 @pytest.mark.usefixtures("congested")
-def test_a_probe_gets_its_answer() -> None:
+def test_probe_gets_its_answer_despite_enobufs() -> None:
     with mock_node("c") as (address, _):
         assert probe(address, "c").is_complete
 
 
 @pytest.mark.usefixtures("congested")
-def test_the_fuzzer_sends_each_datagram_once() -> None:
+def test_fuzzer_sends_each_datagram_once_despite_enobufs() -> None:
     sink = UdpReceiver()
     with sink.socket, closing(TargetSockets(sink.address)) as sockets:
         sockets.tell(b"first")
@@ -63,12 +63,12 @@ def test_the_fuzzer_sends_each_datagram_once() -> None:
         assert sink.received() == [b"first", b"second"]
 
 
-def test_a_queue_that_stays_full_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_send_with_retries_raises_if_the_queue_stays_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(udp, "FULL_QUEUE_SECONDS", 0.01)
     with pytest.raises(OSError, match="No buffer space"):
         udp.send_with_retries(Mock(side_effect=QUEUE_FULL), b"x")
 
 
-def test_other_errors_are_not_retried() -> None:
+def test_send_with_retries_does_not_retry_other_errors() -> None:
     with pytest.raises(PermissionError):
         udp.send_with_retries(Mock(side_effect=[PermissionError(), 1]), b"x")

@@ -98,26 +98,26 @@ def in_json(name: str, value: str) -> str:
 
 
 @pytest.mark.parametrize(("key", "value", "moved"), HOSTS)
-def test_a_host_is_moved_to_loopback(key: str, value: str, moved: str) -> None:
+def test_to_loopback_replaces_a_host(key: str, value: str, moved: str) -> None:
     assert to_loopback(key, value) == (key, moved)
     assert to_loopback("meta", in_json(key, value)) == ("meta", in_json(key, moved))
 
 
 @pytest.mark.parametrize(("key", "value", "moved"), HOSTS)
-def test_the_guards_notice_a_host_until_it_is_moved(key: str, value: str, moved: str) -> None:
+def test_has_other_host_is_true_until_the_host_is_replaced(key: str, value: str, moved: str) -> None:
     assert may_have_host(in_json(key, value).encode())
     assert has_other_host("meta", in_json(key, value))
     assert not has_other_host("meta", in_json(key, moved))
     assert not has_other_host(key, moved)
 
 
-def test_the_guards_let_a_bare_word_through_but_not_a_name_with_a_port() -> None:
+def test_has_other_host_ignores_a_bare_word_but_not_a_name_with_a_port() -> None:
     assert not has_other_host("api_addr", "garbage")
     assert has_other_host("api_addr", "3f4e5a6b7c8d:7281")
 
 
 @pytest.mark.parametrize(("key", "value"), NOT_HOSTS)
-def test_any_other_value_stays(key: str, value: str) -> None:
+def test_value_that_is_not_a_host_is_left_alone(key: str, value: str) -> None:
     assert to_loopback(key, value) == (key, value)
     assert not has_other_host("meta", in_json(key, value))
 
@@ -130,5 +130,5 @@ def test_any_other_value_stays(key: str, value: str) -> None:
         ("3f4e5a6b7c8d:7281", "3f4e5a6b7c8d:7281"),
     ],
 )
-def test_the_rules_of_fuzz_generate_never_change(value: str, moved: str) -> None:
+def test_to_loopback_with_lookalikes_keeps_the_released_rules(value: str, moved: str) -> None:
     assert to_loopback("k", value, lookalikes=True) == ("k", moved)

@@ -40,7 +40,7 @@ for host in "127.0.0.1", "::1":
 
 
 @pytest.mark.usefixtures("namespaces")
-def test_a_socket_is_never_connected_to_itself() -> None:
+def test_connected_to_never_connects_a_socket_to_itself() -> None:
     with namespace("few-ports") as command_prefix:
         done = subprocess.run(
             [*command_prefix, sys.executable, "-c", FEW_PORTS], capture_output=True, text=True, check=True, timeout=60
@@ -49,14 +49,16 @@ def test_a_socket_is_never_connected_to_itself() -> None:
 
 
 @pytest.mark.parametrize("method", ["recv", "recvfrom", "send", "sendto"])
-def test_a_closed_port_is_the_same_error_on_windows(monkeypatch: pytest.MonkeyPatch, method: str) -> None:
+def test_udp_socket_turns_connection_reset_into_connection_refused(
+    monkeypatch: pytest.MonkeyPatch, method: str
+) -> None:
     monkeypatch.setattr(socket.socket, method, Mock(side_effect=ConnectionResetError))
     with udp_socket(socket.AF_INET) as opened, pytest.raises(ConnectionRefusedError):
         getattr(opened, method)()
 
 
 @pytest.mark.parametrize("error", [ConnectionRefusedError, ConnectionResetError])
-def test_fuzzer_and_replay_go_on_after_a_closed_port(monkeypatch: pytest.MonkeyPatch, error: type[OSError]) -> None:
+def test_fuzzer_sends_again_after_a_closed_port_error(monkeypatch: pytest.MonkeyPatch, error: type[OSError]) -> None:
     def fail_once(method: str, then: object) -> Mock:
         monkeypatch.setattr(socket.socket, method, mock := Mock(side_effect=[error, then]))
         return mock

@@ -72,7 +72,7 @@ def lists_the_ghosts(address: str, **node: Any) -> None:
     ("version", "protocol", "host"),
     [("0.13", 1, "127.0.0.1"), ("0.13", 0, "127.0.0.1"), ("0.10", 0, "127.0.0.1"), ("0.13", 1, "[::1]")],
 )
-def test_a_real_node_lists_made_up_members_without_root(version: str, protocol: int, host: str) -> None:
+def test_real_node_learns_the_members_through_a_gossip_socket(version: str, protocol: int, host: str) -> None:
     with GossipSocket(f"{host}:0") as opened:
         listening: Any = opened
         address = f"{host}:{listening.ins.getsockname()[1]}"
@@ -83,14 +83,14 @@ def test_a_real_node_lists_made_up_members_without_root(version: str, protocol: 
 
 @pytest.mark.usefixtures("peer", "private_network")
 @pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
-def test_a_real_node_lists_made_up_members_past_the_kernel(host: str) -> None:
+def test_real_node_learns_the_members_through_raw_packets(host: str) -> None:
     address = f"{host}:{free_port(host.strip('[]'))}"
     described = ghosts(address, 3000)  # which goes out in fragments
     with answering(ChitchatNode_am(cluster=described, iface="lo", verbose=False)):
         lists_the_ghosts(address)
 
 
-def test_a_made_up_cluster_in_a_file(tmp_path: Path) -> None:
+def test_cluster_can_be_loaded_from_a_json_file(tmp_path: Path) -> None:
     path = tmp_path / "cluster.json"
     path.write_text(json.dumps(ghosts()))
     assert ChitchatNode_am(cluster=path).cluster.members[2].keys[1].value == "2"
@@ -98,7 +98,7 @@ def test_a_made_up_cluster_in_a_file(tmp_path: Path) -> None:
         ChitchatNode_am(cluster="{}")
 
 
-def test_nobody_is_told_of_members_elsewhere_without_leave() -> None:
+def test_members_with_remote_addresses_need_allow_remote() -> None:
     """What probe tells of a real cluster can be described here, and a node that heard it would join that cluster."""
     with pytest.raises(ValueError, match="'ghost-0' has a non-loopback address"):
         ChitchatNode_am(cluster=ghosts("192.0.2.1:7280"))
@@ -110,7 +110,7 @@ def machine_and_syn(**fields: Any) -> tuple[ChitchatNode_am, Any]:
     return machine, IP(src="127.0.0.9") / UDP(dport=7280) / Chitchat() / ChitchatSyn(**fields)
 
 
-def test_an_answer_has_what_the_asker_lacks() -> None:
+def test_reply_has_only_the_keys_that_the_sender_is_missing() -> None:
     known = [NodeDigest(node_id=f"ghost-{number}", generation_id=7, max_version=number) for number in range(3)]
     machine, request = machine_and_syn(cluster_id="test", digest=known)
     reply = machine.make_reply(request)
@@ -132,7 +132,7 @@ def delta_for(known: NodeDigest, **member: Any) -> list[str]:
     return [op.command() for op in machine.make_reply(request)[ChitchatSynAck].delta]
 
 
-def test_who_missed_what_was_collected_is_told_to_start_over() -> None:
+def test_sender_that_missed_garbage_collection_gets_a_reset() -> None:
     (node, key) = delta_for(
         NodeDigest(node_id="n", generation_id=1, max_version=3),
         last_gc_version=5,
@@ -142,19 +142,19 @@ def test_who_missed_what_was_collected_is_told_to_start_over() -> None:
     assert "version=9" in key
 
 
-def test_a_member_without_keys_tells_its_max_version() -> None:
+def test_member_without_keys_is_sent_with_set_max_version() -> None:
     (_, op) = delta_for(NodeDigest(node_id="n", generation_id=1, max_version=3), max_version=7)
     assert op.startswith("SetMaxVersionOp(")
     assert "max_version=7" in op
     assert delta_for(NodeDigest(node_id="n", generation_id=1, max_version=7), max_version=7) == []
 
 
-def test_another_cluster_is_answered_with_bad_cluster() -> None:
+def test_syn_from_another_cluster_gets_bad_cluster() -> None:
     machine, request = machine_and_syn(cluster_id="other")
     assert layers.ChitchatBadCluster in machine.make_reply(request)
 
 
-def test_only_syns_to_a_member_and_from_this_machine_are_answered() -> None:
+def test_is_request_accepts_a_local_syn_to_a_member() -> None:
     machine, request = machine_and_syn(cluster_id="test")
     assert machine.is_request(request)
     for change in ({"dst": "127.0.0.5"}, {"src": "192.0.2.1"}):
@@ -166,7 +166,7 @@ def test_only_syns_to_a_member_and_from_this_machine_are_answered() -> None:
     assert remote.is_request(IP(src="192.0.2.1", dst="127.0.0.1") / request[UDP].copy())
 
 
-def test_the_machine_survives_what_it_cannot_answer(caplog: pytest.LogCaptureFixture) -> None:
+def test_machine_keeps_answering_after_hostile_datagrams(caplog: pytest.LogCaptureFixture) -> None:
     """A sender without a port, and what takes long to look at; then somebody else gets an answer."""
     caplog.set_level(logging.WARNING, logger="scapy")  # which a command's test may have hushed
     bomb = syn_of_many_members(400_000)
@@ -184,7 +184,7 @@ def test_the_machine_survives_what_it_cannot_answer(caplog: pytest.LogCaptureFix
             assert expect_type(classes.SynAck, decode(asking.recv(65536))).digest
 
 
-def test_what_comes_is_not_taken_apart_into_layers() -> None:
+def test_datagrams_from_a_gossip_socket_are_not_dissected() -> None:
     """Which takes 20 s for 65 KB."""
     with GossipSocket("127.0.0.1:0") as opened, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asking:
         listening: Any = opened
@@ -210,7 +210,7 @@ class Frames(SuperSocket):
         return type(packet), bytes(packet), None
 
 
-def test_what_comes_on_an_interface_is_not_taken_apart_into_layers(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_frames_from_an_interface_are_not_dissected(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: Any) -> None:
         raise AssertionError("dissected")
 
@@ -239,7 +239,7 @@ def syn_of_many_members(count: int) -> bytes:
     return bytes(Chitchat(version=1) / ChitchatSyn(cluster_id="test", digest_blocks=blocks))
 
 
-def test_an_answer_ends_where_a_datagram_does() -> None:
+def test_reply_has_only_as_many_keys_as_fit_in_a_datagram() -> None:
     many = ghosts()
     many["members"] = [
         {"node_id": f"g{n}", "gossip_advertise_addr": "127.0.0.1:7280", "key_values": {"k": os.urandom(4000).hex()}}

@@ -21,6 +21,6 @@ from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT
         (Question("0.13", "newcomer", node_protocol=1, syn_protocol=1), {65_403: "answers", 65_404: "panics"}),
     ],
 )
-def test_what_a_node_does_at_the_limit_of_its_digest(question: Question, expected: dict[int, str]) -> None:
+def test_real_node_stops_answering_at_the_documented_digest_size(question: Question, expected: dict[int, str]) -> None:
     assert {size: outcome(question, size) for size in expected} == expected
     assert min(expected) > DIGEST_NEAR_LIMIT, "the warning comes before"

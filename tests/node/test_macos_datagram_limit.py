@@ -14,14 +14,14 @@ from tests.support.replaying import ack_with_keys, mock_node
 SYSCTL = "net.inet.udp.maxdgram"
 
 
-def test_a_silent_node_may_be_at_the_limit() -> None:
+def test_no_answer_error_mentions_the_macos_limit() -> None:
     with mock_node("c", max_answers=0) as (address, _), pytest.raises(NoAnswerError) as raised:
         probe(address, "c", timeout=0.01, tries=1)
     assert SYSCTL in str(raised.value).partition("if the node runs on macOS")[2]
 
 
 @pytest.mark.parametrize(("value_size", "is_mentioned"), [(100, True), (20_000, False)])
-def test_a_node_that_only_sends_acks_may_be_at_the_limit_unless_one_exceeds_it(
+def test_macos_limit_is_mentioned_unless_an_answer_has_exceeded_it(
     value_size: int, is_mentioned: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     answer = encode(ack_with_keys(0, 1, value=random.Random(1).randbytes(value_size).hex()))

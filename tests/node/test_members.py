@@ -47,15 +47,17 @@ def told(member: Member, known: int | None) -> list[tuple[object, ...]]:
         pytest.param(12, [], id="who knows more hears nothing"),
     ],
 )
-def test_a_section_starts_where_its_reader_stands(known: int | None, expected: list[tuple[object, ...]]) -> None:
+def test_answer_starts_after_the_version_that_the_sender_has(
+    known: int | None, expected: list[tuple[object, ...]]
+) -> None:
     assert told(Member("n", ADDRESS, last_gc_version=5, key_values=list(KEYS)), known) == expected
 
 
-def test_a_max_version_without_newer_keys_is_told_by_itself() -> None:
+def test_answer_has_set_max_version_if_there_are_no_newer_keys() -> None:
     assert told(Member("n", ADDRESS, max_version=20, key_values=list(KEYS)), 9) == [("from", 9, 0), ("max", 20)]
 
 
-def test_what_another_run_of_a_node_knew_does_not_count() -> None:
+def test_digest_entry_with_another_chitchat_id_is_ignored() -> None:
     for entry in (
         NodeDigest(node_id="n", generation_id=2, max_version=9),
         NodeDigest(node_id="n", generation_id=1, port=7281, max_version=9),
@@ -74,7 +76,7 @@ def filling(size: int) -> Member:
     return Member("n", ADDRESS, key_values=[KeyValue(str(n), "v" * (part - empty)) for n, part in enumerate(parts)])
 
 
-def test_an_answer_ends_where_a_node_would_end_it() -> None:
+def test_answer_is_truncated_where_a_real_node_would_truncate_it() -> None:
     """A node counts operations as if nothing of them were compressed, and three bytes for each block's header."""
     room = MAX_DATAGRAM - len(encode(Membership("c", [Member("n", ADDRESS)]).answer(syn_record())))
     blocks = room // BLOCK_SIZE + 1

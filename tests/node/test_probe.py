@@ -57,7 +57,7 @@ def nodes() -> Iterator[RunningNodes]:
     ("version", "protocol", "answered_in"),
     [("0.9", None, 0), ("0.10", None, 0), ("0.11", 0, 0), ("0.13", None, 1), ("0.13", 0, 0), ("0.13", 1, 1)],
 )
-def test_a_probe_tells_members_and_keys(
+def test_probe_returns_a_real_nodes_own_state(
     nodes: RunningNodes, host: str, version: str, protocol: int | None, answered_in: int
 ) -> None:
     name = f"{version} {host}"
@@ -74,7 +74,7 @@ def test_a_probe_tells_members_and_keys(
 
 @pytest.mark.long
 @pytest.mark.usefixtures("peer")
-def test_a_probe_leaves_a_cluster_as_it_was() -> None:
+def test_probe_changes_nothing_but_the_nodes_own_heartbeat() -> None:
     keys = {"a": "1", "b": "2"}
     with running_nodes(
         {"version": "0.13", "node_id": "one", "keys": keys, "interval": 60_000},
@@ -108,20 +108,20 @@ def views(nodes: RunningNodes) -> list[dict[str, Any]]:
 
 
 @pytest.mark.usefixtures("peer")
-def test_a_wrong_cluster_is_explained(nodes: RunningNodes) -> None:
+def test_wrong_cluster_id_raises_bad_cluster_error(nodes: RunningNodes) -> None:
     with pytest.raises(BadClusterError, match="is not in cluster 'other'"):
         probe(nodes.address["0.13 127.0.0.1"], "other")
 
 
 @pytest.mark.usefixtures("peer")
-def test_a_version_that_a_node_does_not_know_gets_no_answer(nodes: RunningNodes) -> None:
+def test_v1_probe_of_an_old_node_suggests_v0(nodes: RunningNodes) -> None:
     with pytest.raises(NoAnswerError, match="only support V0"):
         probe(nodes.address["0.11 127.0.0.1"], "test", version=1, timeout=0.1, tries=2)
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 @pytest.mark.skipif(IS_WINE, reason="Wine drops ICMP errors; test_socket_portability.py simulates them")
-def test_nobody_there_is_said_at_once(host: str) -> None:
+def test_probe_of_a_closed_port_fails_without_waiting_for_the_timeout(host: str) -> None:
     target = f"[{host}]:{free_port(host)}" if ":" in host else f"{host}:{free_port(host)}"
     started = time.monotonic()
     with pytest.raises(NoAnswerError, match="nothing is listening"):
@@ -155,7 +155,7 @@ def syn_ack(version: int = 1, max_version: int = 0) -> bytes:
 
 
 @pytest.mark.long
-def test_garbage_is_no_answer() -> None:
+def test_invalid_answer_raises_not_chitchat_error() -> None:
     with peer_that_answers(b"what?", b"\x53\xb0\0\1") as target, pytest.raises(NotChitchatError, match="field-short"):
         probe(target, "test", timeout=0.5, tries=2)
     with (
@@ -165,7 +165,7 @@ def test_garbage_is_no_answer() -> None:
         probe(target, "test", timeout=0.5, tries=1)
 
 
-def test_silence_is_asked_again() -> None:
+def test_probe_retries_an_unanswered_syn() -> None:
     with peer_that_answers(None, None, syn_ack(version=0)) as target:
         answer = probe(target, "test", version=0, timeout=0.1, tries=100)
     assert [each.node_id for each in answer.members] == ["n"]
@@ -173,12 +173,12 @@ def test_silence_is_asked_again() -> None:
         probe(target, "test", timeout=0.1, tries=2)
 
 
-def test_garbage_before_an_answer_does_not_hide_it() -> None:
+def test_probe_ignores_garbage_before_a_valid_answer() -> None:
     with peer_that_answers(b"what?", syn_ack()) as target:
         assert probe(target, "test", timeout=0.1, tries=100).version == 1
 
 
-def test_what_a_node_does_not_tell_is_said() -> None:
+def test_probe_is_incomplete_if_the_node_stops_answering() -> None:
     with peer_that_answers(syn_ack(max_version=1)) as target:
         answer = probe(target, "test", timeout=0.05)
     assert not answer.is_complete
@@ -191,7 +191,7 @@ def test_what_a_node_does_not_tell_is_said() -> None:
 @pytest.mark.parametrize(
     "target", ["192.0.2.1:7280", "[2001:db8::1]:7280", "[::ffff:192.0.2.1]:7280", "255.255.255.255:1", "224.0.0.1:1"]
 )
-def test_other_machines_are_not_asked_unless_that_is_allowed(target: str) -> None:
+def test_probe_of_a_remote_address_needs_allow_remote(target: str) -> None:
     with pytest.raises(TargetError, match="--allow-remote"):
         probe(target, "test", timeout=0.01, tries=1)
 
@@ -206,13 +206,13 @@ def test_other_machines_are_not_asked_unless_that_is_allowed(target: str) -> Non
         ({"key_values": 5}, "Expected"),
     ],
 )
-def test_a_member_that_no_message_can_hold_is_refused(member: dict[str, Any], why: str) -> None:
+def test_from_json_rejects_a_member_that_cannot_be_encoded(member: dict[str, Any], why: str) -> None:
     described = {"cluster_id": "c", "members": [{"node_id": "n", "gossip_advertise_addr": "127.0.0.1:1", **member}]}
     with pytest.raises(ValueError, match=re.escape(why)):
         Membership.from_json(json.dumps(described))
 
 
-def test_keys_without_versions_take_the_next_ones() -> None:
+def test_key_without_a_version_gets_the_next_free_one() -> None:
     keys = [KeyValue("a", "", 3), KeyValue("b", "", 2), KeyValue("c", "")]
     member = Member("n", "127.0.0.1:1", heartbeat=2**64 - 1, key_values=keys)
     assert [each.version for each in member.keys] == [3, 2, 4]
@@ -223,7 +223,7 @@ def test_keys_without_versions_take_the_next_ones() -> None:
     assert [op.version for op in reply.delta if isinstance(op, classes.KeyValueOp)] == [2, 3, 4]
 
 
-def test_a_name_is_as_remote_as_its_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_host_name_with_any_remote_address_needs_allow_remote(monkeypatch: pytest.MonkeyPatch) -> None:
     addresses = ["127.0.0.1", "192.0.2.7"]
 
     def resolve(host: str, port: int, **_: Any) -> list[Any]:
@@ -247,17 +247,17 @@ def test_a_name_is_as_remote_as_its_addresses(monkeypatch: pytest.MonkeyPatch) -
         ("::1", ("::1", 7280)),
     ],
 )
-def test_a_target_is_host_and_port(target: str, split: tuple[str, int]) -> None:
+def test_split_target_returns_host_and_port(target: str, split: tuple[str, int]) -> None:
     assert split_target(target, 7280) == split
 
 
 @pytest.mark.parametrize("target", ["", ":7280", "host:0", "host:70000", "host:port"])
-def test_what_is_no_target_is_said(target: str) -> None:
+def test_split_target_rejects_an_invalid_target(target: str) -> None:
     with pytest.raises(TargetError):
         split_target(target, 7280)
 
 
-def test_a_name_without_an_address_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_host_name_raises_probe_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", Mock(side_effect=socket.gaierror(socket.EAI_NONAME, "unknown name")))
     with pytest.raises(ProbeError, match=r"nowhere\.invalid"):
         probe("nowhere.invalid:7280", "test")
@@ -265,7 +265,7 @@ def test_a_name_without_an_address_is_said(monkeypatch: pytest.MonkeyPatch) -> N
 
 @pytest.mark.long
 @pytest.mark.usefixtures("peer")
-def test_the_command_prints_tables_and_json(nodes: RunningNodes) -> None:
+def test_probe_command_prints_members_and_keys(nodes: RunningNodes) -> None:
     target = nodes.address["0.10 127.0.0.1"]
     shown = command("probe", target, "--cluster", "test", "--protocol", "0")
     assert (shown.returncode, shown.stderr) == (0, "")
@@ -294,7 +294,9 @@ def test_the_command_prints_tables_and_json(nodes: RunningNodes) -> None:
         (["127.0.0.1:1"], 2, "--cluster"),
     ],
 )
-def test_the_command_fails_with_one_line(nodes: RunningNodes, arguments: list[str], code: int, says: str) -> None:
+def test_probe_command_fails_with_a_one_line_error(
+    nodes: RunningNodes, arguments: list[str], code: int, says: str
+) -> None:
     target = nodes.address["0.10 127.0.0.1"]
     done = command("probe", *(target if each == "TARGET" else each for each in arguments))
     assert (done.returncode, done.stdout) == (code, "")
@@ -307,7 +309,7 @@ def test_the_command_fails_with_one_line(nodes: RunningNodes, arguments: list[st
 
 @pytest.mark.usefixtures("peer")
 @pytest.mark.parametrize(("version", "protocol"), [("0.13", 0), ("0.13", 1), ("0.10.1", 0)])
-def test_a_real_node_holds_the_keys_of_a_syn_ack_and_an_ack_of_ours(version: str, protocol: int) -> None:
+def test_real_node_stores_the_keys_of_a_crafted_syn_ack_and_ack(version: str, protocol: int) -> None:
     ours: dict[str, Any] = {"node_id": "ours", "generation_id": 3, "ip": "127.0.0.1", "port": free_port()}
     first = Chitchat(version=protocol) / ChitchatSynAck(
         digest=[NodeDigest(**ours, heartbeat=5, max_version=3)],

@@ -54,7 +54,7 @@ def versions(member: ToldMember) -> list[int]:
     return sorted(each.version for each in member.keys)
 
 
-def test_the_next_question_claims_what_was_told_and_no_heartbeat() -> None:
+def test_next_digest_has_the_received_version_and_heartbeat_zero() -> None:
     telling, member = heard(syn_ack(*section(1, 4)))
     assert (member.told_up_to, member.max_version, member.complete) == (4, 9, False)
     assert telling.has_more_to_fetch
@@ -62,19 +62,19 @@ def test_the_next_question_claims_what_was_told_and_no_heartbeat() -> None:
     assert (entry.node_id, entry.heartbeat, entry.max_version) == ("n", 0, 4)
 
 
-def test_a_section_goes_on_where_the_one_before_ended() -> None:
+def test_consecutive_sections_complete_a_member() -> None:
     telling, member = heard(syn_ack(*section(1, 4)), syn_ack(*section(6, 9, after=4)))
     assert (versions(member), member.complete) == ([1, 4, 6, 9], True)
     assert not telling.has_more_to_fetch
 
 
-def test_a_section_behind_a_gap_is_not_taken() -> None:
+def test_section_after_a_gap_is_ignored() -> None:
     telling, member = heard(syn_ack(*section(1, 4)))
     assert not telling.take_answer(ack(*section(8, 9, after=7)))
     assert telling.members(watched=False)[0].told_up_to == member.told_up_to == 4
 
 
-def test_a_late_answer_says_nothing_new_and_takes_nothing_back() -> None:
+def test_late_answer_changes_nothing() -> None:
     first = syn_ack(*section(1, 4), max_version=4)
     telling, _ = heard(first, syn_ack(*section(6, 9, after=4), heartbeat=11))
     assert telling.is_late(first)
@@ -83,30 +83,30 @@ def test_a_late_answer_says_nothing_new_and_takes_nothing_back() -> None:
     assert (versions(member), member.max_version, member.heartbeat) == ([1, 4, 6, 9], 9, 11)
 
 
-def test_what_was_collected_meanwhile_makes_the_copy_begin_anew() -> None:
+def test_reset_replaces_the_keys_received_so_far() -> None:
     _, member = heard(syn_ack(*section(1, 4)), syn_ack(*section(2, 9, gc=6), gc=6))
     assert (versions(member), member.last_gc_version, member.complete) == ([2, 9], 6, True)
 
 
-def test_told_tombstones_go_when_the_node_has_collected_them() -> None:
+def test_tombstones_are_dropped_once_the_node_has_collected_them() -> None:
     told = syn_ack(*section(1, 3, 9, deleted=(3, 9)))
     assert versions(heard(told)[1]) == [1, 3, 9]
     assert versions(heard(told, syn_ack(gc=3))[1]) == [1, 9]
     assert versions(heard(told, ack(*section(10, after=9, gc=9)))[1]) == [1, 10]
 
 
-def test_a_member_that_began_anew_is_told_anew() -> None:
+def test_member_whose_max_version_goes_down_is_fetched_again() -> None:
     telling, member = heard(syn_ack(*section(1, 9)), syn_ack(max_version=2))
     assert (member.keys, member.told_up_to, member.complete) == ([], 0, False)
     assert telling.has_more_to_fetch
 
 
-def test_a_version_without_a_key_completes_a_member() -> None:
+def test_set_max_version_completes_a_member() -> None:
     max_version = [NodeOp(node_id="n", from_version_excluded=4), SetMaxVersionOp(max_version=9)]
     assert heard(syn_ack(*section(1, 4)), syn_ack(*max_version))[1].complete
 
 
-def test_a_section_without_operations_is_stuck_if_it_had_all_the_room() -> None:
+def test_answer_that_starts_with_an_empty_section_marks_the_member_as_stuck() -> None:
     telling, _ = heard(syn_ack(*section(1, 4)))
     assert not telling.mark_stuck_member(ack(*section(6, after=4)))
     assert not telling.mark_stuck_member(ack(*section(after=1)))  # late: to what was asked before
@@ -120,7 +120,7 @@ def test_a_section_without_operations_is_stuck_if_it_had_all_the_room() -> None:
     assert telling.has_more_to_fetch
 
 
-def test_who_has_left_the_digest_is_named_no_more() -> None:
+def test_member_that_left_the_nodes_digest_is_left_out_of_ours() -> None:
     telling, _ = heard(syn_ack(*section(1, 9)))
     telling.take_answer(records.SynAck(digest=(records.NodeDigest("m", 1, "127.0.0.1:1", 1, 0, 0),)))
     assert [each.node_id for each in telling.digest()] == ["m"]
@@ -163,7 +163,7 @@ def unreliable(cluster: Membership, fate: str) -> Iterator[str]:
 @pytest.mark.long
 @pytest.mark.parametrize("fate", [".", "x.", "o", ".xo", "xxo"])
 @pytest.mark.parametrize("version", [0, 1, None])
-def test_lost_and_late_answers_cost_nothing_but_time(fate: str, version: int | None) -> None:
+def test_probe_gets_every_key_despite_lost_and_late_answers(fate: str, version: int | None) -> None:
     values = {f"key-{number}": f"{number:04}" * 100 for number in range(400)}
     members = [Member(f"node-{number}", f"127.0.0.1:{number + 1}", key_values=dict(values)) for number in range(2)]
     with unreliable(Membership("c", members), fate) as target:

@@ -76,7 +76,7 @@ def as_held(nodes: RunningNodes, name: str) -> dict[Any, Any]:
 
 @each_version
 @pytest.mark.parametrize(("count", "size"), [(601, 250), (2000, 100)])
-def test_all_keys_are_told(version: str, protocol: int, count: int, size: int) -> None:
+def test_probe_fetches_keys_that_need_several_answers(version: str, protocol: int, count: int, size: int) -> None:
     node = {"version": version, "protocol": protocol, "node_id": "full", "keys": keys(count, size)}
     with running_nodes(node) as nodes:
         answer = probe(nodes.address["full"], "test", version=protocol, timeout=5)
@@ -88,7 +88,7 @@ def test_all_keys_are_told(version: str, protocol: int, count: int, size: int) -
 
 
 @pytest.mark.parametrize(("version", "protocol"), [("0.9", 0), ("0.13", 1)])
-def test_all_members_are_told(version: str, protocol: int) -> None:
+def test_probe_fetches_all_members_of_a_large_cluster(version: str, protocol: int) -> None:
     port = free_port()
     plain = {"version": version, "protocol": protocol, "interval": 500, "seeds": [f"127.0.0.1:{port}"]}
     names = [f"node-{number}" for number in range(16)]
@@ -107,7 +107,7 @@ def holds_all(nodes: RunningNodes, name: str) -> bool:
 
 
 @each_version
-def test_what_was_deleted_and_collected_is_told_as_the_node_has_it(version: str, protocol: int) -> None:
+def test_probe_matches_the_node_after_garbage_collection(version: str, protocol: int) -> None:
     node = {"version": version, "protocol": protocol, "node_id": "n", "keys": keys(300, 300), "grace": 300}
     with running_nodes(node) as nodes:
         for number in (3, 77, 200):
@@ -128,7 +128,7 @@ def test_what_was_deleted_and_collected_is_told_as_the_node_has_it(version: str,
 
 
 @each_version
-def test_what_fits_no_datagram_is_said_and_hides_no_other_member(version: str, protocol: int) -> None:
+def test_oversized_value_marks_its_member_as_stuck_and_hides_no_others(version: str, protocol: int) -> None:
     large = {f"large-{number}": "x" * TOO_LARGE for number in range(3)}
     node = {"version": version, "protocol": protocol, "node_id": "full", "keys": large, "interval": QUIET}
     with running_nodes(node) as nodes:
@@ -185,7 +185,7 @@ def filled(version: str, protocol: int, members: int) -> Iterator[RunningNodes]:
         yield nodes
 
 
-def test_a_node_that_answers_one_version_alone_is_told_all_of() -> None:
+def test_probe_fetches_everything_from_a_node_that_only_answers_v1() -> None:
     with filled("0.13", 1, members=600) as nodes:
         answer = probe(nodes.address["full"], "test")
         assert (answer.version, answer.is_complete) == (1, True)
@@ -194,7 +194,7 @@ def test_a_node_that_answers_one_version_alone_is_told_all_of() -> None:
             probe(nodes.address["full"], "test", version=0, timeout=0.2, tries=2)
 
 
-def test_a_node_that_answers_no_empty_digest_is_asked_for_an_ack() -> None:
+def test_probe_falls_back_to_syn_ack_if_the_node_cannot_answer_a_syn() -> None:
     with filled("0.9", 0, members=600) as nodes:
         answer = probe(nodes.address["full"], "test", timeout=1, tries=3)
         assert answer.is_complete
@@ -202,7 +202,7 @@ def test_a_node_that_answers_no_empty_digest_is_asked_for_an_ack() -> None:
         assert len(answer.members) == 601
 
 
-def test_an_answer_from_another_address_is_said() -> None:
+def test_answer_from_another_address_raises_an_error_that_names_it() -> None:
     port = free_port("0.0.0.0")
     node = {"version": "0.13", "node_id": "n", "listen": f"0.0.0.0:{port}", "advertise": f"127.0.0.1:{port}"}
     with running_nodes(node), pytest.raises(NoAnswerError, match=rf"but 127\.0\.0\.1:{port} answered instead"):
@@ -213,7 +213,7 @@ def test_an_answer_from_another_address_is_said() -> None:
 
 
 @each_version
-def test_asking_on_leaves_a_cluster_as_it_was(version: str, protocol: int) -> None:
+def test_probe_with_several_requests_changes_nothing_in_the_cluster(version: str, protocol: int) -> None:
     plain = {"version": version, "protocol": protocol, "interval": QUIET}
     with running_nodes(
         {**plain, "node_id": "one", "keys": keys(601, 250)}, {**plain, "node_id": "two", "keys": keys(20, 9)}
@@ -253,7 +253,7 @@ def settled(nodes: RunningNodes) -> list[dict[str, Any]]:
 
 
 @each_version
-def test_a_probe_keeps_no_dead_member_alive_and_brings_none_back(version: str, protocol: int) -> None:
+def test_probing_neither_keeps_alive_nor_revives_a_dead_member(version: str, protocol: int) -> None:
     port = free_port()
     plain = {"version": version, "protocol": protocol, "seeds": [f"127.0.0.1:{port}"], "interval": 10}
     plain["dead_grace"] = 3000
@@ -298,7 +298,7 @@ def listed(nodes: RunningNodes, what: str) -> set[str]:
 # --- who is alive ---
 
 
-def test_who_is_alive_who_is_silent_and_who_a_ghost() -> None:
+def test_watch_classifies_members_as_alive_silent_or_ghost() -> None:
     port = free_port()
     seeds = {"version": "0.13", "seeds": [f"127.0.0.1:{port}"], "interval": 10}
     with running_nodes({**seeds, "node_id": "asked", "listen": f"127.0.0.1:{port}"}) as nodes:
@@ -327,7 +327,7 @@ def seen_alive(answer: Answer) -> Answer | None:
     return answer if [each.state for each in answer.members].count("alive") == 2 else None
 
 
-def test_tables_end_at_a_limit_and_say_so() -> None:
+def test_probe_command_limit_truncates_the_table_and_says_so() -> None:
     values = {"short": "v", "long": "Q" * 5000, "other": "x"}
     with running_nodes({"version": "0.13", "node_id": "n", "keys": values}) as nodes:
         asked = ["probe", nodes.address["n"], "--cluster", "test", "--watch", "0"]

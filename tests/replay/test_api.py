@@ -31,7 +31,7 @@ from tests.support.replaying import LOOPBACK_ENDPOINTS, mock_node
 ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
 
 
-def test_a_production_capture_is_verified_only_once_the_node_has_it(peer):
+def test_production_capture_is_verified_with_fill_gaps(peer):
     options = {"cluster_id": "test", "to_loopback": True, "asap": True}
     with running_nodes(*({"version": "0.13", "node_id": name, "interval": DAY} for name in "ab")) as nodes:
         plain = replay_captures(PCAPS / "quickwit-metastore-killed.pcap.gz", nodes.address["a"], **options)
@@ -43,7 +43,7 @@ def test_a_production_capture_is_verified_only_once_the_node_has_it(peer):
     assert gc.get_freeze_count() == 0
 
 
-def test_the_guards_hold():
+def test_replay_captures_applies_the_address_and_cluster_guards():
     with mock_node("other") as (node, taken):
         result = replay_captures(ROLLOUT, node, asap=True)
     assert result.tally.skipped[NAMES_ELSEWHERE] > 500
@@ -52,7 +52,7 @@ def test_the_guards_hold():
 
 
 @pytest.mark.parametrize("fill_gaps", [False, True])
-def test_remote_values_are_reported_once_and_before_they_are_sent(fill_gaps):
+def test_to_loopback_warns_about_remote_values_before_sending_them(fill_gaps):
     with mock_node("c") as (node, taken), warnings.catch_warnings():
         warnings.simplefilter("error", UserWarning)
         with pytest.raises(UserWarning, match=r"grpc_advertise_addr=10\.42"):
@@ -88,7 +88,7 @@ UNREAD = {
 
 @pytest.mark.parametrize("blocks", UNREAD.values(), ids=UNREAD)
 @pytest.mark.parametrize("more", [[], ["--to-loopback"]])
-def test_a_block_that_only_a_node_may_read_is_not_sent(tmp_path, udp_receiver, blocks, more):
+def test_message_with_an_unreadable_compressed_block_is_not_sent(tmp_path, udp_receiver, blocks, more):
     digest, delta = ([*stream, Block(type=0)] for stream in blocks)
     syn, ack = (
         bytes(Chitchat(version=1) / body)
@@ -104,7 +104,7 @@ def test_a_block_that_only_a_node_may_read_is_not_sent(tmp_path, udp_receiver, b
     assert names_elsewhere(syn), "the fuzzer's guard"
 
 
-def test_a_wrong_argument_is_named_before_anything_is_sent(udp_receiver):
+def test_invalid_argument_raises_an_error_that_names_it(udp_receiver):
     wrong = {
         "captures": [[], 5, [None], b"a.pcap"],
         "to": [udp_receiver.address, "", "127.0.0.1:x"],
@@ -130,7 +130,7 @@ def test_a_wrong_argument_is_named_before_anything_is_sent(udp_receiver):
     assert not udp_receiver.received()
 
 
-def test_a_truncated_capture_is_a_failure(tmp_path):
+def test_truncated_capture_is_replayed_up_to_the_cut_and_fails(tmp_path):
     (tmp_path / "cut.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:5000])
     with mock_node("prod") as (node, _):
         result = replay_captures(tmp_path / "cut.pcap", node, asap=True, verify=False, fill_gaps=True)

@@ -23,7 +23,7 @@ from tests.support.waiting import wait_until_equal
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces", "peer")
 @pytest.mark.parametrize("ip", ["::1", "fd00::1", "fe80::1"])
-def test_a_node_gets_the_messages_of_its_own_cluster_only(ip: str, tmp_path: Path) -> None:
+def test_as_captured_delivers_ipv6_only_from_the_nodes_own_cluster(ip: str, tmp_path: Path) -> None:
     node = {"version": "0.13", "node_id": "n", "listen": "[::]:7280", "advertise": "[::1]:7280", "interval": 10**8}
 
     def replay(cluster_id: str) -> subprocess.CompletedProcess[str]:

@@ -74,7 +74,7 @@ def network(monkeypatch, clock):
     ("window", "size", "seconds"),
     [(True, BUFFER_BUDGET // 2, 0.1), (True, DATAGRAM_OVERHEAD, 0), (False, BUFFER_BUDGET // 2, 0)],
 )
-def test_the_window_waits_until_the_nodes_socket_has_room(network, clock, window, size, seconds):
+def test_window_waits_until_the_nodes_buffer_has_room(network, clock, window, size, seconds):
     full, empty = Mock(waiting=BUFFER_BUDGET, dropped=0), Mock(waiting=0, dropped=0)
     network.queue_at.side_effect = lambda _: full if clock.now < 0.1 else empty
     channel = ToNode(THEIRS, Tally(), window=window)
@@ -86,7 +86,7 @@ def test_the_window_waits_until_the_nodes_socket_has_room(network, clock, window
 @pytest.mark.parametrize(
     ("times", "seconds"), [([], QUIET_SECONDS), ([0.04], 0.04 + QUIET_SECONDS), ([0.04, 0.07], 0.07)]
 )
-def test_without_a_view_of_the_socket_the_window_waits_for_answers_or_silence(network, clock, times, seconds):
+def test_window_waits_for_answers_or_silence_if_the_buffer_is_not_visible(network, clock, times, seconds):
     network.answers = [(time, SYN_ACK) for time in times]
     channel = ToNode(THEIRS, Tally(), window=True)
     channel.tally.sent["Syn"] = 2
@@ -96,7 +96,7 @@ def test_without_a_view_of_the_socket_the_window_waits_for_answers_or_silence(ne
 
 
 @pytest.mark.parametrize(("answered_at", "seconds"), [(1, 1), (inf, 3)])
-def test_the_end_waits_for_the_last_answer_but_not_for_ever(network, clock, answered_at, seconds):
+def test_finish_waits_for_the_last_answer_until_patience_runs_out(network, clock, answered_at, seconds):
     network.answers = [(answered_at, SYN_ACK)]
     channel = ToNode(THEIRS, Tally())
     channel.tally.sent["Syn"] = 1
@@ -104,7 +104,7 @@ def test_the_end_waits_for_the_last_answer_but_not_for_ever(network, clock, answ
     assert clock.now == pytest.approx(seconds, abs=0.1)
 
 
-def test_the_largest_message_does_not_wait_for_an_empty_socket(network):
+def test_window_sends_the_largest_message_without_checking_an_empty_buffer(network):
     network.queue_at.side_effect = [None]
     ToNode(THEIRS, Tally(), window=True).send(outgoing(bytes(65_507)))
     assert network.send.called
@@ -112,7 +112,7 @@ def test_the_largest_message_does_not_wait_for_an_empty_socket(network):
 
 @pytest.mark.parametrize("window", [False, True])
 @pytest.mark.parametrize("asap", [False, True])
-def test_only_a_replay_without_pauses_has_a_window(network, window, asap):
+def test_node_replay_uses_the_window_only_with_asap(network, window, asap):
     plan = Mock(pace=Pace(asap=asap), messages=lambda *_: Mock(tally=Tally()))
     channel = NodeReplay(plan, THEIRS, verify=False, window=window).channel
     network.queue_at.reset_mock()
@@ -121,7 +121,7 @@ def test_only_a_replay_without_pauses_has_a_window(network, window, asap):
     assert network.queue_at.called == (window and asap)
 
 
-def test_answers_are_passed_on_and_the_first_exchange_is_kept(network):
+def test_on_answer_gets_each_answer_with_the_nodes_address(network):
     shown, answers = [], [encode(Ack()), SYN_ACK, encode(SynAck(1))]
     network.answers = [(0, data) for data in answers]
     channel = ToNode(THEIRS, Tally(), shown.append)
@@ -136,7 +136,7 @@ def test_answers_are_passed_on_and_the_first_exchange_is_kept(network):
     assert not channel.is_echo(outgoing(ip="127.0.0.2").datagram)
 
 
-def test_reports_of_a_closed_port_are_counted_and_lose_no_message(network):
+def test_connection_refused_is_counted_and_the_message_is_sent_again(network):
     network.send.side_effect = [ConnectionRefusedError, None]
     network.recv = Mock(side_effect=[ConnectionRefusedError, BlockingIOError])
     channel = ToNode(THEIRS, Tally())
@@ -177,7 +177,9 @@ def interface(monkeypatch, clock):
     ],
     ids=["neighbour", "rewritten", "stranger", "loopback", "tunnel"],
 )
-def test_a_frame_has_the_header_that_its_interface_needs(interface, hardware, message, addresses, start, protocol):
+def test_link_header_depends_on_the_interface_and_the_destination(
+    interface, hardware, message, addresses, start, protocol
+):
     channel, frames, _ = interface(hardware, addresses)
     channel.send(message)
     channel.finish(0)
@@ -185,14 +187,14 @@ def test_a_frame_has_the_header_that_its_interface_needs(interface, hardware, me
     assert (frame[: len(start)], frame[-len(SYN) :], address) == (start, SYN, ("mock", protocol))
 
 
-def test_ipv4_on_loopback_goes_through_an_ip_socket(interface):
+def test_ipv4_on_loopback_is_sent_through_a_raw_ip_socket(interface):
     channel, frames, packets = interface(LOOPBACK)
     channel.send(outgoing())
     channel.finish(0)
     assert (frames.sendto.call_count, packets.sendto.call_count, packets.close.call_count) == (0, 1, 1)
 
 
-def test_an_interface_must_be_of_a_known_kind_and_come_up_soon(interface):
+def test_to_interface_raises_if_the_link_stays_down(interface):
     interface(ETHERNET, up_at=1)
     with pytest.raises(OSError, match="the link is down"):
         interface(ETHERNET, up_at=inf)
@@ -200,7 +202,7 @@ def test_an_interface_must_be_of_a_known_kind_and_come_up_soon(interface):
         interface(12345)
 
 
-def test_an_interface_recognizes_its_latest_packets_for_a_moment(interface, monkeypatch):
+def test_is_echo_forgets_the_oldest_packets_at_max_remembered(interface, monkeypatch):
     monkeypatch.setattr(channels, "MAX_REMEMBERED", 4)
     channel, *_ = interface(ETHERNET)
     messages = [outgoing(bytes(second), second=second) for second in range(1, 6)]
@@ -215,11 +217,11 @@ def test_an_interface_recognizes_its_latest_packets_for_a_moment(interface, monk
     ("captured", "target", "source"),
     [("127.0.0.5", "127.0.0.6", "127.0.0.5"), ("127.0.0.5", "::1", "::1"), ("::1", "127.0.0.6", "127.0.0.1")],
 )
-def test_the_source_of_a_packet_has_the_ip_version_of_its_target(captured, target, source):
+def test_endpoints_gives_the_source_the_ip_version_of_the_target(captured, target, source):
     assert endpoints(outgoing(ip=captured).datagram, Rewriting(), (target, 9)) == (source, 1, target, 9)
 
 
-def test_a_file_can_be_read_while_the_replay_waits_for_input(tmp_path):
+def test_to_file_flushes_on_a_wait_of_zero_seconds(tmp_path):
     channel = channels.ToFile(str(tmp_path / "a.pcapng"), Rewriting())
     channel.send(outgoing())
     channel.wait(0)
@@ -230,7 +232,7 @@ def test_a_file_can_be_read_while_the_replay_waits_for_input(tmp_path):
 # --- the player ---
 
 
-def test_messages_are_sent_when_they_are_due_and_long_pauses_are_announced(tmp_path, clock):
+def test_play_sends_each_message_when_it_is_due(tmp_path, clock):
     moments, times, pauses, watched = [*range(19), 100], [], [], []
     channel = Mock(send=lambda _: times.append(clock.now), wait=clock.sleep)
     messages = Messages([write_syns_at(tmp_path / "a", *moments)])
@@ -238,7 +240,7 @@ def test_messages_are_sent_when_they_are_due_and_long_pauses_are_announced(tmp_p
     assert (times, pauses, watched, tally.ended_early) == (moments, [82], [16], False)
 
 
-def test_a_time_limit_also_ends_a_replay_without_pauses(tmp_path, clock):
+def test_time_limit_stops_an_asap_replay(tmp_path, clock):
     messages = Messages([write_syns_at(tmp_path / "a", *range(9))], pace=Pace(asap=True))
     tally = play(messages, Mock(send=lambda _: clock.sleep(1)), seconds=3)
     assert (tally.sent.total(), tally.ended_early) == (3, True)
@@ -246,7 +248,9 @@ def test_a_time_limit_also_ends_a_replay_without_pauses(tmp_path, clock):
 
 @pytest.mark.parametrize(("limit", "value"), [("READY_MESSAGES", 3), ("READY_BYTES", 3 * len(SYN))])
 @pytest.mark.parametrize(("speed", "expected"), [(1, [3, 4, 5, 5, 5]), (1000, [3, 3, 3, 4, 5])])
-def test_a_few_messages_are_prepared_while_there_is_time(tmp_path, clock, monkeypatch, limit, value, speed, expected):
+def test_play_prepares_a_limited_number_of_messages_while_there_is_time(
+    tmp_path, clock, monkeypatch, limit, value, speed, expected
+):
     monkeypatch.setattr(player, limit, value)
     read, counts = Mock(return_value=False), []
     messages = Messages([write_syns_at(tmp_path / "a", *range(5))], pace=Pace(speed))

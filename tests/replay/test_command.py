@@ -27,7 +27,7 @@ from tests.support.waiting import TIMEOUT
 # --- into a file, and onto an interface ---
 
 
-def test_a_written_capture_is_read_back(tmp_path: Path) -> None:
+def test_replay_w_writes_rewritten_messages_with_their_due_times(tmp_path: Path) -> None:
     path = tmp_path / "out.pcapng"
     done = run(
         "replay", "-w", path, "--cluster-id", "c", "--map-addr", "127.0.0.1=10.0.0.1", "--speed", "2", THREE_NODES_PCAP
@@ -40,7 +40,7 @@ def test_a_written_capture_is_read_back(tmp_path: Path) -> None:
     assert float(after[-1].time - after[0].time) == pytest.approx(float(before[-1].time - before[0].time) / 2)
 
 
-def test_a_file_is_written_without_pauses(tmp_path: Path) -> None:
+def test_replay_w_does_not_wait_for_pauses(tmp_path: Path) -> None:
     capture = tmp_path / "rare.pcapng"
     with CaptureWriter(capture) as out:
         for moment in (0, 3600 * 10**9):
@@ -59,11 +59,11 @@ def test_a_file_is_written_without_pauses(tmp_path: Path) -> None:
         (("--from", "10.9.9.9"), "choose from 127.0.0.1:7280, 127.0.0.2:7280, 127.0.0.3:7280"),
     ],
 )
-def test_an_unknown_name_is_answered_with_names(option: tuple[str, str], ending: str, tmp_path: Path) -> None:
+def test_unknown_node_or_address_gets_suggestions(option: tuple[str, str], ending: str, tmp_path: Path) -> None:
     assert run("replay", "-w", tmp_path / "out.pcapng", *option, THREE_NODES_PCAP).stderr.strip().endswith(ending)
 
 
-def test_packets_and_their_fragments_carry_right_checksums() -> None:
+def test_ip_packets_have_correct_lengths_and_checksums() -> None:
     from scapy.layers.inet import IP, UDP
     from scapy.layers.inet6 import IPv6
 
@@ -80,7 +80,7 @@ def test_packets_and_their_fragments_carry_right_checksums() -> None:
     assert len(list(ip_packets(LOOPBACK_ENDPOINTS, bytes(65507), 7))) == 1
 
 
-def test_fragments_are_put_together_again(tmp_path: Path) -> None:
+def test_fragments_of_a_large_message_can_be_reassembled(tmp_path: Path) -> None:
     data = bytes(Chitchat() / ChitchatSyn(cluster_id="x" * 60000))
     for ends in (LOOPBACK_ENDPOINTS, Endpoints("::1", 7280, "::1", 7280)):
         path = tmp_path / "fragments.pcapng"
@@ -92,7 +92,7 @@ def test_fragments_are_put_together_again(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("private_network")
 @pytest.mark.long
-def test_whole_packets_reach_who_listens() -> None:
+def test_as_captured_delivers_packets_to_their_captured_address() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as listening:
         listening.bind(("127.0.0.3", 7280))
         listening.settimeout(TIMEOUT)
@@ -112,7 +112,7 @@ def test_whole_packets_reach_who_listens() -> None:
 
 
 @pytest.mark.long
-def test_an_interface_is_looked_for_where_we_are() -> None:
+def test_as_captured_finds_interfaces_in_its_own_network_namespace() -> None:
     """In a namespace that shows another one's /sys, as ``unshare -n`` does."""
     try:
         check_namespaces()
@@ -147,7 +147,7 @@ def test_an_interface_is_looked_for_where_we_are() -> None:
 # --- as a command ---
 
 
-def test_targets_off_this_machine_are_refused() -> None:
+def test_replay_to_remote_address_without_allow_remote_exits_2() -> None:
     done = run("replay", "--to", "192.0.2.1:7280", THREE_NODES_PCAP)
     assert done.returncode == 2
     assert "--allow-remote" in done.stderr
@@ -168,7 +168,7 @@ def test_targets_off_this_machine_are_refused() -> None:
         (["--to", "127.0.0.1:1", "--rate", "1", "--max-gap", "1"], "--max-gap cannot be used"),
     ],
 )
-def test_wrong_usage_is_one_line(options: list[str], sentence: str) -> None:
+def test_invalid_options_exit_2_with_one_line(options: list[str], sentence: str) -> None:
     done = run("replay", *options, THREE_NODES_PCAP)
     assert done.returncode == 2
     assert sentence in done.stderr
@@ -176,7 +176,7 @@ def test_wrong_usage_is_one_line(options: list[str], sentence: str) -> None:
 
 
 @pytest.mark.long
-def test_nobody_there_is_said(udp_receiver: UdpReceiver) -> None:
+def test_replay_to_closed_port_exits_1(udp_receiver: UdpReceiver) -> None:
     udp_receiver.socket.close()
     done = run("replay", "--to", udp_receiver.endpoint, "--asap", THREE_NODES_PCAP)
     assert done.returncode == 1
@@ -185,7 +185,7 @@ def test_nobody_there_is_said(udp_receiver: UdpReceiver) -> None:
 
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
 @needs_unix("SIGINT for one process; tests/windows/walk.py presses Ctrl-C")
-def test_a_stopped_replay_says_what_it_sent(udp_receiver: UdpReceiver, stop: signal.Signals) -> None:
+def test_interrupted_replay_prints_its_summary_and_exits_130(udp_receiver: UdpReceiver, stop: signal.Signals) -> None:
     command = [*COMMAND, "replay"]
     options = ["--to", udp_receiver.endpoint, "--type", "Syn", "--loop", "0", "--rate", "500", str(THREE_NODES_PCAP)]
     process = subprocess.Popen([*command, *options], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -202,7 +202,7 @@ def test_a_stopped_replay_says_what_it_sent(udp_receiver: UdpReceiver, stop: sig
 
 
 @pytest.mark.long
-def test_a_capture_of_all_times_is_replayed(tmp_path: Path, udp_receiver: UdpReceiver) -> None:
+def test_replay_w_accepts_the_earliest_and_latest_timestamps(tmp_path: Path, udp_receiver: UdpReceiver) -> None:
     messages = list(read_messages(THREE_NODES_PCAP))[:2]
     first, last = tmp_path / "first.pcapng", tmp_path / "last.pcapng"
     for path, moment in ((first, 0), (last, 2**64 - 1)):

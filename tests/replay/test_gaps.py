@@ -19,7 +19,7 @@ from tests.support.replaying import MEMBER_ID, ack_with_keys, apply_message, wri
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(1, 31))
-def test_random_views_of_captures(peer, seed):
+def test_real_node_gets_every_key_from_a_random_part_of_a_capture(peer, seed):
     what, _, wrong = trial(seed)
     assert not wrong, what
 
@@ -43,7 +43,7 @@ def shuffled_sections(chance):
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_sections_in_any_order(peer, tmp_path, seed):
+def test_real_node_loses_no_key_from_shuffled_sections(peer, tmp_path, seed):
     chance = random.Random(seed)
     messages, release = list(shuffled_sections(chance)), chance.choice(("0.9", "0.10", "0.13"))
     capture, rewriting = write_messages(tmp_path, messages), Rewriting(nodes={"a": "renamed a"})
@@ -60,7 +60,7 @@ def stored(messages):
 
 
 @pytest.mark.parametrize("reads_ahead", [False, True])
-def test_sections_in_any_order_by_the_rules_of_the_protocol(reads_ahead):
+def test_model_node_loses_no_key_from_shuffled_sections(reads_ahead):
     for seed in range(60):
         messages = list(shuffled_sections(random.Random(seed)))
         filler = GapFiller(find_late_keys(messages) if reads_ahead else {}, lambda _: not reads_ahead)
@@ -80,7 +80,7 @@ def check_no_key_is_lost(messages, plain, filled):
         assert version in outdated or filled.get(("a", 1, key), NONE)[0] >= version, key
 
 
-def test_late_keys_keep_their_versions_even_if_they_need_more_datagrams(peer, tmp_path):
+def test_real_node_gets_late_keys_that_need_several_datagrams(peer, tmp_path):
     values = [random.Random(n).randbytes(25_000).hex() for n in range(6)]
     messages = [ack_with_keys(6, 7), *(ack_with_keys(n, n + 1, value=value) for n, value in enumerate(values))]
     result, held = replayed(write_messages(tmp_path, messages), "0.13", Rewriting(), fill_gaps=True)
@@ -89,7 +89,7 @@ def test_late_keys_keep_their_versions_even_if_they_need_more_datagrams(peer, tm
 
 
 @pytest.mark.parametrize("nodes", [{}, {"a": "renamed a"}])
-def test_a_pipe_gives_late_keys_new_versions_only_if_the_member_is_not_the_real_one(peer, tmp_path, nodes):
+def test_real_node_gets_late_keys_from_a_pipe_only_for_a_renamed_member(peer, tmp_path, nodes):
     capture = piped(write_messages(tmp_path, [ack_with_keys(2, 3), ack_with_keys(0, 1, 2, 3), ack_with_keys(3, 4)]))
     result, held = replayed(capture, "0.13", Rewriting(nodes=nodes), fill_gaps=True)
     versions = {key: version for (_, _, key), (version, _) in held.items()}
@@ -98,7 +98,7 @@ def test_a_pipe_gives_late_keys_new_versions_only_if_the_member_is_not_the_real_
     assert "save the capture" in (result.warnings if nodes else result.failures)[0]
 
 
-def test_a_delta_that_outgrows_a_datagram_is_divided(tmp_path):
+def test_filled_delta_that_is_too_large_for_a_datagram_is_split(tmp_path):
     values = [random.Random(n).randbytes(25_000).hex() for n in range(6)]
     capture = write_messages(
         tmp_path, [ack_with_keys(6, 7), *(ack_with_keys(n, n + 1, value=value) for n, value in enumerate(values))]
@@ -116,7 +116,7 @@ def test_a_delta_that_outgrows_a_datagram_is_divided(tmp_path):
         (Rewriting(nodes={"a": "b"}, fill_gaps=True), "two nodes of one delta"),
     ],
 )
-def test_other_messages_that_cannot_be_rewritten_are_skipped(tmp_path, rewriting, reason):
+def test_message_that_cannot_be_rewritten_is_skipped_rather_than_split(tmp_path, rewriting, reason):
     large = ack_with_keys(0, 1, 2, name="b", value=random.Random(2).randbytes(25_000).hex())
     messages = Messages(
         [write_messages(tmp_path, [Ack(delta=ack_with_keys(0, 1).delta + large.delta)])], rewriting=rewriting
@@ -125,7 +125,7 @@ def test_other_messages_that_cannot_be_rewritten_are_skipped(tmp_path, rewriting
     assert [reason in text for text in messages.tally.skipped] == [True]
 
 
-def test_a_message_is_divided_between_sections_then_between_keys_then_after_its_digest():
+def test_halves_splits_between_sections_then_keys_then_after_the_digest():
     digest, other = (NodeDigest(*MEMBER_ID, 1, 0, 1),), ack_with_keys(0, 1, name="b")
     assert halves(Ack(delta=ack_with_keys(0, 1, 2).delta + other.delta)) == [ack_with_keys(0, 1, 2), other]
     assert halves(ack_with_keys(0, 1, 2, 3)) == [ack_with_keys(0, 1), ack_with_keys(1, 2, 3)]
@@ -134,7 +134,7 @@ def test_a_message_is_divided_between_sections_then_between_keys_then_after_its_
 
 
 @pytest.mark.parametrize("is_renamed", [False, True])
-def test_unforeseen_late_keys_are_renumbered_or_counted_as_lost(is_renamed):
+def test_late_keys_without_read_ahead_are_renumbered_or_lost(is_renamed):
     filler = GapFiller({}, lambda _: is_renamed)
     held = stored(
         part
@@ -146,7 +146,7 @@ def test_unforeseen_late_keys_are_renumbered_or_counted_as_lost(is_renamed):
     assert (filler.renumbered, filler.lost) == ((["a"], 0) if is_renamed else ([], 2))
 
 
-def test_late_keys_do_not_lower_the_version_that_a_section_reaches():
+def test_adding_late_keys_keeps_the_sections_set_max_version():
     messages = [Ack(delta=(*ack_with_keys(2).delta, SetMaxVersionOp(5))), ack_with_keys(0, 1)]
     _, filled = GapFiller(find_late_keys(messages), lambda _: False).fill(messages[0])
     assert filled.delta == (*ack_with_keys(0, 1).delta, SetMaxVersionOp(5))
@@ -163,7 +163,7 @@ def test_late_keys_do_not_lower_the_version_that_a_section_reaches():
         ([ack_with_keys(2, 3), ack_with_keys(0, 6, last_gc_version=5)], 0, False),
     ],
 )
-def test_a_delta_counts_as_ignored_after_a_gap_and_until_a_reset(messages, held, is_ignored):
+def test_gap_finder_reports_a_member_that_is_behind_after_a_gap(messages, held, is_ignored):
     finder = GapFinder()
     for message in messages:
         finder.see(message.delta)
@@ -171,13 +171,13 @@ def test_a_delta_counts_as_ignored_after_a_gap_and_until_a_reset(messages, held,
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-gc-resets.pcap.gz"])
-def test_a_capture_without_gaps_keeps_its_bytes(name):
+def test_fill_gaps_does_not_change_a_capture_without_gaps(name):
     filled = Messages([PCAPS / name], rewriting=Rewriting(fill_gaps=True))
     assert [each.data for each in filled] == [each.data for each in read_messages(PCAPS / name)]
 
 
 @pytest.mark.long
-def test_memory_does_not_grow_with_the_number_of_messages():
+def test_gap_filler_memory_does_not_grow_with_the_number_of_messages():
     def swapped(count):
         for version in range(2, count, 2):
             for late in (0, 1):
@@ -208,7 +208,7 @@ def test_memory_does_not_grow_with_the_number_of_messages():
     ],
     ids=["same name", "long name"],
 )
-def test_a_rewriting_error_is_counted_under_its_released_key(tmp_path, nodes, key):
+def test_rewrite_error_is_counted_under_its_released_key(tmp_path, nodes, key):
     capture = write_messages(tmp_path, [Ack(delta=ack_with_keys(0, 1).delta + ack_with_keys(0, 1, name="b").delta)])
     messages = Messages([capture], rewriting=Rewriting(nodes=nodes))
     list(messages)

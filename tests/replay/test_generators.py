@@ -64,14 +64,14 @@ def test_each_message_is_sent_before_the_next_is_read(replay, sent, options, wra
 
 
 @pytest.mark.parametrize("choice", [Choice(), Choice(types=frozenset({"Ack"}))], ids=["sent", "filtered out"])
-def test_an_endless_generator_stops_at_the_time_limit(replay, choice):
+def test_endless_generator_stops_at_the_time_limit(replay, choice):
     assert replay(map(syn_packet, count()), seconds=0.2, choice=choice).tally.ended_early
 
 
 @needs_unix("time limits on pipes")
 @pytest.mark.parametrize("size", [0, 30, 3000])
 @pytest.mark.parametrize("buffering", [-1, 0])
-def test_messages_from_a_quiet_pipe_stop_at_the_time_limit(replay, size, buffering):
+def test_generator_blocked_on_an_idle_pipe_stops_at_the_time_limit(replay, size, buffering):
     def stubborn(pipe):
         while True:
             with suppress(Exception):
@@ -92,7 +92,7 @@ def test_messages_from_a_quiet_pipe_stop_at_the_time_limit(replay, size, bufferi
         {"loop": 2, "fill_gaps": True},
     ],
 )
-def test_a_finite_generator_sends_the_same_as_its_file(replay, sent, tmp_path, options):
+def test_looping_a_generator_sends_the_same_as_looping_its_file(replay, sent, tmp_path, options):
     path = write_messages(
         tmp_path, [next(read_messages(THREE_NODES_PCAP)).data, ack_with_keys(5, 6), ack_with_keys(2, 3)]
     )
@@ -111,7 +111,7 @@ def test_several_generators_are_merged_by_time(replay, sent, monkeypatch, outer,
     assert sent == [encode(Syn(cluster_id=name)) for name in "1234"]
 
 
-def test_paths_and_lists_may_follow_the_packets_of_a_generator(replay, sent, tmp_path):
+def test_generator_may_yield_packets_paths_and_lists(replay, sent, tmp_path):
     path = write_messages(tmp_path, [Syn(cluster_id="2")])
     expected = [encode(Syn(cluster_id=name)) for name in "1234"]
     items = [syn_packet(1, 0), path, [syn_packet(3, 3)], syn_packet(4, 4)]
@@ -121,7 +121,7 @@ def test_paths_and_lists_may_follow_the_packets_of_a_generator(replay, sent, tmp
     assert sent == expected * 2
 
 
-def test_errors_at_the_start_of_a_generator_are_raised_before_sending(replay, sent, tmp_path):
+def test_missing_file_in_a_generator_raises_before_anything_is_sent(replay, sent, tmp_path):
     missing = tmp_path / "missing"
     for captures in (iter([THREE_NODES_PCAP, missing]), [THREE_NODES_PCAP, read_messages(missing)]):
         with pytest.raises(CaptureError, match="missing"):
@@ -133,7 +133,7 @@ def test_errors_at_the_start_of_a_generator_are_raised_before_sending(replay, se
 
 @pytest.mark.parametrize("error", [KeyError("a"), OSError(errno.ENETDOWN, "b"), CaptureError("c"), TimeoutError()])
 @pytest.mark.parametrize("wrap", [iter, lambda packets: read_messages(packets, on_error=print)])
-def test_an_exception_from_the_generator_reaches_the_caller(replay, sent, error, wrap):
+def test_exception_from_the_generator_reaches_the_caller(replay, sent, error, wrap):
     def packets():
         yield syn_packet(1)
         raise error
@@ -143,12 +143,12 @@ def test_an_exception_from_the_generator_reaches_the_caller(replay, sent, error,
     assert (raised.value, len(sent)) == (error, 1)
 
 
-def test_an_unusable_item_is_reported_with_its_position(replay):
+def test_unusable_item_raises_an_error_with_its_position(replay):
     with pytest.raises(ValueError, match="captures: packet 2: it starts with Chitchat"):
         replay(iter([syn_packet(1), Chitchat()]))
 
 
-def test_a_generator_may_yield_the_same_packet_with_new_values():
+def test_generator_may_yield_the_same_packet_with_new_values():
     def packets(packet):
         for name in count():
             packet.cluster_id = str(name)
@@ -157,7 +157,7 @@ def test_a_generator_may_yield_the_same_packet_with_new_values():
     assert [found.message.cluster_id for found in islice(read_messages(packets(syn_packet(""))), 3)] == ["0", "1", "2"]
 
 
-def test_time_spent_on_one_new_packet_is_not_a_pause_before_the_next(replay, monkeypatch):
+def test_time_spent_sending_is_not_repeated_as_a_pause(replay, monkeypatch):
     now, waits = [1e9], []
 
     def send_slowly(*_):
@@ -175,7 +175,7 @@ def test_time_spent_on_one_new_packet_is_not_a_pause_before_the_next(replay, mon
 
 
 @pytest.mark.parametrize("wrap", [list, iter])
-def test_a_long_pause_is_announced_before_it_starts(replay, sent, wrap):
+def test_long_pause_raises_a_warning_before_it_starts(replay, sent, wrap):
     with warnings.catch_warnings():
         warnings.simplefilter("error", UserWarning)
         with pytest.raises(UserWarning, match=r"due in [01]:\d\d:\d\d; use max_gap"):

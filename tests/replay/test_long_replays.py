@@ -31,7 +31,7 @@ def syns(tmp_path):
     return tmp_path / "syns.pcapng"
 
 
-def test_an_endless_loop_ends_after_its_seconds(syns):
+def test_loop_0_stops_after_the_given_seconds(syns):
     with mock_node("test") as (address, taken):
         done = run("replay", "--to", address, "--loop", 0, "--rate", 200, "--seconds", 0.5, syns)
     assert done.returncode == 0, done.stderr
@@ -40,7 +40,7 @@ def test_an_endless_loop_ends_after_its_seconds(syns):
 
 @pytest.mark.parametrize("generation", [1, 2])
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_restart_is_noticed_also_with_the_same_generation(peer, syns, generation, restarts):
+def test_restart_of_a_real_node_is_reported(peer, syns, generation, restarts):
     address = ("127.0.0.1", free_port())
     node = {"version": "0.13", "node_id": "n", "listen": f"127.0.0.1:{address[1]}", "interval": 10**6}
     messages = Messages([syns], pace=Pace(asap=True))
@@ -55,7 +55,7 @@ def test_a_restart_is_noticed_also_with_the_same_generation(peer, syns, generati
 
 
 @pytest.mark.long
-def test_a_live_capture_of_the_replay_is_not_sent_again_and_a_silent_pipe_ends():
+def test_replay_skips_its_own_messages_in_a_live_capture():
     udp_receiver = UdpReceiver()
     words = [*REPLAY_COMMAND, "--to", udp_receiver.endpoint, "--seconds", "5", "--asap", "-"]
     with udp_receiver.socket, subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as replay:

@@ -23,7 +23,7 @@ from tests.support.waiting import TIMEOUT
 
 
 @pytest.mark.parametrize("pace", [[], ["--asap"]])
-def test_a_live_pipe_is_sent_as_it_comes(udp_receiver: UdpReceiver, pace: list[str]) -> None:
+def test_messages_from_a_pipe_are_sent_as_they_arrive(udp_receiver: UdpReceiver, pace: list[str]) -> None:
     process = subprocess.Popen(
         [*REPLAY_COMMAND, "--to", udp_receiver.endpoint, *pace, "-"], stdin=subprocess.PIPE, stderr=subprocess.PIPE
     )
@@ -39,7 +39,7 @@ def test_a_live_pipe_is_sent_as_it_comes(udp_receiver: UdpReceiver, pace: list[s
         process.communicate()
 
 
-def test_a_pipe_is_looped_or_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_loop_repeats_a_pipe_from_the_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def looped(*options: str) -> commands.CommandResult:
         return commands.run(
             "replay", "-w", tmp_path / "out", "--loop", "3", *options, "-", stdin=THREE_NODES_PCAP.read_bytes()
@@ -55,7 +55,7 @@ def test_a_pipe_is_looped_or_refused(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert "a pipe cannot be read twice" in done.stderr
 
 
-def test_losses_are_reported_once_however_often_the_capture_is_read(tmp_path: Path) -> None:
+def test_capture_problems_are_reported_once_when_looping(tmp_path: Path) -> None:
     (cut := tmp_path / "cut.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:-5])
     done = run("replay", "-w", tmp_path / "out", "--loop", "2", "--heartbeat-offset", "9", "--dedup", cut, cut)
     assert done.stdout.startswith("written     1,126 ")
@@ -63,7 +63,7 @@ def test_losses_are_reported_once_however_often_the_capture_is_read(tmp_path: Pa
     assert "563 duplicate messages" in done.stderr
 
 
-def test_the_library_sends_what_is_before_a_cut(tmp_path: Path) -> None:
+def test_play_sends_the_messages_before_a_cut_and_then_raises(tmp_path: Path) -> None:
     (cut := tmp_path / "cut.pcap").write_bytes(THREE_NODES_PCAP.read_bytes()[:-5])
     messages = Messages([cut])
     with pytest.raises(CaptureError):
@@ -75,12 +75,12 @@ def test_the_library_sends_what_is_before_a_cut(tmp_path: Path) -> None:
     ("second", "as_given", "due"),
     [((5000, 5002), False, [0, 10, 10, 12]), ((4, 12), False, [0, 4, 10, 12]), ((4, 12), True, [0, 10, 10, 18])],
 )
-def test_only_the_gap_between_captures_is_left_out(tmp_path: Path, second, as_given: bool, due) -> None:
+def test_pause_between_captures_is_skipped_unless_they_overlap(tmp_path: Path, second, as_given: bool, due) -> None:
     files = [write_syns_at(tmp_path / "a", 0, 10), write_syns_at(tmp_path / "b", *second)]
     assert [message.due for message in Messages(CaptureSet(files, as_given=as_given), pace=Pace())] == due
 
 
-def test_a_period_selects_as_in_read(tmp_path: Path) -> None:
+def test_since_and_until_select_the_same_messages_as_in_read(tmp_path: Path) -> None:
     period = ["--since", "+1", "--until", "+2s"]
     assert run("replay", "-w", tmp_path / "out", *period, THREE_NODES_PCAP).returncode == 0
     count = commands.run("read", *period, THREE_NODES_PCAP).stdout.count("\n")
@@ -88,7 +88,7 @@ def test_a_period_selects_as_in_read(tmp_path: Path) -> None:
     assert "matches the filters" in run("replay", "-w", tmp_path / "out", "--since", "+1h", THREE_NODES_PCAP).stderr
 
 
-def test_a_comma_between_two_mappings_is_questioned() -> None:
+def test_parse_mapping_rejects_two_mappings_joined_by_a_comma() -> None:
     with pytest.raises(ValueError, match="is ambiguous: repeat the option"):
         parse_mapping(["a=b,c=d"])
     assert parse_mapping([r"a=b\,c=d", "e=f,g"]) == {"a": "b,c=d", "e": "f,g"}

@@ -49,7 +49,7 @@ def test_messages_arrive_unchanged_and_in_order(udp_receiver: UdpReceiver) -> No
 
 
 @pytest.mark.parametrize("pace", [Pace(speed=10), Pace(rate=2000)])
-def test_the_pace(udp_receiver: UdpReceiver, pace: Pace) -> None:
+def test_play_follows_the_speed_or_rate(udp_receiver: UdpReceiver, pace: Pace) -> None:
     started = time.perf_counter()
     sent_to(udp_receiver, Messages([THREE_NODES_PCAP], pace=pace))
     expected = 6.02 / 10 if pace.rate is None else 564 / 2000
@@ -70,7 +70,7 @@ def addresses_of(datas: list[bytes]) -> set[str]:
 
 
 @pytest.mark.long
-def test_messages_that_name_other_machines_are_kept_back(away: Path) -> None:
+def test_messages_with_remote_addresses_are_skipped(away: Path) -> None:
     whole = [captured.data for captured in read_messages(away)]
     at_home = [data for data in whole if "192.0.2.7:7280" not in addresses_of([data])]
     with mock_node(THREE_NODES_CLUSTER_ID) as (address, taken):
@@ -94,7 +94,7 @@ def without_requests(datas: list[bytes]) -> list[bytes]:
     return [data for data in datas if data not in requests]
 
 
-def test_when_all_is_kept_back_one_line_says_why(udp_receiver: UdpReceiver) -> None:
+def test_replay_exits_1_and_suggests_to_loopback_if_everything_is_skipped(udp_receiver: UdpReceiver) -> None:
     done = run(
         "replay",
         "--to",
@@ -114,7 +114,7 @@ def test_when_all_is_kept_back_one_line_says_why(udp_receiver: UdpReceiver) -> N
 
 
 @pytest.mark.long
-def test_a_whole_capture_is_brought_home(away: Path) -> None:
+def test_to_loopback_replaces_remote_addresses_so_nothing_is_skipped(away: Path) -> None:
     with mock_node(THREE_NODES_CLUSTER_ID) as (address, taken):
         assert run("replay", "--to", address, "--asap", "--to-loopback", away).returncode == 0
     sent = without_requests(taken)
@@ -122,7 +122,7 @@ def test_a_whole_capture_is_brought_home(away: Path) -> None:
     assert addresses_of(sent) == {"127.0.0.1:7280", "127.1.0.1:7280", "127.0.0.3:7280"}
 
 
-def test_loopback_addresses_are_distinct_and_stay() -> None:
+def test_loopback_addresses_are_distinct_and_stable() -> None:
     given = LoopbackAddresses({"127.1.0.2"})
     far = ["10.0.0.1:1", "10.0.0.1:2", "10.0.0.2:1", "[fd00::1]:1", "127.1.0.3:1", "0.0.0.0:3"]
     near = ["[::1]:5", "127.9.9.9:0"]
@@ -158,7 +158,7 @@ def slow() -> Iterator[tuple[UdpReceiver, list[bytes], threading.Event]]:
 
 @pytest.mark.long
 @pytest.mark.skipif(not Path("/proc/net/udp").exists(), reason="there is no /proc/net/udp, which tells of drops")
-def test_a_slow_node_gets_all_unless_it_is_flooded(
+def test_asap_loses_nothing_to_a_slow_reader(
     slow: tuple[UdpReceiver, list[bytes], threading.Event],
 ) -> None:
     udp_receiver, taken, takes = slow
@@ -189,7 +189,7 @@ def test_a_slow_node_gets_all_unless_it_is_flooded(
     assert len(without_requests(taken)) == expected
 
 
-def test_due_moments_are_those_of_the_capture() -> None:
+def test_speed_scales_the_captured_times_in_every_pass() -> None:
     times = [float(captured.time) for captured in read_messages(THREE_NODES_PCAP)]
     twice = [message.due for message in Messages([THREE_NODES_PCAP], passes=2, pace=Pace(speed=2))]
     first, second = twice[: len(times)], twice[len(times) :]
@@ -197,7 +197,7 @@ def test_due_moments_are_those_of_the_capture() -> None:
     assert second == pytest.approx([first[-1] + due for due in first], abs=1e-5)
 
 
-def test_a_rate_begins_at_once_and_is_exact(tmp_path: Path) -> None:
+def test_rate_spaces_messages_evenly_from_time_zero(tmp_path: Path) -> None:
     path = write_syns_at(tmp_path / "gaps.pcapng", 0, 90, 90.5)
     due = [message.due for message in Messages([path], passes=2, pace=Pace(rate=4))]
     assert due == [0, 0.25, 0.5, 0.75, 1, 1.25]
@@ -205,7 +205,7 @@ def test_a_rate_begins_at_once_and_is_exact(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(not Path("/proc/net/udp").exists(), reason="there is no /proc/net/udp, which tells of drops")
 @needs_linux("/proc/net/udp")
-def test_what_a_node_dropped_before_is_not_counted(tmp_path: Path) -> None:
+def test_drops_from_before_the_replay_are_not_counted(tmp_path: Path) -> None:
     with (
         socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as full,
         socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other,
@@ -222,20 +222,20 @@ def test_what_a_node_dropped_before_is_not_counted(tmp_path: Path) -> None:
     assert tally.dropped == 3
 
 
-def test_a_clock_that_was_set_back_goes_on_from_there(tmp_path: Path) -> None:
+def test_pauses_continue_from_the_new_time_after_the_clock_is_set_back(tmp_path: Path) -> None:
     path = write_syns_at(tmp_path / "back.pcapng", 5000, 5001, 5000.5, 5002, 1000, 1003, 1004, 999)
     due = [message.due for message in Messages([path])]
     assert due == pytest.approx([0, 1, 1, 2, 2, 5, 6, 6])
 
 
-def test_pauses_are_cut_to_the_longest(tmp_path: Path) -> None:
+def test_max_gap_shortens_long_pauses(tmp_path: Path) -> None:
     path = write_syns_at(tmp_path / "gaps.pcapng", 0, 2, 90000, 90000.25)
     due = [message.due for message in Messages([path], pace=Pace(speed=2, max_gap=0.5))]
     assert due == pytest.approx([0, 0.5, 1, 1.125])
 
 
 @pytest.mark.long
-def test_a_long_pause_is_said(tmp_path: Path, udp_receiver: UdpReceiver) -> None:
+def test_replay_announces_a_long_pause(tmp_path: Path, udp_receiver: UdpReceiver) -> None:
     path = write_syns_at(tmp_path / "long.pcapng", 0, 59, 3719)
     assert run("replay", "--to", udp_receiver.endpoint, "--max-gap", "0.1", path).stderr.count("due in") == 0
     process = subprocess.Popen(
@@ -249,7 +249,7 @@ def test_a_long_pause_is_said(tmp_path: Path, udp_receiver: UdpReceiver) -> None
     assert re.search(r"the next message is due in 0:0(0:[3-5]\d|1:0[0-2]); --max-gap shortens pauses", warning)
 
 
-def test_what_one_node_sent() -> None:
+def test_sender_can_be_an_address_a_host_or_a_node_id() -> None:
     whole = list(read_messages(THREE_NODES_PCAP))
     expected = [captured.data for captured in whole if captured.source == "127.0.0.2:7280"]
     syn_ack: Any = whole[1].message
@@ -259,12 +259,12 @@ def test_what_one_node_sent() -> None:
     assert node_id in run("replay", "-w", os.devnull, "--from", "nobody", THREE_NODES_PCAP).stderr
 
 
-def test_types_are_chosen() -> None:
+def test_types_selects_only_messages_of_those_types() -> None:
     kinds = [message.kind for message in Messages([THREE_NODES_PCAP], choice=Choice(types=frozenset({"Ack"})))]
     assert kinds == ["Ack"] * 188
 
 
-def test_refused_messages_are_passed_on_or_left_out(tmp_path: Path) -> None:
+def test_invalid_message_is_sent_unchanged_unless_skip_refused_is_set(tmp_path: Path) -> None:
     path = tmp_path / "some.pcapng"
     good = bytes(Chitchat() / ChitchatSyn(cluster_id="c"))
     bad = bytes(Chitchat() / ChitchatAck(delta_blocks=b"\x09"))
@@ -279,7 +279,7 @@ def test_refused_messages_are_passed_on_or_left_out(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("skip_refused", [False, True])
-def test_what_the_capture_cut_is_not_sent_but_counted(tmp_path: Path, skip_refused: bool) -> None:
+def test_truncated_message_is_skipped_and_counted(tmp_path: Path, skip_refused: bool) -> None:
     path = tmp_path / "cut.pcap"
     whole = [captured.data for captured in read_messages(THREE_NODES_PCAP)][:3]
     packets = [next(ip_packets(LOOPBACK_ENDPOINTS, data, 1)) for data in whole]
@@ -293,7 +293,7 @@ def test_what_the_capture_cut_is_not_sent_but_counted(tmp_path: Path, skip_refus
     assert messages.tally.skipped == {"cut by the capture": 1}
 
 
-def test_answers_beyond_those_that_are_wanted_do_not_count() -> None:
+def test_surplus_answers_are_not_counted_as_answered() -> None:
     tally = Tally(
         sent=Counter({"Syn": 3, "SynAck": 2, "Ack": 9}), answers=Counter({"SynAck": 5, "Ack": 1, "BadCluster": 1})
     )
@@ -303,7 +303,7 @@ def test_answers_beyond_those_that_are_wanted_do_not_count() -> None:
     assert Tally(answers=Counter({"SynAck": 4})).answered == 0
 
 
-def test_another_pass_is_rewritten_anew() -> None:
+def test_heartbeat_offset_makes_each_pass_different() -> None:
     rewriting = Rewriting(heartbeat_offset=1000)
     syns = [
         message.data

@@ -47,13 +47,13 @@ def rewritten(data: bytes, **changes: Any) -> Any:
     return decode(Rewriter(Rewriting(**changes)).bytes_of(decode(data), data))
 
 
-def test_what_does_not_change_keeps_its_bytes() -> None:
+def test_unchanged_message_keeps_its_original_bytes() -> None:
     loose = SYN_ACK + b"trailing"
     for changes in ({"cluster_id": "x"}, {"nodes": {"z": "y"}}, {"version": 1}, {"fill_gaps": True}):
         assert Rewriter(Rewriting(**changes)).bytes_of(decode(loose), loose) == loose
 
 
-def test_every_captured_message_survives_a_change_and_its_undoing(capture: Path) -> None:
+def test_rewriting_captured_messages_is_reversible_and_adds_no_findings(capture: Path) -> None:
     there = Rewriter(Rewriting(cluster_id="else", nodes={"node-0": "zz"}, addresses={"127.0.0.1": "10.9.8.7"}))
     back = Rewriter(Rewriting(cluster_id="prod", nodes={"zz": "node-0"}, addresses={"10.9.8.7": "127.0.0.1"}))
     for captured in list(read_messages(capture))[:300]:
@@ -64,11 +64,11 @@ def test_every_captured_message_survives_a_change_and_its_undoing(capture: Path)
         assert decode(back.bytes_of(decode(changed), changed)) == captured.message
 
 
-def test_the_cluster_id_of_a_syn() -> None:
+def test_cluster_id_is_replaced_in_a_syn() -> None:
     assert rewritten(SYN, cluster_id="laptop").cluster_id == "laptop"
 
 
-def test_nodes_and_addresses_change_in_digests_and_deltas_alike() -> None:
+def test_nodes_and_addresses_are_replaced_in_digest_and_delta() -> None:
     message = rewritten(SYN_ACK, nodes={"a": "x"}, addresses={"10.0.0.1": "127.0.0.9", "[::1]:7281": "[::2]:1"})
     entries = {(entry.node_id, entry.gossip_advertise_addr) for entry in message.digest}
     assert entries == {("x", "127.0.0.9:7280"), ("b", "[::2]:1")}
@@ -76,19 +76,19 @@ def test_nodes_and_addresses_change_in_digests_and_deltas_alike() -> None:
     assert message.delta[1].key == "k"
 
 
-def test_a_rewritten_digest_is_in_a_nodes_order() -> None:
+def test_digest_is_sorted_again_after_renaming() -> None:
     message = rewritten(SYN, nodes={"a": "z"})
     assert [entry.node_id for entry in message.digest] == ["b", "z"]
 
 
-def test_recoding_changes_the_digest_alone() -> None:
+def test_changing_the_protocol_version_keeps_digest_and_delta() -> None:
     old, new = decode_as(classes.SynAck, SYN_ACK), rewritten(SYN_ACK, version=0)
     assert (old.version, new.version) == (1, 0)
     assert (old.digest, old.delta) == (new.digest, new.delta)
     assert rewritten(encode(new), version=1) == old
 
 
-def test_heartbeats_rise_with_each_pass_and_stop_at_the_largest() -> None:
+def test_heartbeat_offset_is_added_on_each_pass_and_saturates() -> None:
     rewriter = Rewriter(Rewriting(heartbeat_offset=10))
     assert [entry.heartbeat for entry in expect_type(classes.Syn, rewriter.rewrite(decode(SYN))).digest] == [
         15,
@@ -98,7 +98,7 @@ def test_heartbeats_rise_with_each_pass_and_stop_at_the_largest() -> None:
     assert expect_type(classes.Syn, rewriter.rewrite(decode(SYN))).digest[0].heartbeat == 25
 
 
-def test_new_generations_keep_their_order_and_rise_with_each_pass() -> None:
+def test_new_generation_ids_keep_their_order_and_increase_on_each_pass() -> None:
     rewriter = Rewriter(Rewriting(new_generation=True))
     first: Any = rewriter.rewrite(decode(SYN_ACK))
     a, b = (entry.generation_id for entry in first.digest)
@@ -108,25 +108,25 @@ def test_new_generations_keep_their_order_and_rise_with_each_pass() -> None:
     assert expect_type(classes.SynAck, rewriter.rewrite(decode(SYN_ACK))).digest[0].generation_id > a
 
 
-def test_a_generation_keeps_its_unit() -> None:
+def test_new_generation_id_uses_the_unit_of_the_old_one() -> None:
     assert 1e9 < new_generation_id(1_700_000_000) < 1e10
     assert 1e18 < new_generation_id(1_700_000_000_000_000_000) < 1e19
 
 
-def test_two_sections_of_one_node_are_refused() -> None:
+def test_merging_two_nodes_of_one_delta_raises_rewrite_error() -> None:
     data = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a"), NodeOp(node_id="b")]))
     with pytest.raises(RewriteError, match="two nodes of one delta became node 'b'"):
         Rewriter(Rewriting(nodes={"a": "b"})).bytes_of(decode(data), data)
 
 
-def test_what_does_not_fit_any_more_is_refused() -> None:
+def test_message_that_outgrows_a_datagram_raises_rewrite_error() -> None:
     entries = [NodeDigest(node_id=f"node-{index}", ip="10.0.0.1") for index in range(2000)]
     data = bytes(Chitchat(version=1) / ChitchatSyn(digest=entries))
     with pytest.raises(RewriteError, match="too large"):
         Rewriter(Rewriting(version=0)).bytes_of(decode(data), data)
 
 
-def test_mappings_are_parsed() -> None:
+def test_parse_mapping_splits_at_the_first_equals_sign() -> None:
     assert parse_mapping(["a=b", "c=d=e"]) == {"a": "b", "c": "d=e"}
     assert parse_address_mapping(["10.0.0.1=::1", "[0::1]:5=1.2.3.4:6"]) == {"10.0.0.1": "::1", "[::1]:5": "1.2.3.4:6"}
     for pairs in (["a"], ["=b"], ["a=b", "a=c"]):
@@ -137,7 +137,7 @@ def test_mappings_are_parsed() -> None:
             canonical_address(wrong)
 
 
-def test_a_mapping_with_a_port_goes_before_one_without() -> None:
+def test_mapping_with_a_port_takes_precedence_over_one_without() -> None:
     changes = Rewriting(addresses={"10.0.0.1": "127.0.0.1", "10.0.0.1:7": "127.0.0.2", "10.0.0.3": "127.0.0.3:9"})
     assert changes.address("10.0.0.1:8") == "127.0.0.1:8"
     assert changes.address("10.0.0.1:7") == "127.0.0.2:7"
@@ -145,6 +145,6 @@ def test_a_mapping_with_a_port_goes_before_one_without() -> None:
     assert changes.address("10.0.0.4:8") == "10.0.0.4:8"
 
 
-def test_an_address_that_is_mapped_to_itself_gets_no_loopback_address() -> None:
+def test_address_mapped_to_itself_is_not_moved_to_loopback() -> None:
     changes = Rewriting(addresses={"10.0.0.1": "10.0.0.1"}, loopback=LoopbackAddresses())
     assert [changes.address(old) for old in ("10.0.0.1:8", "10.0.0.2:8")] == ["10.0.0.1:8", "127.1.0.1:8"]

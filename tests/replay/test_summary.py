@@ -48,12 +48,12 @@ def as_if_piped(monkeypatch):
     ],
     ids=["repeated", "reset", "no key"],
 )
-def test_a_node_that_has_everything_is_verified(replay, last, keys):
+def test_node_that_has_every_key_is_verified(replay, last, keys):
     result = replay(SYN, ack_with_keys(0, 1, 2), last, cluster_id="c")
     assert (result.verified, result.members, result.keys, result.failures, result.warnings) == (True, 1, keys, [], [])
 
 
-def test_an_ignored_section_replaces_no_key_that_is_looked_for(replay):
+def test_sections_that_a_node_ignores_do_not_replace_expected_keys(replay):
     result = replay(
         SYN,
         ack_with_keys(0, 1, 2),
@@ -65,7 +65,7 @@ def test_an_ignored_section_replaces_no_key_that_is_looked_for(replay):
 
 
 @pytest.mark.parametrize(("keys", "more"), [(20, []), (22, ["and 2 more differences"])])
-def test_keys_after_a_gap_are_missing_until_it_is_filled(replay, keys, more):
+def test_keys_after_a_gap_fail_verification_with_advice_to_fill_gaps(replay, keys, more):
     messages = SYN, ack_with_keys(4, *range(5, 5 + keys))
     plain = replay(*messages, cluster_id="c")
     *lines, advice = plain.failures
@@ -79,7 +79,7 @@ def test_keys_after_a_gap_are_missing_until_it_is_filled(replay, keys, more):
     assert (filled.verified, filled.failures, filled.warnings) == (True, [], [])
 
 
-def test_the_advice_about_gaps_names_three_members_and_claims_nothing_of_a_silent_node():
+def test_ignored_deltas_lists_at_most_three_members():
     gaps = GapFinder()
     for name in "abcd":
         gaps.see(ack_with_keys(1, 2, name=name).delta)
@@ -87,7 +87,7 @@ def test_the_advice_about_gaps_names_three_members_and_claims_nothing_of_a_silen
 
 
 @pytest.mark.parametrize("nodes", [{}, {"a": "b"}])
-def test_late_keys_of_a_pipe_are_reported(replay, as_if_piped, nodes):
+def test_late_keys_from_a_pipe_are_reported(replay, as_if_piped, nodes):
     result = replay(
         ack_with_keys(2, 3), ack_with_keys(0, 1, 2), cluster_id="c", fill_gaps=True, rewriting=Rewriting(nodes=nodes)
     )
@@ -98,28 +98,28 @@ def test_late_keys_of_a_pipe_are_reported(replay, as_if_piped, nodes):
 
 
 @pytest.mark.parametrize("change", ["new_generation", "heartbeat_offset", "fill_gaps"])
-def test_a_pipe_cannot_be_looped_if_each_pass_differs(replay, as_if_piped, change):
+def test_looping_a_pipe_raises_if_each_pass_differs(replay, as_if_piped, change):
     with pytest.raises(ValueError, match="cannot be pipes"):
         replay(SYN, loop=2, rewriting=Rewriting(**{change: 1}))
 
 
 @pytest.mark.parametrize("pace", [{"rate": 5}, {"asap": True}])
 @pytest.mark.parametrize("other", ["speed", "max_gap"])
-def test_paces_that_contradict_each_other_are_refused(replay, pace, other):
+def test_conflicting_timing_arguments_raise_value_error(replay, pace, other):
     with pytest.raises(ValueError, match=other):
         replay(SYN, **pace, **{other: 2})
     assert replay(SYN, **{other: 2}).verified
 
 
 @pytest.mark.parametrize("answers_at_the_end", [False, True])
-def test_second_copies_are_found_in_the_last_answer_or_else_in_the_first(answers_at_the_end):
+def test_second_copies_uses_the_last_answer_or_else_the_first(answers_at_the_end):
     twins = encode(SynAck(digest=(NodeDigest("a", 1, "127.0.0.8:7280", 1, 0, 0), *DIGEST)))
     first, last = (encode(SynAck(digest=DIGEST)), twins) if answers_at_the_end else (twins, None)
     messages = Mock(tally=Tally(first_syn_ack=first), guards=Mock(passed={id_of(DIGEST[0])}))
     assert "duplicates of 1 member" in summary.second_copies(messages, guard(last_answer=last))
 
 
-def test_a_member_at_a_second_address_is_reported(replay):
+def test_replaying_a_member_at_a_second_address_warns_of_duplicates(replay):
     assert replay(SYN).warnings == replay(SYN).warnings == []
     (warning,) = replay(SYN, rewriting=Rewriting(addresses={"127.0.0.9": "127.0.0.8"})).warnings
     assert "duplicates of 1 member at other addresses, such as a at 127.0.0.9:7280 and 127.0.0.8:7280" in warning
@@ -137,7 +137,7 @@ def test_a_member_at_a_second_address_is_reported(replay):
         ),
     ],
 )
-def test_a_node_that_does_not_tell_everything_is_not_verified(replay, monkeypatch, asking, failure):
+def test_failed_or_incomplete_probe_fails_verification(replay, monkeypatch, asking, failure):
     monkeypatch.setattr(runs, "probe", asking)
     result = replay(SYN)
     assert failure in result.failures[0]
@@ -145,20 +145,20 @@ def test_a_node_that_does_not_tell_everything_is_not_verified(replay, monkeypatc
 
 
 @pytest.mark.parametrize("sender", ["127.0.0.1:7281", "127.0.0.1"])
-def test_a_replay_of_nothing_has_one_failure_and_no_warning(replay, sender):
+def test_filter_that_matches_nothing_gives_one_failure_and_no_warning(replay, sender):
     result = replay(SYN, choice=Choice(frozenset({"Ack"}), sender), rewriting=Rewriting(nodes={"x": "y"}))
     assert ["matches the filters" in line for line in result.failures + result.warnings] == [True]
 
 
 @pytest.mark.parametrize(("kind", "number"), [(ToFile, errno.EPERM), (ToNode, errno.EPIPE)])
-def test_an_error_of_the_output_is_not_blamed_on_the_network(tmp_path, kind, number):
+def test_output_error_is_raised_instead_of_reported_as_a_network_failure(tmp_path, kind, number):
     channel = Mock(kind, send=Mock(side_effect=OSError(number, "broken")))
     with pytest.raises(OSError, match="broken"):
         runs.Replay(Messages([write_messages(tmp_path, [SYN])]), channel).play(1000)
 
 
 @pytest.mark.parametrize("is_live", [False, True])
-def test_only_a_live_capture_can_have_the_replays_own_messages(tmp_path, request, is_live):
+def test_echoes_are_skipped_only_in_a_live_capture(tmp_path, request, is_live):
     if is_live:
         request.getfixturevalue("as_if_piped")
     messages = Messages([write_messages(tmp_path, [SYN, Ack()])])
@@ -168,18 +168,18 @@ def test_only_a_live_capture_can_have_the_replays_own_messages(tmp_path, request
     assert messages.tally.skipped["captured from this replay"] == is_live
 
 
-def test_a_node_of_an_unknown_cluster_is_not_verified(replay, monkeypatch):
+def test_verification_fails_if_the_cluster_id_is_unknown(replay, monkeypatch):
     monkeypatch.setattr(runs.ClusterGuard, "allows", lambda *_: True)
     assert "the node's cluster ID is unknown" in replay(SynAck(digest=DIGEST)).failures[0]
 
 
-def test_the_callers_own_loopback_addresses_are_used(replay):
+def test_to_loopback_keeps_the_callers_own_loopback_addresses(replay):
     loopback = Mock(instead_of=Mock(return_value=MEMBER_ID[2]))
     assert replay(SYN, to_loopback=True, rewriting=Rewriting(loopback=loopback)).verified
     assert loopback.instead_of.called
 
 
-def test_a_capture_without_a_readable_frame_is_one_failure(tmp_path, udp_receiver):
+def test_capture_without_readable_frames_gives_one_failure(tmp_path, udp_receiver):
     with CaptureWriter(tmp_path / "a.pcapng", 281) as out:
         out.write(bytes(60), 1)
     assert replay_captures(tmp_path / "a.pcapng", udp_receiver.endpoint).failures == [
@@ -187,7 +187,7 @@ def test_a_capture_without_a_readable_frame_is_one_failure(tmp_path, udp_receive
     ]
 
 
-def test_only_ipv6_has_room_for_the_largest_messages(tmp_path):
+def test_message_too_large_for_ipv4_is_skipped(tmp_path):
     with CaptureWriter(tmp_path / "a.pcapng") as out:
         out.datagram(Endpoints("::1", 7280, "::1", 7280), encode(Syn(cluster_id="c" * 65_510)), 1)
     messages = Messages([tmp_path / "a.pcapng"])
@@ -195,18 +195,18 @@ def test_only_ipv6_has_room_for_the_largest_messages(tmp_path):
 
 
 @pytest.mark.parametrize(("kind", "count"), [("Syn", 1), ("refused", 1), ("Ack", 0)])
-def test_a_damaged_message_is_chosen_as_refused_and_by_its_header(tmp_path, kind, count):
+def test_invalid_message_matches_both_refused_and_its_header_type(tmp_path, kind, count):
     assert (
         len(list(Messages([write_messages(tmp_path, [encode(SYN)[:-1]])], choice=Choice(frozenset({kind}))))) == count
     )
 
 
-def test_a_message_beyond_our_limit_does_not_count_as_refused(tmp_path):
+def test_skip_refused_keeps_a_message_over_the_decompression_limit(tmp_path):
     messages = Messages([write_messages(tmp_path, [ack_with_keys(0, 1)])], limit=5, skip_refused=True)
     assert [each.kind for each in messages] == ["Ack"]
 
 
-def test_ports_say_what_is_replayed(replay):
+def test_ports_selects_every_datagram_on_those_ports(replay):
     assert replay(SYN, b"other", ports=[7280]).tally.sent == {"Syn": 1, "refused": 1}
     assert "4000" in replay(SYN, ports=[4000]).failures[0]
 
@@ -247,7 +247,7 @@ HELD_BACK = {"skipped": Counter({NOT_ITS_CLUSTER: 1})}
         (HELD_BACK, None, "has not confirmed"),
     ],
 )
-def test_a_failure_has_one_reason(monkeypatch, counts, node, reason):
+def test_failures_of_reports_only_the_most_serious_problem(monkeypatch, counts, node, reason):
     monkeypatch.setattr(summary, "has_restarted", lambda address, cluster_id, *_: cluster_id != "other")
     messages = Messages([THREE_NODES_PCAP])
     messages.tally = replace(Tally(sent=Counter(Syn=2), answers=Counter(SynAck=2)), **counts)
@@ -270,7 +270,7 @@ def answer(heartbeat, generation=1, collected=0):
     ],
     ids=["running", "too few heartbeats", "new generation", "reset", "silent", "no first answer"],
 )
-def test_a_restart_needs_a_proof(monkeypatch, first, later, expected):
+def test_has_restarted_is_true_only_with_proof(monkeypatch, first, later, expected):
     monkeypatch.setattr(restarts, "answer_to", Mock(side_effect=later))
     assert restarts.has_restarted(None, "c", first, answers=10) == expected
 
@@ -278,7 +278,7 @@ def test_a_restart_needs_a_proof(monkeypatch, first, later, expected):
 # --- the summary ---
 
 
-def test_the_summary_has_a_line_for_each_thing_that_happened():
+def test_summary_has_a_line_for_each_nonzero_count():
     tally = Tally(Counter(Syn=3, refused=1), 90, Counter(cut=2), Counter(SynAck=1, refused=1), dropped=2, added=1)
     tally.seconds = 2
     assert list(summary.summary(tally, to_file=False, to_node=True, is_timed=True)) == [
@@ -305,19 +305,19 @@ def test_the_summary_has_a_line_for_each_thing_that_happened():
         ("refused by nodes", "invalid"),
     ],
 )
-def test_the_summary_rewords_the_released_keys_for_skipped_messages(key, shown):
+def test_summary_rewords_the_released_skip_reasons(key, shown):
     tally = Tally(sent=Counter(Syn=1), skipped=Counter({key: 2}))
     assert f"skipped     2 {shown}" in summary.summary(tally, to_file=True, to_node=False, is_timed=False)
 
 
-def test_the_summary_leaves_out_what_does_not_apply():
+def test_summary_of_a_file_omits_speed_answers_and_delay():
     written = summary.summary(Tally(Counter(Ack=1), 5, seconds=1), to_file=True, to_node=False, is_timed=True)
     assert list(written) == ["written     1 message, 5 bytes in 1.00 s", "            1 Ack"]
     nothing = summary.summary(Tally(skipped=Counter(cut=1)), to_file=False, to_node=False, is_timed=False)
     assert list(nothing) == ["sent        0 messages, 0 bytes in 0.00 s", "            none"]
 
 
-def test_the_line_of_a_verification_counts_what_was_held_back(tmp_path):
+def test_verified_line_counts_messages_and_members_that_were_held_back(tmp_path):
     messages = Messages([write_messages(tmp_path, [ack_with_keys(0, 1)])], allows=lambda *_: False)
     assert summary.verified(messages, 2, 1).endswith("2 members, 1 key")
     assert not list(messages)
@@ -325,5 +325,5 @@ def test_the_line_of_a_verification_counts_what_was_held_back(tmp_path):
 
 
 @pytest.mark.parametrize(("value", "shown"), [("v", "k=v:"), ("v" * 200, f"k={'v' * 98} …:")], ids=["short", "long"])
-def test_a_long_example_is_shortened(value, shown):
+def test_remote_value_warning_truncates_a_long_example(value, shown):
     assert shown in summary.remote_value(KeyValueOp("k", value, 1, "Set"))

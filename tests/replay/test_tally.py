@@ -37,7 +37,7 @@ def some_of(draw, **options):
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_the_counts_add_up_and_rewriting_does_not_change_them(seed, tmp_path):
+def test_tally_accounts_for_every_datagram_with_any_options(seed, tmp_path):
     draw, capture = random.Random(seed), tmp_path / "in.pcapng"
     datagrams = mixed_capture(capture, draw)
     types = frozenset(draw.sample(["Syn", "SynAck", "Ack", "refused"], 2))
@@ -64,7 +64,7 @@ def test_the_counts_add_up_and_rewriting_does_not_change_them(seed, tmp_path):
         replayed(rewriting=rewriting, keep_to="127.0.0.1:7280")
 
 
-def test_the_summary_names_what_was_left_out(tmp_path):
+def test_summary_counts_messages_that_were_filtered_out(tmp_path):
     lines = run("replay", "-w", tmp_path / "a.pcapng", "--type", "Syn", THREE_NODES_PCAP).stdout
     others = sum(each.message.type != "Syn" for each in read_messages(THREE_NODES_PCAP))
     assert f"unselected  {others} filtered out" in lines
@@ -74,7 +74,7 @@ def test_the_summary_names_what_was_left_out(tmp_path):
     )
 
 
-def test_generated_cases_are_read_whole_also_after_a_replay_into_a_file(tmp_path):
+def test_replay_w_keeps_fuzz_cases_that_are_too_short_for_a_header(tmp_path):
     cases, again = tmp_path / "cases.pcapng", tmp_path / "again.pcapng"
     run("fuzz", "generate", "--seed", 1, "--count", 60, "--strategy", "truncation", "-w", cases)
     run("replay", "-w", again, cases)
@@ -92,7 +92,7 @@ def syns(path, *addresses):
     return path
 
 
-def test_verification_fails_if_the_guard_held_back_every_member(tmp_path):
+def test_replay_without_members_is_ok_but_not_verified(tmp_path):
     with mock_node("laptop") as (node, _):
         held_back = replay_captures(syns(tmp_path / "a.pcapng", "192.0.2.1"), node)
         empty = replay_captures(syns(tmp_path / "b.pcapng"), node)
@@ -101,7 +101,7 @@ def test_verification_fails_if_the_guard_held_back_every_member(tmp_path):
     assert "nothing was verified" in empty.warnings[0]
 
 
-def test_verification_names_what_the_guard_held_back(tmp_path):
+def test_verified_line_mentions_what_the_address_guard_held_back(tmp_path):
     with mock_node("laptop", stores_state=True) as (
         node,
         _,
@@ -111,7 +111,7 @@ def test_verification_names_what_the_guard_held_back(tmp_path):
     assert "1 member, 0 keys; the safety checks held back 1 message and 1 other member" in done.stdout
 
 
-def test_second_copies_of_members_are_reported(node):
+def test_real_node_with_a_member_at_two_addresses_causes_a_warning(node):
     def warnings(**addresses):
         rewriting = Rewriting(addresses=addresses)
         return replay_captures(
@@ -124,7 +124,7 @@ def test_second_copies_of_members_are_reported(node):
     assert len(node.stored_keys()) == 4
 
 
-def test_a_send_error_ends_with_the_counts(monkeypatch):
+def test_send_error_is_a_failure_that_keeps_the_counts_so_far(monkeypatch):
     def send(channel, message):
         if channel.tally.sent.total() == 7:
             raise OSError(errno.EPERM, "Operation not permitted")

@@ -53,12 +53,12 @@ def only_warning(result):
     ("edited", "shown"),
     [(change(0, "k1", "edited", 1), "k1=edited"), (change(0, "k1", "", 1, "Delete"), "k1= (Delete)")],
 )
-def test_an_edit_of_a_later_copy_is_reported(replay, edited, shown, fill_gaps):
+def test_edit_that_the_node_ignores_causes_a_warning(replay, edited, shown, fill_gaps):
     warning = only_warning(replay(member_syn(), ack_with_keys(0, 1, 2), edited, fill_gaps=fill_gaps))
     assert f"the node ignored {shown} with version 1" in warning
 
 
-def test_an_edit_is_reported_even_if_filling_a_gap_drops_it(replay):
+def test_edit_that_fill_gaps_drops_causes_a_warning(replay):
     repeated = Ack(delta=(*change(0, "other", "edited", 1).delta, *ack_with_keys(0, 5).delta[1:]))
     warning = only_warning(
         replay(member_syn(), ack_with_keys(0, 1), ack_with_keys(2, 3), repeated, ack_with_keys(3, 4), fill_gaps=True)
@@ -66,13 +66,13 @@ def test_an_edit_is_reported_even_if_filling_a_gap_drops_it(replay):
     assert "other=edited" in warning
 
 
-def test_an_edit_that_a_reset_undoes_is_reported(replay):
+def test_edit_that_a_reset_undoes_causes_a_warning(replay):
     assert "k1=edited" in only_warning(
         replay(member_syn(), change(0, "k1", "edited", 1), ack_with_keys(0, 1, 6, last_gc_version=5))
     )
 
 
-def test_repeats_and_replaced_values_do_not_count(replay):
+def test_repeated_and_superseded_values_cause_no_warning(replay):
     result = replay(
         member_syn(),
         ack_with_keys(0, 1),
@@ -92,7 +92,7 @@ EDIT = change(0, "k1", "edited", 1)
     [(Ack(), ack_with_keys(1, 2), True), (Ack(), EDIT, True), (EDIT, change(1, "k1", "newer", 2), False)],
     ids=["new key", "edit", "replacement of an edit"],
 )
-def test_a_message_that_was_not_due_in_time_does_not_count(tmp_path, address, in_time, too_late, is_verified):
+def test_message_after_the_time_limit_does_not_affect_verification(tmp_path, address, in_time, too_late, is_verified):
     with CaptureWriter(tmp_path / "a.pcapng") as out:
         for second, message in ((0, member_syn()), (0, ack_with_keys(0, 1)), (0, in_time), (1000, too_late)):
             out.datagram(LOOPBACK_ENDPOINTS, encode(message), second * 10**9)
@@ -110,27 +110,27 @@ def test_a_message_that_was_not_due_in_time_does_not_count(tmp_path, address, in
     ],
     ids=["invalid", "trailing bytes", "held back", "after a gap"],
 )
-def test_a_message_that_had_no_effect_is_reported(replay, message, reason):
+def test_message_without_effect_causes_a_warning(replay, message, reason):
     assert reason in only_warning(replay(member_syn(), ack_with_keys(0, 1), message))
 
 
-def test_a_rejected_syn_is_reported(replay):
+def test_rejected_syn_causes_a_warning(replay):
     result = replay(member_syn(), member_syn(cluster_id="other"), member_syn(), cluster_id=None)
     assert "rejected 1 Syn from another cluster" in only_warning(result)
 
 
-def test_a_message_that_cannot_be_rewritten_is_reported(replay):
+def test_message_that_cannot_be_rewritten_causes_a_warning(replay):
     both = Ack(delta=(*ack_with_keys(0, 1).delta, *ack_with_keys(0, 1, name="b").delta))
     result = replay(member_syn(), both, rewriting=Rewriting(nodes={"b": "a"}))
     assert "never got 1 selected message: two nodes of one delta" in only_warning(result)
 
 
-def test_invalid_messages_that_the_user_skips_do_not_count(replay):
+def test_messages_left_out_by_skip_refused_do_not_prevent_verification(replay):
     assert replay(member_syn(), encode(ack_with_keys(0, 1))[:-1], skip_refused=True).verified
 
 
 @pytest.mark.parametrize(("types", "is_verified"), [({"Syn"}, True), ({"Syn", "Ack"}, False)])
-def test_a_truncated_message_counts_if_it_was_selected(tmp_path, address, types, is_verified):
+def test_truncated_message_prevents_verification_only_if_selected(tmp_path, address, types, is_verified):
     (packet,) = ip_packets(LOOPBACK_ENDPOINTS, encode(ack_with_keys(0, 1)), 2)
     with CaptureWriter(tmp_path / "a.pcapng") as out:
         out.datagram(LOOPBACK_ENDPOINTS, encode(member_syn()), 1)
@@ -153,7 +153,9 @@ LARGE_ACK = encode(ack_with_keys(0, 1, value=random.Random(1).randbytes(3000).he
     ],
     ids=["selected", "another type", "another protocol", "no first fragment"],
 )
-def test_a_lost_datagram_counts_if_it_may_have_been_selected(tmp_path, address, large, fragment, types, is_verified):
+def test_lost_fragment_prevents_verification_if_it_may_have_been_selected(
+    tmp_path, address, large, fragment, types, is_verified
+):
     with CaptureWriter(tmp_path / "a.pcapng") as out:
         out.datagram(LOOPBACK_ENDPOINTS, encode(member_syn()), 1)
         out.write(list(ip_packets(LOOPBACK_ENDPOINTS, large, 2, mtu=1500))[fragment], 2)
@@ -162,14 +164,14 @@ def test_a_lost_datagram_counts_if_it_may_have_been_selected(tmp_path, address, 
     assert any("1 datagram could not be reassembled" in line for line in result.warnings) != is_verified
 
 
-def test_an_unreadable_frame_is_reported(address):
+def test_unreadable_frame_causes_a_warning(address):
     packet = IP(dst="127.0.0.1") / UDP(sport=7281, dport=7280) / encode(member_syn())
     result = replay_captures([packet, Raw(encode(ack_with_keys(0, 1)))], address, cluster_id="c", asap=True)
     assert (result.ok, result.verified) == (True, False)
     assert "1 frame could not be read" in result.warnings[-1]
 
 
-def test_a_damaged_capture_is_not_verified(tmp_path, address):
+def test_replay_verify_of_a_truncated_capture_exits_1(tmp_path, address):
     capture = write_messages(tmp_path, [member_syn(), ack_with_keys(0, 1)])
     capture.write_bytes(capture.read_bytes()[:-10])
     done = run("replay", "--to", address, "--cluster-id", "c", "--verify", capture)
@@ -177,7 +179,7 @@ def test_a_damaged_capture_is_not_verified(tmp_path, address):
     assert "has everything that was sent" not in done.stdout
 
 
-def test_the_command_says_what_did_not_arrive(tmp_path, address):
+def test_replay_verify_prints_partial_if_an_edit_was_ignored(tmp_path, address):
     capture = write_messages(tmp_path, [member_syn(), ack_with_keys(0, 1), change(0, "k1", "edited", 1)])
     done = run("replay", "--to", address, "--cluster-id", "c", "--verify", capture)
     assert done.returncode == 0
@@ -186,12 +188,12 @@ def test_the_command_says_what_did_not_arrive(tmp_path, address):
 
 
 @pytest.mark.parametrize("verify", [False, True])
-def test_a_replay_fails_if_the_address_check_holds_back_every_member(replay, verify):
+def test_replay_fails_if_the_address_guard_holds_back_every_member(replay, verify):
     result = replay(member_syn(address="192.0.2.1:7280"), Ack(), verify=verify)
     assert result.failures == ["no member was sent, because the address check held back the messages about 1 member"]
 
 
-def test_a_heartbeat_that_a_real_node_ignores_is_reported(tmp_path, node):
+def test_v1_heartbeat_that_an_old_node_ignores_causes_a_warning(tmp_path, node):
     v0, v1 = member_syn(5, "laptop"), structs.replace(member_syn(9, "laptop"), version=1)
     result = replay_captures(write_messages(tmp_path, [v0, v1]), node.address)
     if node.version == "0.10":
@@ -201,7 +203,7 @@ def test_a_heartbeat_that_a_real_node_ignores_is_reported(tmp_path, node):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_verified_edit_is_in_the_real_nodes_own_state(tmp_path, node, seed):
+def test_edit_is_either_stored_by_the_node_or_reported_as_ignored(tmp_path, node, seed):
     chance = random.Random(seed)
     messages = [each.message for each in read_messages(THREE_NODES_PCAP)]
     places = [(number, op) for number, each in enumerate(messages) for op in delta_of(each) if type(op) is KeyValueOp]
@@ -221,6 +223,6 @@ def test_a_verified_edit_is_in_the_real_nodes_own_state(tmp_path, node, seed):
 
 
 @pytest.mark.parametrize("name", ["v0-gc-resets.pcap.gz", "v0-bad-cluster.pcap", "v0-v1-mixed-fragmented.pcap.gz"])
-def test_an_unedited_capture_is_verified_without_warnings(node, name):
+def test_unedited_capture_is_verified_without_warnings(node, name):
     result = replay_captures(PCAPS / name, node.address, cluster_id="laptop", to_loopback=True, asap=True)
     assert (result.verified, result.warnings) == (True, [])

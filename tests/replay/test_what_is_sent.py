@@ -28,7 +28,7 @@ QUICKWIT = PCAPS / "quickwit-healthy.pcap.gz"
 HOME = ["--cluster-id", "laptop", "--to-loopback", "--asap", "--until", "+2"]
 
 
-def test_every_process_sends_what_the_file_shows(tmp_path: Path) -> None:
+def test_replay_to_sends_what_replay_w_writes_with_any_hash_seed(tmp_path: Path) -> None:
     assert run("replay", "-w", tmp_path / "out", *HOME, QUICKWIT).returncode == 0
     written = [message.data for message in read_messages(tmp_path / "out")]
     for seed in "12":
@@ -39,7 +39,7 @@ def test_every_process_sends_what_the_file_shows(tmp_path: Path) -> None:
         assert [data for data in taken if data not in (syn(0, "laptop"), syn(1, "laptop"))] == written
 
 
-def test_a_file_for_a_node_lacks_what_the_node_would_not_get(tmp_path: Path) -> None:
+def test_replay_w_with_to_applies_the_address_guard(tmp_path: Path) -> None:
     done = run("replay", "--to", "127.0.0.1:7280", "-w", tmp_path / "out", "--type", "Syn", QUICKWIT)
     assert "all messages were skipped" in done.stderr
 
@@ -53,7 +53,9 @@ def exchange(out: CaptureWriter, cluster: str, name: str, address: str, after: i
 
 
 @pytest.mark.parametrize("options", [[], ["--allow-remote"]])
-def test_ignored_deltas_are_reported_unless_the_node_has_the_versions(node: FreshNode, options, tmp_path: Path) -> None:
+def test_ignored_deltas_are_reported_until_the_node_has_their_versions(
+    node: FreshNode, options, tmp_path: Path
+) -> None:
     with CaptureWriter(late := tmp_path / "late.pcapng") as out:
         exchange(out, "laptop", "old", node.address, after=5)
     done = run("replay", "--to", node.address, *options, late)
@@ -64,12 +66,12 @@ def test_ignored_deltas_are_reported_unless_the_node_has_the_versions(node: Fres
     assert run("replay", "--to", node.address, *options, late).stderr == ""
 
 
-def test_a_capture_from_the_start_has_no_gaps() -> None:
+def test_capture_without_gaps_causes_no_warning() -> None:
     with mock_node("laptop") as (address, _):
         assert run("replay", "--to", address, "--cluster-id", "laptop", "--asap", THREE_NODES_PCAP).stderr == ""
 
 
-def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_path: Path, monkeypatch) -> None:
+def test_node_too_large_to_answer_only_gets_its_own_cluster(peer: Path, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(cluster_guard, "TIMEOUT", 0.25)
     keys = {f"k{number}": random.Random(number).randbytes(12).hex() for number in range(6000)}
     config = {"version": "0.9", "node_id": "large", "cluster_id": "own", "interval": 600000, "keys": keys}

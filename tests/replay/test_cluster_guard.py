@@ -32,7 +32,7 @@ def part(path: Path, start: int, end: int) -> Path:
 
 
 @pytest.mark.parametrize("options", [[], ["--cluster-id", "typo"], ["--type", "SynAck,Ack"], ["--since", "+1"]])
-def test_a_real_node_of_another_cluster_learns_nothing(node: FreshNode, options: list[str]) -> None:
+def test_real_node_stores_nothing_from_another_cluster(node: FreshNode, options: list[str]) -> None:
     done = run("replay", "--to", node.address, "--asap", *options, THREE_NODES_PCAP)
     assert done.returncode == 1
     assert "SynAck or Ack messages: the node is not in cluster" in done.stderr
@@ -40,7 +40,7 @@ def test_a_real_node_of_another_cluster_learns_nothing(node: FreshNode, options:
     assert node.stored_keys() == {}
 
 
-def test_of_two_clusters_the_node_gets_its_own(tmp_path: Path) -> None:
+def test_node_only_gets_syn_acks_and_acks_from_its_own_cluster(tmp_path: Path) -> None:
     other = tmp_path / "other.pcapng"
     own = part(tmp_path / "own.pcapng", 0, 30)
     moves = [word for n in "123" for word in ("--map-addr", f"127.0.0.{n}=127.9.0.{n}")]
@@ -54,7 +54,7 @@ def test_of_two_clusters_the_node_gets_its_own(tmp_path: Path) -> None:
     assert "the node is not in cluster 'other'" in done.stderr
 
 
-def test_a_capture_that_begins_within_an_exchange_is_sent_whole(tmp_path: Path) -> None:
+def test_capture_that_starts_mid_handshake_is_sent_in_full(tmp_path: Path) -> None:
     first = next(n for n, captured in enumerate(CAPTURED) if captured.message.type == "SynAck")
     with mock_node(THREE_NODES_CLUSTER_ID) as (address, _):
         done = run("replay", "--to", address, "--asap", part(tmp_path / "late.pcapng", first, first + 30))
@@ -62,7 +62,7 @@ def test_a_capture_that_begins_within_an_exchange_is_sent_whole(tmp_path: Path) 
     assert done.stdout.startswith("sent        30 messages")
 
 
-def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
+def test_lone_ack_is_skipped_without_cluster_id(tmp_path: Path) -> None:
     with CaptureWriter(path := tmp_path / "ack.pcapng") as out:
         out.datagram(LOOPBACK_ENDPOINTS, encode(Ack()), 10**18)
     with mock_node("c") as (address, taken):
@@ -74,7 +74,7 @@ def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_stalled_node_gets_only_syns(
+def test_stalled_node_only_gets_syns(
     udp_receiver: UdpReceiver, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cluster_guard, "TIMEOUT", 0.01)
@@ -85,7 +85,7 @@ def test_a_stalled_node_gets_only_syns(
 
 
 @pytest.mark.long
-def test_a_program_that_reads_and_never_answers_gets_everything() -> None:
+def test_sink_that_reads_but_never_answers_gets_every_message() -> None:
     with mock_node(THREE_NODES_CLUSTER_ID, max_answers=0) as (address, taken):
         done = run("replay", "--to", address, "--asap", THREE_NODES_PCAP)
     assert taken[-500:] == [captured.data for captured in CAPTURED[-500:]]
@@ -94,14 +94,14 @@ def test_a_program_that_reads_and_never_answers_gets_everything() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("types", ["Syn,SynAck,Ack", "Ack"])
-def test_a_node_that_stops_answering_is_a_failure(types: str) -> None:
+def test_node_that_stops_answering_fails_the_replay(types: str) -> None:
     with mock_node(THREE_NODES_CLUSTER_ID, max_answers=20) as (address, _):
         done = run("replay", "--to", address, "--asap", "--type", types, THREE_NODES_PCAP)
     assert done.returncode == 1
     assert "stopped answering during the replay" in done.stderr
 
 
-def test_a_node_that_reads_nothing_is_waited_for_once(
+def test_window_waits_only_once_for_a_node_that_does_not_read(
     udp_receiver: UdpReceiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     waits = []
@@ -114,7 +114,7 @@ def test_a_node_that_reads_nothing_is_waited_for_once(
 
 
 @pytest.mark.long
-def test_whole_packets_give_a_listening_node_nothing_of_another_cluster(node: FreshNode, tmp_path: Path) -> None:
+def test_as_captured_gives_a_real_node_nothing_from_another_cluster(node: FreshNode, tmp_path: Path) -> None:
     try:
         socket.socket(socket.AF_PACKET, socket.SOCK_RAW).close()
     except (AttributeError, PermissionError):

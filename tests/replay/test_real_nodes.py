@@ -54,13 +54,13 @@ def replayed(node: FreshNode, capture: Path, **changes: Any) -> Tally:
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v1-five-nodes.pcap", "v0-large-fragmented.pcap.gz"])
-def test_a_fresh_node_holds_what_the_capture_carried(node: FreshNode, name: str) -> None:
+def test_fresh_node_stores_all_keys_of_a_capture(node: FreshNode, name: str) -> None:
     replayed(node, PCAPS / name, version=0 if node.version == "0.10" else None)
     expected = keys_in_capture(PCAPS / name)
     wait_until_equal(node.stored_keys, expected)
 
 
-def test_a_node_holds_renamed_members_under_their_new_names(node: FreshNode) -> None:
+def test_node_stores_renamed_members_under_their_new_names(node: FreshNode) -> None:
     addresses = parse_address_mapping(["127.0.0.1=127.1.0.1", "127.0.0.1:9=::1"])
     replayed(node, THREE_NODES_PCAP, new_generation=True, nodes={"node-0": "indexer"}, addresses=addresses)
     expected = keys_in_capture(THREE_NODES_PCAP)
@@ -68,7 +68,7 @@ def test_a_node_holds_renamed_members_under_their_new_names(node: FreshNode) -> 
     wait_until_equal(node.stored_keys, expected)
 
 
-def test_a_capture_from_the_middle_is_taken_when_gaps_are_filled(node: FreshNode, tmp_path: Path) -> None:
+def test_node_accepts_a_capture_that_starts_late_only_with_fill_gaps(node: FreshNode, tmp_path: Path) -> None:
     whole = list(read_messages(PCAPS / "v0-ipv6.pcap"))
     late = tmp_path / "late.pcapng"
     with CaptureWriter(late) as out:
@@ -89,7 +89,7 @@ def test_a_capture_from_the_middle_is_taken_when_gaps_are_filled(node: FreshNode
 
 
 @pytest.mark.long
-def test_answers_are_counted_and_shown(peer: Path) -> None:
+def test_replay_json_prints_every_answer_that_it_counts(peer: Path) -> None:
     node = FreshNode(peer, "0.13")
     try:
         done = run(
@@ -112,7 +112,7 @@ def test_answers_are_counted_and_shown(peer: Path) -> None:
 
 
 @pytest.mark.long
-def test_what_the_node_does_not_hold_is_told(peer: Path, tmp_path: Path) -> None:
+def test_replay_verify_lists_the_keys_that_the_node_is_missing(peer: Path, tmp_path: Path) -> None:
     node = FreshNode(peer, "0.13")
     try:
         options = ("--verify", "--to", node.address, "--asap", "--cluster-id", "laptop")
@@ -130,7 +130,7 @@ def test_what_the_node_does_not_hold_is_told(peer: Path, tmp_path: Path) -> None
         node.close()
 
 
-def test_differences_are_members_and_keys_that_are_missing_or_older() -> None:
+def test_differences_lists_missing_and_outdated_keys() -> None:
     node = ChitchatId("a", 1, "127.0.0.1:1")
     ops = [KeyValueOp("k", "v", 3, "Set"), KeyValueOp("gone", "", 4, "Delete"), KeyValueOp("new", "", 5, "Set")]
     data = encode(syn_ack([entry(node)], section(node, ops)))

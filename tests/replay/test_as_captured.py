@@ -41,7 +41,7 @@ def one_message(path: Path, link: str) -> Path:
 
 
 @pytest.mark.parametrize("link", LINKS)
-def test_a_host_on_ethernet_receives_packets_of_any_capture(namespaces: None, link: str, tmp_path: Path) -> None:
+def test_as_captured_reaches_an_ethernet_host_from_any_link_type(namespaces: None, link: str, tmp_path: Path) -> None:
     words = ["--as-captured", "--allow-remote", "-i", VETH, one_message(tmp_path / "in", link)]
     with (
         linked_namespaces(["10.77.0.9/24"], ["10.77.0.2/24"]) as (near, far),
@@ -66,7 +66,7 @@ print(packet[0], len(packet))
 
 
 @pytest.mark.long
-def test_a_tunnel_gets_plain_ip_and_nothing_while_it_is_down(namespaces: None, tmp_path: Path) -> None:
+def test_as_captured_sends_bare_ip_to_a_tun_device_once_it_is_up(namespaces: None, tmp_path: Path) -> None:
     words = ["--as-captured", "--allow-remote", "-i", "t0", one_message(tmp_path / "in", "loopback")]
     with namespace() as command_prefix:
         done = subprocess.run(

@@ -25,7 +25,7 @@ def use_functions(node):
 
 @pytest.mark.parametrize("has_writer", [False, True])
 @pytest.mark.parametrize("in_thread", [False, True])
-def test_a_quiet_pipe_ends_at_the_time_limit_without_an_alarm(tmp_path, udp_receiver, has_writer, in_thread):
+def test_time_limit_on_an_idle_pipe_does_not_use_sigalrm(tmp_path, udp_receiver, has_writer, in_thread):
     os.mkfifo(pipe := tmp_path / "pipe")
     before = signal.getsignal(signal.SIGALRM), signal.getitimer(signal.ITIMER_REAL)[0] > 0
     with ExitStack() as opened:
@@ -38,14 +38,14 @@ def test_a_quiet_pipe_ends_at_the_time_limit_without_an_alarm(tmp_path, udp_rece
     assert (signal.getsignal(signal.SIGALRM), signal.getitimer(signal.ITIMER_REAL)[0] > 0) == before
 
 
-def test_the_garbage_collector_is_left_alone(monkeypatch):
+def test_api_does_not_change_garbage_collector_settings(monkeypatch):
     for name in ("freeze", "unfreeze", "disable", "set_threshold"):
         monkeypatch.setattr(gc, name, lambda *_: pytest.fail("the collector was changed"))
     with mock_node(THREE_NODES_CLUSTER_ID) as (node, _):
         use_functions(node)
 
 
-def test_functions_work_in_a_thread_with_thousands_of_open_files():
+def test_api_works_in_a_thread_with_thousands_of_open_files():
     import resource
 
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
