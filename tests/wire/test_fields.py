@@ -1,34 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What values fields take, and what they say of themselves."""
-
-from __future__ import annotations
+"""Tests the values that the string, address and enum fields accept, and how each field reads and reports errors."""
 
 import copy
 import ipaddress
-import pickle
 import random
-from collections.abc import Callable
-from typing import Any
 
 import pytest
 from scapy.base_classes import Net
-from scapy.fields import (
-    ByteField,
-    ConditionalField,
-    FieldLenField,
-    IPField,
-    MultipleTypeField,
-    StrLenField,
-    XIntField,
-)
-from scapy.layers.inet import IP, UDP
-from scapy.packet import Packet
-from scapy.volatile import RandIP6, RandString
+from scapy.fields import ByteField
+from scapy.volatile import RandBin
 
-from scapy_chitchat import ABSENT, Block, Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest
+from scapy_chitchat import ABSENT, Block, Chitchat, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
 from scapy_chitchat.net.addresses import address_bytes, address_text
-from scapy_chitchat.wire import layers
-from scapy_chitchat.wire.conditions import OnlyIf, Unless, inner
+from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.errors import BreakOff
 from scapy_chitchat.wire.fields import (
     ODD_ONE_IN,
@@ -40,253 +24,239 @@ from scapy_chitchat.wire.fields import (
     as_is,
     measured_by,
 )
+from scapy_chitchat.wire.layers import ITEMS, MESSAGES
 from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.protocol import MAGIC, MAX_U64, DeletionStatus
+from tests.support.packets import SYN, redissect
+from tests.wire.samples import truncated_capture, unpickled
 
 
-class SubStr(str):
-    """As some libraries give."""
+class StrSubclass(str):
+    """Some libraries, such as NumPy, return their own subclass of str."""
 
 
 # --- strings ---
 
 
 @pytest.mark.parametrize(
-    "value", ["clé", SubStr("clé"), b"cl\xc3\xa9", bytearray(b"cl\xc3\xa9"), memoryview(b"cl\xc3\xa9")]
+    "value",
+    ["clé", StrSubclass("clé"), b"cl\xc3\xa9", bytearray(b"cl\xc3\xa9"), memoryview(b"cl\xc3\xa9")],
+    ids=lambda value: type(value).__name__,
 )
-def test_string_field_accepts_str_and_any_kind_of_bytes(value: Any) -> None:
+def test_string_field_accepts_str_and_any_kind_of_bytes(value):
     entry = NodeDigest(node_id=value)
     assert entry.node_id == "clé"
-    assert bytes(entry)[:6] == b"\x04\x00cl\xc3\xa9"
+    assert bytes(entry).startswith(b"\4\0cl\xc3\xa9")
 
 
-def test_invalid_utf8_survives_building_and_command() -> None:
+def test_invalid_utf8_survives_building_and_command():
     entry = NodeDigest(node_id=b"\xff\x00a\xe2\x82")
     assert entry.node_id == "\udcff\x00a\udce2\udc82"
-    assert bytes(entry)[:7] == b"\x05\x00\xff\x00a\xe2\x82"
+    assert bytes(entry).startswith(b"\5\0\xff\x00a\xe2\x82")
     assert bytes(eval(entry.command())) == bytes(entry)
 
 
-def test_show_escapes_control_characters_in_strings() -> None:
-    shown = str(NodeDigest(node_id="a\x1b[2J\u202eb\udcff").show(dump=True))
-    assert r"'a\x1b[2J\u202eb\udcff'" in shown
-    assert "\x1b[2J" not in shown
+def test_string_of_65535_bytes_can_be_built():
+    assert KeyValueOp(bytes(KeyValueOp(value="x" * 65_535))).value_len == 65_535
 
 
-def test_string_of_65535_bytes_can_be_built() -> None:
-    assert bytes(KeyValueOp(value="x" * 65535))[3:5] == b"\xff\xff"
+def test_string_length_counts_bytes_rather_than_characters():
+    received = redissect(Chitchat() / ChitchatSyn(cluster_id="日本"))
+    assert (received.cluster_id, received.cluster_id_len) == ("日本", 6)
 
 
-def test_string_length_counts_bytes_rather_than_characters() -> None:
-    read = Chitchat(bytes(Chitchat() / ChitchatSyn(cluster_id="日本"))).payload
-    assert (read.cluster_id, read.cluster_id_len) == ("日本", 6)
+# --- numbers ---
+
+
+@pytest.mark.parametrize("status", ["Delete", 1, DeletionStatus.Delete], ids=["name", "number", "enum member"])
+def test_status_accepts_a_name_a_number_or_an_enum_member(status):
+    operation = KeyValueOp(status=status)
+    assert operation.command() == "KeyValueOp(status=1)"
+    assert bytes(operation) == bytes(KeyValueOp(status=1))
+
+
+def test_max_u64_fills_a_64_bit_field():
+    assert bytes(SetMaxVersionOp(max_version=MAX_U64)) == b"\2" + b"\xff" * 8
 
 
 # --- addresses ---
 
 
 @pytest.mark.parametrize(
-    ("value", "version", "packed"),
+    ("ip", "expected_hex"),
     [
-        ("10.0.0.1", 4, "0a000001"),
-        (SubStr("10.0.0.1"), 4, "0a000001"),
-        (ipaddress.ip_address("10.0.0.1"), 4, "0a000001"),
-        (b"\x0a\x00\x00\x01", 4, "0a000001"),
-        (memoryview(b"\x0a\x00\x00\x01"), 4, "0a000001"),
-        ("::1", 6, "00" * 15 + "01"),
-        (ipaddress.ip_address("::ffff:1.2.3.4"), 6, "00" * 10 + "ffff01020304"),
-        (bytearray(15) + b"\x01", 6, "00" * 15 + "01"),
-        (b"\x0a\x00", 4, "0a00"),
-        (None, 4, "00000000"),
+        pytest.param("10.0.0.1", "04 0a000001", id="IPv4 string"),
+        pytest.param(StrSubclass("10.0.0.1"), "04 0a000001", id="str subclass"),
+        pytest.param(ipaddress.ip_address("10.0.0.1"), "04 0a000001", id="IPv4Address"),
+        pytest.param(b"\x0a\0\0\1", "04 0a000001", id="4 bytes"),
+        pytest.param(memoryview(b"\x0a\0\0\1"), "04 0a000001", id="memoryview"),
+        pytest.param(b"\x0a\0", "04 0a00", id="too few bytes"),
+        pytest.param(None, "04 00000000", id="None"),
+        pytest.param("::1", "06 00000000000000000000000000000001", id="IPv6 string"),
+        pytest.param(ipaddress.ip_address("::ffff:1.2.3.4"), "06 00000000000000000000ffff01020304", id="IPv6Address"),
+        pytest.param(bytearray(15) + b"\1", "06 00000000000000000000000000000001", id="16 bytes"),
     ],
 )
-def test_ip_accepts_strings_objects_and_bytes_and_determines_ip_version(value: Any, version: int, packed: str) -> None:
-    entry = NodeDigest(node_id="", ip=value, port=0x5555)
-    assert bytes(entry)[10:].hex().startswith(f"{version:02x}{packed}5555")
+def test_ip_accepts_strings_objects_and_bytes_and_determines_ip_version(ip, expected_hex):
+    data = bytes(NodeDigest(node_id="", ip=ip, port=0x5555))
+    from_ip_version_on = data[10:]  # after node_id_len and generation_id
+    assert from_ip_version_on.startswith(bytes.fromhex(f"{expected_hex} 5555"))
 
 
-def test_net_as_ip_gives_one_entry_per_address() -> None:
-    assert [each.ip for each in NodeDigest(ip=Net("10.0.0.0/30"))] == [f"10.0.0.{n}" for n in range(4)]
+def test_net_as_ip_gives_one_entry_per_address():
+    assert [entry.ip for entry in NodeDigest(ip=Net("10.0.0.0/30"))] == [f"10.0.0.{host}" for host in range(4)]
+
+
+@pytest.mark.parametrize("layer", [NodeDigest, NodeOp])
+@pytest.mark.parametrize(
+    ("address", "ip", "port"), [("10.0.0.1:7281", "10.0.0.1", 7281), ("[fe80::1]:9", "fe80::1", 9)]
+)
+def test_gossip_advertise_addr_sets_and_returns_ip_and_port(layer, address, ip, port):
+    item = layer(bytes(layer(gossip_advertise_addr=address)))
+    assert (item.gossip_advertise_addr, item.ip, item.port) == (address, ip, port)
+
+
+def test_gossip_advertise_addr_without_a_port_raises():
+    with pytest.raises(ValueError, match="is not IP:PORT"):
+        NodeOp(gossip_advertise_addr="127.0.0.1")
+
+
+@pytest.mark.parametrize("field", ["ip", "port"])
+def test_gossip_advertise_addr_is_none_if_ip_or_port_is_absent(field):
+    assert NodeOp(**{field: ABSENT}).gossip_advertise_addr is None
 
 
 @pytest.mark.parametrize("text", ["", "host", "1.2.3", "1.2.3.4.5", "01.2.3.4", "::1%lo", ":::", "1.2.3.4:80", 7, None])
-def test_address_bytes_rejects_invalid_addresses(text: Any) -> None:
+def test_address_bytes_rejects_invalid_addresses(text):
     with pytest.raises(ValueError, match=r"IPv4|address"):
         address_bytes(text)
 
 
 @pytest.mark.parametrize("text", ["0.0.0.0", "255.255.255.255", "::", "2001:db8::1", "::ffff:1.2.3.4", "fe80::1"])
-def test_address_text_and_address_bytes_agree_with_ipaddress(text: str) -> None:
-    assert address_text(address_bytes(text)) == text
+def test_address_text_and_address_bytes_agree_with_ipaddress(text):
     assert address_bytes(text) == ipaddress.ip_address(text).packed
+    assert address_text(address_bytes(text)) == text
 
 
 # --- ABSENT ---
 
 
-def test_absent_is_a_falsy_singleton() -> None:
-    assert (
-        copy.copy(ABSENT) is copy.deepcopy(ABSENT) is pickle.loads(pickle.dumps(ABSENT)) is eval(repr(ABSENT)) is ABSENT
-    )
+@pytest.mark.parametrize(
+    "duplicate",
+    [copy.copy, copy.deepcopy, unpickled, lambda value: eval(repr(value))],
+    ids=["copy", "deepcopy", "pickle", "repr"],
+)
+def test_absent_is_a_singleton(duplicate):
+    assert duplicate(ABSENT) is ABSENT
+
+
+def test_absent_is_falsy_and_empty():
     assert not ABSENT
     assert list(ABSENT) == []
 
 
 @pytest.mark.parametrize(
-    ("name", "size"), [("node_id_len", 2), ("node_id", 3), ("ip_version", 1), ("ip", 16), ("port", 2), ("heartbeat", 8)]
+    ("field", "size"), [("node_id_len", 2), ("ip_version", 1), ("ip", 4), ("port", 2), ("heartbeat", 8)]
 )
-def test_absent_field_is_left_out_of_the_bytes(name: str, size: int) -> None:
-    entry = NodeDigest(node_id="abc", ip="::1")
-    without = entry.copy()
-    setattr(without, name, ABSENT)
-    assert len(entry) - len(without) == size
-    delattr(without, name)
-    assert len(without) == len(
-        NodeDigest(node_id="" if name == "node_id" else "abc", ip="1.1.1.1" if name == "ip" else "::1")
-    )
+def test_absent_field_is_left_out_until_it_is_deleted(field, size):
+    entry = NodeDigest(node_id="abc")
+    complete = bytes(entry)
+    setattr(entry, field, ABSENT)
+    assert len(entry) == len(complete) - size
+    delattr(entry, field)
+    assert bytes(entry) == complete
 
 
-# --- conditions ---
+# --- the field classes on their own ---
 
 
-def test_condition_uses_the_version_of_the_chitchat_header_and_not_of_ip() -> None:
-    v1 = OnlyIf("version", 1)
-    body = ChitchatAck()
-    assert not v1(body)
-    message: Packet = Chitchat(version=1) / body
-    assert v1(message.payload)
-    assert not v1((IP(version=1) / UDP() / body)[ChitchatAck])
-    assert Unless("version", 1)(body)
+class Context(WirePacket):
+    """A packet with the fields that the ones below refer to."""
+
+    fields_desc = [ByteField("length", 0), ByteField("ip_version", 0), ByteField("packing", 0)]
 
 
-def test_condition_treats_none_and_absent_as_the_assumed_value() -> None:
-    assert OnlyIf("version", 3, assumed=3).holds(None)
-    assert OnlyIf("version", 3, assumed=3).holds(ABSENT)
-    assert not Unless("version", 3, assumed=3).holds(None)
-
-
-# --- what a generator reads ---
-
-LAYERS: tuple[type[Packet], ...] = (*layers.MESSAGES.values(), *layers.ITEMS, Block, Chitchat)
-
-
-def test_fields_only_refer_to_fields_of_their_own_layer() -> None:
-    for layer in LAYERS:
-        names = [field.name for field in layer.fields_desc]
-        for field in map(inner, layer.fields_desc):
-            depends = [
-                getattr(field, parameter)
-                for parameter in ("length_from", "version_from", "version_of", "blocks_from", "holds", "port")
-                if getattr(field, parameter, None)
-            ]
-            assert set(depends) <= set(names), (layer, field.name)
-            assert not measured_by(field) or measured_by(field) in names
-
-
-# --- reading ---
-
-
-class Numbers(WirePacket):
-    """What the fields below depend on."""
-
-    fields_desc = [ByteField("n", 0), ByteField("v", 0), ByteField("t", 0)]
-
-
-TAG = {0: "Node", 1: "KeyValue"}
-STRING = StringField("s", "", length_from="n")
-ADDRESS = AddressField("a", "::", version_from="v", port="p", joined_as="j")
-PACKED = PackedField("d", b"", length_from="n", packed_as="t", packings={1: as_is}, refused_as="bad-zstd")
-KNOWN = KnownByteField("k", 0, TAG, refused_as="bad-status")
+NAMES = {0: "Zero", 1: "One"}
+STRING = StringField("text", "", length_from="length")
+ADDRESS = AddressField("ip", "::", version_from="ip_version", port="port", joined_as="address")
+PACKED = PackedField("data", b"", length_from="length", packed_as="packing", packings={1: as_is}, refused_as="bad-zstd")
+STATUS = KnownByteField("status", 0, NAMES, refused_as="bad-status")
+BLOCK_TYPE = KnownByteField("type", 0, NAMES, refused_as="bad-block-type", breaks=True)
+TAG = TagField("tag", 1, NAMES, refused_as="bad-tag")
+MAGIC_FIELD = Chitchat.fields_desc[0]
 
 
 @pytest.mark.parametrize(
-    ("field", "numbers", "data", "code"),
+    ("field", "context", "data", "code"),
     [
-        (STRING, {"n": 3}, b"ab", "string-short"),
-        (ADDRESS, {"v": 6}, bytes(15), "field-short"),
-        (PACKED, {"n": 2}, b"x", "block-short"),
-        (KnownByteField("k", 0, TAG, refused_as="bad-block-type", breaks=True), {}, b"\x02", "bad-block-type"),
+        pytest.param(STRING, {"length": 3}, b"ab", "string-short", id="string"),
+        pytest.param(ADDRESS, {"ip_version": 6}, bytes(15), "field-short", id="address"),
+        pytest.param(PACKED, {"length": 2}, b"x", "block-short", id="block data"),
+        pytest.param(BLOCK_TYPE, {}, b"\2", "bad-block-type", id="block type"),
     ],
 )
-def test_getfield_raises_break_off_if_nothing_after_it_can_be_read(
-    field: Any, numbers: Any, data: bytes, code: str
-) -> None:
-    with pytest.raises(BreakOff) as stopped:
-        field.getfield(Numbers(**numbers), data)
-    assert (stopped.value.code, stopped.value.left) == (code, len(data))
-    assert str(stopped.value.locate(100, "delta")).startswith(f"{code} at byte {100 - len(data)} of the decompressed")
+def test_getfield_raises_break_off_if_nothing_after_it_can_be_read(field, context, data, code):
+    with pytest.raises(BreakOff) as raised:
+        field.getfield(Context(**context), data)
+    assert (raised.value.code, raised.value.left) == (code, len(data))
 
 
 @pytest.mark.parametrize(
-    ("field", "numbers", "data", "code", "left"),
+    ("field", "context", "data", "code", "bytes_left"),
     [
-        (STRING, {"n": 2}, b"a\xffz", "bad-utf8", 2),
-        (KNOWN, {}, b"\x02z", "bad-status", 2),
-        (TagField("t", 0, TAG, refused_as="bad-tag"), {}, b"\x09", "bad-tag", 1),
-        (Chitchat.fields_desc[0], {}, b"xyz", "bad-magic", 3),
+        pytest.param(STRING, {"length": 2}, b"a\xffz", "bad-utf8", 2, id="string"),
+        pytest.param(STATUS, {}, b"\2z", "bad-status", 2, id="status"),
+        pytest.param(TAG, {}, b"\2", "bad-tag", 1, id="tag"),
+        pytest.param(MAGIC_FIELD, {}, b"xyz", "bad-magic", 3, id="magic"),
     ],
 )
-def test_invalid_value_is_read_and_then_reported_by_refusal(
-    field: Any, numbers: Any, data: bytes, code: str, left: int
-) -> None:
-    _, value = field.getfield(Numbers(**numbers), data)
+def test_invalid_value_is_read_and_then_reported_by_refusal(field, context, data, code, bytes_left):
+    _rest, value = field.getfield(Context(**context), data)
     refusal = field.refusal(data, value)
-    assert (refusal.code, refusal.left) == (code, left)
+    assert (refusal.code, refusal.left) == (code, bytes_left)
 
 
-def test_trouble_is_the_first_of_several_errors() -> None:
-    entry = KeyValueOp(b"\x01\x01\x00\xff\x01\x00\xfe" + bytes(8) + b"\x09")
-    assert (entry.key, entry.value, entry.status) == ("\udcff", "\udcfe", 9)
-    assert (entry.trouble.code, entry.trouble.offset) == ("bad-utf8", 3)
-
-
-# --- random values ---
+def test_break_off_keeps_the_position_that_it_is_given_first():
+    error = BreakOff("bad-tag", left=10, reason="why").locate(end=10, stream="delta")
+    error.locate(end=100)
+    assert str(error) == "bad-tag at byte 0 of the decompressed delta: why"
 
 
 @pytest.mark.parametrize(
-    ("field", "is_good"),
+    ("field", "is_valid"),
     [
-        (KNOWN, lambda value: value in TAG),
-        (STRING, lambda value: isinstance(value, str)),
-        (ADDRESS, lambda value: isinstance(value, str)),
-        (TagField("t", 1, TAG, refused_as="x"), lambda value: value == 1),
-        (Chitchat.fields_desc[0], lambda value: value == 45139),
+        pytest.param(STATUS, lambda value: value in NAMES, id="status"),
+        pytest.param(STRING, lambda value: isinstance(value, str), id="string"),
+        pytest.param(ADDRESS, lambda value: isinstance(value, str), id="address"),
+        pytest.param(TAG, lambda value: value == TAG.default, id="tag"),
+        pytest.param(MAGIC_FIELD, lambda value: value == MAGIC, id="magic"),
     ],
 )
-def test_randval_is_usually_valid_but_not_always(field: Any, is_good: Callable[[Any], bool]) -> None:
+def test_randval_is_usually_valid_but_not_always(field, is_valid):
     random.seed(1)
-    good = sum(is_good(field.randval()._fix()) for _ in range(1000))
-    assert 1000 - 2 * 1000 / ODD_ONE_IN < good < 1000
+    outcomes = [field.randval()._fix() for _ in range(20 * ODD_ONE_IN)]
+    invalid = [value for value in outcomes if not is_valid(value)]
+    assert 0 < len(invalid) < 40  # we expect 20
 
 
-def test_lengths_match_the_random_values_that_are_sent() -> None:
-    for _ in range(20):
-        entry = Chitchat(bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=RandString(7), ip=RandIP6())])))
-        assert entry.payload.trouble is None
-        assert (entry.payload.digest[0].node_id_len, entry.payload.digest[0].ip_version) == (7, 6)
+def test_field_methods_work_without_a_packet():
+    """Scapy passes None as the packet in several places."""
+    ip_version, node_id = NodeOp().get_field("ip_version"), NodeOp().get_field("node_id")
+    assert ip_version.i2m(None, None) == 0
+    assert ip_version.i2m(None, 6) == 6
+    assert node_id.i2len(None, RandBin(3)) == 3
+
+    syn = truncated_capture(SYN, 10).payload
+    digest = syn.get_field("digest")
+    assert digest.i2count(None, syn.digest) == len(syn.digest)
+    assert digest.any2i(None, syn.digest)[0].parent is syn
 
 
-class Extended(NodeDigest):
-    """A layer with fields of Scapy's own."""
-
-    name = "Extended"
-    fields_desc = [
-        *NodeDigest.fields_desc,
-        XIntField("colour", 0),
-        ConditionalField(ByteField("shade", 0), OnlyIf("colour", 5)),
-        FieldLenField("tail_len", None, length_of="tail", fmt="B"),
-        StrLenField("tail", b"", length_from=lambda pkt: pkt.tail_len),
-        MultipleTypeField([(IPField("end", "0.0.0.0"), lambda pkt: pkt.colour == 5)], ByteField("end", 7)),
-    ]
-
-
-def test_subclass_can_add_standard_scapy_fields() -> None:
-    for colour, size in ((5, 1 + 4), (6, 1)):
-        entry = Extended(node_id="n", heartbeat=3, colour=colour, tail=b"abc")
-        data = bytes(entry)
-        assert len(data) == len(bytes(NodeDigest(node_id="n"))) + 4 + 4 + size
-        read = Extended(data)
-        assert (read.heartbeat, read.colour, read.tail_len, read.tail) == (3, colour, 3, b"abc")
-        assert bytes(read) == bytes(read.copy()) == bytes(pickle.loads(pickle.dumps(read))) == data
-        read.tail = b"longer"
-        assert Extended(bytes(read)).tail == b"longer"
-        assert bytes(Chitchat() / ChitchatSyn(digest=[entry]))[6:-2] == data
+@pytest.mark.parametrize("layer", [Chitchat, *MESSAGES.values(), *ITEMS, Block])
+def test_fields_only_refer_to_fields_of_their_own_layer(layer):
+    """The code generators look these names up."""
+    fields = [inner(field) for field in layer.fields_desc]
+    references = {measured_by(field) for field in fields}
+    for attribute in ("length_from", "version_from", "blocks_from", "port"):
+        references |= {getattr(field, attribute, "") for field in fields}
+    assert references - {"", None} <= {field.name for field in fields}

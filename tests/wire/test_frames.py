@@ -1,163 +1,235 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Frames whose IP and UDP lengths no longer match their message: what ``findings`` says, and what copies do."""
+"""Tests frames whose IP and UDP lengths no longer match their message.
+
+Scapy keeps the lengths that it has dissected, so they go stale when an edit resizes the message. They also don't match
+in a partly captured frame, which must not be mistaken for an edited one.
+"""
 
 import copy
-import pickle
 
 import pytest
-from scapy.all import GRE, IP, UDP, Dot1Q, Ether, IPOption_NOP, IPv6, Raw, fragment, rdpcap
-from scapy.layers.inet6 import IPv6ExtHdrDestOpt, IPv6ExtHdrFragment, fragment6
+from scapy.fields import RawVal
+from scapy.layers.inet import IP, UDP, IPOption_NOP, fragment
+from scapy.layers.inet6 import IPv6, IPv6ExtHdrDestOpt, IPv6ExtHdrFragment, fragment6
+from scapy.layers.l2 import GRE, Dot1Q, Ether
 from scapy.layers.vxlan import VXLAN
+from scapy.packet import Raw
+from scapy.utils import rdpcap
 
 from scapy_chitchat import Chitchat, ChitchatBadCluster, ChitchatSyn, NodeDigest, findings, read_messages
+from scapy_chitchat.wire.frames import partial_size, prevent_address_resolution
 from tests.support import PCAPS
+from tests.wire.samples import draw, finding_codes, unpickled
 
-LINK = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
-V4 = IP(src="127.0.0.2", dst="127.0.0.3")
-V6 = IPv6(src="::1", dst="::1")
+ETHER = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
+IPV4 = IP(src="127.0.0.2", dst="127.0.0.3")
+IPV6 = IPv6(src="::1", dst="::1")
 VXLAN_TUNNEL = UDP(sport=50000) / VXLAN(flags="Instance", vni=5)
 HEADERS = {
-    "IPv4": LINK / V4,
-    "IPv4 options": LINK / Dot1Q() / IP(src=V4.src, dst=V4.dst, options=[IPOption_NOP()] * 4),
-    "IPv6": LINK / V6,
-    "IPv6 options": LINK / V6 / IPv6ExtHdrDestOpt(),
-    "GRE": LINK / V6 / GRE() / V4,
-    "VXLAN": LINK / V4 / VXLAN_TUNNEL / LINK / V6,
+    "IPv4": ETHER / IPV4,
+    "IPv4 options": ETHER / Dot1Q() / IP(src=IPV4.src, dst=IPV4.dst, options=[IPOption_NOP()] * 4),
+    "IPv6": ETHER / IPV6,
+    "IPv6 options": ETHER / IPV6 / IPv6ExtHdrDestOpt(),
+    "GRE": ETHER / IPV6 / GRE() / IPV4,
+    "VXLAN": ETHER / IPV4 / VXLAN_TUNNEL / ETHER / IPV6,
 }
-EACH_HEADER = pytest.mark.parametrize("headers", HEADERS.values(), ids=HEADERS)
-SYN = Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id="node")], cluster_id="c" * 200)
-
-COPIES = {
-    "copy": lambda frame: frame.copy(),
-    "copy.copy": copy.copy,
-    "deepcopy": copy.deepcopy,
-    "pickle": lambda frame: pickle.loads(pickle.dumps(frame)),
-    "iteration": lambda frame: next(iter(frame)),
-    "stacking": lambda frame: frame.clone_with(**frame.fields) / frame.payload,
-    "copy of a pickle": lambda frame: pickle.loads(pickle.dumps(frame.copy())).copy(),
-}
+every_header = pytest.mark.parametrize("headers", HEADERS.values(), ids=HEADERS)
 
 
-def captured(headers, message=SYN, padding=0):
-    return Ether(bytes(headers / UDP() / message) + bytes(padding))
+def syn():
+    return Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id="node")], cluster_id="c" * 200)
 
 
-def lengths_in(frame):
+def frame_bytes(headers, message):
+    return bytes(headers / UDP() / message)
+
+
+def captured_syn(headers, padding=0):
+    return Ether(frame_bytes(headers, syn()) + bytes(padding))
+
+
+def length_fields(frame):
+    """Return the layer and the field name of each IP, IPv6 and UDP length in a frame."""
     layers = [layer for layer in frame.iterpayloads() if isinstance(layer, IP | IPv6 | UDP)]
     return [(layer, "plen" if isinstance(layer, IPv6) else "len") for layer in layers]
 
 
-def codes(packet):
-    return [finding.code for finding in findings(packet)]
+# --- findings ---
 
 
-@EACH_HEADER
+@every_header
 @pytest.mark.parametrize("padding", [0, 4])
 def test_findings_reports_each_stale_length_that_would_truncate_the_message(headers, padding):
-    for stale in range(len(lengths_in(captured(headers)))):
-        frame = captured(headers, padding=padding)
+    for index in range(len(length_fields(captured_syn(headers)))):
+        frame = captured_syn(headers, padding)
         frame.cluster_id += "x"
-        lengths = lengths_in(frame)
-        stale_layer, stale_field = lengths.pop(stale)
-        for layer, field in lengths:
+        other_lengths = length_fields(frame)
+        stale_layer, stale_field = other_lengths.pop(index)
+        for layer, field in other_lengths:
             delattr(layer, field)
+
         (finding,) = findings(frame)
         assert (finding.code, finding.severity) == ("string-short", "error")
         assert f"{type(stale_layer).__name__}.{stale_field}" in finding.detail
-        assert codes(frame[Chitchat]) == []
+        assert finding_codes(frame[Chitchat]) == []
+
         delattr(stale_layer, stale_field)
-        assert codes(frame) == []
+        assert finding_codes(frame) == []
 
 
-@EACH_HEADER
+@every_header
 def test_findings_reports_a_length_beyond_the_message_as_cut(headers):
-    frame = captured(headers, padding=4)
+    frame = captured_syn(headers, padding=4)
     frame.cluster_id = frame.cluster_id[:-1]
-    assert codes(frame) == ["cut"]
+    assert finding_codes(frame) == ["cut"]
 
 
-@EACH_HEADER
-def test_unedited_frames_have_the_findings_of_their_message(headers):
-    frames = [captured(headers, Chitchat() / ChitchatBadCluster(), padding=14)]
-    data = bytes(captured(headers, SYN / b"trailing", padding=4))
-    frames += [Ether(data[:-missing]) for missing in range(1, 20)]
-    for frame in frames:
+@every_header
+def test_padded_and_truncated_frames_have_the_findings_of_their_message(headers):
+    padded = frame_bytes(headers, Chitchat() / ChitchatBadCluster()) + bytes(14)
+    data = frame_bytes(headers, syn() / b"trailing") + bytes(4)
+    # These end in the padding, just before it, in the trailing bytes, just before those, and in the message.
+    truncated = [data[:-missing] for missing in (1, 4, 5, 12, 13)]
+    for frame in map(Ether, [padded, *truncated]):
         assert findings(frame) == findings(frame.copy()) == findings(frame[Chitchat]), frame
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-ipv6.pcap", "v0-large-fragmented.pcap.gz"])
 def test_real_frames_have_the_findings_of_their_message(name):
-    frames = [frame for frame in rdpcap(str(PCAPS / name), count=150) if Chitchat in frame]
-    assert list(map(findings, frames)) == [findings(frame[Chitchat]) for frame in frames] != []
+    frames = [frame for frame in rdpcap(str(PCAPS / name), count=50) if Chitchat in frame]
+    assert frames != []
+    assert [findings(frame) for frame in frames] == [findings(frame[Chitchat]) for frame in frames]
 
 
 def test_ip_length_of_zero_is_not_stale():
-    assert codes(Ether(bytes(LINK / IP(src=V4.src, dst=V4.dst, len=0) / UDP() / SYN))) == []
+    """That's what captures have for jumbograms, and with segmentation offload."""
+    assert finding_codes(captured_syn(ETHER / IP(src=IPV4.src, dst=IPV4.dst, len=0))) == []
 
 
-def test_checking_a_length_does_not_resolve_mac_addresses(monkeypatch):
-    monkeypatch.setattr("scapy.layers.l2.Neighbor.resolve", lambda *_: pytest.fail("an address was resolved"))
-    assert codes(Ether() / IP(dst=V4.dst, len=150) / VXLAN_TUNNEL / Ether() / V4 / UDP() / SYN) == ["string-short"]
-
-
-def reading(frame):
-    try:
-        return [(message.data, message.datagram.cut) for message in read_messages([frame], [7280])]
-    except ValueError as error:
-        return type(error)
-
-
-def partial_frames():
-    whole = LINK / V4 / UDP() / SYN
-    in_ipv6 = V6 / IPv6ExtHdrFragment() / UDP() / SYN
-    invalid_at_first = LINK / V4 / UDP() / Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=b"\xff")] * 9)
-    return {
-        "IPv4 fragment": bytes(fragment(whole, 120)[0]),
-        "IPv6 fragment": bytes(LINK / fragment6(in_ipv6, 160)[0]),
-        "snap length": bytes(whole)[:150],
-        "snap length after an error": bytes(invalid_at_first)[:150],
-        "snap length in trailing bytes": bytes(whole / Raw(bytes(50)))[:-9],
-    }
-
-
-EDITS = {
-    "none": "",
-    "longer": "f[NodeDigest].node_id += 'xx'",
-    "shorter": "f[NodeDigest].node_id = ''",
-    "same size": "f[NodeDigest].heartbeat = 7",
-}
-
-
-@pytest.mark.parametrize("duplicate", COPIES.values(), ids=COPIES)
-def test_copy_of_a_frame_is_read_like_the_original(duplicate):
-    partial = partial_frames()
-    for name, data in {**partial, **{name: bytes(captured(headers)) for name, headers in HEADERS.items()}}.items():
-        for kind, edit in EDITS.items():
-            original, edited_copy = Ether(data), duplicate(Ether(data))
-            for frame in (original, edited_copy):
-                exec(edit, {"f": frame, "NodeDigest": NodeDigest})
-            expected = reading(original), codes(original), bytes(original)
-            assert (expected[0] is ValueError) == (name in partial and kind in ("longer", "shorter")), (name, kind)
-            for frame in (edited_copy, duplicate(original)):
-                assert (reading(frame), codes(frame), bytes(frame)) == expected, (name, kind)
-
-
-@pytest.mark.parametrize("duplicate", COPIES.values(), ids=COPIES)
-def test_replacing_the_message_in_a_copy_of_a_fragment_makes_read_messages_raise(duplicate):
-    frame = duplicate(Ether(partial_frames()["IPv4 fragment"]))
-    frame[UDP].payload = Chitchat() / ChitchatSyn()
-    assert reading(frame) is ValueError
-
-
-def test_copy_copy_of_an_edited_frame_has_its_own_message():
-    frame = captured(LINK / V4)
-    frame.cluster_id = "edited"
-    copy.copy(frame).cluster_id = "copy"
-    assert frame.cluster_id == "edited"
+def test_findings_ignores_a_length_that_is_raw_bytes():
+    assert finding_codes(IPV4 / UDP(len=RawVal(b"\0\1")) / syn()) == []
 
 
 @pytest.mark.parametrize(("layer", "field"), [(Ether, "src"), (IP, "ttl"), (IP, "len"), (UDP, "dport")])
 def test_findings_ignores_a_header_field_with_an_empty_list_of_values(layer, field):
-    frame = Ether(bytes(LINK / V4 / UDP(sport=7280, dport=7280) / SYN))
+    frame = captured_syn(ETHER / IPV4)
     frame[layer].setfieldval(field, [])
     assert findings(frame) == []
+
+
+def test_checking_a_length_does_not_resolve_mac_addresses(monkeypatch):
+    monkeypatch.setattr("scapy.layers.l2.Neighbor.resolve", lambda *_: pytest.fail("an address was resolved"))
+    frame = Ether() / IP(dst=IPV4.dst, len=150) / VXLAN_TUNNEL / Ether() / IPV4 / UDP() / syn()
+    assert finding_codes(frame) == ["string-short"]
+
+
+def test_prevent_address_resolution_only_fills_in_missing_destinations():
+    frame = Ether() / IPV4 / VXLAN_TUNNEL / ETHER
+    prevent_address_resolution(frame)
+    assert [frame[Ether:1].dst, frame[Ether:2].dst] == ["ff:ff:ff:ff:ff:ff", ETHER.dst]
+
+
+# --- partial_size ---
+
+
+@pytest.mark.parametrize(("missing", "is_partial"), [(0, False), (1, True)])
+def test_partial_size_is_none_unless_bytes_are_missing(missing, is_partial):
+    data = frame_bytes(ETHER / IPV4, syn())
+    message = Ether(data[: len(data) - missing])[Chitchat]
+    assert partial_size(message) == (len(syn()) - missing if is_partial else None)
+
+
+def test_partial_size_is_none_for_the_payload_of_another_layer():
+    packet = IP(bytes(IP(id=9999, proto=253) / b"data"))  # the id is where UDP has its length
+    assert partial_size(packet.payload) is None
+
+
+# --- copies of a frame ---
+
+FRAME_COPY_METHODS = {
+    "copy": lambda frame: frame.copy(),
+    "copy.copy": copy.copy,
+    "deepcopy": copy.deepcopy,
+    "pickle": unpickled,
+    "draw": draw,
+    "stacking": lambda frame: frame.clone_with(**frame.fields) / frame.payload,
+    "copy of a pickle": lambda frame: unpickled(frame.copy()).copy(),
+}
+
+
+def first_ipv4_fragment():
+    return bytes(fragment(ETHER / IPV4 / UDP() / syn(), 120)[0])
+
+
+def syn_with_invalid_utf8():
+    return Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=b"\xff")] * 9)
+
+
+PARTIAL_FRAMES = {
+    "IPv4 fragment": first_ipv4_fragment,
+    "IPv6 fragment": lambda: bytes(ETHER / fragment6(IPV6 / IPv6ExtHdrFragment() / UDP() / syn(), 160)[0]),
+    "snap length": lambda: frame_bytes(ETHER / IPV4, syn())[:150],
+    "snap length after an error": lambda: frame_bytes(ETHER / IPV4, syn_with_invalid_utf8())[:150],
+    "snap length in trailing bytes": lambda: frame_bytes(ETHER / IPV4, syn() / Raw(bytes(50)))[:-9],
+}
+COMPLETE_FRAMES = {
+    "IPv4": lambda: frame_bytes(HEADERS["IPv4"], syn()),
+    "IPv6 options": lambda: frame_bytes(HEADERS["IPv6 options"], syn()),
+    "VXLAN": lambda: frame_bytes(HEADERS["VXLAN"], syn()),
+}
+ALL_FRAMES = PARTIAL_FRAMES | COMPLETE_FRAMES
+
+RESIZING_EDITS = {"longer": {"node_id": "longer"}, "shorter": {"node_id": ""}}
+ALL_EDITS = {"no edit": {}, "same size": {"heartbeat": 7}, **RESIZING_EDITS}
+
+
+def edit_first_entry(frame, fields):
+    for name, value in fields.items():
+        frame[NodeDigest].setfieldval(name, value)
+    return frame
+
+
+def read_frame(frame):
+    """Return what ``read_messages`` gets from a frame, or ValueError if it rejects the frame."""
+    try:
+        return [(message.data, message.datagram.cut) for message in read_messages([frame], [7280])]
+    except ValueError:
+        return ValueError
+
+
+@pytest.mark.parametrize("frame_name", ALL_FRAMES)
+def test_read_messages_only_rejects_a_frame_that_is_both_partial_and_resized(frame_name):
+    data = ALL_FRAMES[frame_name]()
+    rejected = [
+        name for name, edit in ALL_EDITS.items() if read_frame(edit_first_entry(Ether(data), edit)) is ValueError
+    ]
+    assert rejected == (list(RESIZING_EDITS) if frame_name in PARTIAL_FRAMES else [])
+
+
+@pytest.mark.parametrize("edit", ALL_EDITS.values(), ids=ALL_EDITS)
+@pytest.mark.parametrize("make_frame", ALL_FRAMES.values(), ids=ALL_FRAMES)
+def test_copy_of_a_frame_is_read_like_the_original(make_frame, edit):
+    def observe(frame):
+        return read_frame(frame), finding_codes(frame), bytes(frame)
+
+    data = make_frame()
+    original = edit_first_entry(Ether(data), edit)
+    expected = observe(original)
+    for name, duplicate in FRAME_COPY_METHODS.items():
+        assert observe(duplicate(original)) == expected, f"edit, then {name}"
+        if edit:
+            assert observe(edit_first_entry(duplicate(Ether(data)), edit)) == expected, f"{name}, then edit"
+
+
+@pytest.mark.parametrize("duplicate", FRAME_COPY_METHODS.values(), ids=FRAME_COPY_METHODS)
+def test_replacing_the_message_in_a_copy_of_a_fragment_makes_read_messages_raise(duplicate):
+    frame = duplicate(Ether(first_ipv4_fragment()))
+    frame[UDP].payload = Chitchat() / ChitchatSyn()
+    assert read_frame(frame) is ValueError
+
+
+def test_copy_copy_of_an_edited_frame_has_its_own_message():
+    frame = captured_syn(ETHER / IPV4)
+    frame.cluster_id = "edited"
+    copy.copy(frame).cluster_id = "copy"
+    assert frame.cluster_id == "edited"

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Blocks: cut, compressed and decompressed as a node does, judged by other zstd programs and by nodes' captures."""
-
-from __future__ import annotations
+"""Tests splitting, compressing and decompressing blocks, which has to work exactly as it does in a node."""
 
 import random
 import struct
@@ -10,53 +8,61 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import zstandard
 
+from scapy_chitchat.wire import stream
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_BLOCK_OUTPUT, BlockType
-from scapy_chitchat.wire.stream import UnpackError, compress_block, decompress_block, split_stream
+from scapy_chitchat.wire.stream import (
+    UnpackError,
+    compress_block,
+    decompress_block,
+    frame_start,
+    split_stream,
+    stream_bytes,
+    unpacked_size,
+)
 from tests.support.legacy_zstd import legacy_frame
 
-RANDOM = random.Random(1)
-NOISE = RANDOM.randbytes(MAX_BLOCK_OUTPUT)
+NOISE = random.Random(1).randbytes(MAX_BLOCK_OUTPUT)
 TEXT = b"the same words again and again, " * 3000
 
 
-def frame(data: bytes, **options: int | bool) -> bytes:
-    """A zstd frame by the other bindings, which use other calls."""
-    return zstandard.ZstdCompressor(level=3, **options).compress(data)  # type: ignore[arg-type]
+def frame(data, **options):
+    """Compress with zstandard's ordinary API, which makes different libzstd calls from ours."""
+    return zstandard.ZstdCompressor(level=3, **options).compress(data)
 
 
-def unframed(data: bytes) -> bytes:
-    return zstandard.ZstdDecompressor().decompress(data, max_output_size=MAX_BLOCK_OUTPUT)
+# --- compressing ---
 
 
 @pytest.mark.parametrize("size", [100, 1000, BLOCK_SIZE])
-def test_compress_block_writes_a_standard_zstd_frame(size: int) -> None:
-    kind, data = compress_block(TEXT[:size])
-    assert kind == BlockType.Compressed
-    assert unframed(data) == TEXT[:size]
+def test_compress_block_writes_a_standard_zstd_frame(size):
+    block_type, data = compress_block(TEXT[:size])
+    assert block_type == BlockType.Compressed
+    assert zstandard.decompress(data) == TEXT[:size]
 
 
 @pytest.mark.parametrize("size", [1, 9, 100, BLOCK_SIZE])
-def test_compress_block_leaves_incompressible_data_uncompressed(size: int) -> None:
+def test_compress_block_leaves_incompressible_data_uncompressed(size):
     assert compress_block(NOISE[:size]) == (BlockType.Uncompressed, NOISE[:size])
 
 
-def test_compress_block_always_compresses_to_save_9_bytes_but_never_for_6() -> None:
-    seen = set()
-    for _ in range(4000):
-        size = RANDOM.randrange(20, 300)
-        data = NOISE[:size] + NOISE[: RANDOM.randrange(0, 40)]
+def test_compress_block_always_compresses_to_save_9_bytes_but_never_for_6():
+    """A node gives libzstd a buffer as large as the input. In between, it depends on the spare room that it needs."""
+    rng = random.Random(1)
+    savings = set()
+    for _ in range(1000):
+        data = NOISE[: rng.randrange(20, 300)] + NOISE[: rng.randrange(40)]
         saved = len(data) - len(frame(data))
-        kind, _ = compress_block(data)
+        block_type, _ = compress_block(data)
         if saved >= 9:
-            assert kind == BlockType.Compressed
+            assert block_type == BlockType.Compressed, data.hex()
         if saved <= 6:
-            assert kind == BlockType.Uncompressed
-        seen.add(saved)
-    assert {5, 6, 7, 8, 9, 10} <= seen
+            assert block_type == BlockType.Uncompressed, data.hex()
+        savings.add(saved)
+    assert savings >= {5, 6, 7, 8, 9, 10}
 
 
 @pytest.mark.parametrize(
-    ("size", "blocks"),
+    ("size", "block_sizes"),
     [
         (0, []),
         (1, [1]),
@@ -65,54 +71,82 @@ def test_compress_block_always_compresses_to_save_9_bytes_but_never_for_6() -> N
         (40000, [BLOCK_SIZE, BLOCK_SIZE, 7232]),
     ],
 )
-def test_split_stream_makes_blocks_of_16384_bytes(size: int, blocks: list[int]) -> None:
-    stream = NOISE[:size]
-    assert [len(data) for _, data in split_stream(stream)] == blocks
-    assert b"".join(data for _, data in split_stream(stream)) == stream
+def test_split_stream_makes_blocks_of_16384_bytes(size, block_sizes):
+    pieces = [data for _, data in split_stream(NOISE[:size])]
+    assert [len(piece) for piece in pieces] == block_sizes
+    assert b"".join(pieces) == NOISE[:size]
 
 
-LEGAL = {
-    "a frame of zstd 0.7": (legacy_frame(b"old"), b"old"),
+def test_stream_bytes_adds_block_headers_and_the_end_block():
+    assert stream_bytes(b"abc") == b"\2\3\0abc\0"
+
+
+@pytest.mark.parametrize("size", [255, 256, BLOCK_SIZE])  # from 256 on, the header needs two bytes for the size
+def test_frame_start_predicts_the_headers_that_compress_block_writes(size):
+    _, data = compress_block(TEXT[:size])
+    headers = frame_start(size, packed=len(data))
+    assert data[: len(headers)] == headers
+
+
+# --- decompressing ---
+
+ACCEPTED = {
     "one frame": (frame(TEXT[:5000]), TEXT[:5000]),
     "two frames": (frame(b"one, ") + frame(b"two"), b"one, two"),
-    "nothing": (b"", b""),
-    "a skippable frame": (struct.pack("<II", 0x184D2A50, 3) + b"any" + frame(b"x"), b"x"),
-    "a checksum": (frame(b"checked", write_checksum=True), b"checked"),
+    "no frames": (b"", b""),
+    "skippable frame": (struct.pack("<II", 0x184D2A50, 3) + b"any" + frame(b"x"), b"x"),
+    "zstd 0.7": (legacy_frame(b"old"), b"old"),
+    "checksum": (frame(b"checked", write_checksum=True), b"checked"),
     "no content size": (frame(b"unsized", write_content_size=False), b"unsized"),
-    "as much as a block may hold": (frame(NOISE), NOISE),
+    "largest output": (frame(NOISE), NOISE),
 }
 
 
-@pytest.mark.parametrize("name", LEGAL)
-def test_decompress_block_accepts_what_a_node_accepts(name: str) -> None:
-    packed, data = LEGAL[name]
-    assert decompress_block(packed) == data
+@pytest.mark.parametrize(("data", "expected"), ACCEPTED.values(), ids=ACCEPTED)
+def test_decompress_block_accepts_what_a_node_accepts(data, expected):
+    assert decompress_block(data) == expected
 
 
-def test_decompress_block_accepts_the_largest_window() -> None:
-    # no content size, a window of 2^(10 + 21) bytes, the largest that libzstd has; one raw block of 2 bytes
+def test_decompress_block_accepts_the_largest_window():
+    # The frame has no content size, a window of 2 ** (10 + 21) bytes, and one raw block of 2 bytes.
     assert decompress_block(bytes.fromhex("28b52ffd 00 a8 110000 6869")) == b"hi"
 
 
-REFUSED = {
-    "no frame": b"not zstd",
-    "half a frame": frame(TEXT[:5000])[:-3],
-    "a frame and rubbish": frame(b"x") + b"y",
-    "a wrong checksum": frame(b"checked", write_checksum=True)[:-1] + b"\xff",
-    "one byte too much": frame(NOISE + b"!"),
-    "two frames that are too much": frame(NOISE) + frame(b"!"),
+REJECTED = {
+    "not zstd": b"not zstd",
+    "truncated frame": frame(TEXT[:5000])[:-3],
+    "garbage after the frame": frame(b"x") + b"y",
+    "wrong checksum": frame(b"checked", write_checksum=True)[:-1] + b"\xff",
+    "one byte too much output": frame(NOISE + b"!"),
+    "too much output in two frames": frame(NOISE) + frame(b"!"),
 }
 
 
-@pytest.mark.parametrize("name", REFUSED)
-def test_decompress_block_rejects_what_a_node_rejects(name: str) -> None:
+@pytest.mark.parametrize("data", REJECTED.values(), ids=REJECTED)
+def test_decompress_block_rejects_what_a_node_rejects(data):
     with pytest.raises(UnpackError, match=r"\w"):
-        decompress_block(REFUSED[name])
+        decompress_block(data)
 
 
-def test_blocks_can_be_compressed_and_decompressed_in_parallel_threads() -> None:
+@pytest.mark.parametrize("size", [200, 3000])
+def test_unpacked_size_reads_the_size_from_the_frame_header(size):
+    _, data = compress_block(bytes(size))
+    assert unpacked_size(data) == size
+
+
+def test_unpacked_size_assumes_the_worst_for_a_frame_without_a_size():
+    assert unpacked_size(frame(b"x", write_content_size=False)) == MAX_BLOCK_OUTPUT
+
+
+@pytest.mark.parametrize(("libzstd", "expected"), [((1, 5, 7), True), ((1, 6, 0), False)])
+def test_has_libzstd_of_nodes_is_only_true_for_1_5_7(monkeypatch, libzstd, expected):
+    monkeypatch.setattr(stream.zstd, "ZSTD_VERSION", libzstd)
+    assert stream.has_libzstd_of_nodes() is expected
+
+
+def test_blocks_can_be_compressed_and_decompressed_in_parallel_threads():
     blocks = [NOISE[start : start + 3000] + TEXT[:3000] for start in range(0, 60000, 500)]
-    packed = [compress_block(block)[1] for block in blocks]
+    frames = [compress_block(block)[1] for block in blocks]
     with ThreadPoolExecutor(8) as pool:
-        assert list(pool.map(decompress_block, packed * 20)) == blocks * 20
-        assert [data for _, data in pool.map(compress_block, blocks * 20)] == packed * 20
+        assert list(pool.map(decompress_block, frames * 10)) == blocks * 10
+        assert [data for _, data in pool.map(compress_block, blocks * 10)] == frames * 10

@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Every field of every message is cut short. The messages are built from the layers, so new fields are included."""
+"""Truncates every kind of message at every byte.
 
-from __future__ import annotations
-
-from collections.abc import Iterator
-from typing import Any
+The messages are generated from the layers, so a new field, operation, type or version is covered automatically.
+"""
 
 import pytest
 from scapy.fields import LELongField
@@ -15,30 +13,28 @@ from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import StringField
 from scapy_chitchat.wire.layers import MESSAGES
 from scapy_chitchat.wire.lists import BlocksField, ItemsField
-from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType, MessageType, ProtocolVersion, first_version
+from scapy_chitchat.wire.protocol import STREAM_LIMIT, ProtocolVersion, first_version
+from tests.wire.samples import end_block, first_error
 
-SHORT = {"too-short", "bad-type", "field-short", "string-short", "block-short"}
-"""The finding codes for missing bytes."""
-
-pytestmark = pytest.mark.parametrize(
-    ("version", "kind"),
-    [
-        pytest.param(version, kind, id=f"{version.name}-{kind.name}")
-        for kind in MESSAGES
-        for version in ProtocolVersion
-        if version >= first_version(kind)
-    ],
-)
+CODES_FOR_MISSING_BYTES = {"too-short", "bad-type", "field-short", "string-short", "block-short"}
 
 
-def filled(layer: Any, version: int, ip: str = "10.0.0.1") -> Any:
-    """Return a packet with a value in each string and number, and each kind of item with both IP versions."""
-    values: dict[str, object] = {}
-    for field in (inner(each) for each in layer.fields_desc if each is inner(each) or each.cond.holds(version)):
+def fields_in_version(layer, version):
+    return [inner(field) for field in layer.fields_desc if field is inner(field) or field.cond.holds(version)]
+
+
+def item_layers_in_version(field, version):
+    too_new = [field.by_tag[tag] for tag, min_version in field.first_versions.items() if min_version > version]
+    return [layer for layer in field.layers if layer not in too_new]
+
+
+def filled(layer, version, ip="10.0.0.1"):
+    """Return a packet with a value in each string and number. Its lists have each kind of item, with IPv4 and IPv6."""
+    values = {}
+    for field in fields_in_version(layer, version):
         if isinstance(field, ItemsField):
-            later = [field.by_tag[tag] for tag, first in field.first_versions.items() if first > version]
-            items = [item for item in field.layers if item not in later]
-            values[field.name] = [filled(item, version, each) for each in ("10.0.0.1", "::1") for item in items]
+            item_layers = item_layers_in_version(field, version)
+            values[field.name] = [filled(item, version, ip) for ip in ("10.0.0.1", "::1") for item in item_layers]
         elif isinstance(field, StringField):
             values[field.name] = "text"
         elif isinstance(field, LELongField):
@@ -48,41 +44,58 @@ def filled(layer: Any, version: int, ip: str = "10.0.0.1") -> Any:
     return layer(**values)
 
 
-def whole(version: ProtocolVersion, kind: MessageType) -> bytes:
-    return bytes(Chitchat(version=version) / filled(MESSAGES[kind], version))
+@pytest.fixture(
+    params=[
+        pytest.param((version, layer), id=f"{version.name} {message_type.name}")
+        for message_type, layer in MESSAGES.items()
+        for version in ProtocolVersion
+        if version >= first_version(message_type)
+    ]
+)
+def message(request):
+    """The bytes of a complete message of each type and version."""
+    version, layer = request.param
+    return bytes(Chitchat(version=version) / filled(layer, version))
 
 
-def with_cut_items(data: bytes) -> Iterator[bytes]:
-    """Yield the message with intact blocks, whose decompressed data ends at each byte within an item."""
-    for field in map(inner, Chitchat(data).payload.fields_desc):
-        packet = Chitchat(data)
-        if isinstance(field, BlocksField) and packet.payload.getfieldval(field.name):
-            before = b""
-            for item in map(bytes, packet.payload.getfieldval(field.holds)):
-                for size in range(1, len(item)):
-                    blocks = [Block(data=before + item[:size]), Block(type=BlockType.NoMoreBlocks)]
-                    packet.payload.setfieldval(field.name, blocks)
-                    yield bytes(packet)
-                before += item
+def with_truncated_items(message):
+    """Yield variants of the message whose blocks are intact, but whose decompressed data ends inside an item."""
+    for field in map(inner, Chitchat(message).payload.fields_desc):
+        packet = Chitchat(message)
+        if not isinstance(field, BlocksField) or not packet.getfieldval(field.name):
+            continue
+        items = [bytes(item) for item in packet.getfieldval(field.holds)]
+        packet.setfieldval(field.holds, [])  # they won't be sent, and the packet builds faster without them
+        for index, item in enumerate(items):
+            for size in range(1, len(item)):
+                packet.setfieldval(field.name, [Block(data=b"".join(items[:index]) + item[:size]), end_block()])
+                yield bytes(packet)
 
 
-def test_decode_and_encode_keep_every_field(version: ProtocolVersion, kind: MessageType) -> None:
-    data = whole(version, kind)
-    assert encode(decode(data)) == data
-    assert not Chitchat(data).payload.trouble
+def assert_rejected_for_missing_bytes(data):
+    """Assert that the records, the outlines and the layers all reject the message, and agree on why."""
+    with pytest.raises(DecodeError) as raised:
+        decode(data)
+    assert raised.value.code in CODES_FOR_MISSING_BYTES, data.hex()
+
+    with pytest.raises(ValueError):  # noqa: PT011  (its message is unspecified)
+        outline(data, STREAM_LIMIT)
+
+    error = first_error(Chitchat(data))
+    assert error is not None, data.hex()
+    assert error.code == raised.value.code, data.hex()
 
 
-def test_every_truncation_is_rejected_with_a_code_for_missing_bytes(
-    version: ProtocolVersion, kind: MessageType
-) -> None:
-    data = whole(version, kind)
-    for cut in (*(data[:size] for size in range(1, len(data))), *with_cut_items(data)):
-        with pytest.raises(DecodeError) as refused:
-            decode(cut)
-        assert refused.value.code in SHORT, cut.hex()
-        with pytest.raises(ValueError):  # noqa: PT011
-            outline(cut, STREAM_LIMIT)
-        packet = Chitchat(cut)
-        trouble = packet.trouble or packet.payload.trouble
-        assert trouble, cut.hex()
-        assert trouble.code == refused.value.code, cut.hex()
+def test_complete_message_keeps_every_field_through_decode_and_encode(message):
+    assert encode(decode(message)) == message
+    assert first_error(Chitchat(message)) is None
+
+
+def test_every_truncation_of_the_datagram_is_rejected(message):
+    for size in range(1, len(message)):
+        assert_rejected_for_missing_bytes(message[:size])
+
+
+def test_every_truncation_of_an_item_inside_intact_blocks_is_rejected(message):
+    for data in with_truncated_items(message):
+        assert_rejected_for_missing_bytes(data)

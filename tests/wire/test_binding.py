@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests how the layers are bound to UDP ports, and how users can bind their own layers next to them or on top."""
+
+import pytest
+from scapy.fields import IntField
+from scapy.layers.inet import UDP
+from scapy.packet import Packet, Padding, Raw, bind_layers, split_layers
+
+from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, Malformed, bind
+from scapy_chitchat.wire import late_binding
+from tests.support import ROOT
+from tests.support.packets import EMPTY_ACK, SYN, redissect
+from tests.support.processes import run_python
+from tests.wire.samples import UNKNOWN
+
+OTHER_PORT = 40000
+
+
+def dissect_udp(payload, sport=OTHER_PORT, dport=7280):
+    """Return the layer that Scapy makes of the payload of a UDP datagram."""
+    return UDP(bytes(UDP(sport=sport, dport=dport, chksum=0) / payload)).payload
+
+
+@pytest.fixture
+def restore_udp_bindings(monkeypatch):
+    monkeypatch.setattr(UDP, "payload_guess", list(UDP.payload_guess))
+
+
+# --- ports ---
+
+
+@pytest.mark.parametrize("port", [7280, 7282, 10000])
+def test_messages_are_dissected_to_and_from_the_usual_ports(port):
+    assert ChitchatAck in dissect_udp(EMPTY_ACK, sport=OTHER_PORT, dport=port)
+    assert ChitchatAck in dissect_udp(EMPTY_ACK, sport=port, dport=OTHER_PORT)
+
+
+@pytest.mark.parametrize("port", [7280, 7282, 10000])
+def test_other_protocol_on_a_gossip_port_stays_raw(port):
+    assert type(dissect_udp(b"\x80\x60 an RTP packet", dport=port)) is Raw
+
+
+def test_magic_number_is_enough_on_a_gossip_port():
+    assert dissect_udp(b"\x53\xb0" + bytes([UNKNOWN]))[Malformed].code == "bad-version"
+
+
+def test_bind_adds_another_port(restore_udp_bindings):
+    assert ChitchatAck not in dissect_udp(EMPTY_ACK, dport=45679)
+    bind(45679)
+    assert ChitchatAck in dissect_udp(EMPTY_ACK, dport=45679)
+
+
+@pytest.mark.parametrize("port", [0, 65536])
+def test_bind_rejects_an_invalid_port(port):
+    with pytest.raises(ValueError, match="not a valid UDP port"):
+        bind(port)
+
+
+class Dispatcher(Packet):
+    """A layer that picks another class for each packet, as many of Scapy's own do."""
+
+    @classmethod
+    def dispatch_hook(cls, *_arguments, **_options):
+        return Padding
+
+
+@pytest.mark.parametrize(
+    "other_layer", [Padding, Dispatcher, lambda data, **_: Padding(data)], ids=["layer", "dispatch_hook", "function"]
+)
+def test_other_layer_bound_to_the_port_gets_the_other_datagrams(restore_udp_bindings, other_layer):
+    UDP.payload_guess.append(({"sport": OTHER_PORT}, other_layer))
+    assert type(dissect_udp(SYN)) is Chitchat
+    assert type(dissect_udp(b"other")) is Padding
+    assert type(Chitchat(_underlayer=UDP(sport=OTHER_PORT))) is Chitchat
+
+
+# --- the user's own message types ---
+
+
+class Ping(Packet):
+    """A message that no node knows."""
+
+    fields_desc = [IntField("number", 0)]
+
+
+@pytest.fixture(
+    params=[{"version": 0, "type": UNKNOWN}, {"version": UNKNOWN, "type": 0}, {"version": UNKNOWN, "type": UNKNOWN}],
+    ids=["unknown type", "unknown version", "both unknown"],
+)
+def ping_header(request):
+    """The header fields to which Ping is bound during the test."""
+    bind_layers(Chitchat, Ping, **request.param)
+    yield request.param
+    split_layers(Chitchat, Ping, **request.param)
+
+
+def test_layer_can_be_bound_to_an_unknown_type_or_version(ping_header):
+    message = redissect(Chitchat() / Ping(number=5))
+    assert message.payload == Ping(number=5)
+    assert {"version": message.version, "type": message.type} == ping_header
+
+
+def test_binding_a_layer_to_the_header_does_not_affect_other_messages(ping_header):
+    other_unknown_type = redissect(Chitchat(type=UNKNOWN - 1) / Raw(b"12345"))
+    assert (other_unknown_type.type, type(other_unknown_type.payload)) == (UNKNOWN - 1, Malformed)
+    assert type(Chitchat(SYN).payload) is ChitchatSyn
+
+
+# --- binding when Scapy is imported later ---
+
+DISSECT_A_BAD_CLUSTER = """
+from scapy.layers.inet import UDP
+print(UDP(bytes.fromhex("1c70 1c70 000c 0000  53b0 00 03")).lastlayer().name)
+"""
+
+
+@pytest.mark.parametrize(
+    "imports",
+    [
+        pytest.param("import scapy.layers.inet, scapy_chitchat", id="UDP layer first"),
+        pytest.param("import scapy.config, scapy_chitchat", id="part of Scapy first"),
+        pytest.param(
+            "import scapy_chitchat.capture, importlib.util, sys\n"
+            "assert 'scapy' not in sys.modules\n"
+            "importlib.util.find_spec('scapy.layers.inet')",
+            id="package first, and Scapy is looked up before it is imported",
+        ),
+    ],
+)
+def test_layers_are_bound_whatever_the_import_order(imports):
+    assert run_python(imports + DISSECT_A_BAD_CLUSTER, ROOT) == "ChitchatBadCluster\n"
+
+
+@pytest.mark.parametrize("module", ["scapy.layers.inet", "this"], ids=["already loaded", "unrelated"])
+def test_import_hook_leaves_other_modules_to_the_other_finders(module):
+    assert late_binding._Finder().find_spec(module) is None
