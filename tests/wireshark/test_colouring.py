@@ -85,7 +85,7 @@ def test_edited_wireshark_5_rules_are_kept(data, installed):
     assert (installed / NEW_FILE).read_text("utf-8") == edited
 
 
-def test_installing_for_wireshark_4_removes_the_new_file(data, installed):
+def test_installing_for_wireshark_4_removes_the_jsonc_rules(data, installed):
     output_of("wireshark", "install", "--profile")
     assert (installed / NEW_FILE).exists()
     (data / NEW_FILE).unlink()

@@ -13,14 +13,14 @@ from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support.capture_files import write_datagrams
 from tests.support.tsharks import Tshark, every_dissector
 
-VALUES = {
+ENUMERATIONS = {
     "version": ProtocolVersion, "type": MessageType, "block.type": BlockType, "key_value_op.status": DeletionStatus,
     "node_op.tag": DeltaOpTag, "key_value_op.tag": DeltaOpTag, "set_max_version_op.tag": DeltaOpTag,
 }  # fmt: skip
 
 
 @every_dissector
-def test_every_field_has_a_short_label_and_a_meaning(tshark: Tshark) -> None:
+def test_field_labels_are_in_title_case(tshark: Tshark) -> None:
     findings = {f"chitchat.{code.replace('-', '_')}" for code in EXPERTS}
     fields = {name: (label, meaning) for _, label, name, _, _, _, _, meaning in tshark.glossary("fields")}
     own = {name: said for name, said in fields.items() if name not in findings}
@@ -32,14 +32,14 @@ def test_every_field_has_a_short_label_and_a_meaning(tshark: Tshark) -> None:
 
 
 @every_dissector
-def test_numbers_are_shown_as_decimals_and_the_magic_number_is_not(tshark: Tshark) -> None:
+def test_magic_is_the_only_number_shown_in_hexadecimal(tshark: Tshark) -> None:
     bases = {name: base for _, _, name, form, _, base, *_ in tshark.glossary("fields") if form.startswith("FT_UINT")}
     assert bases.pop("chitchat.magic") == "BASE_HEX"
     assert set(bases.values()) == {"BASE_DEC"}
 
 
 @every_dissector
-def test_a_generation_id_is_a_date_where_it_counts_seconds_or_nanoseconds(tshark: Tshark, tmp_path: Path) -> None:
+def test_generation_time_is_only_shown_for_unix_times_in_seconds_or_nanoseconds(tshark: Tshark, tmp_path: Path) -> None:
     born = [0, 5, 1700000000, 1700000000554549624, 17000000005, 1700000000554, 2**64 - 1]
     entries = [NodeDigest(generation_id=each) for each in born]
     capture = write_datagrams(tmp_path / "born.pcap", [bytes(Chitchat() / ChitchatSyn(digest=entries))])
@@ -52,9 +52,9 @@ def test_a_generation_id_is_a_date_where_it_counts_seconds_or_nanoseconds(tshark
 
 
 @every_dissector
-def test_values_have_the_names_of_the_protocol(tshark: Tshark) -> None:
+def test_value_names_match_the_protocol_enums(tshark: Tshark) -> None:
     found: dict[str, dict[int, str]] = defaultdict(dict)
     for _, name, value, called in tshark.glossary("values"):
         if value.isdecimal():  # the others are units
             found[name.removeprefix("chitchat.")][int(value)] = called
-    assert found == {name: {int(each): each.name for each in values} for name, values in VALUES.items()}
+    assert found == {name: {int(each): each.name for each in values} for name, values in ENUMERATIONS.items()}

@@ -35,8 +35,8 @@ pytestmark = pytest.mark.long
 
 LIMIT = LIMITS["STREAM_LIMIT"] * 1024
 """The dissector's default bound on a stream."""
-SEEN = [code for code in CODES if code not in UNSEEN]
-SEVERITIES = {"error": str(0x800000), "warning": str(0x600000), "note": str(0x400000)}
+DISSECTOR_CODES = [code for code in CODES if code not in UNSEEN]
+WIRESHARK_SEVERITIES = {"error": str(0x800000), "warning": str(0x600000), "note": str(0x400000)}
 """Wireshark's numbers for them."""
 BAD_ZSTD = bytes(Chitchat() / ChitchatAck(delta_blocks=[Block(type=1, data=b"no frame of zstd"), Block(type=0)]))
 
@@ -48,20 +48,20 @@ def expert_name(code: str) -> str:
 
 def experts(tshark: Tshark, capture: Path, *options: str) -> dict[int, list[str]]:
     """The codes of the experts of each frame. Fails on a Lua error."""
-    names = ["frame.number", "_ws.lua.error", *map(expert_name, SEEN)]
+    names = ["frame.number", "_ws.lua.error", *map(expert_name, DISSECTOR_CODES)]
     wanted = [word for name in names for word in ("-e", name)]
     found = {}
     for line in tshark.run(capture, "-T", "fields", *wanted, *DISSECT_ALL_DATAGRAMS, *options).splitlines():
         number, error, *present = line.split("\t")
         assert not error, f"frame {number}: {error}"
-        found[int(number)] = [code for code, there in zip(SEEN, present, strict=True) if there]
+        found[int(number)] = [code for code, there in zip(DISSECTOR_CODES, present, strict=True) if there]
     return found
 
 
 def expected(data: bytes) -> list[str]:
     """The codes of the findings that a dissector can see, in the table's order."""
     codes = {each.code for each in findings(data, limit=LIMIT)}
-    return [code for code in SEEN if code in codes]
+    return [code for code in DISSECTOR_CODES if code in codes]
 
 
 def check(tshark: Tshark, capture: Path, messages: Sequence[bytes]) -> None:
@@ -73,9 +73,11 @@ def check(tshark: Tshark, capture: Path, messages: Sequence[bytes]) -> None:
 
 
 @every_dissector
-def test_each_message_has_the_verdict_of_a_node(tshark: Tshark, verdicts: list[dict[str, Any]], tmp_path: Path) -> None:
+def test_experts_match_findings_on_recorded_messages(
+    tshark: Tshark, verdicts: list[dict[str, Any]], tmp_path: Path
+) -> None:
     messages = [bytes.fromhex(row["hex"]) for row in verdicts]
-    errors = {code for code in SEEN if CODES[code].severity == "error"}
+    errors = {code for code in DISSECTOR_CODES if CODES[code].severity == "error"}
     for row, data in zip(verdicts, messages, strict=True):
         if data:
             assert bool(errors & set(expected(data))) == (row["0.13"] is None), row["hex"]
@@ -83,12 +85,12 @@ def test_each_message_has_the_verdict_of_a_node(tshark: Tshark, verdicts: list[d
 
 
 @every_dissector
-def test_some_malformed_messages_in_one_run(tshark: Tshark, tmp_path: Path) -> None:
+def test_experts_match_findings_on_every_tenth_recorded_message(tshark: Tshark, tmp_path: Path) -> None:
     check_malformed(tshark, tmp_path, 300)
 
 
 @both_dissectors
-def test_many_malformed_messages_in_one_run(tshark: Tshark, tmp_path: Path) -> None:
+def test_experts_match_findings_on_randomly_malformed_messages(tshark: Tshark, tmp_path: Path) -> None:
     check_malformed(tshark, tmp_path, 6000)
 
 
@@ -102,7 +104,7 @@ def check_malformed(tshark: Tshark, folder: Path, count: int) -> None:
     check(tshark, folder / "malformed.pcap", messages)
 
 
-def special_messages() -> dict[str, bytes]:
+def edge_cases() -> dict[str, bytes]:
     """Messages for every finding that a node would not call an error, and some that are close to one."""
     node, other = NodeOp(node_id="a"), NodeOp(node_id="b", last_gc_version=3)
     entries = [NodeDigest(node_id=name, ip=ip) for name, ip in (("é", "::1"), ("a", "1.2.3.4"), ("a", "1.2.3.4"))]
@@ -162,19 +164,19 @@ def digests_around_the_limit() -> dict[str, bytes]:
     return messages
 
 
-def test_the_digests_around_the_limit_are_on_both_sides_of_it() -> None:
+def test_digest_examples_lie_on_both_sides_of_the_near_limit_threshold() -> None:
     codes = {name: [each.code for each in findings(data)] for name, data in digests_around_the_limit().items()}
     near = {name for name, found in codes.items() if "digest-near-limit" in found}
     assert near == {name for name in codes if name.endswith("58957")}
 
 
 @every_dissector
-def test_findings_that_few_messages_have(tshark: Tshark, tmp_path: Path) -> None:
-    check(tshark, tmp_path / "special.pcap", list(special_messages().values()))
+def test_experts_match_findings_on_edge_cases(tshark: Tshark, tmp_path: Path) -> None:
+    check(tshark, tmp_path / "special.pcap", list(edge_cases().values()))
 
 
 @every_dissector
-def test_the_earlier_name_of_a_filter_picks_the_same_messages(tshark: Tshark, tmp_path: Path) -> None:
+def test_near_datagram_limit_is_a_hidden_alias_of_digest_near_limit(tshark: Tshark, tmp_path: Path) -> None:
     capture = write_datagrams(tmp_path / "digests.pcap", digests_around_the_limit().values())
     near = tshark.run(capture, "-Y", "chitchat.digest_near_limit")
     assert len(near.splitlines()) == 2
@@ -194,13 +196,13 @@ def one_of_each_error(verdicts: list[dict[str, Any]]) -> dict[str, bytes]:
 
 
 @every_dissector
-def test_texts_and_severities_are_those_of_the_table_and_details_stand_in_a_field(
+def test_expert_items_have_the_summary_and_severity_of_their_finding(
     tshark: Tshark, verdicts: list[dict[str, Any]], tmp_path: Path
 ) -> None:
     errors = one_of_each_error(verdicts)
     assert len(errors) > 12
     errors["bad-zstd"] = BAD_ZSTD  # every libzstd refuses this one
-    messages = [*special_messages().values(), *errors.values()]
+    messages = [*edge_cases().values(), *errors.values()]
     capture = write_datagrams(tmp_path / "special.pcap", messages)
     fields = ("-e", "_ws.expert.message", "-e", "_ws.expert.severity", "-e", "chitchat.finding.detail")
     lines = tshark.run(capture, "-T", "fields", "-E", "aggregator=|", *fields, *DISSECT_ALL_DATAGRAMS).split("\n")
@@ -210,14 +212,16 @@ def test_texts_and_severities_are_those_of_the_table_and_details_stand_in_a_fiel
         texts, severities, shown = (cell.split("|") if cell else [] for cell in line.split("\t"))
         others = ("Trailing stray characters", EXPERTS["bad-cluster"].summary)  # the first is Wireshark's word on a NUL
         said = [each for each in zip(texts, severities, strict=True) if each[0] not in others]
-        assert sorted(said) == sorted((EXPERTS[each.code].summary, SEVERITIES[each.severity]) for each in seen)
+        assert sorted(said) == sorted(
+            (EXPERTS[each.code].summary, WIRESHARK_SEVERITIES[each.severity]) for each in seen
+        )
         assert len(shown) == len([each for each in seen if each.detail])
         details += len(shown)
     assert details >= 20
 
 
 @every_dissector
-def test_a_capture_that_cuts_messages_gives_no_verdict_about_the_rest(tshark: Tshark, tmp_path: Path) -> None:
+def test_message_truncated_at_any_byte_only_gets_the_cut_finding(tshark: Tshark, tmp_path: Path) -> None:
     entries = [NodeDigest(node_id=f"n{index}") for index in range(9)]
     data = [bytes(Chitchat() / ChitchatSyn(digest=entries, cluster_id="prod")), bytes(Chitchat() / ChitchatAck())]
     for cut in range(1, len(data[1]) + 1):
@@ -227,7 +231,7 @@ def test_a_capture_that_cuts_messages_gives_no_verdict_about_the_rest(tshark: Ts
 
 
 @every_dissector
-def test_a_stream_is_not_read_beyond_the_limit(tshark: Tshark, tmp_path: Path) -> None:
+def test_stream_is_not_read_beyond_stream_limit(tshark: Tshark, tmp_path: Path) -> None:
     operations = bytes(NodeOp()) + bytes(SetMaxVersionOp(max_version=1)) * 10_000
     message = Chitchat() / ChitchatAck(delta_blocks=[Block(type=2, data=operations[:60000]), Block(type=0)])
     capture = write_datagrams(tmp_path / "limit.pcap", [bytes(message)])
@@ -236,7 +240,7 @@ def test_a_stream_is_not_read_beyond_the_limit(tshark: Tshark, tmp_path: Path) -
 
 
 @every_dissector
-def test_a_block_that_only_a_node_can_read_is_not_called_wrong(tshark: Tshark, tmp_path: Path) -> None:
+def test_legacy_zstd_block_is_not_reported_as_bad_zstd(tshark: Tshark, tmp_path: Path) -> None:
     old = Chitchat() / ChitchatAck(delta_blocks=[Block(type=1, data=legacy_frame(bytes(NodeOp()))), Block(type=0)])
     capture = write_datagrams(tmp_path / "old.pcap", [bytes(old), BAD_ZSTD])
     shown = tshark.run(capture, "-T", "fields", "-e", "chitchat.legacy_zstd", "-e", "chitchat.bad_zstd").splitlines()

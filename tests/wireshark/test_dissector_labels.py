@@ -39,7 +39,7 @@ SYN_ACK = Chitchat(version=1) / ChitchatSynAck(
 
 
 @every_dissector
-def test_the_tree_and_the_info_column_summarise(tshark: Tshark, tmp_path: Path) -> None:
+def test_summary_line_has_the_tags_the_keys_and_the_sender(tshark: Tshark, tmp_path: Path) -> None:
     capture = write_datagrams(tmp_path / "a.pcap", [bytes(SYN_ACK)])
     shown = tshark.run(capture, "-P", "-O", "chitchat")
     assert " [Reset: n0] [Deleted: n0, old] SynAck V1, 6 nodes, leader=n1, lease=x of n0, 1 more key, n0 → ?\n" in shown
@@ -69,7 +69,7 @@ def test_the_tree_and_the_info_column_summarise(tshark: Tshark, tmp_path: Path) 
 
 
 @every_dissector
-def test_only_decompressed_streams_get_a_tab(tshark: Tshark, tmp_path: Path) -> None:
+def test_only_a_compressed_delta_gets_a_decompressed_tab(tshark: Tshark, tmp_path: Path) -> None:
     large = [Section(), *(Key(key=f"k{n}", value="v" * 100, version=n + 1) for n in range(500))]
     tabs = []
     for delta in ([Section(node_id="n", generation_id=0x1122334455667788)], large):
@@ -79,7 +79,7 @@ def test_only_decompressed_streams_get_a_tab(tshark: Tshark, tmp_path: Path) -> 
 
 
 @every_dissector
-def test_every_expert_item_is_a_finding(tshark: Tshark, tmp_path: Path) -> None:
+def test_expert_items_also_appear_as_chitchat_finding_fields(tshark: Tshark, tmp_path: Path) -> None:
     messages = [ChitchatSyn(), ChitchatBadCluster(), ChitchatSyn(cluster_id=b"\xff")]
     capture = write_addressed_messages(
         tmp_path / "a.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / body) for body in messages]
@@ -94,7 +94,7 @@ def test_every_expert_item_is_a_finding(tshark: Tshark, tmp_path: Path) -> None:
 
 
 @every_dissector
-def test_a_repeated_header_is_a_hint_of_coalesced_datagrams(tshark: Tshark, tmp_path: Path) -> None:
+def test_trailing_bytes_mention_gro_only_if_they_start_with_a_header(tshark: Tshark, tmp_path: Path) -> None:
     syn = bytes(Chitchat() / ChitchatSyn())
     shown = tshark.run(
         write_datagrams(tmp_path / "a.pcap", [syn * 2, syn + b"xy"]), "-Tfields", "-echitchat.finding.detail"
@@ -104,7 +104,7 @@ def test_a_repeated_header_is_a_hint_of_coalesced_datagrams(tshark: Tshark, tmp_
 
 @pytest.mark.parametrize("passes", [[], ["-2"]])
 @every_dissector
-def test_computed_fields_are_there_when_lists_would_be_skipped(tshark: Tshark, passes: list[str]) -> None:
+def test_digest_entries_and_node_id_filters_work_on_the_first_pass(tshark: Tshark, passes: list[str]) -> None:
     capture = FIVE_NODES_PCAP
     messages = list(read_messages(capture))
 
@@ -122,7 +122,7 @@ def test_computed_fields_are_there_when_lists_would_be_skipped(tshark: Tshark, p
 
 
 @every_dissector
-def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_path: Path) -> None:
+def test_snap_length_of_200_keeps_node_names_and_response_links(tshark: Tshark, tmp_path: Path) -> None:
     subprocess.run(["editcap", "-s", "200", STORY_PCAP, cut := tmp_path / "cut.pcapng"], check=True)
     unanswered = [
         tshark.run(
@@ -136,7 +136,7 @@ def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_pat
 
 
 @every_c_dissector
-def test_the_dissector_in_c_shows_the_same_text(tshark: Tshark, tmp_path: Path) -> None:
+def test_c_plugin_prints_the_same_details_as_lua(tshark: Tshark, tmp_path: Path) -> None:
     subprocess.run(["editcap", "-s", "200", "-r", STORY_PCAP, cut := tmp_path / "cut.pcapng", "1-3200"], check=True)
     subprocess.run(["editcap", "-r", STORY_PCAP, whole := tmp_path / "whole.pcapng", "1-300", "2900-3100"], check=True)
     for capture in (cut, whole, PCAPS / "v0-bad-cluster.pcap", PCAPS / "v0-ipv6.pcap"):

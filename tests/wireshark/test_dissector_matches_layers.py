@@ -35,14 +35,14 @@ from tests.support.tsharks import (
 JSON = ("-T", "json", "-x", "-J", "frame chitchat")
 
 
-def shown_by(tshark: Tshark, capture: Path, *options: str) -> dict[int, list[Leaf]]:
+def leaves_in_tshark(tshark: Tshark, capture: Path, *options: str) -> dict[int, list[Leaf]]:
     """The leaves of every message, by frame."""
     output = tshark.run(capture, *JSON, *DISSECT_ALL_DATAGRAMS, *options)
     return {frame: list(tshark_leaves(tree)) for frame, tree in protocol_trees(output)}
 
 
 @lru_cache(maxsize=1)
-def expected_of(capture: Path) -> dict[int, list[Leaf]]:
+def leaves_in_scapy(capture: Path) -> dict[int, list[Leaf]]:
     """What Scapy shows of every message, by frame: leaves that tile the message and its streams."""
     expected = {}
     for message in read_messages(capture):
@@ -59,8 +59,8 @@ def expected_of(capture: Path) -> dict[int, list[Leaf]]:
 
 
 @every_dissector_with_captures
-def test_every_message_has_the_leaves_that_scapy_shows(tshark: Tshark, capture: Path) -> None:
-    expected, shown = expected_of(capture), shown_by(tshark, capture, "-c", str(frame_limit(capture)))
+def test_tshark_shows_the_same_fields_as_scapy_for_a_capture(tshark: Tshark, capture: Path) -> None:
+    expected, shown = leaves_in_scapy(capture), leaves_in_tshark(tshark, capture, "-c", str(frame_limit(capture)))
     assert sorted(shown) == sorted(expected)
     for frame, leaves in expected.items():
         assert not first_difference(shown[frame], leaves), f"frame {frame}"
@@ -88,11 +88,11 @@ def names_in_streams(packet: Packet) -> Iterator[str]:
 
 @pytest.mark.long
 @both_dissectors
-def test_broken_messages_are_shown_as_far_as_scapy_shows_them(
+def test_tshark_shows_the_same_fields_as_scapy_for_malformed_messages(
     tshark: Tshark, verdicts: list[dict[str, Any]], tmp_path: Path
 ) -> None:
     messages = [bytes.fromhex(row["hex"]) for row in verdicts]
-    shown = shown_by(tshark, write_datagrams(tmp_path / "verdicts.pcap", messages))
+    shown = leaves_in_tshark(tshark, write_datagrams(tmp_path / "verdicts.pcap", messages))
     is_lenient = tshark.is_lenient()
     for number, data in enumerate(messages, 1):
         is_read_on = is_lenient and "bad-zstd" in {each.code for each in findings(data)}
@@ -103,7 +103,7 @@ def test_broken_messages_are_shown_as_far_as_scapy_shows_them(
 
 @pytest.mark.parametrize("port", [7280, 4444])
 @every_dissector
-def test_what_a_stream_holds_can_be_left_packed(tshark: Tshark, port: int, tmp_path: Path) -> None:
+def test_decompress_off_shows_blocks_but_not_their_contents(tshark: Tshark, port: int, tmp_path: Path) -> None:
     message = FIVE_NODES_PCAP
     data = [each.data for each in read_messages(message)][4]
     capture = write_datagrams(tmp_path / "one.pcap", [data], port=port)

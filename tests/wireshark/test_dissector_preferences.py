@@ -59,7 +59,7 @@ pytestmark = pytest.mark.long
         ("-d udp.port==4444,chitchat -d udp.port==5353,chitchat", [(4444, b"something else"), (5353, PROD_SYN)], []),
     ],
 )
-def test_which_datagrams_are_taken(
+def test_default_ports_need_the_magic_number_and_other_ports_a_valid_header(
     tshark: Tshark, tmp_path: Path, options: str, taken: list[tuple[int, bytes]], others: list[tuple[int, bytes]]
 ) -> None:
     packets = [  # each from an address of its own: behind a message the conversation is known
@@ -73,13 +73,13 @@ def test_which_datagrams_are_taken(
 
 
 @every_dissector
-def test_behind_a_message_the_conversation_is_known(tshark: Tshark, tmp_path: Path) -> None:
+def test_heuristic_claims_the_rest_of_a_conversation_after_one_valid_message(tshark: Tshark, tmp_path: Path) -> None:
     capture = write_datagrams(tmp_path / "two.pcap", [PROD_SYN, b"\x53\xb0\xff\x00"], port=4444)
     assert field_values(tshark, capture, "chitchat.bad_version")[1] != ("",)
 
 
 @every_dissector
-def test_a_message_quoted_by_an_icmp_error_is_not_called_malformed(tshark: Tshark, tmp_path: Path) -> None:
+def test_message_quoted_in_an_icmp_error_gets_no_finding(tshark: Tshark, tmp_path: Path) -> None:
     entries = [NodeDigest(node_id=f"node-{index:02d}") for index in range(20)]
     sent: Packet = IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=7280, dport=7280)
     sent = sent / Chitchat() / ChitchatSyn(digest=entries, cluster_id="prod")
@@ -97,7 +97,7 @@ STUN = b"\x00\x01\x00\x08\x21\x12\xa4\x42" + bytes(20)
 
 
 @every_dissector
-def test_gossip_without_a_magic_number_is_named_and_not_called_malformed(tshark: Tshark, tmp_path: Path) -> None:
+def test_gossip_from_before_0_8_is_identified_but_not_called_malformed(tshark: Tshark, tmp_path: Path) -> None:
     old = [b"\x00\x01\x00" + NODE + ADDRESS + bytes(14), b"\x02\x01\x00" + NODE + b"\x40" * 8 + ADDRESS + bytes(20)]
     others = [STUN, b"\x00\x01\x00\x04\x00\x01\x02\x03\x04" + ADDRESS, b"\x00\x01\x00" + NODE + bytes(20)]
     capture = write_datagrams(tmp_path / "old.pcap", [*old, *others], port=10000)
@@ -108,7 +108,7 @@ def test_gossip_without_a_magic_number_is_named_and_not_called_malformed(tshark:
 
 
 @every_dissector
-def test_a_first_fragment_alone_is_cut_and_not_malformed(tshark: Tshark, tmp_path: Path) -> None:
+def test_first_fragment_is_cut_when_reassembly_is_off(tshark: Tshark, tmp_path: Path) -> None:
     entries = [NodeDigest(node_id=f"node-{index:02d}") for index in range(80)]
     whole = IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(digest=entries)
     capture = tmp_path / "fragments.pcap"
@@ -126,14 +126,14 @@ def test_a_first_fragment_alone_is_cut_and_not_malformed(tshark: Tshark, tmp_pat
 
 
 @every_dissector
-def test_names_of_values_can_be_filtered_by(tshark: Tshark) -> None:
+def test_display_filter_accepts_value_names(tshark: Tshark) -> None:
     named = tshark.run(PCAPS / "v0-bad-cluster.pcap", "-Y", 'chitchat.type == "BadCluster" && chitchat.version == "V0"')
     assert named == tshark.run(PCAPS / "v0-bad-cluster.pcap", "-Y", "chitchat.type == 3")
     assert named
 
 
 @every_dissector
-def test_a_filter_sees_what_only_a_compressed_block_holds(tshark: Tshark, tmp_path: Path) -> None:
+def test_display_filter_matches_inside_a_compressed_delta(tshark: Tshark, tmp_path: Path) -> None:
     delta = [NodeOp(node_id="a"), *(KeyValueOp(key=f"key-{index:04d}", version=index + 1) for index in range(2000))]
     message = bytes(Chitchat() / ChitchatAck(delta=delta))
     assert b"key-1999" not in message
@@ -147,7 +147,7 @@ def test_a_filter_sees_what_only_a_compressed_block_holds(tshark: Tshark, tmp_pa
 
 
 @every_dissector
-def test_what_a_stream_holds_is_a_data_source_of_its_own(tshark: Tshark, tmp_path: Path) -> None:
+def test_value_that_spans_two_blocks_is_read_in_one_piece(tshark: Tshark, tmp_path: Path) -> None:
     delta = [NodeOp(node_id="a"), KeyValueOp(key="straddling", value="v" * 20000), KeyValueOp(key="end", version=2)]
     capture = write_datagrams(tmp_path / "packed.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
     assert "\nDecompressed delta (" in tshark.run(capture, "-V", "-x")
@@ -158,7 +158,7 @@ def test_what_a_stream_holds_is_a_data_source_of_its_own(tshark: Tshark, tmp_pat
 
 
 @every_dissector
-def test_a_stream_that_grows_without_end_is_read_to_the_limit(tshark: Tshark, tmp_path: Path) -> None:
+def test_decompression_bomb_stops_at_the_default_stream_limit(tshark: Tshark, tmp_path: Path) -> None:
     import zstandard
 
     bomb = Block(type=1, data=zstandard.ZstdCompressor(level=19).compress(bytes(65535)))

@@ -45,7 +45,7 @@ def shown(tshark: Tshark, capture: Path) -> dict[int, list[Owned]]:
 
 @every_dissector
 @pytest.mark.parametrize("name", ["v0-v1-mixed-fragmented.pcap.gz", "v1-emptied-nodes.pcap.gz"])
-def test_operations_say_whose_they_are_as_records_do(tshark: Tshark, name: str) -> None:
+def test_operations_belong_to_the_same_nodes_as_in_read_messages(tshark: Tshark, name: str) -> None:
     capture = PCAPS / name
     found = shown(tshark, capture)
     for message in read_messages(capture):
@@ -58,7 +58,7 @@ def test_operations_say_whose_they_are_as_records_do(tshark: Tshark, name: str) 
 
 
 @every_dissector
-def test_of_a_broken_delta_what_can_be_said_is_right(tshark: Tshark, tmp_path: Path) -> None:
+def test_section_continues_across_blocks(tshark: Tshark, tmp_path: Path) -> None:
     a, b = NodeOp(node_id="日本", generation_id=2**64 - 1), NodeOp(node_id="b", generation_id=5)
     large = [KeyValueOp(key=f"k{index}", value=f"{index}" * 12000, version=index) for index in (1, 2, 3)]
     whole = bytes(Chitchat() / ChitchatAck(delta=[a, *large, b, SetMaxVersionOp(max_version=7)]))
@@ -79,7 +79,7 @@ def test_of_a_broken_delta_what_can_be_said_is_right(tshark: Tshark, tmp_path: P
 
 
 @every_dissector
-def test_a_filter_can_mean_the_key_of_one_node(tshark: Tshark, tmp_path: Path) -> None:
+def test_display_filter_selects_keys_by_node_id(tshark: Tshark, tmp_path: Path) -> None:
     def of(*names: str, key: str) -> list[NodeOp | KeyValueOp]:
         return [each for name in names for each in (NodeOp(node_id=name), KeyValueOp(key=key))]
 

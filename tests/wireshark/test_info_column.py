@@ -21,7 +21,7 @@ from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, Tshark, every_dissector
 
 
 @every_dissector
-def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
+def test_syn_shows_its_cluster_and_node_count(tshark: Tshark, tmp_path: Path) -> None:
     delta = [NodeOp(node_id="a"), *(KeyValueOp(key=f"k{each}", version=each) for each in (1, 2)), NodeOp(node_id="b")]
     more = [NodeOp(node_id="d"), KeyValueOp(key="x"), NodeOp(node_id="e"), NodeOp(node_id="f")]
     long = KeyValueOp(key="y", value="v" * 41, version=2)
@@ -60,7 +60,7 @@ def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
 
 
 @every_dissector
-def test_of_a_list_that_the_capture_cut_no_number_is_said(tshark: Tshark, tmp_path: Path) -> None:
+def test_info_gives_no_node_count_for_a_truncated_digest(tshark: Tshark, tmp_path: Path) -> None:
     messages = [bytes(Chitchat(version=1) / ChitchatSynAck(digest=[NodeDigest()])), PROD_SYN]
     capture = write_datagrams(tmp_path / "cut.pcap", messages, truncate_by=12)
     infos = [info for (info,) in field_values(tshark, capture, info_column(tshark))]
@@ -68,7 +68,7 @@ def test_of_a_list_that_the_capture_cut_no_number_is_said(tshark: Tshark, tmp_pa
 
 
 @every_dissector
-def test_a_heartbeat_that_falls_from_the_highest_numbers_does_not_name_the_sender(tshark, tmp_path):
+def test_heartbeat_that_falls_from_2_to_the_63_does_not_count_as_an_increase(tshark, tmp_path):
     def syn(*heartbeats):
         digest = [NodeDigest(node_id=name, port=9, heartbeat=each) for name, each in zip("ab", heartbeats, strict=True)]
         return bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=digest))
@@ -78,7 +78,7 @@ def test_a_heartbeat_that_falls_from_the_highest_numbers_does_not_name_the_sende
 
 
 @every_dissector
-def test_shortened_keys_differ_or_are_counted(tshark, tmp_path):
+def test_long_keys_are_shortened_in_the_middle(tshark, tmp_path):
     def ack(*ends, status="Set"):
         keys = [KeyValueOp(key=prefix + end, version=at, status=status) for at, end in enumerate(ends, 1)]
         return bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a"), *keys]))

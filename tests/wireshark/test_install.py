@@ -40,7 +40,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_generate_writes_the_file_of_the_repository(tmp_path: Path) -> None:
+def test_generate_prints_the_dissector(tmp_path: Path) -> None:
     assert output_of("wireshark", "generate") == LUA_DISSECTOR.read_text("utf-8")
     target = tmp_path / "chitchat.lua"
     assert "written" in output_of("wireshark", "generate", "-o", str(target))
@@ -48,19 +48,19 @@ def test_generate_writes_the_file_of_the_repository(tmp_path: Path) -> None:
     assert target.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
 
 
-def test_the_last_line_names_the_faster_dissector(home: Path) -> None:
+def test_install_ends_by_suggesting_the_compiled_dissector(home: Path) -> None:
     assert "install --compiled` installs" in output_of("wireshark", "install", "--filters").splitlines()[-1]
 
 
 @every_dissector
-def test_a_second_copy_is_silent(tshark: Tshark, tmp_path: Path) -> None:
+def test_second_copy_of_the_dissector_loads_without_errors(tshark: Tshark, tmp_path: Path) -> None:
     copy = tmp_path / "copy.lua"
     copy.write_text(LUA_DISSECTOR.read_text("utf-8"))
     shown = tshark.run(FIVE_NODES_PCAP, "-X", f"lua_script:{tshark.path_of(copy)}", "-c", "1")  # fails on any complaint
     assert "Syn V1, cluster prod, 1 node" in shown
 
 
-def test_install_and_uninstall(home: Path) -> None:
+def test_install_writes_the_dissector_and_uninstall_removes_it(home: Path) -> None:
     said = output_of("wireshark", "install", "--colors", "--filters")
     installed = next(home.rglob("chitchat.lua"))
     assert str(installed) in said
@@ -73,7 +73,7 @@ def test_install_and_uninstall(home: Path) -> None:
     assert "nothing to remove" in output_of("wireshark", "uninstall")
 
 
-def test_a_file_of_somebody_else_stays(tmp_path: Path) -> None:
+def test_foreign_chitchat_lua_is_kept_without_force(tmp_path: Path) -> None:
     target = tmp_path / "chitchat.lua"
     target.write_text("-- mine")
     for command in ("install", "uninstall"):
@@ -83,14 +83,14 @@ def test_a_file_of_somebody_else_stays(tmp_path: Path) -> None:
     assert target.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
 
 
-def test_an_older_version_of_ours_is_replaced(tmp_path: Path) -> None:
+def test_install_replaces_an_older_version_of_the_dissector(tmp_path: Path) -> None:
     target = tmp_path / "chitchat.lua"
     target.write_text(LUA_DISSECTOR.read_text("utf-8") + "-- an old line\n")
     assert "replaced" in output_of("wireshark", "install", "--folder", str(tmp_path))
     assert target.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
 
 
-def test_of_several_copies_one_is_left(tmp_path: Path) -> None:
+def test_install_removes_other_copies_from_subfolders(tmp_path: Path) -> None:
     copies = [tmp_path / "4.4" / setup.FILE_NAME, tmp_path / "mine" / "older" / "gossip.lua"]
     others = tmp_path / "mine" / "other.lua"
     for path in (*copies, others):
@@ -101,12 +101,12 @@ def test_of_several_copies_one_is_left(tmp_path: Path) -> None:
     assert sorted(tmp_path.rglob("*.lua")) == sorted([tmp_path / setup.FILE_NAME, others])
 
 
-def test_a_folder_that_cannot_be_written_is_one_line(tmp_path: Path) -> None:
+def test_install_into_a_file_instead_of_a_folder_prints_one_error_line(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     assert "file" in error_of("wireshark", "install", "--folder", str(tmp_path / "file"))
 
 
-def test_without_tshark_the_rule_of_the_platform_holds(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_where_says_that_tshark_was_not_found(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(home))
     assert setup.folders().personal == home / ".local/lib/wireshark/plugins"
     assert "tshark not found" in output_of("wireshark", "where")
@@ -134,13 +134,15 @@ def platform(request: pytest.FixtureRequest, home: Path, monkeypatch: pytest.Mon
     return request.param
 
 
-def test_without_tshark_each_platform_has_its_folders(home: Path, platform: str) -> None:
+def test_install_without_tshark_uses_the_default_folders_of_the_platform(home: Path, platform: str) -> None:
     assert str(home / PERSONAL[platform] / setup.FILE_NAME) in output_of("wireshark", "install", "--profile")
     assert (home / PERSONAL[platform] / setup.FILE_NAME).read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
     assert (home / SETTINGS[platform] / "profiles" / "chitchat" / "colorfilters").exists()
 
 
-def test_tshark_is_found_where_installers_put_it(home: Path, platform: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tshark_is_found_in_the_installer_folder_of_that_platform_only(
+    home: Path, platform: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     tshark = home / "tshark"
     tshark.write_text(f"#!/bin/sh\necho 'Personal Lua Plugins:\t{home}/told'\n")
     tshark.chmod(0o755)
@@ -152,7 +154,7 @@ def test_tshark_is_found_where_installers_put_it(home: Path, platform: str, monk
     assert (setup.folders().personal == home / "told") == (platform != "linux")
 
 
-def test_without_tshark_older_settings_are_not_hidden(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dot_wireshark_is_used_until_dot_config_wireshark_exists(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(home))
     monkeypatch.delenv("WIRESHARK_CONFIG_DIR", raising=False)
     (home / ".wireshark").mkdir()
@@ -164,7 +166,7 @@ def test_without_tshark_older_settings_are_not_hidden(home: Path, monkeypatch: p
 
 
 @pytest.mark.parametrize("command", ["install", "uninstall"])
-def test_a_copy_in_the_settings_is_found(command: str, home: Path, platform: str) -> None:
+def test_renamed_copy_in_the_settings_folder_is_listed_and_removed(command: str, home: Path, platform: str) -> None:
     copy = home / SETTINGS[platform] / "plugins" / "gossip.lua"
     setup.write(copy, LUA_DISSECTOR.read_text("utf-8"))
     assert output_of("wireshark", "where").count(f"{copy} (installed)") == 1
@@ -187,7 +189,9 @@ def plugin_folders(tshark: Tshark, home: str) -> dict[str, Path]:
 @every_chroot_tshark
 @pytest.mark.parametrize("user", ["root", "ordinary"])
 @pytest.mark.parametrize("where", ["Personal", "Global"])
-def test_it_works_for_everybody_from_every_plugin_folder(tshark: Tshark, user: str, where: str, tmp_path: Path) -> None:
+def test_dissector_loads_from_both_plugin_folders_except_the_personal_one_of_root(
+    tshark: Tshark, user: str, where: str, tmp_path: Path
+) -> None:
     assert tshark.folder
     home = world_readable_folder(tshark.folder) / f"{user}-{where}"
     home.mkdir()
@@ -253,7 +257,7 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
 
 
 @every_tshark
-def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
+def test_install_as_an_ordinary_user_confirms_that_tshark_loads_the_dissector(ordinary_home: Path) -> None:
     assert "tshark loaded the dissector" in output_of("wireshark", "install", "--profile")
     installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
     assert installed.stat().st_uid == NOBODY_UID
@@ -264,7 +268,7 @@ def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
 
 
 @every_tshark
-def test_only_the_copy_that_decodes_counts_as_loaded(ordinary_home: Path) -> None:
+def test_is_loaded_is_true_for_only_one_of_two_copies(ordinary_home: Path) -> None:
     output_of("wireshark", "install")
     installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
     text, other = installed.read_text("utf-8"), ordinary_home / SETTINGS["linux"] / "plugins" / "gossip.lua"

@@ -8,7 +8,7 @@ from pathlib import Path
 from scapy_chitchat.wireshark.install import FILE_NAME, WiresharkFolders, rivals
 
 
-def test_a_new_installation_is_no_rival_of_itself(tmp_path: Path) -> None:
+def test_rivals_leaves_out_the_folder_that_is_being_installed_to(tmp_path: Path) -> None:
     mine, everyone = tmp_path / "mine", tmp_path / "everyone"
     found = WiresharkFolders(mine, everyone, tmp_path, True)
     for folder in (mine, everyone):

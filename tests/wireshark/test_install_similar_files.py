@@ -21,7 +21,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Path("plugins").mkdir()
 
 
-def test_only_copies_of_the_dissector_are_removed() -> None:
+def test_install_and_uninstall_keep_other_dissectors_forks_and_user_settings() -> None:
     ours = LUA_DISSECTOR.read_text("utf-8")
     for layer, name in (("scapy.layers.vxlan:VXLAN", "tunnel"), ("scapy_chitchat:Chitchat", "second")):
         assert not run("wireshark", "generate", "--layer", layer, "--name", name, "-o", f"plugins/{name}.lua")[0]
@@ -41,14 +41,14 @@ def test_only_copies_of_the_dissector_are_removed() -> None:
 
 
 @pytest.mark.parametrize("command", ["install", "uninstall"])
-def test_another_dissector_with_our_name_stays(command: str) -> None:
+def test_dissector_for_another_protocol_named_chitchat_lua_is_kept_without_force(command: str) -> None:
     run("wireshark", "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "plugins/chitchat.lua")
     before = folder_contents()
     assert "--force" in run("wireshark", command).stderr
     assert folder_contents() == before
 
 
-def test_a_plugin_that_is_set_aside_replaces_no_file() -> None:
+def test_retire_does_not_overwrite_a_file_when_it_sets_the_plugin_aside() -> None:
     Path("chitchat.so").touch()
     Path("chitchat.aside").write_text("mine")
     assert setup.retire(Path("chitchat.so"))

@@ -64,7 +64,9 @@ def changed_layers(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 @both_dissectors
-def test_what_is_added_to_the_layers_is_in_wireshark(tshark: Tshark, tmp_path: Path, changed_layers: None) -> None:
+def test_new_fields_message_types_and_operations_are_dissected(
+    tshark: Tshark, tmp_path: Path, changed_layers: None
+) -> None:
     entries = [bytes(NodeDigest(node_id=name, max_version=7)) for name in ("a", "b")]
 
     def syn(version: int, items: bytes, end: bytes) -> bytes:
@@ -99,7 +101,7 @@ def test_what_is_added_to_the_layers_is_in_wireshark(tshark: Tshark, tmp_path: P
 
 
 @every_tshark
-def test_another_protocol_cut_short_anywhere(tshark: Tshark, tmp_path: Path) -> None:
+def test_dissector_for_another_protocol_reports_every_incomplete_message(tshark: Tshark, tmp_path: Path) -> None:
     of = toy_protocol()
     script = tmp_path / "toy.lua"
     script.write_text(dissector_of(of.root, "toy", Ports([PORT])).text)
@@ -112,7 +114,7 @@ def test_another_protocol_cut_short_anywhere(tshark: Tshark, tmp_path: Path) -> 
     assert not any(row[3] for row in rows)
 
 
-def test_a_layer_can_set_the_label_of_a_field() -> None:
+def test_field_labels_of_a_layer_override_the_default_labels() -> None:
     of = toy_protocol()
     of.greeting.field_labels = {"who": "Greeted by", "words": "Spoken"}
     of.word.field_labels = {"count": "Times"}
@@ -125,7 +127,7 @@ def test_a_layer_can_set_the_label_of_a_field() -> None:
     )
 
 
-def test_what_no_dissector_can_read_is_refused_by_name() -> None:
+def test_ordinary_scapy_layer_as_a_payload_raises_cannot_describe_error() -> None:
     class Plain(Packet):
         fields_desc = [ByteField("flag", 0)]
 
@@ -143,17 +145,17 @@ def test_what_no_dissector_can_read_is_refused_by_name() -> None:
 # --- the dissector in the repository ---
 
 
-def test_the_file_in_the_repository_is_what_the_layers_say() -> None:
+def test_committed_lua_dissector_is_up_to_date() -> None:
     assert LUA_DISSECTOR.read_text(encoding="utf-8") == dissector.lua(), "run: python -m tools.regenerate"
 
 
 @pytest.mark.parametrize("compiler", ["luac5.1", "luac5.2", "luac5.3", "luac5.4"])
-def test_every_lua_can_read_it(compiler: str) -> None:
+def test_dissector_is_valid_syntax_in_every_lua_version(compiler: str) -> None:
     skip_unless_installed(compiler)
     subprocess.run([compiler, "-p", str(LUA_DISSECTOR)], check=True)
 
 
-def test_it_sets_no_global_variable() -> None:
+def test_dissector_sets_no_global_variables() -> None:
     skip_unless_installed("luac5.4")
     listing = subprocess.run(
         ["luac5.4", "-l", "-l", "-p", str(LUA_DISSECTOR)], check=True, capture_output=True, text=True

@@ -32,7 +32,7 @@ def frozen(folder: Path) -> Path:
 
 
 @both_dissectors
-def test_a_frozen_node_is_marked_in_each_pass(tshark, tmp_path):
+def test_first_pass_tags_a_paused_node_as_silent_and_then_its_responses_as_late(tshark, tmp_path):
     one, two = (info_tags(tshark, frozen(tmp_path), *passes) for passes in PASSES)
     late = [f"[Late response: carol, {seconds} s]" for seconds in (4.5, 3.5, 2.5, 1.5)]
     assert [*one.values()] == ["[Destination silent: carol]"] * 3 + late
@@ -40,7 +40,7 @@ def test_a_frozen_node_is_marked_in_each_pass(tshark, tmp_path):
 
 
 @every_tshark
-def test_tables_count_late_answers_under_the_slow_node(tshark, tmp_path):
+def test_statistics_count_late_responses_under_the_slow_node(tshark, tmp_path):
     rows = statistics_rows(tshark, frozen(tmp_path), "findings")
     assert [(row["Node"], row["Count"]) for row in rows] == [("carol", "8")]
     requests, _ = parse_tables(tshark.run(frozen(tmp_path), "-q", "-z", "chitchat,answers"))
@@ -48,7 +48,7 @@ def test_tables_count_late_answers_under_the_slow_node(tshark, tmp_path):
 
 
 @both_dissectors
-def test_a_broken_link_is_marked_in_the_first_pass_and_has_one_finding_later(tshark, tmp_path):
+def test_syns_over_a_broken_link_are_tagged_although_the_node_answers_others(tshark, tmp_path):
     story = ScriptedCapture()
     for second in range(5):
         story.exchange(second, "alice", "carol")
@@ -59,7 +59,7 @@ def test_a_broken_link_is_marked_in_the_first_pass_and_has_one_finding_later(tsh
 
 
 @both_dissectors
-def test_lost_syn_acks_are_marked_in_the_first_pass_although_syns_are_answered(tshark, tmp_path):
+def test_third_syn_ack_without_an_ack_is_tagged_although_the_node_answers_syns(tshark, tmp_path):
     story = ScriptedCapture()
     for second in range(3):
         story.exchange(second, "alice", "carol")
@@ -69,7 +69,7 @@ def test_lost_syn_acks_are_marked_in_the_first_pass_although_syns_are_answered(t
 
 
 @both_dissectors
-def test_a_message_with_a_bad_header_has_the_names_of_its_ends(tshark, tmp_path):
+def test_message_with_an_invalid_header_still_names_both_nodes(tshark, tmp_path):
     story = ScriptedCapture()
     story.exchange(0, "alice", "carol")
     story.frames[-1].load = bytes.fromhex("53b00900")
@@ -78,7 +78,7 @@ def test_a_message_with_a_bad_header_has_the_names_of_its_ends(tshark, tmp_path)
 
 
 @both_dissectors
-def test_a_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, tmp_path):
+def test_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, tmp_path):
     story = ScriptedCapture()
     for second in range(3):
         story.syn(second, "bob", "carol")
@@ -91,7 +91,7 @@ def test_a_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, t
 
 
 @both_dissectors
-def test_the_low_heartbeat_of_a_new_generation_is_not_taken_for_a_repeated_syn(tshark, tmp_path):
+def test_low_heartbeat_after_a_restart_is_not_mistaken_for_a_repeated_syn(tshark, tmp_path):
     story = ScriptedCapture()
     story.exchange(0, "alice", "bob")
     story.generations["alice"], story.heartbeats["alice"] = 2, 0
@@ -101,7 +101,7 @@ def test_the_low_heartbeat_of_a_new_generation_is_not_taken_for_a_repeated_syn(t
 
 
 @both_dissectors
-def test_requests_to_the_address_that_a_node_has_left_say_so(tshark, tmp_path):
+def test_syn_to_the_previous_address_of_a_node_is_tagged_old_generation(tshark, tmp_path):
     story = ScriptedCapture()
     syn = story.syn(0, "alice", "carol")
     moved = NodeDigest("carol", 2, "10.0.0.9:7280", 1, 0, 0)
@@ -112,7 +112,7 @@ def test_requests_to_the_address_that_a_node_has_left_say_so(tshark, tmp_path):
 
 
 @both_dissectors
-def test_two_generations_that_send_in_turn_are_both_running_and_none_is_old(tshark, tmp_path):
+def test_two_generations_that_both_keep_sending_are_tagged_shared_node_id(tshark, tmp_path):
     story = ScriptedCapture()
     digest = [*story.digest(), NodeDigest("carol", 2, "10.0.0.9:7280", 1, 0, 0)]
     senders = ("carol", "10.0.0.9", "alice", "carol")
@@ -126,7 +126,7 @@ def test_two_generations_that_send_in_turn_are_both_running_and_none_is_old(tsha
 
 
 @both_dissectors
-def test_a_refusal_names_both_clusters(tshark, tmp_path):
+def test_refused_tag_names_both_clusters(tshark, tmp_path):
     story = ScriptedCapture()
     story.send(0, "bob", "carol", Syn(cluster_id="other", digest=story.digest()))
     story.syn(0.1, "alice", "bob")
@@ -135,14 +135,14 @@ def test_a_refusal_names_both_clusters(tshark, tmp_path):
 
 
 @both_dissectors
-def test_a_text_says_that_it_goes_on_after_a_nul_byte(tshark, tmp_path):
+def test_string_with_a_nul_byte_is_marked_as_continuing(tshark, tmp_path):
     delta = (NodeOp("a", 1, "10.0.0.1:7280", 0, 0), KeyValueOp("k", "v\0w", 1, "Set"))
     shown = tshark.run(write_datagrams(tmp_path / "nul.pcap", [encode(Ack(delta=delta))]), "-V")
     assert re.findall(r"(\w+): \w \[continues after a NUL byte\]", shown) == ["Value"]
 
 
 @both_dissectors
-def test_a_seed_that_starts_later_gets_a_note_and_one_that_never_does_a_warning(tshark, tmp_path):
+def test_seed_that_starts_late_gets_a_note_and_one_that_never_starts_a_warning(tshark, tmp_path):
     story = ScriptedCapture(known=["alice"])
     story.syn(0, "alice", "bob", "carol")
     story.exchange(2, "alice", "bob")
@@ -154,7 +154,7 @@ def test_a_seed_that_starts_later_gets_a_note_and_one_that_never_does_a_warning(
 @both_dissectors
 @pytest.mark.parametrize("ends", [("alice", "bob"), ("bob", "alice"), ("carol", "alice")])
 @pytest.mark.parametrize(("seconds", "flag"), [(29, "[Not yet seen: bob]"), (31, "[No response: bob]")])
-def test_a_seed_is_excused_only_for_as_long_as_a_start_takes(tshark, tmp_path, ends, seconds, flag):
+def test_seed_may_take_30_seconds_to_start_before_it_gets_a_warning(tshark, tmp_path, ends, seconds, flag):
     story = ScriptedCapture(known=["alice"])
     story.syn(0, "alice", "bob")
     story.syn(seconds - 2, "alice", "bob")
@@ -165,7 +165,7 @@ def test_a_seed_is_excused_only_for_as_long_as_a_start_takes(tshark, tmp_path, e
 
 
 @both_dissectors
-def test_the_protocol_hierarchy_has_chitchat_and_no_findings(tshark, tmp_path):
+def test_findings_do_not_appear_in_the_protocol_hierarchy(tshark, tmp_path):
     assert re.findall(r"(chitchat\S*) +frames:(\d+)", tshark.run(frozen(tmp_path), "-qz", "io,phs")) == [
         ("chitchat", "21")
     ]
@@ -173,7 +173,7 @@ def test_the_protocol_hierarchy_has_chitchat_and_no_findings(tshark, tmp_path):
 
 @both_dissectors
 @pytest.mark.parametrize("answered_port", [7280, 40000])
-def test_of_a_request_and_its_translated_copy_only_an_unanswered_original_is_marked(tshark, tmp_path, answered_port):
+def test_nat_copy_of_an_unanswered_syn_is_only_tagged_as_a_copy(tshark, tmp_path, answered_port):
     story = ScriptedCapture()
     for second in range(4):
         syn = story.syn(second, "alice", "bob", "carol")
@@ -189,7 +189,7 @@ def test_of_a_request_and_its_translated_copy_only_an_unanswered_original_is_mar
 
 
 @both_dissectors
-def test_an_icmp_error_has_no_finding_about_what_it_quotes(tshark, tmp_path):
+def test_message_quoted_in_an_icmp_error_gets_no_finding(tshark, tmp_path):
     story = ScriptedCapture()
     story.syn(0, "alice", "carol")
     error = IP(src=NODE_IPS["carol"], dst=NODE_IPS["alice"]) / ICMP(type=3, code=3) / Raw(bytes(story.frames[0])[:90])
@@ -199,7 +199,7 @@ def test_an_icmp_error_has_no_finding_about_what_it_quotes(tshark, tmp_path):
 
 
 @every_tshark
-def test_a_restart_is_listed_under_the_node_that_restarted(tshark, tmp_path):
+def test_findings_table_lists_a_restart_under_the_node_that_restarted(tshark, tmp_path):
     story = ScriptedCapture()
     story.exchange(0, "alice", "bob")
     story.generations["carol"] = 2
@@ -208,7 +208,7 @@ def test_a_restart_is_listed_under_the_node_that_restarted(tshark, tmp_path):
 
 
 @both_dissectors
-def test_the_digest_says_which_generation_is_not_the_highest(tshark, tmp_path):
+def test_digest_marks_the_older_generation_of_a_node(tshark, tmp_path):
     digest = [NodeDigest("a", generation, "10.0.0.1:7280", generation, 0, 0) for generation in (1, 2)]
     shown = tshark.run(write_datagrams(tmp_path / "old.pcap", [encode(Syn(digest=digest))]), "-V")
     assert "Digest (1 node in 2 generations)" in shown
@@ -225,7 +225,7 @@ def keys(count: int) -> bytes:
 
 @both_dissectors
 @pytest.mark.long
-def test_a_limit_of_the_tree_is_reported_in_each_pass_and_filters_go_further(tshark, tmp_path):
+def test_message_beyond_tree_items_is_tagged_not_all_shown(tshark, tmp_path):
     capture = write_datagrams(tmp_path / "keys.pcap", [keys(50), keys(200), keys(400)])
     low = ("-o", "chitchat.tree_items:1000")
     for passes in PASSES:
@@ -238,12 +238,12 @@ def test_a_limit_of_the_tree_is_reported_in_each_pass_and_filters_go_further(tsh
 
 @pytest.mark.long
 @both_dissectors
-def test_as_many_keys_as_a_real_node_sends_are_all_shown(tshark, tmp_path):
+def test_default_tree_items_shows_as_many_keys_as_a_real_node_sends(tshark, tmp_path):
     capture = write_datagrams(tmp_path / "keys.pcap", [keys(21_831)])
     assert field_values(tshark, capture, "chitchat.key_value_op.key")[0][0].endswith(",k21831")
 
 
-def taken_over(folder):
+def takeover(folder):
     """Bob leaves three Syns unanswered, a stranger at his address refuses one, and then dave answers there."""
     story = ScriptedCapture(known=["alice", "bob"])
     story.exchange(0, "alice", "bob")
@@ -256,8 +256,8 @@ def taken_over(folder):
 
 @pytest.mark.long
 @both_dissectors
-def test_each_frame_names_the_owner_of_its_time_or_nobody(tshark, tmp_path):
-    capture = taken_over(tmp_path)
+def test_address_has_no_name_between_two_owners(tshark, tmp_path):
+    capture = takeover(tmp_path)
     asked = field_values(tshark, capture, "chitchat.dst_node", options=("-2", "-Y", "chitchat.type == 0"))
     assert [name for (name,) in asked] == ["bob"] * 4 + ["", "dave"]
     assert info_tags(tshark, capture, "-2")[8] == "[Refused: alice, cluster c, by 10.0.0.2:7280]"
@@ -265,8 +265,8 @@ def test_each_frame_names_the_owner_of_its_time_or_nobody(tshark, tmp_path):
 
 @pytest.mark.long
 @every_tshark
-def test_tables_name_the_owner_of_each_frames_time(tshark, tmp_path):
-    capture = taken_over(tmp_path)
+def test_statistics_count_each_frame_under_the_owner_at_the_time(tshark, tmp_path):
+    capture = takeover(tmp_path)
     requests, _ = parse_tables(tshark.run(capture, "-q", "-z", "chitchat,answers"))
     counts = {row["Request"]: (row["Sent"], row["Unanswered"]) for row in requests if row["Source"] == "alice"}
     assert counts == {"Syn to bob": ("4", "3"), "Syn to 10.0.0.2:7280": ("1", "0"), "Syn to dave": ("1", "0")}

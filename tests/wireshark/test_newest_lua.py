@@ -47,7 +47,7 @@ def expected_values(record: dict[str, Any]) -> dict[str, list[str]]:
 @pytest.mark.long
 @pytest.mark.parametrize("system", SYSTEMS[-1:])
 @pytest.mark.parametrize("name", ["v0-bad-cluster.pcap", "v0-ipv6.pcap", "v1-emptied-nodes.pcap.gz"])
-def test_values_are_those_of_read(system: Tshark, name: str, tmp_path: Path) -> None:
+def test_dissector_under_lua_5_5_shows_the_same_values_as_read(system: Tshark, name: str, tmp_path: Path) -> None:
     packets = [each for each in rdpcap(str(PCAPS / name), count=1000) if UDP in each]
     wrpcap(str(tmp_path / "start.pcap"), packets)
     datagrams = ""

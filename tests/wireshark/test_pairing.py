@@ -22,7 +22,7 @@ from scapy_chitchat.wireshark.shared_constants import LIMITS
 from tests.support.dissecting import field_values
 from tests.support.tsharks import Tshark, every_dissector
 
-UNITS = {"T": LIMITS["BURST_WINDOW"], "C": LIMITS["COPIED_WITHIN"], "L": LIMITS["LATE_AFTER"] / 1000}
+SECONDS_PER_UNIT = {"T": LIMITS["BURST_WINDOW"], "C": LIMITS["COPIED_WITHIN"], "L": LIMITS["LATE_AFTER"] / 1000}
 
 STORIES = {
     "1: a far node": """
@@ -227,7 +227,7 @@ STORIES = {
 }
 
 
-def frames_of(story: str, number: int) -> list[IP]:
+def story_frames(story: str, number: int) -> list[IP]:
     """The frames of a story, in a network and at a time of its own."""
 
     def address(end: str) -> str:
@@ -246,15 +246,15 @@ def frames_of(story: str, number: int) -> list[IP]:
         data = frames[int(given[0]) - 1].load if kind == "again" else encode(message)
         frame = IP(src=address(source), dst=address(target)) / UDP(sport=7280, dport=7280) / Raw(data)
         frames.append(fragment(IP(bytes(frame / bytes(2000))))[0] if dots else frame)
-        frames[-1].time = 1_800_000_000 + 100 * number + float(time.rstrip("TCL")) * UNITS.get(time[-1], 0)
+        frames[-1].time = 1_800_000_000 + 100 * number + float(time.rstrip("TCL")) * SECONDS_PER_UNIT.get(time[-1], 0)
     return frames
 
 
 @every_dissector
 @pytest.mark.parametrize("name", STORIES)
-def test_story(tshark: Tshark, name: str, tmp_path: Path) -> None:
+def test_story_gets_the_expected_links_copies_and_findings(tshark: Tshark, name: str, tmp_path: Path) -> None:
     """The capture goes on after the story, in another network."""
-    wrpcap(str(capture := tmp_path / "story.pcap"), [*frames_of(STORIES[name], 0), *frames_of("0 a b Syn 1", 1)])
+    wrpcap(str(capture := tmp_path / "story.pcap"), [*story_frames(STORIES[name], 0), *story_frames("0 a b Syn 1", 1)])
     rows = field_values(tshark, capture, "chitchat.response_to", "chitchat.copy_of", "chitchat.finding", options=["-2"])
     said = [", ".join(filter(None, (to and f"to {to}", copy and f"copy of {copy}", found))) for to, copy, found in rows]
     assert said[:-1] == [line.partition("| ")[2] for line in STORIES[name].strip().splitlines()]

@@ -29,9 +29,9 @@ SECONDS = 50
 """How much of a story is captured."""
 DEAD_FOR = 30
 """The seconds after which a dead node must have a warning."""
-ABOUT_ANSWERS = {"no-response", "late-response", "destination-silent"}
+RESPONSE_WARNINGS = {"no-response", "late-response", "destination-silent"}
 BUTTONS = [each.condition for each in FILTERS if not each.like_selected and each.label != "Gossip"]
-LOOK_COMPLETE = [each.condition for each in FILTERS if each.label in ("Findings", "Unanswered", "Restarts")]
+MISLEADING_FILTERS = [each.condition for each in FILTERS if each.label in ("Findings", "Unanswered", "Restarts")]
 """Their exports may have no answer without its request, just like a capture of a node that gets no answers."""
 FIELDS = ("frame.time_epoch", "ip.src", "ip.dst", "udp.checksum", "udp.length", "chitchat.type")
 
@@ -59,7 +59,9 @@ def dissected(tshark, capture, *options):
     fields = ("frame.number", "chitchat.src_node", "chitchat.dst_node", "chitchat.finding", "chitchat.copy_of", *FIELDS)
     lines = tshark.run(capture, "-n", "-2", *options, "-T", "fields", *(f"-e{name}" for name in fields)).splitlines()
     return [
-        Frame(int(number), tuple(identity), (source, target), frozenset(findings.split(",")) & ABOUT_ANSWERS, copy_of)
+        Frame(
+            int(number), tuple(identity), (source, target), frozenset(findings.split(",")) & RESPONSE_WARNINGS, copy_of
+        )
         for number, source, target, findings, copy_of, *identity in (line.split("\t") for line in lines)
     ]
 
@@ -95,7 +97,7 @@ def excess(part, whole):
     return [frame for frame in part if frame.warnings and frame.identity not in warned]
 
 
-def variants_of(simulation, since, pick):
+def ways_to_capture(simulation, since, pick):
     """Yield the name of each way to capture a story, its times and datagrams, and its snap length."""
 
     def captured(machine=None, clock=0):
@@ -161,10 +163,10 @@ class Truth:
         for host, since in self.deaths():
             asked = {frame: time for frame, time in sent if frame.hosts[1] == host and since < time < since + DEAD_FOR}
             if len(set(map(int, asked.values()))) >= 3:
-                yield DEATH_MARKED if any(frame.warnings for frame in asked) else "dead node without a warning"
+                yield DEATH_REPORTED if any(frame.warnings for frame in asked) else "dead node without a warning"
 
 
-DEATH_MARKED = "dead node with a warning"
+DEATH_REPORTED = "dead node with a warning"
 """The only result that is not wrong."""
 
 
@@ -173,14 +175,14 @@ def story_of(seed):
     return Story(seed) if seed % 4 else AddressTakeoverStory(seed)
 
 
-def results_of(tshark, seed, folder):
+def outcomes_of(tshark, seed, folder):
     """Yield the view and the kind of each result for a simulated story."""
     story, pick = story_of(seed), random.Random(seed)
     incidents = [*story.faults, *story.routine]
     since = max(WARM_UP, pick.choice(pick.choice(incidents).spans)[0] - 10) if incidents else WARM_UP
     story.end = min(story.end, int(since) + SECONDS)
     truth = Truth(story, since)
-    for view, captured, snap_length in variants_of(Simulation(story), since, pick):
+    for view, captured, snap_length in ways_to_capture(Simulation(story), since, pick):
         frames = dissected(tshark, write_simulated_capture(folder / f"{view}.pcap", captured, snap_length=snap_length))
         datagrams = {frame.number: datagram for frame, (_, datagram) in zip(frames, captured, strict=True)}
         sent = [(frame, datagrams[frame.number].sent) for frame in frames]
@@ -200,11 +202,11 @@ def results_of(tshark, seed, folder):
 @pytest.mark.skipif(sys.platform != "linux", reason="elsewhere, a seed does not fix the nodes' choice of peers")
 @both_dissectors
 @pytest.mark.parametrize("seed", [2, 3, 4, 8])
-def test_parts_of_a_simulated_story(tshark, seed, tmp_path):
-    results = list(results_of(tshark, seed, tmp_path))
-    assert seed != 2 or ("drops", DEATH_MARKED) in results
-    wrongs = [(view, kind) for view, kind in results if kind != DEATH_MARKED]
-    assert [(view, kind) for view, kind in wrongs if view not in LOOK_COMPLETE or kind == "wrong name"] == []
+def test_simulated_captures_have_no_wrong_names_false_warnings_or_missed_deaths(tshark, seed, tmp_path):
+    results = list(outcomes_of(tshark, seed, tmp_path))
+    assert seed != 2 or ("drops", DEATH_REPORTED) in results
+    wrongs = [(view, kind) for view, kind in results if kind != DEATH_REPORTED]
+    assert [(view, kind) for view, kind in wrongs if view not in MISLEADING_FILTERS or kind == "wrong name"] == []
 
 
 @pytest.mark.long
@@ -215,7 +217,7 @@ def test_c_prints_the_same_as_lua(tshark, seed, tmp_path):
     story = story_of(seed)
     story.end = WARM_UP + SECONDS
     fields = (info_column(tshark), "chitchat.response_in", "chitchat.exchange_id", "chitchat.finding.detail")
-    for view, captured, snap_length in variants_of(Simulation(story), WARM_UP, random.Random(seed)):
+    for view, captured, snap_length in ways_to_capture(Simulation(story), WARM_UP, random.Random(seed)):
         capture = write_simulated_capture(tmp_path / f"{view}.pcap", captured, snap_length=snap_length)
         for passes in ((), ("-2",)):
             in_lua = field_values(replace(tshark, in_c=False), capture, *fields, options=passes)
@@ -225,7 +227,7 @@ def test_c_prints_the_same_as_lua(tshark, seed, tmp_path):
 @pytest.mark.long
 @both_dissectors
 @pytest.mark.parametrize("name", ["quickwit-healthy", "quickwit-metastore-killed"])
-def test_parts_of_a_recorded_capture(tshark, name, tmp_path):
+def test_parts_of_a_recorded_capture_have_no_new_warnings_or_wrong_names(tshark, name, tmp_path):
     capture = tmp_path / "whole.pcap"
     capture.write_bytes(gzip.decompress((PCAPS / f"{name}.pcap.gz").read_bytes()))
     whole = dissected(tshark, capture)
@@ -244,8 +246,8 @@ if __name__ == "__main__":
     counts = Counter()
     for seed in range(first, last + 1):
         with TemporaryDirectory() as folder:
-            results = list(results_of(Tshark(), seed, Path(folder)))
-        if wrongs := [(view, kind) for view, kind in results if kind != DEATH_MARKED]:
+            results = list(outcomes_of(Tshark(), seed, Path(folder)))
+        if wrongs := [(view, kind) for view, kind in results if kind != DEATH_REPORTED]:
             print(seed, wrongs, flush=True)
         counts.update(results)
     print(f"{last - first + 1} stories")

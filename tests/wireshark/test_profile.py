@@ -42,7 +42,7 @@ def texts(settings: Path) -> dict[str, str]:
     return {str(path.relative_to(settings)): path.read_text("utf-8") for path in settings.rglob("*") if path.is_file()}
 
 
-def test_it_comes_and_goes_and_leaves_the_rest_alone(settings: Path) -> None:
+def test_install_and_uninstall_only_touch_the_chitchat_profile(settings: Path) -> None:
     before = texts(settings)
     said = output_of("wireshark", "install", "--profile")
     written = {name: text for name, text in texts(settings).items() if name not in before}
@@ -54,7 +54,7 @@ def test_it_comes_and_goes_and_leaves_the_rest_alone(settings: Path) -> None:
     assert texts(settings) == before
 
 
-def test_one_of_another_version_is_replaced(settings: Path) -> None:
+def test_install_replaces_an_unchanged_profile_from_another_release(settings: Path) -> None:
     output_of("wireshark", "install", "--profile")
     buttons = settings / "profiles" / "chitchat" / "dfilter_buttons"
     buttons.write_text(profile.marked('"TRUE","Old","chitchat",""\n'))
@@ -63,7 +63,7 @@ def test_one_of_another_version_is_replaced(settings: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["preferences", "dfilters", "coloring_rules.jsonc"])
-def test_what_the_user_changed_stays(settings: Path, name: str) -> None:
+def test_profile_that_the_user_changed_is_kept_without_force(settings: Path, name: str) -> None:
     output_of("wireshark", "install", "--profile")
     changed = settings / "profiles" / "chitchat" / name
     changed.write_text("# Configuration file for Wireshark 4.0.17.\n")
@@ -75,7 +75,7 @@ def test_what_the_user_changed_stays(settings: Path, name: str) -> None:
     assert not changed.exists()
 
 
-def test_a_file_that_is_not_utf_8_is_replaced_where_that_is_wanted(settings: Path) -> None:
+def test_install_force_replaces_a_file_that_is_not_utf8(settings: Path) -> None:
     output_of("wireshark", "install", "--profile")
     buttons = settings / "profiles" / "chitchat" / "dfilter_buttons"
     buttons.write_text('"TRUE","Zürich","chitchat",""', encoding="latin-1")
@@ -83,7 +83,9 @@ def test_a_file_that_is_not_utf_8_is_replaced_where_that_is_wanted(settings: Pat
     assert buttons.read_text("utf-8") == profile.files()["dfilter_buttons"]
 
 
-def test_force_leaves_nothing_that_needs_it_again(settings: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_install_force_removes_files_that_were_added_to_the_profile(
+    settings: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("PATH", str(settings))
     output_of("wireshark", "install", "--profile")
     before = texts(settings)
@@ -106,7 +108,7 @@ def shown_with_profile(tshark: Tshark, capture: Path, *options: str) -> list[str
 
 
 @every_tshark
-def test_wireshark_reads_it(tshark: Tshark, tmp_path: Path) -> None:
+def test_profile_decodes_vxlan_on_three_ports_and_shows_node_and_key_columns(tshark: Tshark, tmp_path: Path) -> None:
     ack: Packet = Chitchat() / ChitchatAck(
         delta=[NodeOp(node_id="indexer-0"), KeyValueOp(key="a"), KeyValueOp(key="b")]
     )
@@ -124,7 +126,7 @@ def test_wireshark_reads_it(tshark: Tshark, tmp_path: Path) -> None:
 
 
 @every_tshark
-def test_every_row_has_its_ends_and_the_right_colour(tshark: Tshark, tmp_path: Path) -> None:
+def test_profile_shows_both_ip_addresses_for_every_kind_of_frame(tshark: Tshark, tmp_path: Path) -> None:
     ends: Packet = IP(src="10.0.0.1", dst="10.0.0.2")
     syn: Packet = ends / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(cluster_id="prod" * 20)
     capture = tmp_path / "rows.pcap"
@@ -136,7 +138,7 @@ def test_every_row_has_its_ends_and_the_right_colour(tshark: Tshark, tmp_path: P
 
 
 @every_tshark
-def test_filters_select_what_their_buttons_say(tshark: Tshark, tmp_path: Path) -> None:
+def test_button_selects_only_the_matching_message(tshark: Tshark, tmp_path: Path) -> None:
     datagram: Packet = IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=7280, dport=7280, chksum=1) / Chitchat()
     keys = [KeyValueOp(key="a", version=1, status=status) for status in ("Set", "Delete", "DeleteAfterTtl")]
     deltas = [[NodeOp(node_id="a"), key] for key in keys] + [keys[:1]]  # a node refuses the last: it names no node
@@ -148,12 +150,12 @@ def test_filters_select_what_their_buttons_say(tshark: Tshark, tmp_path: Path) -
         assert tshark.run(capture, *options).split() == frame.split(), label
 
 
-def test_no_button_has_an_example_name() -> None:
+def test_buttons_contain_no_example_names_or_markdown() -> None:
     assert not re.search("indexer|prod|leader|417|`", profile.files()["dfilter_buttons"].partition("\n")[2])
 
 
 @every_tshark
-def test_a_button_for_the_selected_message_works_on_each_type(tshark: Tshark, tmp_path: Path) -> None:
+def test_its_exchange_button_selects_the_handshake_from_any_of_its_messages(tshark: Tshark, tmp_path: Path) -> None:
     subprocess.run(
         ["editcap", "-r", PCAPS / "v0-bad-cluster.pcap", capture := tmp_path / "a.pcapng", "1-60"], check=True
     )
@@ -176,7 +178,7 @@ def test_a_button_for_the_selected_message_works_on_each_type(tshark: Tshark, tm
 
 
 @every_c_dissector
-def test_every_filter_turns_the_filter_bar_green(tshark: Tshark) -> None:
+def test_every_filter_compiles_without_warnings(tshark: Tshark) -> None:
     home = world_readable_folder(tshark.root) / "filter-bar"
     plugins = home / ".local/lib/wireshark/plugins"
     plugins.mkdir(parents=True, exist_ok=True)

@@ -44,7 +44,7 @@ def key_values(capture: Path) -> Iterator[KeyValueOp]:
 
 
 @every_tshark
-def test_messages_and_bytes_by_type_and_pair(tshark: Tshark) -> None:
+def test_messages_table_counts_messages_and_bytes_by_type_and_by_node_pair(tshark: Tshark) -> None:
     capture = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
     by_type, by_pair = parse_tables(tshark.run(capture, "-q", "-z", "chitchat,messages"))
     node_at, sizes = names(capture), defaultdict[object, list[int]](list)
@@ -64,7 +64,7 @@ def test_messages_and_bytes_by_type_and_pair(tshark: Tshark) -> None:
 
 
 @every_tshark
-def test_answers(tshark: Tshark) -> None:
+def test_answers_table_accounts_for_every_request(tshark: Tshark) -> None:
     capture = PCAPS / "v0-bad-cluster.pcap"
     # the first Syn is refused before anything names its destination
     rows, times = parse_tables(tshark.run(capture, "-q", "-z", "chitchat,answers,frame.number > 1"))
@@ -86,7 +86,7 @@ def test_answers(tshark: Tshark) -> None:
 
 
 @every_tshark
-def test_percentiles_are_response_times_of_the_capture(tshark: Tshark, tmp_path: Path) -> None:
+def test_response_time_percentiles_use_the_nearest_rank(tshark: Tshark, tmp_path: Path) -> None:
     sent, at = [], []
     for index, delay in enumerate([7, 3, 11, 1, 9, 5, 2, 10, 4, 8, 6]):
         sent += [
@@ -104,7 +104,7 @@ def test_percentiles_are_response_times_of_the_capture(tshark: Tshark, tmp_path:
 
 
 @every_tshark
-def test_members_are_those_of_the_cluster_engine(tshark: Tshark) -> None:
+def test_members_table_matches_the_cluster_engine(tshark: Tshark) -> None:
     capture = PCAPS / "v1-emptied-nodes.pcap.gz"
     cluster = Cluster()
     for _ in cluster.events(read_messages(capture)):
@@ -128,7 +128,7 @@ def test_members_are_those_of_the_cluster_engine(tshark: Tshark) -> None:
 
 
 @every_tshark
-def test_keys_of_a_node(tshark: Tshark) -> None:
+def test_keys_table_for_one_node_has_its_latest_values_and_how_often_they_were_sent(tshark: Tshark) -> None:
     capture = FIVE_NODES_PCAP
     sent = Counter[str]()
     last: dict[str, KeyValueOp] = {}
@@ -147,7 +147,7 @@ def test_keys_of_a_node(tshark: Tshark) -> None:
 
 
 @every_tshark
-def test_long_names_and_keys_fit_a_terminal(tshark: Tshark, tmp_path: Path) -> None:
+def test_tables_are_ascii_and_narrower_than_80_columns(tshark: Tshark, tmp_path: Path) -> None:
     one, other = (f"quickwit-control-plane-59b8d7c6f4-k2xp{letter}" for letter in "ab")
     keys = [f"indexer.shard_positions:app-logs:{'0' * 26}:_ingest-source:{'1' * 25}{end}" for end in "AB"]
     delta = [
@@ -179,7 +179,7 @@ def test_long_names_and_keys_fit_a_terminal(tshark: Tshark, tmp_path: Path) -> N
 
 
 @every_tshark
-def test_bytes_by_prefix(tshark: Tshark) -> None:
+def test_prefixes_table_counts_keys_and_bytes_up_to_the_first_colon_or_slash(tshark: Tshark) -> None:
     capture = FIVE_NODES_PCAP
     sizes = defaultdict(list)
     for each in key_values(capture):
@@ -193,7 +193,7 @@ def test_bytes_by_prefix(tshark: Tshark) -> None:
 
 
 @every_tshark
-def test_resets_and_findings(tshark: Tshark) -> None:
+def test_resets_and_findings_tables_agree_on_a_recorded_pause(tshark: Tshark) -> None:
     """A node that was paused gets hundreds of resets for at most three copies, and a new one has none to discard."""
     capture = STORY_PCAP
     rows = statistics_rows(tshark, capture, "resets")
@@ -208,7 +208,7 @@ def test_resets_and_findings(tshark: Tshark) -> None:
 
 @every_tshark
 @pytest.mark.parametrize("name", ["quickwit-rolling-restart.pcap.gz", "v0-bad-cluster.pcap"])
-def test_findings_and_unanswered_requests_agree_with_expert_information(tshark: Tshark, name: str) -> None:
+def test_findings_table_agrees_with_the_expert_items(tshark: Tshark, name: str) -> None:
     codes, expected = {each.summary: code for code, each in EXPERTS.items()}, Counter[str]()
     for line in tshark.run(PCAPS / name, "-2", "-Tfields", "-e_ws.expert.message").splitlines():
         expected.update({codes[summary] for summary in line.split(",") if summary in codes})
@@ -221,7 +221,7 @@ def test_findings_and_unanswered_requests_agree_with_expert_information(tshark: 
 
 
 @every_tshark
-def test_members_and_keys_have_their_first_frames(tshark: Tshark) -> None:
+def test_members_table_gives_the_first_frame_of_each_generation(tshark: Tshark) -> None:
     capture = PCAPS / "quickwit-rolling-restart.pcap.gz"
     members, keys = {}, {}
     for each in read_messages(capture):
@@ -237,7 +237,7 @@ def test_members_and_keys_have_their_first_frames(tshark: Tshark) -> None:
 
 
 @every_tshark
-def test_a_filter_chooses_the_messages(tshark: Tshark) -> None:
+def test_filter_after_the_table_name_selects_the_messages(tshark: Tshark) -> None:
     rows = statistics_rows(tshark, FIVE_NODES_PCAP, "messages,frame.number < 4 && udp")
     assert sum(int(row["Count"]) for row in rows) == 3
 
@@ -247,7 +247,7 @@ def test_a_filter_chooses_the_messages(tshark: Tshark) -> None:
     ("wish", "trouble"),
     [("keys,no ==", 'Filter "no ==" is invalid'), ("messages=node-0", "this table cannot be filtered by node")],
 )
-def test_what_cannot_be_had_is_one_line(tshark: Tshark, wish: str, trouble: str) -> None:
+def test_invalid_filter_and_unsupported_node_each_print_one_error_line(tshark: Tshark, wish: str, trouble: str) -> None:
     command = [*tshark.command(), "-X", f"lua_script:{tshark.path_of(LUA_DISSECTOR)}", "-q", "-z", f"chitchat,{wish}"]
     ran = subprocess.run([*command, "-r", tshark.path_of(PCAPS / "v0-ipv6.pcap")], capture_output=True, text=True)
     said = [line for line in ran.stderr.splitlines() if line.startswith("tshark: ")]
@@ -293,7 +293,7 @@ def words_of(text):
 
 
 @every_tshark
-def test_a_window_shows_what_is_printed(tshark: Tshark, tmp_path: Path) -> None:
+def test_window_shows_the_same_table_as_tshark_and_has_a_filter_button(tshark: Tshark, tmp_path: Path) -> None:
     capture, script = PCAPS / "v1-emptied-nodes.pcap.gz", tmp_path / "chitchat.lua"
     script.write_text(WINDOW + LUA_DISSECTOR.read_text("utf-8"))
     printed = tshark.run(capture, "-q", "-z", "chitchat,resets")
@@ -302,7 +302,7 @@ def test_a_window_shows_what_is_printed(tshark: Tshark, tmp_path: Path) -> None:
 
 
 @every_tshark
-def test_a_window_follows_the_display_filter(tshark, tmp_path):
+def test_window_only_counts_frames_that_match_the_display_filter(tshark, tmp_path):
     def window(display_filter):
         script = tmp_path / f"{len(display_filter)}.lua"
         script.write_text(f'display_filter = "{display_filter}"\n{WINDOW}{LUA_DISSECTOR.read_text("utf-8")}')
@@ -314,7 +314,7 @@ def test_a_window_follows_the_display_filter(tshark, tmp_path):
 
 
 @every_tshark
-def test_no_tap_comes_while_a_capture_is_read(tshark: Tshark, tmp_path: Path) -> None:
+def test_window_shows_no_table_while_a_capture_is_loading(tshark: Tshark, tmp_path: Path) -> None:
     script = tmp_path / "chitchat.lua"
     script.write_text(BUSY + WINDOW + LUA_DISSECTOR.read_text("utf-8"))
     shown = tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "menu,Chitchat/Resets", script=script)

@@ -23,7 +23,7 @@ print(dissector.__file__)
 
 
 @pytest.mark.long
-def test_an_installed_wheel_writes_and_installs_the_dissectors(tmp_path: Path) -> None:
+def test_installed_wheel_generates_and_installs_the_dissectors(tmp_path: Path) -> None:
     home = tmp_path / "home"
     home.mkdir()
     environment = {**install_wheel(tmp_path), "HOME": str(home)}

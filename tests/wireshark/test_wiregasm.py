@@ -41,7 +41,7 @@ def shown_by_wiregasm(capture: Path) -> dict[int, list[Leaf]]:
     return {frame: [(name, bytes.fromhex(data)) for name, data in leaves] for frame, leaves in lines}
 
 
-def test_every_message_has_the_leaves_that_scapy_shows(tmp_path: Path) -> None:
+def test_wiregasm_shows_the_same_fields_as_scapy_for_a_capture(tmp_path: Path) -> None:
     """Of one capture, with both versions and fragments: it is slow, and of others tshark shows the same."""
     capture, plain = PCAPS / "v0-v1-mixed-fragmented.pcap.gz", tmp_path / "plain.pcap"
     plain.write_bytes(gzip.decompress(capture.read_bytes()))
@@ -51,7 +51,9 @@ def test_every_message_has_the_leaves_that_scapy_shows(tmp_path: Path) -> None:
         assert not first_difference(shown[message.frame], expected), f"frame {message.frame}"
 
 
-def test_broken_messages_are_shown_as_far_as_scapy_shows_them(verdicts: list[dict[str, Any]], tmp_path: Path) -> None:
+def test_wiregasm_shows_the_same_fields_as_scapy_for_malformed_messages(
+    verdicts: list[dict[str, Any]], tmp_path: Path
+) -> None:
     messages = [bytes.fromhex(row["hex"]) for row in verdicts]
     shown = shown_by_wiregasm(write_datagrams(tmp_path / "verdicts.pcap", messages))
     for number, data in enumerate(messages, 1):

@@ -39,7 +39,7 @@ def lua(request: pytest.FixtureRequest) -> str:
     return interpreter
 
 
-def outcomes_in_lua(lua: str, inputs: list[bytes], limit: int = LIMIT) -> list[Outcome]:
+def decompress_in_lua(lua: str, inputs: list[bytes], limit: int = LIMIT) -> list[Outcome]:
     """Verdict and content (or reason) of the Lua decoder for each input."""
     sent = b"".join(struct.pack("<I", len(data)) + data for data in inputs)
     command = [lua, str(DRIVER), str(ZSTD_LUA), str(limit)]
@@ -52,7 +52,7 @@ def outcomes_in_lua(lua: str, inputs: list[bytes], limit: int = LIMIT) -> list[O
     return outcomes
 
 
-def outcome_in_libzstd(data: bytes, limit: int = LIMIT) -> Outcome:
+def decompress_in_libzstd(data: bytes, limit: int = LIMIT) -> Outcome:
     context = ffi.gc(lib.ZSTD_createDCtx(), lib.ZSTD_freeDCtx)
     room = ffi.new("char[]", max(limit, 1))
     result = lib.ZSTD_decompressDCtx(context, room, limit, data, len(data))
@@ -61,12 +61,12 @@ def outcome_in_libzstd(data: bytes, limit: int = LIMIT) -> Outcome:
     return True, ffi.buffer(room, result)[:]
 
 
-def assert_same_outcomes(lua: str, inputs: list[bytes], limit: int = LIMIT) -> list[Outcome]:
+def assert_matches_libzstd(lua: str, inputs: list[bytes], limit: int = LIMIT) -> list[Outcome]:
     """The same verdict and the same bytes as libzstd's, and never a Lua error; gives the outcomes."""
-    outcomes = outcomes_in_lua(lua, inputs, limit)
+    outcomes = decompress_in_lua(lua, inputs, limit)
     assert len(outcomes) == len(inputs)
     for data, (accepted, content) in zip(inputs, outcomes, strict=True):
-        reference_accepted, reference_content = outcome_in_libzstd(data, limit)
+        reference_accepted, reference_content = decompress_in_libzstd(data, limit)
         context = (data[:64].hex(), len(data), content[:64], reference_content[:64])
         assert accepted == reference_accepted, context
         if accepted:
@@ -136,7 +136,7 @@ def valid_frames(seed: int, count: int, largest: int) -> Iterator[bytes]:
         yield compressor.compress(data) if rng.random() < 0.4 else flushed_frame(rng, data, compressor)
 
 
-def test_frames_of_every_level_and_many_sizes_come_back(lua: str) -> None:
+def test_frames_of_every_compression_level_round_trip(lua: str) -> None:
     rng = random.Random(1)
     contents = [
         structured(rng, size)
@@ -148,42 +148,42 @@ def test_frames_of_every_level_and_many_sizes_come_back(lua: str) -> None:
         zstandard.ZstdCompressor(level=level).compress(content)
         for level, content in zip(levels * 2, contents * 2, strict=False)
     ]
-    outcomes = assert_same_outcomes(lua, inputs)
+    outcomes = assert_matches_libzstd(lua, inputs)
     assert outcomes == [(True, content) for content, _ in zip(contents * 2, levels * 2, strict=False)]
 
 
 @pytest.mark.long
-def test_frames_of_many_blocks_windows_and_options_come_back(lua: str) -> None:
-    assert all(accepted for accepted, _ in assert_same_outcomes(lua, list(valid_frames(2, 150, 65_535))))
+def test_frames_with_many_blocks_and_random_options_are_decoded(lua: str) -> None:
+    assert all(accepted for accepted, _ in assert_matches_libzstd(lua, list(valid_frames(2, 150, 65_535))))
 
 
 @pytest.mark.long
-def test_frames_in_a_row_skippable_frames_and_nothing_are_legal(lua: str) -> None:
+def test_concatenated_frames_skippable_frames_and_empty_input_are_accepted(lua: str) -> None:
     rng = random.Random(3)
     frames = list(valid_frames(4, 40, 3000))
     inputs = [b"", skippable_frame(rng), skippable_frame(rng) * 2]
     for _ in range(40):
         inputs.append(b"".join(rng.choice([rng.choice(frames), skippable_frame(rng)]) for _ in range(3)))
-    assert all(accepted for accepted, _ in assert_same_outcomes(lua, inputs))
+    assert all(accepted for accepted, _ in assert_matches_libzstd(lua, inputs))
 
 
 @pytest.mark.parametrize("limit", [0, 1, 999, 1000, 1001, 16_384, 65_536])
-def test_output_up_to_the_limit_is_given_and_more_is_refused(lua: str, limit: int) -> None:
+def test_output_may_reach_the_limit_but_not_exceed_it(lua: str, limit: int) -> None:
     rng = random.Random(5)
     compressors = [zstandard.ZstdCompressor(level=3, write_content_size=told) for told in (True, False)]
     contents = [structured(rng, size) for size in (0, 1, 999, 1000, 1001, 16_384, 16_385) for _ in range(4)]
-    assert_same_outcomes(
+    assert_matches_libzstd(
         lua, [compressor.compress(content) for content in contents for compressor in compressors], limit
     )
 
 
-def test_a_wrong_checksum_is_refused(lua: str) -> None:
+def test_frame_is_accepted_only_with_the_right_checksum(lua: str) -> None:
     rng = random.Random(6)
     compressor = zstandard.ZstdCompressor(level=3, write_checksum=True)
     frames = [compressor.compress(structured(rng, size)) for size in [*range(70), 1000, 40_000]]
     wrong = [frame[:-1] + bytes([frame[-1] ^ 1]) for frame in frames]
-    assert all(accepted for accepted, _ in assert_same_outcomes(lua, frames))
-    assert {reason for _, reason in assert_same_outcomes(lua, wrong)} == {b"checksum mismatch"}
+    assert all(accepted for accepted, _ in assert_matches_libzstd(lua, frames))
+    assert {reason for _, reason in assert_matches_libzstd(lua, wrong)} == {b"checksum mismatch"}
 
 
 # Frames made by hand
@@ -206,7 +206,7 @@ def one_long_match(match_length: int, *, window: int, literals: bytes, rle_liter
     zstandard.ZSTD_VERSION >= (1, 6),
     reason="libzstd 1.6 refuses blocks that nodes accept: install zstandard==0.25.*",
 )
-def test_places_where_libzstd_differs_from_the_rfc_follow_libzstd(lua: str) -> None:
+def test_content_size_of_all_ones_means_unknown(lua: str) -> None:
     unknown_size = MAGIC + bytes([0xC0, 0x38]) + b"\xff" * 8 + (5 << 3 | 1).to_bytes(3, "little") + b"hello"
     inputs = [
         unknown_size,  # eight bytes of 255 are libzstd's "no content size"
@@ -223,32 +223,32 @@ def test_places_where_libzstd_differs_from_the_rfc_follow_libzstd(lua: str) -> N
         for literals in (b"x", b"0123456789"):
             for rle in (False, True):
                 inputs.append(one_long_match(match_length, window=0, literals=literals, rle_literals=rle))
-    outcomes = assert_same_outcomes(lua, inputs)
+    outcomes = assert_matches_libzstd(lua, inputs)
     assert outcomes[0] == (True, b"hello")
     assert {accepted for accepted, _ in outcomes} == {True, False}
 
 
-def test_literals_of_one_repeated_byte_are_decoded(lua: str) -> None:
+def test_rle_literals_are_decoded_up_to_the_limit(lua: str) -> None:
     inputs = [
         frame_of((count << 4 | 0b1101).to_bytes(3, "little") + b"x\0") for count in (0, 1, 31, 4096, 65_535, 65_536)
     ]
-    assert [accepted for accepted, _ in assert_same_outcomes(lua, inputs)] == [True] * 5 + [False]
+    assert [accepted for accepted, _ in assert_matches_libzstd(lua, inputs)] == [True] * 5 + [False]
 
 
-def test_dictionaries_are_refused_unless_their_id_is_zero(lua: str) -> None:
+def test_dictionary_id_must_be_zero(lua: str) -> None:
     inputs = [
         MAGIC + bytes([0x20 | flag]) + identifier + bytes([3]) + (3 << 3 | 1).to_bytes(3, "little") + b"abc"
         for flag, identifiers in ((1, (b"\0", b"\1")), (2, (b"\0\0", b"\0\1")), (3, (b"\0\0\0\0", b"\0\0\0\1")))
         for identifier in identifiers
     ]
-    assert [accepted for accepted, _ in assert_same_outcomes(lua, inputs)] == [True, False] * 3
+    assert [accepted for accepted, _ in assert_matches_libzstd(lua, inputs)] == [True, False] * 3
 
 
-def test_every_prefix_of_a_frame_is_refused(lua: str) -> None:
+def test_every_incomplete_prefix_of_a_frame_is_rejected(lua: str) -> None:
     frame = flushed_frame(
         random.Random(7), structured(random.Random(8), 900), zstandard.ZstdCompressor(write_checksum=True)
     )
-    outcomes = assert_same_outcomes(lua, [frame[:size] for size in range(1, len(frame) + 1)])
+    outcomes = assert_matches_libzstd(lua, [frame[:size] for size in range(1, len(frame) + 1)])
     assert [accepted for accepted, _ in outcomes] == [False] * (len(frame) - 1) + [True]
 
 
@@ -319,7 +319,7 @@ def libzstd_reads_on_after_huffman_streams() -> bool:
         sizes[stream] += 1
         sizes[stream + 1] -= 1
         struct.pack_into("<3H", moved, jump, *sizes)
-        if outcome_in_libzstd(bytes(moved))[0]:
+        if decompress_in_libzstd(bytes(moved))[0]:
             return True
     return False
 
@@ -333,7 +333,7 @@ def test_mutated_frames_get_the_verdict_and_bytes_of_libzstd(
         pytest.skip("libzstd decodes Huffman streams strictly on this processor, as other nodes' do not")
     rng = random.Random(10)
     frames = list(valid_frames(11, 200, 8000))
-    outcomes = assert_same_outcomes(lua, [mutate(rng, rng.choice(frames)) for _ in range(2500)])
+    outcomes = assert_matches_libzstd(lua, [mutate(rng, rng.choice(frames)) for _ in range(2500)])
     accepted = sum(accepted for accepted, _ in outcomes)
     assert 100 < accepted < 2400  # both kinds were tested
 
@@ -341,7 +341,7 @@ def test_mutated_frames_get_the_verdict_and_bytes_of_libzstd(
 # The source
 
 
-def test_the_source_parses_on_every_lua_version() -> None:
+def test_zstd_modules_avoid_syntax_that_only_some_lua_versions_have() -> None:
     """One of them may be installed alone: nothing in the source belongs to some versions only."""
     source = "".join(path.read_text(encoding="utf-8") for path in ZSTD_LUA.parent.glob("zstd*.lua"))
     code = re.sub(r'--[^\n]*|"(\\.|[^"\\])*"', "", source)

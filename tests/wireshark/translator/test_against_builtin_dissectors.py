@@ -178,7 +178,9 @@ def has_counterpart(ours: Bytes, theirs: list[Bytes]) -> bool:
 @pytest.mark.long
 @last_tshark
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.layer.partition(":")[2])
-def test_leaf_by_leaf(case: Case, tshark: Tshark, tmp_path: Path) -> None:
+def test_generated_dissector_shows_the_same_values_as_the_builtin_one(
+    case: Case, tshark: Tshark, tmp_path: Path
+) -> None:
     layer = find_layer(case.layer)
     script, nothing = tmp_path / "made.lua", tmp_path / "nothing.lua"
     script.write_text(dissector_of(layer, "made", case.ports).text)

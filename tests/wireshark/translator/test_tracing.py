@@ -71,7 +71,7 @@ def python_says(function: Callable[[Any], Any], data: bytes) -> int:
 
 
 @pytest.mark.parametrize("lua", ["lua5.2", "lua5.4"])
-def test_lua_gives_what_python_gives(lua: str) -> None:
+def test_as_number_gives_the_same_values_in_lua_as_in_python(lua: str) -> None:
     skip_unless_installed(lua)
     fields = writer()
     source = READING.read_text("utf-8").partition("-- Fields\n")[0].replace("TreeItem.", "nil and TreeItem.")
@@ -117,6 +117,6 @@ UNREADABLE: dict[str, Callable[[Any], Any]] = {
 
 
 @pytest.mark.parametrize("reason", UNREADABLE)
-def test_what_cannot_be_followed_is_refused(reason: str) -> None:
+def test_untranslatable_function_raises_unreadable_error_with_the_reason(reason: str) -> None:
     with pytest.raises(UnreadableError, match=reason.strip()):
         as_number(writer().result_of(UNREADABLE[reason]))

@@ -29,7 +29,7 @@ def names(tshark: Tshark, capture: Path, *options: str) -> dict[int, tuple[str, 
     return {int(frame): (source, target) for frame, source, target in (line.split("\t") for line in lines)}
 
 
-def names_of_engine(capture: Path) -> Iterator[tuple[int, str, str]]:
+def engine_names(capture: Path) -> Iterator[tuple[int, str, str]]:
     """The same as the engine has it when it has taken the message; empty where it cannot tell."""
     cluster = Cluster()
     speakers, ids = cluster._peers, cluster._roster.ids
@@ -44,10 +44,10 @@ def names_of_engine(capture: Path) -> Iterator[tuple[int, str, str]]:
 
 @every_dissector
 @pytest.mark.parametrize("name", [pytest.param("story.pcap.gz", marks=pytest.mark.long), "v0-bad-cluster.pcap"])
-def test_names_are_those_of_the_cluster_engine(tshark: Tshark, name: str) -> None:
+def test_node_names_agree_with_the_cluster_engine(tshark: Tshark, name: str) -> None:
     told = names(tshark, PCAPS / name)
     count = 0
-    for frame, *expected in names_of_engine(PCAPS / name):
+    for frame, *expected in engine_names(PCAPS / name):
         for one, other in zip(told[frame], expected, strict=True):
             assert one == other or not other, f"frame {frame}"
             count += bool(other)
@@ -55,7 +55,7 @@ def test_names_are_those_of_the_cluster_engine(tshark: Tshark, name: str) -> Non
 
 
 @every_dissector
-def test_behind_address_translation_the_heartbeat_tells(tshark: Tshark, tmp_path: Path) -> None:
+def test_sender_behind_nat_is_the_only_node_whose_heartbeat_always_increases(tshark: Tshark, tmp_path: Path) -> None:
     sent = [
         ("9.9.9.2", "9.9.9.3", syn_with_heartbeats(a=5, b=5, c=5)),  # b, from its own address
         ("10.0.0.1", "9.9.9.2", syn_with_heartbeats(a=6, b=5, c=5)),  # any of the others
@@ -69,7 +69,7 @@ def test_behind_address_translation_the_heartbeat_tells(tshark: Tshark, tmp_path
 
 
 @every_dissector
-def test_an_address_that_several_nodes_share_has_no_name(tshark: Tshark, tmp_path: Path) -> None:
+def test_nat_address_that_two_nodes_take_turns_to_use_has_no_name(tshark: Tshark, tmp_path: Path) -> None:
     sent = [
         ("10.0.0.1", "9.9.9.3", message)
         for message in (syn_with_heartbeats(a=1), syn_with_heartbeats(b=1), syn_with_heartbeats(a=2))
@@ -80,7 +80,7 @@ def test_an_address_that_several_nodes_share_has_no_name(tshark: Tshark, tmp_pat
 
 
 @every_dissector
-def test_two_nodes_that_advertise_one_address_give_it_no_name(tshark: Tshark, tmp_path: Path) -> None:
+def test_address_that_two_live_nodes_advertise_has_no_name(tshark: Tshark, tmp_path: Path) -> None:
     def sent(old: int, new: int) -> tuple[str, str, Chitchat]:
         entries = [("new", 1_800_000_002, new), ("old", 1_800_000_001, old)]
         digest = [
@@ -94,7 +94,7 @@ def test_two_nodes_that_advertise_one_address_give_it_no_name(tshark: Tshark, tm
 
 
 @every_dissector
-def test_an_address_has_the_name_that_it_had_at_the_time(tshark: Tshark, tmp_path: Path) -> None:
+def test_reused_address_is_named_after_its_owner_at_the_time(tshark: Tshark, tmp_path: Path) -> None:
     def digest(*entries: tuple[str, int]) -> list[NodeDigest]:
         return [NodeDigest(node_id=name, generation_id=born, ip="9.9.9.1", heartbeat=1) for name, born in entries]
 
@@ -132,7 +132,7 @@ def names_in_one_process(tshark: Tshark, captures: Sequence[Path]) -> list[list[
 
 
 @every_dissector
-def test_names_are_forgotten_with_their_capture(tshark: Tshark, tmp_path: Path) -> None:
+def test_names_are_forgotten_when_another_capture_is_opened(tshark: Tshark, tmp_path: Path) -> None:
     digest = [NodeDigest(node_id="old", ip="9.9.9.1")]
     first = write_addressed_messages(
         tmp_path / "first.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest))]

@@ -28,7 +28,9 @@ from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_tshark, last_tsha
 pytestmark = pytest.mark.long
 
 FIELDS = re.findall(r'ProtoField\.\w+\("(chitchat\.[\w.]+)"', LUA_DISSECTOR.read_text(encoding="utf-8"))
-LEARNT = tuple(f"chitchat.{name}" for name in ("src", "dst", "node_id", "finding", "exchange_id", "copy_of"))
+DEPEND_ON_LATER_FRAMES = tuple(
+    f"chitchat.{name}" for name in ("src", "dst", "node_id", "finding", "exchange_id", "copy_of")
+)
 """How the fields begin of which a second look may know more than the first."""
 ASKED = [
     "chitchat.malformed.load",
@@ -87,17 +89,19 @@ def check(tshark: Tshark, capture: Path, fields: Sequence[str]) -> dict[str, lis
         assert values(tshark, capture, [field])[field] == shown[field], field
     again = values(tshark, capture, fields, "-2")
     assert again == values(tshark, capture, fields, "-2", "-V"), "second look"
-    assert [field for field in fields if again[field] != shown[field] and not field.startswith(LEARNT)] == []
+    assert [
+        field for field in fields if again[field] != shown[field] and not field.startswith(DEPEND_ON_LATER_FRAMES)
+    ] == []
     return shown
 
 
 @every_tshark
-def test_what_is_asked_for_is_what_a_visible_tree_has(tshark: Tshark, tmp_path: Path) -> None:
+def test_single_column_matches_the_full_tree_on_the_first_pass(tshark: Tshark, tmp_path: Path) -> None:
     shown = check(tshark, write_datagrams(tmp_path / "all.pcap", messages(20)), ASKED)
     assert all(any(column) for column in shown.values())
 
 
 @last_tshark
-def test_every_field_is_there_when_asked_for(tshark: Tshark, tmp_path: Path) -> None:
+def test_each_field_as_the_only_column_matches_the_full_tree(tshark: Tshark, tmp_path: Path) -> None:
     assert len(FIELDS) > 50
     check(tshark, write_datagrams(tmp_path / "all.pcap", messages(300)), FIELDS)

@@ -16,7 +16,7 @@ from tests.support.dissecting import field_values, info_column, syn_with_heartbe
 from tests.support.response_links import drop_tenth_of_frames, first_duplicates, response_links, score_links
 from tests.support.tsharks import Tshark, every_dissector
 
-KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
+METASTORE_KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
 A, B = "9.9.9.1", "9.9.9.2"
 
 
@@ -25,7 +25,7 @@ def frames(tshark: Tshark, capture: Path, condition: str, *options: str) -> list
 
 
 @every_dissector
-def test_a_slow_answer_has_its_exact_time(tshark: Tshark, tmp_path: Path) -> None:
+def test_response_time_is_measured_from_the_syn_that_was_answered(tshark: Tshark, tmp_path: Path) -> None:
     first, second = syn_with_heartbeats(a=1, b=1), syn_with_heartbeats(a=2, b=1)
     sent = [(A, B, first), (A, B, second), (B, A, Chitchat() / ChitchatSynAck(digest=first.digest))]
     capture = write_addressed_messages(tmp_path / "slow.pcap", sent, (0, 1000, 2345))
@@ -34,9 +34,9 @@ def test_a_slow_answer_has_its_exact_time(tshark: Tshark, tmp_path: Path) -> Non
 
 @pytest.mark.long
 @every_dissector
-def test_links_with_a_tenth_of_the_frames_missing(tshark: Tshark, tmp_path: Path) -> None:
+def test_links_are_rarely_wrong_or_missing_when_a_tenth_of_the_frames_are_lost(tshark: Tshark, tmp_path: Path) -> None:
     counts = Counter[str]()
-    for capture in (KILLED, FIVE_NODES_PCAP):
+    for capture in (METASTORE_KILLED, FIVE_NODES_PCAP):
         whole = response_links(tshark, capture)
         assert sorted(whole) == frames(tshark, capture, 'chitchat.type != "Syn" && !icmp')
         for seed in range(3):
@@ -48,15 +48,17 @@ def test_links_with_a_tenth_of_the_frames_missing(tshark: Tshark, tmp_path: Path
 
 @pytest.mark.long
 @every_dissector
-def test_a_live_capture_accuses_only_the_dead_node(tshark: Tshark, tmp_path: Path) -> None:
+def test_first_pass_reports_only_the_dead_node_as_silent(tshark: Tshark, tmp_path: Path) -> None:
     """A live window draws a row when the capture ends somewhere behind it; a filter sees only the first pass."""
-    dead = frames(tshark, KILLED, "chitchat.no_response", "-2")
+    dead = frames(tshark, METASTORE_KILLED, "chitchat.no_response", "-2")
     assert len(dead) == 22
-    assert not frames(tshark, KILLED, "chitchat.no_response")
-    silent = frames(tshark, KILLED, "chitchat.destination_silent")
+    assert not frames(tshark, METASTORE_KILLED, "chitchat.no_response")
+    silent = frames(tshark, METASTORE_KILLED, "chitchat.destination_silent")
     assert set(dead[4:]) <= set(silent) <= set(dead)
     for last in (*range(400, 404), dead[-1]):
-        subprocess.run(["editcap", "-r", KILLED, start := tmp_path / f"{last}.pcapng", f"1-{last}"], check=True)
+        subprocess.run(
+            ["editcap", "-r", METASTORE_KILLED, start := tmp_path / f"{last}.pcapng", f"1-{last}"], check=True
+        )
         accused = frames(tshark, start, "chitchat.no_response || chitchat.destination_silent", "-2")
         assert accused == [frame for frame in dead if frame <= last]
 
@@ -67,7 +69,9 @@ def entries(*nodes: str) -> list[NodeDigest]:
 
 
 @every_dissector
-def test_a_new_generation_of_a_known_node_is_a_restart(tshark: Tshark, tmp_path: Path) -> None:
+def test_restart_tag_marks_the_first_message_with_a_new_generation_of_a_known_node(
+    tshark: Tshark, tmp_path: Path
+) -> None:
     sent = [
         (A, "prod", "a5 b5 b6", ""),  # it restarted before the capture
         (A, "prod", "a5 b4 b5 b6 c1", ""),  # an earlier generation, and a new node

@@ -171,13 +171,13 @@ def check(layer: type[Packet], tshark: Tshark, folder: Path, sent: list[bytes], 
 
 
 @every_tshark
-def test_most_kinds_of_fields(tshark: Tshark, tmp_path: Path) -> None:
+def test_common_field_types_have_the_same_offsets_and_values_as_in_scapy(tshark: Tshark, tmp_path: Path) -> None:
     made = check(Sink, tshark, tmp_path, sinks())
     assert made.not_expressed() == []
 
 
 @every_tshark
-def test_a_message_that_ends_anywhere(tshark: Tshark, tmp_path: Path) -> None:
+def test_message_that_ends_early_is_reported_as_too_short(tshark: Tshark, tmp_path: Path) -> None:
     made = StockDissector(Sink, "sample")
     made.write_layers()
     script = tmp_path / "sink.lua"
@@ -193,7 +193,7 @@ def test_a_message_that_ends_anywhere(tshark: Tshark, tmp_path: Path) -> None:
 
 
 @every_tshark
-def test_damaged_messages_are_no_mistake_of_the_file(tshark: Tshark, tmp_path: Path) -> None:
+def test_randomly_damaged_messages_cause_no_lua_error(tshark: Tshark, tmp_path: Path) -> None:
     generator = random.Random(16)
     damaged = []
     for data in sinks() * 100:
@@ -210,7 +210,7 @@ def test_damaged_messages_are_no_mistake_of_the_file(tshark: Tshark, tmp_path: P
     assert len(tshark.run(capture, "-Y", "sample", script=script).splitlines()) == len(damaged)
 
 
-def test_it_claims_the_ports_that_the_layer_is_bound_to() -> None:
+def test_bound_ports_finds_the_udp_and_tcp_bindings_of_a_layer() -> None:
     assert bound_ports(Sink) == Ports([5557], [5558])
 
 
@@ -250,7 +250,7 @@ bind_layers(Outer, Inner)
 
 
 @every_tshark
-def test_values_of_the_packet_around(tshark: Tshark, tmp_path: Path) -> None:
+def test_fields_can_depend_on_the_parent_and_on_the_underlayer(tshark: Tshark, tmp_path: Path) -> None:
     made = check(Outer, tshark, tmp_path, [b"\x02\x03abcdef\x00\x07\x09", b"\x01\x01ab\x09"])
     assert made.not_expressed() == []
 
@@ -279,7 +279,7 @@ class Partly(Packet):
 
 
 @every_tshark
-def test_what_stands_before_an_unknown_field_is_shown(tshark: Tshark, tmp_path: Path) -> None:
+def test_fields_before_an_untranslatable_one_are_still_shown(tshark: Tshark, tmp_path: Path) -> None:
     made = check(Partly, tshark, tmp_path, [bytes(Partly()), bytes(Partly()) + b"more"])
     assert made.not_expressed() == [
         "Partly.odd is shown as bytes: its value is computed by OwnValueField.m2i",
@@ -288,13 +288,13 @@ def test_what_stands_before_an_unknown_field_is_shown(tshark: Tshark, tmp_path: 
     ]
 
 
-def test_what_other_modules_have_is_named() -> None:
+def test_not_expressed_names_payloads_from_other_modules() -> None:
     made = StockDissector(UDP, "sample")
     made.write_layers()
     assert made.not_expressed()[-1].startswith("layers from other modules are shown as bytes: ")
 
 
-def test_a_layer_that_reads_its_bytes_by_itself_is_refused() -> None:
+def test_layer_that_overrides_do_dissect_raises_unreadable_error() -> None:
     class Alone(Packet):
         fields_desc = [ByteField("a", 0)]
 
@@ -306,7 +306,7 @@ def test_a_layer_that_reads_its_bytes_by_itself_is_refused() -> None:
 
 
 @every_tshark
-def test_layers_that_say_all_of_themselves(tshark: Tshark, tmp_path: Path) -> None:
+def test_dissector_for_another_protocol_shows_its_fields(tshark: Tshark, tmp_path: Path) -> None:
     of = toy_protocol()
     made = dissector_of(of.root, "toy", Ports([PORT]))
     assert made.not_expressed == []
@@ -321,7 +321,7 @@ def test_layers_that_say_all_of_themselves(tshark: Tshark, tmp_path: Path) -> No
     assert short[2]
 
 
-def test_the_command(tmp_path: Path) -> None:
+def test_generate_layer_writes_a_dissector_for_the_given_ports(tmp_path: Path) -> None:
     target = tmp_path / "vxlan.lua"
     command = [*GENERATE, "--layer", "scapy.layers.vxlan:VXLAN", "-o", str(target)]
     ran = subprocess.run([*command, "--port", "4789", "--port", "99/tcp"], capture_output=True, text=True)
@@ -331,7 +331,7 @@ def test_the_command(tmp_path: Path) -> None:
 
 
 @every_tshark
-def test_the_example_of_the_page(tshark: Tshark, tmp_path: Path) -> None:
+def test_station_example_in_the_manual_gives_a_working_dissector(tshark: Tshark, tmp_path: Path) -> None:
     page = (ROOT / "docs" / "dissectors.md").read_text("utf-8")
     (tmp_path / "station.py").write_text(page.partition("```python\n")[2].partition("```")[0])
     command = [*GENERATE, "--layer", "station:Station", "-o", "station.lua"]
@@ -353,7 +353,7 @@ class Beacon(Packet):
 
 
 @every_tshark
-def test_binary_strings_flags_and_the_name(tshark: Tshark, tmp_path: Path) -> None:
+def test_binary_strings_are_escaped_and_nul_padding_is_dropped(tshark: Tshark, tmp_path: Path) -> None:
     (script := tmp_path / "made.lua").write_text(dissector_of(Beacon, "made", Ports([5557])).text)
     texts = {b"\0\xff\x10": r"\x00\xff\x10", b"a\0b": r"a\x00b", b"\0\0\0": r"\x00" * 3, "é\0".encode(): "é"}
     capture = write_datagrams(tmp_path / "made.pcap", [bytes(Beacon(text=text)) for text in texts], port=5557)
@@ -364,7 +364,7 @@ def test_binary_strings_flags_and_the_name(tshark: Tshark, tmp_path: Path) -> No
     assert not tshark.run(capture, "-Y", "_ws.expert || made.flags.has_wind == 0 || made.flags.wet == 1", script=script)
 
 
-def test_the_file_is_tried_in_tshark() -> None:
+def test_try_in_tshark_confirms_a_working_dissector() -> None:
     skip_unless_installed("tshark")
     with pytest.raises(NoDissectorError, match=r"Bluetooth Mesh Beacon; .* --name"):
         try_in_tshark(dissector_of(Beacon))
@@ -385,7 +385,7 @@ def test_the_file_is_tried_in_tshark() -> None:
         (["--port", "7"], 2, "require --layer"),
     ],
 )
-def test_wrong_use_gives_one_line(options: list[str], code: int, said: str) -> None:
+def test_generate_explains_an_invalid_layer_or_port(options: list[str], code: int, said: str) -> None:
     ran = run("wireshark", "generate", *options)
     assert ran.returncode == code
     assert said in " ".join(ran.stderr.split())

@@ -34,23 +34,23 @@ def version() -> str:
         pytest.skip(str(error))
 
 
-def dissectors(folder: Path) -> list[str]:
+def dissectors_in(folder: Path) -> list[str]:
     """The dissectors below a folder."""
     return [str(path.relative_to(folder)) for path in folder.rglob("chitchat.*")]
 
 
-def test_the_one_in_lua_stays_beside_the_one_in_c_and_both_go(tmp_path: Path, version: str) -> None:
+def test_lua_and_c_plugins_coexist_and_uninstall_removes_both(tmp_path: Path, version: str) -> None:
     folder = ("--folder", str(tmp_path))
     plugin = f"{version}/epan/{PLUGIN_NAME}"
     output_of("wireshark", "install", "--compiled", *folder)
-    assert sorted(dissectors(tmp_path)) == [plugin, FILE_NAME]
+    assert sorted(dissectors_in(tmp_path)) == [plugin, FILE_NAME]
     assert "written" not in output_of("wireshark", "install", "--compiled", *folder)
     output_of("wireshark", "uninstall", *folder)
-    assert dissectors(tmp_path) == []
+    assert dissectors_in(tmp_path) == []
 
 
 @pytest.mark.parametrize("loaded", [True, False, None])
-def test_a_plugin_goes_when_the_one_in_lua_has_been_seen_to_load(
+def test_plain_install_removes_the_c_plugin_only_if_lua_loads(
     loaded: bool | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     plugin = tmp_path / "4.4" / "epan" / PLUGIN_NAME
@@ -69,20 +69,22 @@ def test_a_plugin_goes_when_the_one_in_lua_has_been_seen_to_load(
     assert without[0], "tshark was asked while the plugin was there"
     assert plugin.exists() == (not loaded)
     assert f"{plugin} {'removed' if loaded else 'is still in use'}" in said
-    assert dissectors(tmp_path) == [FILE_NAME, *([] if loaded else [f"4.4/epan/{PLUGIN_NAME}"])]
+    assert dissectors_in(tmp_path) == [FILE_NAME, *([] if loaded else [f"4.4/epan/{PLUGIN_NAME}"])]
 
 
-def test_a_plugin_of_somebody_else_stays(tmp_path: Path, version: str) -> None:
+def test_foreign_plugin_with_our_name_is_kept_without_force(tmp_path: Path, version: str) -> None:
     plugin = tmp_path / version / "epan" / PLUGIN_NAME
     plugin.parent.mkdir(parents=True)
     plugin.write_bytes(b"\x7fELF mine")
     for command in (("install", "--compiled"), ("install",), ("uninstall",)):
         assert "--force" in error_of("wireshark", *command, "--folder", str(tmp_path))
         assert plugin.read_bytes() == b"\x7fELF mine"
-        assert dissectors(tmp_path) == [f"{version}/epan/{PLUGIN_NAME}"]
+        assert dissectors_in(tmp_path) == [f"{version}/epan/{PLUGIN_NAME}"]
 
 
-def test_one_in_the_other_folder_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_install_global_warns_about_a_copy_in_the_personal_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     personal, everyone = tmp_path / "personal", tmp_path / "everyone"
     monkeypatch.setattr(setup, "folders", lambda: setup.WiresharkFolders(personal, everyone, tmp_path, True))
     assert "also loaded" not in output_of("wireshark", "install")
@@ -96,7 +98,7 @@ def test_build_writes_the_plugin_and_its_source(tmp_path: Path, version: str) ->
     assert source.read_text("utf-8") == dissector.c()
 
 
-def test_what_is_missing_is_one_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_build_names_the_missing_packages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     tools = tmp_path / "tools"
     tools.mkdir()
     monkeypatch.setenv("PATH", str(tools))
@@ -119,7 +121,9 @@ def test_what_is_missing_is_one_line(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert not (tmp_path / "plugin.so").exists()
 
 
-def test_root_is_told_why_it_is_not_loaded(tmp_path: Path, version: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_install_compiled_as_root_explains_why_the_plugin_is_not_loaded(
+    tmp_path: Path, version: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     if not IS_ROOT:
         pytest.skip("needs root")
     skip_unless_installed("tshark")
@@ -132,5 +136,5 @@ def test_root_is_told_why_it_is_not_loaded(tmp_path: Path, version: str, monkeyp
 
 
 @every_c_dissector
-def test_an_ordinary_user_has_it(tshark: Tshark) -> None:
+def test_plugin_in_the_personal_folder_decodes_messages(tshark: Tshark) -> None:
     assert "Syn V1, cluster prod, 1 node" in tshark.run(FIVE_NODES_PCAP, "-c", "1")
