@@ -17,8 +17,8 @@ from tests.support.scripted_messages import Entry, ScriptedEngine, ScriptedNode,
 
 PEER = ScriptedNode(1, name="peer")
 OLD, NEW = ScriptedNode(2, name="old"), ScriptedNode(2, name="new")
-FIRST_ENTRY_ONLY = 60
-"""A snap length that truncates a Syn in the second entry of its digest."""
+FIRST_ENTRY_ONLY, FIRST_TWO_ENTRIES_ONLY, NO_TRUNCATION = 60, 100, 65535
+"""Snap lengths, named after how much of a Syn's digest they leave."""
 
 
 class Names(NamedTuple):
@@ -32,7 +32,7 @@ class Gossip:
     def __init__(self):
         self._owners = AddressOwners()
         self._messages = ScriptedEngine()
-        self.snap_length = 65535
+        self.snap_length = NO_TRUNCATION
 
     def wait(self, *, milliseconds):
         self._messages.wait(milliseconds)
@@ -79,6 +79,30 @@ def test_repeated_digest_is_from_the_same_sender(gossip):
     assert gossip.syn(NEW, PEER, {OLD: 90, NEW: 6}).sender == "new"
 
 
+def test_sender_is_recognized_even_if_another_node_has_already_reported_its_heartbeat(gossip):
+    gossip.syn(NEW, PEER, {OLD: 90, NEW: 4})
+    gossip.syn(PEER, NEW, {PEER: 1, OLD: 90, NEW: 5})
+    assert gossip.syn(NEW, PEER, {OLD: 90, NEW: 5}).sender == "new"
+
+
+def test_newcomer_is_the_sender_if_both_heartbeats_are_new(gossip):
+    gossip.syn(OLD, PEER, {OLD: 5})
+    assert gossip.syn(NEW, PEER, {OLD: 7, NEW: 1}).sender == "new"
+
+
+def test_replaced_node_is_the_sender_again_if_its_heartbeat_is_entirely_new(gossip):
+    gossip.syn(OLD, PEER, {PEER: 1, OLD: 5})
+    gossip.syn(NEW, PEER, {PEER: 1, OLD: 5, NEW: 2})
+    assert gossip.syn(OLD, PEER, {PEER: 1, OLD: 6, NEW: 2}).sender == "old"
+
+
+def test_syn_ack_to_the_previous_owner_does_not_decide_who_sends_a_later_ack(gossip):
+    gossip.syn(OLD, PEER, {OLD: 5})
+    gossip.syn_ack(PEER, OLD, {PEER: 1, OLD: 5})
+    gossip.syn(NEW, PEER, {NEW: 1})
+    assert gossip.ack(NEW, PEER) == ("new", "peer")
+
+
 def test_digest_without_the_owner_is_not_from_the_owner(gossip):
     advertises_another_address = ScriptedNode(2, name="new", advertised="0.0.0.0:7280")
     assert gossip.syn(OLD, PEER, {OLD: 5}).sender == "old"
@@ -104,9 +128,15 @@ def test_node_that_advertises_anothers_address_does_not_get_its_messages(gossip)
 # --- an address that hasn't sent a digest ---
 
 
+def test_ack_is_from_the_node_that_others_list_at_its_source_address(gossip):
+    gossip.syn_ack(PEER, OLD, {PEER: 1, OLD: 5})
+    assert gossip.ack(OLD, PEER) == ("old", "peer")
+
+
 def test_heartbeats_show_who_has_an_address_that_never_sends(gossip):
     assert gossip.syn(PEER, NEW, {PEER: 1, OLD: 7, NEW: 1}).receiver is None
     assert gossip.syn(PEER, NEW, {PEER: 2, OLD: 7, NEW: 2}).receiver == "new"
+    assert gossip.syn(PEER, NEW, {PEER: 3, NEW: 2, OLD: 7}).receiver == "new"
 
 
 @pytest.mark.parametrize(
@@ -194,12 +224,35 @@ def test_bad_cluster_from_a_shared_address_does_not_rule_out_its_owner(gossip):
     assert gossip.syn(PEER, OLD, {PEER: 3}).receiver == "old"
 
 
+@pytest.mark.usefixtures("shared_address")
+def test_third_node_that_takes_over_a_shared_address_gets_all_its_messages(gossip):
+    third = ScriptedNode(2, name="third")
+    gossip.syn(third, PEER, {third: 1})
+    assert gossip.syn(PEER, third, {PEER: 2, NEW: 1, third: 1}).receiver == "third"
+
+
 def test_successor_keeps_the_address_when_an_old_message_turns_up_late(gossip):
     """NEW has heard of OLD, but OLD never heard of NEW, so they can't have been running together."""
     gossip.syn(OLD, PEER, {PEER: 1, OLD: 5})
     gossip.syn(NEW, PEER, {PEER: 9, OLD: 5, NEW: 2})
     gossip.syn(OLD, PEER, {PEER: 1, OLD: 4})
     assert gossip.syn(PEER, NEW, {PEER: 10, OLD: 5, NEW: 2}).receiver == "new"
+
+
+@pytest.mark.parametrize(
+    ("old_digest", "snap_length"),
+    [
+        pytest.param({OLD: 5}, NO_TRUNCATION, id="it knew no other node"),
+        pytest.param({PEER: 1, OLD: 5, ScriptedNode(3): 1}, FIRST_TWO_ENTRIES_ONLY, id="its digest was truncated"),
+    ],
+)
+def test_no_successor_is_assumed_without_proof_that_the_other_node_never_heard_of_it(gossip, old_digest, snap_length):
+    gossip.snap_length = snap_length
+    gossip.syn(OLD, PEER, old_digest)
+    gossip.snap_length = NO_TRUNCATION
+    gossip.syn(NEW, PEER, {PEER: 9, OLD: 5, NEW: 2})
+    gossip.syn(OLD, PEER, {OLD: 4})
+    assert gossip.syn(PEER, NEW, {PEER: 10, OLD: 5, NEW: 2}).receiver is None
 
 
 # --- truncated digests ---
@@ -227,6 +280,27 @@ def test_truncated_digest_that_ends_before_the_owners_entry_keeps_the_owner(goss
     gossip.syn(OLD, PEER, {OLD: 5})
     gossip.wait(milliseconds=5000)
     assert gossip.syn(OLD, PEER, {PEER: 1, OLD: 6}) == ("old", "peer")
+
+
+def test_first_truncated_digest_from_an_address_is_from_the_node_that_others_list_there(gossip):
+    gossip.syn(PEER, OLD, {PEER: 1, OLD: 5})
+    gossip.snap_length = FIRST_ENTRY_ONLY
+    assert gossip.syn(OLD, PEER, {PEER: 1, OLD: 6}).sender == "old"
+
+
+@pytest.mark.parametrize(("heartbeat", "expected"), [(3, "old"), (4, "new")], ids=["known heartbeat", "new heartbeat"])
+def test_truncated_digest_is_only_from_a_rival_if_its_heartbeat_is_new(gossip, heartbeat, expected):
+    gossip.syn(OLD, PEER, {OLD: 5})
+    gossip.syn(PEER, OLD, {PEER: 1, OLD: 5, NEW: 3})
+    gossip.snap_length = FIRST_ENTRY_ONLY
+    assert gossip.syn(OLD, PEER, {NEW: heartbeat, OLD: 5}).sender == expected
+
+
+def test_truncated_digest_is_not_from_a_rival_that_the_owner_has_quoted_before(gossip):
+    gossip.syn(PEER, OLD, {PEER: 1, OLD: 5, NEW: 3})
+    gossip.syn(OLD, PEER, {NEW: 3, OLD: 6})
+    gossip.snap_length = FIRST_ENTRY_ONLY
+    assert gossip.syn(OLD, PEER, {NEW: 4, OLD: 7}).sender == "old"
 
 
 # --- limits ---

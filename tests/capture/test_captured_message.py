@@ -49,6 +49,11 @@ def test_time_text_keeps_every_decimal(time, decimals, expected):
     assert message.time == Decimal(expected)
 
 
+def test_time_text_before_1970_is_written_like_tsharks_time_epoch():
+    """tshark 4.0 rounds the seconds down, and then appends the fraction that has passed since."""
+    assert captured(time=-1_250_000, decimals=6).time_text == "-2.750000"
+
+
 def test_as_json_has_the_addresses_values_and_findings():
     as_json = json.loads(captured().as_json())
     assert (as_json["source"], as_json["destination"]) == ("10.0.0.1:7280", "[fd00::2]:7281")

@@ -20,6 +20,8 @@ from scapy.packet import Raw
 
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest, read_messages
 from scapy_chitchat.capture import Counters
+from scapy_chitchat.capture.files.frame import RAW_IP
+from scapy_chitchat.capture.packet_frames import packet_frames
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from tests.support.packets import syn_bytes, syn_layers
 
@@ -74,6 +76,10 @@ def test_list_of_values_gives_one_message_each_even_if_the_first_is_unchanged():
     assert payloads(packet) == [syn_bytes("a"), syn_bytes("bb")]
 
 
+def test_message_can_be_added_to_a_dissected_empty_datagram():
+    assert payloads(dissect(IPV4 / UDP()) / syn_layers("c")) == [syn_bytes("c")]
+
+
 def test_edited_message_keeps_its_tunnel():
     packet = dissect(OUTER_IP / UDP() / VXLAN(flags="Instance", vni=5) / ETHERNET / IPV4 / UDP() / syn_layers())
     packet.cluster_id = "edited"
@@ -110,6 +116,26 @@ def ipv6_fragments():
 @pytest.mark.parametrize("make_fragments", [ipv4_fragments, ipv6_fragments])
 def test_copies_of_fragments_are_reassembled(make_fragments):
     assert payloads([part.copy() for part in make_fragments()]) == [syn_bytes("x" * 200)]
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        pytest.param(IP(src="127.0.0.2", dst="127.0.0.3", len=36, flags="MF"), id="first IPv4 fragment"),
+        pytest.param(IP(src="127.0.0.2", dst="127.0.0.3", len=36, frag=8), id="last IPv4 fragment"),
+        pytest.param(IPv6(src="::1", dst="::1", plen=24) / IPv6ExtHdrFragment(m=1), id="first IPv6 fragment"),
+        pytest.param(IPv6(src="::1", dst="::1", plen=24) / IPv6ExtHdrFragment(offset=8), id="last IPv6 fragment"),
+    ],
+)
+def test_wrong_ip_length_of_a_crafted_fragment_is_kept(headers):
+    packet = headers / UDP() / syn_layers("x" * 200)
+    (frame,) = packet_frames(packet, RAW_IP, first_number=1, seconds=0)
+    assert frame.data == bytes(packet)
+
+
+def test_wrong_ip_length_is_corrected_if_the_fragment_header_says_that_the_packet_is_whole():
+    packet = IPv6(src="::1", dst="::1", plen=24) / IPv6ExtHdrFragment() / UDP() / syn_layers("x" * 200)
+    assert payloads(packet) == [syn_bytes("x" * 200)]
 
 
 def test_resizing_the_message_in_a_fragment_raises_value_error():
@@ -156,12 +182,16 @@ def test_message_too_large_for_a_datagram_is_still_read():
     assert payloads(IPV4 / UDP() / syn) == [bytes(syn)]
 
 
-@pytest.mark.parametrize("missing", [0, 3])
-def test_udp_length_larger_than_a_raw_payload_marks_it_as_truncated(missing):
+def test_udp_length_larger_than_a_raw_payload_marks_it_as_truncated():
     syn = syn_bytes("c")
-    udp_length = UDP_HEADER_SIZE + len(syn) + missing
-    (message,) = read_messages(IP(src="127.0.0.2", dst="127.0.0.3", len=20 + udp_length) / UDP(len=udp_length) / syn)
-    assert (message.data, message.datagram.cut) == (syn, missing)
+    udp_length = UDP_HEADER_SIZE + len(syn) + 3
+    (message,) = read_messages(IPv6(src="::1", dst="::1", plen=udp_length) / UDP(len=udp_length) / syn)
+    assert (message.data, message.datagram.cut) == (syn, 3)
+
+
+def test_wrong_ip_length_is_corrected_if_the_udp_length_fits_a_raw_payload():
+    syn = syn_bytes("c")
+    assert payloads(IPv6(src="::1", dst="::1", plen=10) / UDP(len=UDP_HEADER_SIZE + len(syn)) / syn) == [syn]
 
 
 def test_reading_a_packet_does_not_resolve_its_mac_address(monkeypatch):
@@ -215,6 +245,14 @@ def test_inner_layer_has_the_time_of_its_frame(frame, clone):
     assert time_of(clone(frame)[IP]) == FRAME_TIME
 
 
+def test_inner_layer_that_still_has_the_time_of_its_dissection_has_the_time_of_its_frame(frame):
+    """Before Scapy 2.8, dissection gives every layer the current time."""
+    now = time.time()
+    for layer in frame[IP].iterpayloads():
+        layer.time = now
+    assert time_of(frame[IP]) == FRAME_TIME
+
+
 @pytest.mark.parametrize("seconds", [0.0, 7, 7.5, Decimal("1700000000.25")], ids=repr)
 def test_time_assigned_to_an_inner_layer_is_kept(frame, seconds):
     frame[IP].time = seconds
@@ -223,7 +261,7 @@ def test_time_assigned_to_an_inner_layer_is_kept(frame, seconds):
 
 @pytest.mark.parametrize("is_copy", [False, True], ids=["original", "copy"])
 def test_current_time_assigned_to_an_inner_layer_is_kept(frame, is_copy):
-    """This is the hard case, because some Scapy versions give each layer the time at which it was created."""
+    """This is the hard case, because it resembles the time at which the layer was dissected."""
     if is_copy:
         frame = frame.copy()
     time.sleep(0.02)  # longer than a tick of any system's clock

@@ -5,6 +5,7 @@ Small shell scripts stand in for the programs. test_sniff_capture_with.py runs t
 """
 
 import os
+import signal
 import sys
 from contextlib import ExitStack, closing
 from itertools import islice
@@ -270,3 +271,10 @@ def test_close_stops_the_program(start):
     program.close()
     with pytest.raises(ProcessLookupError):
         os.kill(int(Path("pid").read_text()), 0)
+
+
+def test_close_does_not_wait_for_a_leftover_child_that_keeps_the_pipes_open(start):
+    program = start("tcpdump", "(sleep 30; touch child-exited) & echo $! > child", WRITE_CAPTURE, KEEP_RUNNING)
+    program.close()
+    assert not Path("child-exited").exists()
+    os.killpg(os.getpgid(int(Path("child").read_text())), signal.SIGKILL)  # the program had a group of its own
