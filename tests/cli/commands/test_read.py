@@ -13,7 +13,6 @@ import subprocess
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
-from tests.support import PCAPS
 from tests.support.capture_files import pcap_bytes, write_datagrams
 from tests.support.captures import THREE_NODES_PCAP, UNUSUAL_CAPTURES
 from tests.support.commands import COMMAND, json_output_of, run
@@ -171,7 +170,6 @@ def test_read_rows_needs_fields_from_exactly_one_list(options):
     [
         pytest.param("nowhere.pcap", "nowhere.pcap: No such file or directory", id="missing file"),
         pytest.param(__file__, "not a pcap or pcapng capture", id="not a capture"),
-        pytest.param(PCAPS.parent / "lua", "no captures in this folder", id="folder without captures"),
         pytest.param("", "check for an unset shell variable", id="empty name"),
     ],
 )
@@ -179,6 +177,17 @@ def test_read_of_an_unreadable_path_exits_1_with_the_reason(path, error):
     result = run("read", path)
     assert (result.returncode, result.stdout) == (1, "")
     assert error in result.stderr
+    assert result.stderr.count("\n") == 1
+
+
+def test_read_of_a_folder_without_captures_exits_1(tmp_path):
+    (tmp_path / "subfolder").mkdir()
+    (tmp_path / ".hidden").touch()
+    for number in range(10):
+        (tmp_path / f"notes-{number}.txt").write_text("not a capture")
+    result = run("read", tmp_path)
+    assert (result.returncode, result.stdout) == (1, "")
+    assert "no captures in this folder" in result.stderr
     assert result.stderr.count("\n") == 1
 
 

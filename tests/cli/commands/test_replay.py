@@ -15,6 +15,7 @@ from scapy_chitchat.replay.guards import NAMES_ELSEWHERE
 from scapy_chitchat.replay.summary import failures_of, summary
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.wire.protocol import ProtocolVersion
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.replaying import mock_node
 from tests.support.systems import needs_linux
@@ -124,11 +125,11 @@ def test_missing_answers_are_a_failure_only_when_replaying_to_a_node():
 
 
 @pytest.mark.parametrize(("is_complete", "failure_count"), [(True, 0), (False, 1)], ids=["complete", "incomplete"])
-def test_replay_verification_fails_if_the_probe_is_incomplete(short_capture, monkeypatch, is_complete, failure_count):
+def test_replay_verification_fails_if_the_probe_is_incomplete(monkeypatch, is_complete, failure_count):
     probe_answer = SimpleNamespace(is_complete=is_complete, trouble="", members=[])
     monkeypatch.setattr("scapy_chitchat.replay.runs.probe", Mock(return_value=probe_answer))
     monkeypatch.setattr("scapy_chitchat.replay.runs.RecordingChannel.differences", Mock(return_value=[]))
     with mock_node("prod") as (address, _):
-        result = replay_captures(str(short_capture), address, asap=True)
+        result = replay_captures(str(THREE_NODES_PCAP), address, asap=True)
     assert len(result.failures) == failure_count
     assert result.verified == is_complete

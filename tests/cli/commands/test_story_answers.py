@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Checks what ``state``, ``timeline`` and ``follow`` say about story.pcap.gz against what really happened.
+"""Checks what the cluster commands say about story.pcap.gz against what really happened.
 
 That capture has eleven real nodes in the cluster "prod" and one in "staging". pcaps/README.md lists its faults. While
 it was being recorded, the nodes' own reports and every fault that was injected were logged to story.jsonl.gz. That log
 is the ``truth`` fixture, and doesn't depend on our engine. It calls a generation a *run*.
 """
 
+import json
 from collections import defaultdict
 from functools import cache
 from math import inf
@@ -13,9 +14,8 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.support import PCAPS
+from tests.support import PCAPS, commands
 from tests.support.captures import STORY_PCAP
-from tests.support.commands import json_output_of
 from tests.support.truth import NodeRun, read_truth
 
 pytestmark = pytest.mark.long
@@ -39,7 +39,7 @@ DURING_PAUSE = 29
 
 @cache
 def story_output(*arguments):
-    return json_output_of(*arguments, STORY_PCAP)
+    return commands.json_output_of(*arguments, STORY_PCAP)
 
 
 def events(*kinds):
@@ -325,6 +325,19 @@ def test_timeline_reports_a_node_with_lost_messages_as_dead_but_not_silent(truth
     considered_dead_by = {event["observer"] for event in during_outage("dead") if event["node_id"] == node.node_id}
     assert len(considered_dead_by) >= 8
     assert [event for event in during_outage("silent") if event["node_id"] == node.node_id] == []
+
+
+# --- diagnose ---
+
+
+def test_diagnose_reports_every_node_that_had_a_fault(truth, cluster_ids, oversized_write):
+    faulty = {action["run"].node_id for action in truth.actions if action["ev"] in ("pause", "cut", "kill")}
+    faulty |= {run.node_id for run, cluster_id in cluster_ids.items() if cluster_id != "prod"}
+    faulty.add(oversized_write.run.node_id)
+
+    result = commands.run("diagnose", "--json", STORY_PCAP)
+    assert result.returncode == 3
+    assert faulty <= {node_id for line in result.stdout.splitlines() for node_id in json.loads(line)["nodes"]}
 
 
 # --- follow ---

@@ -9,6 +9,7 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.formatting.events import SENTENCES, sentence
 from scapy_chitchat.cli.commands import timeline
 from scapy_chitchat.cluster import Event
+from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run
 from tests.support.systems import needs_unix
@@ -55,6 +56,14 @@ def test_timeline_since_and_until_keep_only_events_in_the_period(all_events):
     assert expected != []
     events = json_output_of("timeline", "--since", "+5", "--until", "+15", THREE_NODES_PCAP)
     assert without_verdicts(events) == expected
+
+
+def test_timeline_shows_only_the_first_three_and_the_last_repeat_unless_all_is_given():
+    arguments = ["timeline", "--kind", "bad-cluster", PCAPS / "v0-bad-cluster.pcap"]
+    every_line = run(*arguments, "--all").stdout.splitlines()
+    *first_lines, last_line = run(*arguments).stdout.splitlines()
+    assert first_lines == every_line[:3]
+    assert last_line.startswith(f"{every_line[-1]} ({len(every_line) - 4} similar events hidden")
 
 
 # --- times ---

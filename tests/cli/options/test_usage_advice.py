@@ -77,7 +77,11 @@ def test_suggested_tcpdump_pipe_applies_the_filter(command, reader):
     assert ":7282" not in messages
 
 
-# --- timeline --kind ---
+# --- other mix-ups between commands ---
+
+
+def test_sniff_with_a_file_suggests_read():
+    assert "'scapy-chitchat read'" in usage_error("sniff capture.pcap")
 
 
 @pytest.mark.parametrize("kind", sorted(set(diagnosis.KINDS) - set(timeline.KINDS)))

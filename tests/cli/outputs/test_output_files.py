@@ -26,11 +26,18 @@ NON_CAPTURE_OUTPUTS = [option for option in OUTPUT_FILES if option.option != ["-
 each_kind_of_writer = pytest.mark.parametrize(("command", "option"), [("read", "-w"), ("wireshark generate", "-o")])
 
 
+def create_old_table():
+    path = Path("out/messages/cluster=a/hour=b/part-000000.jsonl")
+    path.parent.mkdir(parents=True)
+    path.write_bytes(OLD_CONTENT)
+
+
 def create_old_output(output):
     """Create the file or folder "out", as an earlier run would have. Return the arguments that write to it."""
-    path = Path("out/messages/cluster=a/hour=b/part-000000.jsonl" if output.role == "folder" else "out")
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(OLD_CONTENT)
+    if output.role == "folder":
+        create_old_table()
+    else:
+        Path("out").write_bytes(OLD_CONTENT)
     return [*output.option, "out"]
 
 
@@ -62,6 +69,13 @@ def test_input_without_a_capture_leaves_the_existing_output_unchanged(run_in_fol
     Path("out").write_bytes(OLD_CONTENT)
     assert run_in_folder("read", "-w", "out", source, defaults="").returncode == 1
     assert Path("out").read_bytes() == OLD_CONTENT
+
+
+def test_export_of_empty_stdin_leaves_the_existing_tables_unchanged(run_in_folder):
+    create_old_table()
+    before = folder_contents()
+    assert run_in_folder("export", "-o", "out", defaults="- --force --jsonl").returncode == 1
+    assert folder_contents() == before
 
 
 NOTHING_TO_WRITE = {

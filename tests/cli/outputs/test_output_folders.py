@@ -103,6 +103,12 @@ def test_export_force_deletes_only_its_own_tables(old_partition, run_in_folder):
     assert set(os.listdir(old_partition)) == USER_FILES
 
 
+def test_export_force_removes_partitions_that_it_has_emptied(run_in_folder):
+    partition = create_files(Path("out/messages/cluster=a/hour=b"), EXPORTED_FILES)
+    run_in_folder("export", "--force", "-o", "out")
+    assert not partition.parent.exists()
+
+
 def test_distributed_export_deletes_only_its_own_tables(old_partition):
     from scapy_chitchat.export.distributed.store import Store
 
