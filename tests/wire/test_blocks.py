@@ -10,6 +10,7 @@ from scapy.fields import RawVal
 from scapy.volatile import RandChoice
 
 from scapy_chitchat import (
+    ABSENT,
     Block,
     Chitchat,
     ChitchatAck,
@@ -99,11 +100,28 @@ def test_emptying_a_list_is_allowed_if_the_blocks_that_were_set_hold_no_items(ma
     assert bytes(ack) == expected
 
 
-def test_emptying_the_delta_does_not_conflict_with_digest_blocks_that_were_set():
-    body = ChitchatSynAck(digest_blocks=[end_block()], delta_blocks=[Block(data=bytes(NodeOp())), end_block()])
-    body.delta = []
-    del body.delta_blocks
-    assert bytes(Chitchat(version=1) / body) == bytes(Chitchat(version=1) / ChitchatSynAck())
+def test_conflict_in_the_delta_is_independent_of_one_in_the_digest():
+    delta_blocks = [Block(data=bytes(NodeOp())), end_block()]
+    message = Chitchat(version=1) / ChitchatSynAck(digest_blocks=[end_block()], delta_blocks=delta_blocks)
+    message.delta = []
+    del message.delta_blocks
+    assert bytes(message) == bytes(Chitchat(version=1) / ChitchatSynAck())
+
+    message.digest.append(NodeDigest())
+    with pytest.raises(UnbuildableError, match="digest has changed"):
+        bytes(message)
+
+
+def test_adding_items_raises_if_the_blocks_were_set_to_absent():
+    ack = ChitchatAck(delta_blocks=ABSENT)
+    ack.delta = [NodeOp()]
+    assert_edits_conflict(ack)
+
+
+def test_replacing_an_absent_list_with_an_empty_one_is_not_an_edit():
+    ack = ChitchatAck(delta=ABSENT, delta_blocks=[end_block()])
+    ack.delta = []
+    assert bytes(ack) == b"\0"
 
 
 # --- dissected blocks that a node wouldn't have written ---
@@ -122,8 +140,9 @@ def test_dissected_unusual_blocks_are_kept_until_an_item_changes():
     assert bytes(message) == bytes(Chitchat() / ChitchatAck(delta=[SetMaxVersionOp(max_version=6)]))
 
 
-def test_unusual_blocks_are_kept_if_the_same_items_are_assigned():
-    data = ack_with_blocks(NodeOp(), KeyValueOp())
+@pytest.mark.parametrize("key", [b"k", b"\xff"], ids=["valid", "invalid UTF-8"])
+def test_unusual_blocks_are_kept_if_the_same_items_are_assigned(key):
+    data = ack_with_blocks(NodeOp(), KeyValueOp(key=key))
     message = Chitchat(data)
     message.delta = list(message.delta)
     assert bytes(message) == data
@@ -223,18 +242,24 @@ def test_outdated_blocks_keep_their_class_and_can_be_pickled():
     assert unpickled(old_blocks) == old_blocks
 
 
-def test_blocks_of_a_draw_stay_editable_when_the_original_replaces_its_own():
+def shallow_clone(message):
+    """Return a clone of an Ack's body, as Scapy makes for a draw. It has its own items, but shares the blocks."""
+    return message.payload.clone_with(delta=[item.copy() for item in message.delta])
+
+
+def test_blocks_of_a_clone_stay_editable_when_the_original_replaces_its_own():
     original = Chitchat(ACK)
-    drawn = original.payload.clone_with(delta=[item.copy() for item in original.delta])
+    clone = shallow_clone(original)
     replace_blocks(original)
-    drawn.delta_blocks[0].data = b"mine"
-    assert bytes(drawn) == b"\2\4\0mine\0"
+    clone.delta_blocks[0].data = b"mine"
+    assert bytes(clone) == b"\2\4\0mine\0"
 
 
-def test_blocks_of_the_original_stay_editable_when_a_draw_replaces_its_own():
+def test_blocks_of_the_original_stay_editable_when_a_clone_replaces_its_own():
     original = Chitchat(ACK)
-    replace_blocks(original.payload.clone_with(delta=[item.copy() for item in original.delta]))
-    original.delta_blocks[0].data = b"mine"
+    blocks = original.delta_blocks
+    replace_blocks(shallow_clone(original))
+    blocks[0].data = b"mine"
     assert bytes(original.payload) == b"\2\4\0mine\0"
 
 

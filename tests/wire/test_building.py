@@ -36,6 +36,7 @@ from tests.wire.samples import ACK, in_udp
         pytest.param(ChitchatSyn, {"cluster_id_len": RawVal(b"x"), "cluster_id": "y"}, "0000 78 79", id="raw length"),
         pytest.param(ChitchatSyn, {"cluster_id_len": 4, "cluster_id": ABSENT}, "0000 0400", id="absent string"),
         pytest.param(ChitchatSyn, {"digest_count": ABSENT, "cluster_id": "y"}, "0100 79", id="absent count"),
+        pytest.param(ChitchatSyn, {"digest": RawVal(b"x")}, "0000 78 0000", id="raw list counts as no items"),
         pytest.param(SetMaxVersionOp, {"tag": RawVal(b"\x99\x98"), "max_version": ABSENT}, "9998", id="raw tag"),
         pytest.param(
             KeyValueOp,

@@ -13,7 +13,7 @@ from scapy.packet import Raw, fuzz
 from scapy.volatile import RandBin, RandChoice, RandIP, RandIP6, RandNum, RandString, VolatileValue
 
 from scapy_chitchat import (
-    ABSENT,
+    ABSENT,  # noqa: F401  (for exec)
     Block,
     Chitchat,
     ChitchatAck,
@@ -178,6 +178,10 @@ def test_draw_shows_the_values_that_it_sends():
     assert drawn[KeyValueOp].value == decode(drawn).delta[1].value
 
 
+def test_clone_with_can_leave_out_a_random_field():
+    assert NodeOp(node_id=RandString(9)).clone_with(port=1) == NodeOp(port=1)
+
+
 def test_draw_items_only_shares_fixed_items_and_only_if_asked_to():
     fixed, with_random_payload = Chitchat(ACK).delta
     with_random_payload.add_payload(Raw(RandBin(3)))
@@ -243,7 +247,7 @@ def test_each_build_draws_a_random_value_exactly_once(make_message, statement, c
 
     def edited_message(value):
         message = make_message()
-        exec(statement, {**globals(), "ABSENT": ABSENT}, {"message": message, "value": value})
+        exec(statement, globals(), {"message": message, "value": value})
         return message
 
     message = edited_message(Counting(convert))

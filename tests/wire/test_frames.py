@@ -17,7 +17,7 @@ from scapy.packet import Raw
 from scapy.utils import rdpcap
 
 from scapy_chitchat import Chitchat, ChitchatBadCluster, ChitchatSyn, NodeDigest, findings, read_messages
-from scapy_chitchat.wire.frames import partial_size, prevent_address_resolution
+from scapy_chitchat.wire.frames import partial_size, prevent_address_resolution, wrong_lengths
 from tests.support import PCAPS
 from tests.wire.samples import draw, finding_codes, unpickled
 
@@ -129,7 +129,16 @@ def test_prevent_address_resolution_only_fills_in_missing_destinations():
     assert [frame[Ether:1].dst, frame[Ether:2].dst] == ["ff:ff:ff:ff:ff:ff", ETHER.dst]
 
 
-# --- partial_size ---
+# --- wrong_lengths and partial_size ---
+
+
+def test_wrong_lengths_lists_only_stale_lengths_from_the_inside_out():
+    frame = captured_syn(ETHER / IPV4)
+    message = frame[Chitchat]
+    assert wrong_lengths(frame, message, size=len(message)) == []
+
+    stale_lengths = wrong_lengths(frame, message, size=len(message) + 3)
+    assert [(type(length.layer), length.missing) for length in stale_lengths] == [(UDP, 3), (IP, 3)]
 
 
 @pytest.mark.parametrize(("missing", "is_partial"), [(0, False), (1, True)])

@@ -60,6 +60,12 @@ def test_fuzz_fills_lists_with_every_kind_of_item():
     assert kinds >= {"NodeDigest", "NodeOp", "KeyValueOp", "SetMaxVersionOp"}
 
 
+def test_fuzz_fills_the_digest_and_the_cluster_id_of_a_syn():
+    messages = valid_messages(seeded_builds(Chitchat() / fuzz(ChitchatSyn()), 10))
+    assert len({message.digest for message in messages}) > 3
+    assert len({message.cluster_id for message in messages}) > 3
+
+
 def test_fuzz_only_advertises_loopback_addresses():
     """A node would send gossip to them."""
     messages = valid_messages(seeded_builds(Chitchat() / fuzz(ChitchatSynAck()), 20))

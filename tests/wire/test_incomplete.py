@@ -68,11 +68,12 @@ def test_error_before_the_end_of_a_truncated_capture_is_still_reported(captured_
     assert message[Malformed].code == code
 
 
-def test_invalid_value_and_truncated_capture_are_both_reported():
-    data = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=b"\xff"), NodeDigest()]))
-    syn = truncated_capture(data, len(data) - 9).payload
+@pytest.mark.parametrize("missing", [1, 9], ids=["in the cluster ID", "in the digest"])
+def test_invalid_value_and_truncated_capture_are_both_reported(missing):
+    data = bytes(Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=b"\xff"), NodeDigest()], cluster_id="c"))
+    syn = truncated_capture(data, len(data) - missing).payload
     assert syn.trouble.code == "bad-utf8"
-    assert syn.digest[-1].code == "cut"
+    assert syn[NotDissected].code == "cut"
 
 
 def udp_announcing_100_bytes():

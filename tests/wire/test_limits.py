@@ -85,6 +85,14 @@ def test_editing_an_item_keeps_the_items_beyond_max_items():
     assert [op.max_version for op in decode(bytes(message)).delta[1:]] == [2] + [1] * 8
 
 
+def test_changing_to_v0_raises_if_the_number_of_entries_is_unknown():
+    with max_items(4):
+        message = redissect(Chitchat(version=1) / ChitchatSyn(digest=[NodeDigest()] * 9))
+    message.version = 0
+    with pytest.raises(UnbuildableError, match="digest cannot be rebuilt"):
+        bytes(message)
+
+
 def test_max_list_count_of_scapy_does_not_limit_a_digest(monkeypatch):
     monkeypatch.setattr(conf, "max_list_count", 3)
     assert len(redissect(Chitchat() / ChitchatSyn(digest=[NodeDigest()] * 10)).digest) == 10

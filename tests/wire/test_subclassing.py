@@ -9,12 +9,15 @@ from scapy.fields import (
     IPField,
     LELongField,
     MultipleTypeField,
+    PacketListField,
     StrLenField,
     XIntField,
 )
+from scapy.packet import Raw, fuzz
 
-from scapy_chitchat import ChitchatSyn, NodeDigest
+from scapy_chitchat import ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
 from scapy_chitchat.wire.conditions import OnlyIf
+from scapy_chitchat.wire.layers import ChitchatMessage
 from scapy_chitchat.wire.lists import ItemsField
 from tests.wire.samples import unpickled
 
@@ -87,3 +90,26 @@ def test_body_can_have_a_list_of_subclassed_items():
     assert [(entry.node_id, entry.term) for entry in syn.digest] == [("a", 7), ("b", 8)]
     assert syn.cluster_id == "prod"
     assert bytes(syn) == data
+
+
+class CountedOperations(ChitchatMessage):
+    """A body whose operations are preceded by their count, instead of being compressed."""
+
+    fields_desc = [
+        FieldLenField("count", None, count_of="operations", fmt="B"),
+        ItemsField("operations", [NodeOp, KeyValueOp], count_from="count"),
+    ]
+
+
+def test_counted_list_of_operations_that_ends_early_is_field_short():
+    body = CountedOperations(b"\2" + bytes(NodeOp()))
+    assert body.trouble.code == "field-short"
+    assert body.operations[0] == NodeOp()
+
+
+class BodyWithScapyList(ChitchatMessage):
+    fields_desc = [PacketListField("extras", [], Raw)]
+
+
+def test_fuzz_leaves_a_standard_packet_list_field_empty():
+    assert bytes(fuzz(BodyWithScapyList())) == b""

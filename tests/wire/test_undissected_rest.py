@@ -29,7 +29,8 @@ from scapy_chitchat import (
     decode,
 )
 from scapy_chitchat.wire import fuzzing
-from tests.support.packets import redissect
+from scapy_chitchat.wire.headers import HEADER_SIZE
+from tests.support.packets import SYN, redissect
 from tests.wire.samples import (
     COPY_METHODS,
     UNKNOWN,
@@ -62,6 +63,13 @@ def cut_inside_an_item():
     return first_fragment_of(ack_with_blocks(bytes(NodeOp()) + b"\1", bytes(2000)), 1480)
 
 
+@pytest.fixture
+def syn_cut_in_its_digest():
+    """A truncated capture of a V1 Syn. It has one digest entry, and the first byte of a second one."""
+    blocks = [Block(data=bytes(NodeDigest()) + b"\1"), Block(data=bytes(2000)), end_block()]
+    return truncated_capture(bytes(Chitchat(version=1) / ChitchatSyn(digest_blocks=blocks)), 500)
+
+
 # --- dropping the rest on purpose ---
 
 
@@ -87,13 +95,20 @@ def test_error_explains_how_to_drop_a_rest_that_only_the_blocks_show(cut_between
     assert [op.node_id for op in decode(bytes(message)).delta] == ["new"]
 
 
-def test_message_can_be_completed_once_its_rest_is_dropped():
-    blocks = [Block(data=bytes(NodeDigest()) + b"\1"), Block(data=bytes(2000)), end_block()]
-    message = truncated_capture(bytes(Chitchat(version=1) / ChitchatSyn(digest_blocks=blocks)), 500)
+def test_message_can_be_completed_once_its_rest_is_dropped(syn_cut_in_its_digest):
+    message = syn_cut_in_its_digest
     message.digest = message.digest[:1]
     message.cluster_id = "new"
     del message.cluster_id_len
     assert bytes(message) == bytes(Chitchat(version=1) / ChitchatSyn(digest=[NodeDigest()], cluster_id="new"))
+
+
+def test_missing_count_does_not_matter_after_changing_to_v1():
+    message = Chitchat(SYN[:HEADER_SIZE])
+    message[ChitchatSyn].remove_payload()  # the Malformed layer
+    message.version = 1
+    message.digest = [NodeDigest()]
+    assert redissect(message).digest == [NodeDigest()]
 
 
 # --- edits that must not drop it ---
@@ -123,6 +138,12 @@ def test_removing_the_marker_of_a_corrupt_block_drops_the_later_blocks():
     message = redissect(Chitchat() / ChitchatAck(delta_blocks=blocks))
     assert isinstance(message.delta.pop(), Malformed)
     assert redissect(message).delta == [NodeOp()]
+
+
+def test_setting_a_field_that_comes_after_the_rest_raises(syn_cut_in_its_digest):
+    syn_cut_in_its_digest.cluster_id = "new"
+    with pytest.raises(UnbuildableError, match="cluster_id cannot be rebuilt"):
+        bytes(syn_cut_in_its_digest)
 
 
 def test_marker_inside_a_stack_of_items_still_makes_building_raise(cut_inside_an_item):
