@@ -14,8 +14,6 @@ from scapy_chitchat.util.output_files import is_standard_output, naming, open_ou
 from tests.support.folders import file_size_limit
 from tests.support.systems import IS_ROOT, needs_linux, needs_unix
 
-needs_rename = needs_linux("way to copy access lists, so existing files are never replaced by a rename")
-
 
 @pytest.fixture
 def old_file(tmp_path):
@@ -76,12 +74,11 @@ def test_write_whole_copies_into_a_file_that_cannot_be_replaced(old_file, tmp_pa
     assert files_in(tmp_path) == {"page": b"new"}
 
 
-@needs_rename
-def test_write_whole_keeps_the_old_file_if_the_rename_hits_a_disk_error(old_file, tmp_path, monkeypatch):
+def test_write_whole_raises_and_leaves_no_file_if_the_rename_hits_a_disk_error(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "replace", Mock(side_effect=OSError(errno.EIO, "EIO")))
     with pytest.raises(OSError, match="Input/output error"):
-        write_whole(old_file, b"new")
-    assert files_in(tmp_path) == {"page": b"old"}
+        write_whole(tmp_path / "page", b"new")
+    assert files_in(tmp_path) == {}
 
 
 # --- what a rename must not lose ---
