@@ -1,30 +1,55 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The watchdog stops a node once the pipe from the fuzzer closes."""
+"""Tests for the watchdog, a script that stops the node if the fuzzer dies.
 
-from __future__ import annotations
+The fuzzer writes the node's process group to the watchdog's stdin. When that pipe closes, the fuzzer is gone.
+"""
 
 import signal
 import subprocess
 import sys
 import uuid
+from subprocess import PIPE
 
 import pytest
 
 from scapy_chitchat.fuzz import watchdog
 from tests.support.systems import needs_linux
+from tests.support.waiting import TIMEOUT
+
+pytestmark = needs_linux("/proc")
+
+PYTHON = [sys.executable, "-I", "-S"]
 
 
-@needs_linux("/proc")
-@pytest.mark.parametrize(("knows_group", "expected"), [(True, "SIGTERM"), (False, "SIGKILL")])
-def test_watchdog_stops_the_node_when_its_stdin_closes(knows_group: bool, expected: str) -> None:
-    mark = uuid.uuid4().hex
-    node_command = [sys.executable, "-I", "-S", "-c", "print(flush=True); input()"]
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen(node_command, env={"MARK": mark}, start_new_session=True, **pipes) as node:
-        node.stdout.readline()
-        command = [sys.executable, "-I", "-S", watchdog.SCRIPT, f"MARK={mark}"]
-        with subprocess.Popen(command, env={"PATH": ""}, stdin=subprocess.PIPE) as process:
-            process.stdin.write(b"%d\n" % node.pid if knows_group else b"")
-            process.stdin.close()
-            assert node.wait() == -signal.Signals[expected]
-        assert process.returncode == 0
+@pytest.fixture
+def mark():
+    """The value of the environment variable by which the watchdog recognizes the node's processes."""
+    return uuid.uuid4().hex
+
+
+@pytest.fixture
+def node(mark):
+    command = [*PYTHON, "-c", "print('started', flush=True); input()"]
+    with subprocess.Popen(command, env={"MARK": mark}, start_new_session=True, stdin=PIPE, stdout=PIPE) as process:
+        process.stdout.readline()
+        yield process
+
+
+def start_watchdog(mark):
+    """Start the watchdog with an empty PATH, because it mustn't rely on programs such as ``kill`` or ``ps``."""
+    return subprocess.Popen([*PYTHON, watchdog.SCRIPT, f"MARK={mark}"], env={"PATH": ""}, stdin=PIPE)
+
+
+def test_watchdog_terminates_the_process_group_when_its_stdin_closes(node, mark):
+    with start_watchdog(mark) as process:
+        process.stdin.write(b"%d\n" % node.pid)
+        process.stdin.close()
+        assert node.wait(TIMEOUT) == -signal.SIGTERM
+    assert process.returncode == 0
+
+
+def test_watchdog_kills_marked_processes_if_it_was_never_told_the_group(node, mark):
+    with start_watchdog(mark) as process:
+        process.stdin.close()
+        assert node.wait(TIMEOUT) == -signal.SIGKILL
+    assert process.returncode == 0

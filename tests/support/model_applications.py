@@ -1,7 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Applications with one or several bugs, made from a seed, and a target that runs them under a virtual clock.
+"""Models of buggy applications, for testing the fuzzer's search on a virtual clock.
 
-The fuzzer's own code sends its real messages to the model. The model has chitchat's gossip rounds and failure detector.
+    application = Application((Bug("key", "panic"),), KEYS, timer=5)
+    with virtual_time() as clock:
+        campaign = run_campaign(application, clock, seed=1, seconds=60)
+
+The fuzzer's real code sends its real messages to a ``ModelTarget``, which hands them to a ``Node`` instead of a socket.
+The Node imitates chitchat's gossip rounds and failure detector, and checks its live members against each ``Bug``.
 """
 
 from __future__ import annotations
@@ -32,6 +37,7 @@ from scapy_chitchat.fuzz.strategies import heartbeats
 from scapy_chitchat.fuzz.strategies.heartbeats import _members_of_heartbeat, heartbeat_message
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import Waiter
+from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.records.classes import KeyValueOp, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, sections
@@ -40,20 +46,32 @@ NODE = ChitchatId("node-1", 1, "127.0.0.1:7280")
 ANSWER = encode(SynAck())
 KEYS = {"slots": "4", "meta": '{"cores":2,"tags":[]}'}
 MORE_KEYS = {"url": "http://127.0.0.1:8080", "role": "worker", "zone": "north"}
+
+# Bug describes each of these triggers.
 TRIGGERS = ("any member", "key", "field", "change", "death", "death with a key", "two members", "two keys")
-"""The triggers of a single bug."""
+"""The triggers for an application with a single bug."""
 SEVERAL = ("key", "field", "url", "no role", "long zone", "change", "death with a key", "restart", "twin")
-"""The triggers of bugs that share an application. Each can be met without meeting another."""
+"""The triggers for an application with several bugs. Each of them can be hit without hitting any of the others."""
 CHANGING = ("ready field", "expired")
-"""Further such triggers, in a value that changes from LOADING to READY, and in a lease that the node renews."""
+"""More triggers like those, for an application whose own values change over time."""
+
 LOADING, READY = '{"state":"loading"}', '{"state":"ready","threads":4}'
-EPOCH, RENEWAL = 1_700_000_000, 5
+"""The values of the "worker" key before and after the application has finished loading."""
+EPOCH = 1_700_000_000
+"""The Unix time at which the virtual clock would show 0."""
+RENEWAL = 5
+"""The seconds between two renewals of the "lease" key."""
 LONGER_META = '{"cores":2,"tags":[],"spot":false}'
-"""Three fields can be shuffled into more orders than the fuzzer accepts shapes."""
+"""Three fields have six possible orders, which is more than the number of shapes that the fuzzer accepts for a key."""
+
+# The defaults of chitchat's failure detector.
+PHI_THRESHOLD = 8
+MAX_INTERVAL = 10
+PRIOR_WEIGHT = 5
 
 
 class Clock:
-    """Stands for the module ``time``."""
+    """A replacement for the ``time`` module. Time only passes when someone sleeps."""
 
     def __init__(self):
         self.now = 1000.0
@@ -69,11 +87,11 @@ class Clock:
 
 
 class Heartbeat(bytes):
-    """The bytes of ``heartbeat_message``, with its arguments. Encoding and decoding them took most of a run's time."""
+    """The result of ``heartbeat_message``, which remembers its arguments. This saves most of a run's CPU time."""
 
     @classmethod
     def of(cls, members, number, known=None):
-        """The ``known`` members only make a real node's answer smaller, and the model doesn't answer."""
+        """Ignore ``known``. It only serves to shorten a real node's answer, and the model doesn't answer."""
         members = tuple(members)
         message = cls(number.to_bytes(8, "little").join(_between_heartbeats(members)))
         message.members, message.number = members, number
@@ -86,12 +104,13 @@ class Heartbeat(bytes):
 
 @lru_cache(maxsize=20)
 def _between_heartbeats(members):
+    """Return the parts of a heartbeat message that are the same for every heartbeat."""
     return heartbeat_message(members, int.from_bytes(b"=marker!", "little")).split(b"=marker!")
 
 
 @contextmanager
 def virtual_time():
-    """Give all modules of the fuzzer a clock that only sleeping moves, and quick heartbeats."""
+    """Make all of the fuzzer's modules use a ``Clock``, and yield it. They also get the faster ``Heartbeat``."""
     clock = Clock()
     with ExitStack() as patches:
         patches.enter_context(mock.patch.object(heartbeats, "_members_of_heartbeat", Heartbeat.members_of))
@@ -102,11 +121,11 @@ def virtual_time():
         yield clock
 
 
-def shuffled(value, pick):
+def shuffled(value, rng):
     """Return a JSON object with its fields in random order at every level. Other values are returned unchanged."""
 
     def shuffle(fields):
-        return dict(pick.sample(fields, len(fields)))
+        return dict(rng.sample(fields, len(fields)))
 
     if not value.startswith("{"):
         return value
@@ -133,94 +152,121 @@ def has_bad_field(keys, name):
     return value == [""] if name == "tags" else value == 0
 
 
+def has_successor_in(live, members):
+    """Return whether one of the live members is the next generation of one of ``members``."""
+    return any(member._replace(generation_id=member.generation_id - 1) in members for member in live)
+
+
 @dataclass(frozen=True)
 class Bug:
-    """What triggers a bug, and how it shows: ``panic``, ``hang``, ``check``, or ``request`` for a panic in one."""
-
     trigger: str
+    """What the live members have to do. ``is_triggered`` defines each trigger."""
     symptom: str
+    """One of "panic", "hang", "check" (the health check fails) and "request" (it panics on its next request)."""
     field: str = "cores"
+    """The JSON field in the "meta" key that the "field" and "two keys" triggers look at."""
     key: str = "slots"
-    """The key that is deleted, or that the dying member has a bad value for."""
+    """The key that the "change" and "death with a key" triggers look at."""
 
-    def is_triggered(self, before, now, ever, time):
-        """``before``, ``now``: the keys of the live members at the last look and at this one. ``ever``: all so far."""
-        gone, bad_field = before.keys() - now.keys(), lambda keys: has_bad_field(keys, self.field)
-        is_twice = lambda among: any(each._replace(generation_id=each.generation_id - 1) in among for each in now)  # noqa: E731
-        return {
-            "any member": lambda: bool(now),
-            "key": lambda: any(map(has_no_slots, now.values())),
-            "field": lambda: any(map(bad_field, now.values())),
-            "url": lambda: any("://" not in keys.get("url", "://") for keys in now.values()),
-            "no role": lambda: any("role" not in keys for keys in now.values()),
-            "long zone": lambda: any(len(keys.get("zone", "")) > 255 for keys in now.values()),
-            "change": lambda: any(self.key in before.get(each, ()) and self.key not in now[each] for each in now),
-            "death": lambda: bool(gone),
-            "death with a key": lambda: any(before[each].get(self.key) == self._fatal_value for each in gone),
-            "restart": lambda: is_twice(ever - now.keys()),
-            "twin": lambda: is_twice(now),
-            "ready field": lambda: any(keys.get("worker", "").endswith('"threads":0}') for keys in now.values()),
-            "expired": lambda: any(has_expired(keys, time) for keys in now.values()),
-            "two members": lambda: len(now) > 1,
-            "two keys": lambda: any(map(has_no_slots, now.values())) and any(map(bad_field, now.values())),
-        }[self.trigger]()
+    def is_triggered(self, before, live, ever_live, time):
+        """``before`` and ``live`` map each live member to its keys, at the application's previous look and now."""
+        has_bad_slots = any(map(has_no_slots, live.values()))
+        dead = before.keys() - live.keys()
+        match self.trigger:
+            case "any member":
+                return bool(live)
+            case "two members":
+                return len(live) > 1
+            case "key":
+                return has_bad_slots
+            case "field":
+                return any(has_bad_field(keys, self.field) for keys in live.values())
+            case "two keys":
+                return has_bad_slots and any(has_bad_field(keys, self.field) for keys in live.values())
+            case "url":
+                return any("url" in keys and "://" not in keys["url"] for keys in live.values())
+            case "no role":
+                return any("role" not in keys for keys in live.values())
+            case "long zone":
+                return any(len(keys.get("zone", "")) > 255 for keys in live.values())
+            case "ready field":
+                return any(keys.get("worker", "").endswith('"threads":0}') for keys in live.values())
+            case "expired":
+                return any(has_expired(keys, time) for keys in live.values())
+            case "change":
+                return any(self.key in before.get(member, ()) and self.key not in live[member] for member in live)
+            case "death":
+                return bool(dead)
+            case "death with a key":
+                return any(before[member].get(self.key) == self._fatal_value for member in dead)
+            case "restart":
+                return has_successor_in(live, ever_live - live.keys())
+            case "twin":
+                return has_successor_in(live, live)
+        raise ValueError(f"unknown trigger: {self.trigger}")
 
     @property
     def _fatal_value(self):
         return "0" if self.key == "slots" else ""
 
     def is_described_by(self, cause):
-        """Return whether a cause names what the bug needs, and no key that it does not need."""
-        cause = cause.replace('" to "', '" = "')
-        field = ".cores is 0 instead of 2" if self.field == "cores" else '.tags is [""] instead of []'
-        slots = '"slots" = "0"' in cause
-        members = cause.count("; and ") + 1
-        if "; and a second" in cause or self.trigger == "two members":
-            return self.trigger == "two members" and (members == 2 or "two generations" in cause) and '"' not in cause
-        needs = {
-            "any member": '"' not in cause and "same keys" in cause,
-            "key": slots,
-            "field": field in cause,
+        """Return whether a finding's cause mentions what triggers this bug, and no other key or member."""
+        cause = cause.replace('" to "', '" = "')  # it doesn't matter whether a member joins with a value or changes it
+        member_count = cause.count("; and ") + 1
+        mentions_a_key = '"' in cause
+        if self.trigger == "two members":
+            return (member_count == 2 or "two generations" in cause) and not mentions_a_key
+        if "; and a second" in cause:
+            return False
+
+        bad_field = ".cores is 0 instead of 2" if self.field == "cores" else '.tags is [""] instead of []'
+        mentions_slots = '"slots" = "0"' in cause
+        blames_plain_member = "same keys" in cause and not mentions_a_key
+        mentions_trigger = {
+            "any member": blames_plain_member,
+            "key": mentions_slots,
+            "field": bad_field in cause,
+            "two keys": mentions_slots and bad_field in cause,
             "url": '"url" =' in cause and "://" not in cause,
             "no role": 'without the key "role"' in cause or 'deletes the key "role"' in cause,
             "long zone": '"zone"' in cause and "bytes" in cause,
+            "ready field": ".threads is 0" in cause or 'threads":0}' in cause.replace("\\", ""),
+            "expired": '"lease" =' in cause or blames_plain_member,
             "change": f'deletes the key "{self.key}"' in cause,
-            "death": '"' not in cause and "same keys" in cause and "dies" in cause,
+            "death": blames_plain_member and "dies" in cause,
             "death with a key": f'"{self.key}" = "{self._fatal_value}"' in cause and "dies" in cause,
             "restart": "a new generation" in cause,
             "twin": "two generations" in cause,
-            "ready field": ".threads is 0" in cause or 'threads":0}' in cause.replace("\\", ""),
-            "expired": '"lease" =' in cause or ('"' not in cause and "same keys" in cause),
-            "two keys": slots and field in cause,
         }
-        return needs[self.trigger] and members == (2 if self.trigger == "two keys" else 1)
+        return mentions_trigger[self.trigger] and member_count == (2 if self.trigger == "two keys" else 1)
 
 
 @dataclass(frozen=True)
 class Application:
-    """Its bugs, and when it notices what triggers them."""
+    """An application's bugs, its own keys, and its timing. All times are in seconds."""
 
     bugs: tuple[Bug, ...]
     keys: dict
     timer: float = 0
-    """Seconds between two looks at the live members; 0 to look in each gossip round."""
+    """How often it looks at the live members. With 0, it looks in every gossip round."""
     delay: float = 0
-    """The most seconds from the trigger to the failure."""
+    """The longest time between seeing a trigger and failing."""
     interval: float = 0.1
+    """The time between two gossip rounds."""
     start: float = 0.05
-    """Seconds that a start takes."""
+    """How long it takes to start."""
     is_punctual: bool = False
-    """True if its timer has the same phase in each start."""
+    """True if its timer first fires one full period after the start, rather than at a random time."""
     initial_interval: float = 5.0
-    """The setting of its failure detector."""
+    """The heartbeat interval that its failure detector assumes for a new member."""
     routes_requests: bool = False
-    """True if its check fails while any played member lives, as nothing listens at their addresses."""
+    """True if its check fails while any simulated member is live, because nothing listens at their addresses."""
     loading: float = 0
-    """Seconds after which its key "worker" changes its shape; 0 if it has no such key."""
+    """When its "worker" key changes from LOADING to READY. With 0, it doesn't have that key."""
     lease: int = 0
-    """Seconds for which its key "lease" is valid; 0 if it has no such key."""
+    """How long its "lease" key is valid for. With 0, it doesn't have that key."""
     late_keys: dict = field(default_factory=dict)
-    """For each of its ``keys`` that it doesn't have at first: the seconds after which it sets the key."""
+    """Those of its ``keys`` that it only sets some time after starting, each with that time."""
     shuffles_json: bool = False
     """True if the JSON fields in its ``keys`` have a different order on each start, like those of a Rust HashMap."""
 
@@ -233,165 +279,201 @@ class Application:
 
     @classmethod
     def with_one_bug(cls, seed):
-        """An application with one bug, which may take 10 s to show."""
-        pick = random.Random(seed)
-        when, seconds = pick.choice(["at once", "delay", "timer"]), round(pick.uniform(0.2, 10), 1)
-        trigger, field = pick.choice(TRIGGERS), pick.choice(["cores", "tags"])
+        """Return a random application with one bug, which may take up to 10 s to show."""
+        rng = random.Random(seed)
+        when = rng.choice(["at once", "delay", "timer"])
+        seconds = round(rng.uniform(0.2, 10), 1)
+        trigger = rng.choice(TRIGGERS)
+        field = rng.choice(["cores", "tags"])
         return cls(
-            bugs=(Bug(trigger, pick.choice(["panic", "hang", "check"]), field),),
+            bugs=(Bug(trigger, rng.choice(["panic", "hang", "check"]), field),),
             keys=KEYS,
             timer=seconds if when == "timer" else 0,
             delay=seconds if when == "delay" else 0,
-            interval=pick.choice([0.1, 1.0]),
-            start=pick.choice([0.05, 0.05, 5.0]),
-            is_punctual=pick.random() < 0.5,
-            initial_interval=pick.choice([5.0, 0.4]),
+            interval=rng.choice([0.1, 1.0]),
+            start=rng.choice([0.05, 0.05, 5.0]),
+            is_punctual=rng.random() < 0.5,
+            initial_interval=rng.choice([5.0, 0.4]),
         )
 
     @classmethod
     def with_four_bugs(cls, seed, triggers=SEVERAL):
-        """An application that starts in 2 s. It has at most one hang and one failing check, since those look alike."""
-        pick = random.Random(seed)
-        symptoms = pick.sample(["panic"] * 4 + ["request", "hang", "check"], 4)
+        """Return a random application. It has at most one hang and one failing check, as two would look the same."""
+        rng = random.Random(seed)
+        symptoms = rng.sample(["panic"] * 4 + ["request", "hang", "check"], 4)
         bugs = [
-            Bug(trigger, symptom, pick.choice(["cores", "tags"]), pick.choice(["meta", "zone"]))
-            for trigger, symptom in zip(pick.sample(triggers, 4), symptoms, strict=True)
+            Bug(trigger, symptom, rng.choice(["cores", "tags"]), rng.choice(["meta", "zone"]))
+            for trigger, symptom in zip(rng.sample(triggers, 4), symptoms, strict=True)
         ]
         return cls(
             bugs=tuple(bugs),
-            keys=dict(pick.sample([*KEYS.items(), *MORE_KEYS.items()], 5)),
-            timer=pick.choice([0, 1, 1]) * round(pick.uniform(0.2, 3), 1),
-            interval=pick.choice([0.1, 0.5, 1.0]),
+            keys=dict(rng.sample([*KEYS.items(), *MORE_KEYS.items()], 5)),
+            timer=rng.choice([0, 1, 1]) * round(rng.uniform(0.2, 3), 1),
+            interval=rng.choice([0.1, 0.5, 1.0]),
             start=2.0,
-            is_punctual=pick.random() < 0.5,
-            initial_interval=pick.choice([5.0, 1.0, 0.4]),
+            is_punctual=rng.random() < 0.5,
+            initial_interval=rng.choice([5.0, 1.0, 0.4]),
         )
 
     @classmethod
     def with_changing_values(cls, seed, start):
-        """An application with four bugs, a value that changes its shape, and one that expires."""
-        pick = random.Random(f"values {seed}")
-        changes = {"loading": pick.choice([0.3, 0.8, 3, 13]), "lease": pick.choice([20, 60, 300])}
+        """Like ``with_four_bugs``, but with a value that changes its shape, and one that expires."""
+        rng = random.Random(f"values {seed}")
+        changes = {"loading": rng.choice([0.3, 0.8, 3, 13]), "lease": rng.choice([20, 60, 300])}
         return replace(cls.with_four_bugs(seed, SEVERAL + CHANGING), start=start, **changes)
 
     @classmethod
     def with_late_keys(cls, seed, start):
-        """An application with changing values that also shuffles its JSON fields, and sets one or two keys late."""
-        application, pick = cls.with_changing_values(seed, start), random.Random(f"late keys {seed}")
+        """Like ``with_changing_values``, but it also shuffles its JSON fields, and sets one or two keys late."""
+        application = cls.with_changing_values(seed, start)
+        rng = random.Random(f"late keys {seed}")
         keys = {**application.keys, "meta": LONGER_META}
-        late_keys = {key: pick.choice([0.5, 1, 3, 8]) for key in pick.sample(list(keys), pick.choice([1, 2]))}
+        late_keys = {key: rng.choice([0.5, 1, 3, 8]) for key in rng.sample(list(keys), rng.choice([1, 2]))}
         return replace(application, keys=keys, late_keys=late_keys, shuffles_json=True)
 
     def bug_of(self, finding):
+        """Return the bug that a finding is about. The first bug panics at line 1, the second at line 2, and so on."""
         if finding.kind == "panic":
             return self.bugs[int(finding.group.rpartition(":")[2]) - 1]
-        return next(bug for bug in self.bugs if bug.symptom == {"silence": "hang"}.get(finding.kind, finding.kind))
+        symptom = "hang" if finding.kind == "silence" else finding.kind
+        return next(bug for bug in self.bugs if bug.symptom == symptom)
 
 
 @dataclass(slots=True)
 class Member:
+    """What a node knows about another member, including the state of its failure detector."""
+
     heartbeat: int = 0
-    last: float = 0.0
-    intervals: int = 0
-    seconds: float = 0.0
-    """The sum of the intervals between its heartbeats."""
+    last_heard: float = 0.0
+    """When the heartbeat last increased. The first heartbeat doesn't count."""
+    interval_count: int = 0
+    interval_sum: float = 0.0
     keys: dict = field(default_factory=dict)
 
-    def judge(self, now, initial_interval):
+    def update_liveness(self, now, initial_interval):
         """Return whether it is live. As in chitchat's failure_detector.rs, a dead member loses its intervals."""
-        mean = (5 * initial_interval + self.seconds) / (5 + self.intervals)
-        if now - self.last > 8 * mean:
-            self.intervals, self.seconds = 0, 0.0
-        return self.intervals > 0
+        mean_interval = (PRIOR_WEIGHT * initial_interval + self.interval_sum) / (PRIOR_WEIGHT + self.interval_count)
+        if now - self.last_heard > PHI_THRESHOLD * mean_interval:
+            self.interval_count, self.interval_sum = 0, 0.0
+        return self.interval_count > 0
 
 
 @lru_cache(maxsize=200)
 def contents(data):
+    """Return the heartbeats and the changes in a message, both as pairs that start with the member's ID."""
     message = decode(data)
     changes = [(id_of(section.node), section.changes) for section in sections(delta_of(message))]
     return [(id_of(entry), entry.heartbeat) for entry in digest_of(message)], changes
 
 
 class Node:
-    """One start of an application."""
+    """One run of an application, from its start until the fuzzer restarts it."""
 
-    def __init__(self, application, now, pick, has_bug):
-        self.application, self.pick, self.has_bug = application, pick, has_bug
-        self.members, self.live, self.seen, self.ever = {}, [], {}, set()
-        self.heartbeat, self.started, self.judged = 1, now, now
+    def __init__(self, application, now, rng, has_bug):
+        self.application = application
+        self.rng = rng
+        self.has_bug = has_bug
+        self.started = now
+        self.heartbeat = 1
         self.keys = application.keys
         if application.shuffles_json:
-            self.keys = {key: shuffled(value, pick) for key, value in self.keys.items()}
+            self.keys = {key: shuffled(value, rng) for key, value in self.keys.items()}
+
+        self.members = {}
+        self.live = []
+        """The members that the failure detector considers live."""
+        self.seen = {}
+        """The live members and their keys when the application last looked."""
+        self.ever_live = set()
+        self.bugs_checked_at = now
         self.fails_at = {}
-        self.breaks_requests = None
-        """The bug that a request would meet now."""
-        self.events = [(now + application.interval - pick.uniform(0, 0.02), "round")]
+        """For each bug that has been triggered, the time at which it shows."""
+        self.request_bug = None
+        """The bug that a request would run into now."""
+
+        self.events = [(now + application.interval - rng.uniform(0, 0.02), "round")]
         if application.timer:
-            phase = 1 - pick.uniform(0, 0.01) if application.is_punctual else pick.random()
+            phase = 1 - rng.uniform(0, 0.01) if application.is_punctual else rng.random()
             heapq.heappush(self.events, (now + application.timer * phase, "timer"))
 
     def run_until(self, now):
+        """Catch up on the gossip rounds and timer events that are due."""
         application = self.application
         while self.events[0][0] <= now:
             time, event = self.events[0]
-            heapq.heapreplace(
-                self.events, (time + (application.interval if event == "round" else application.timer), event)
-            )
+            period = application.interval if event == "round" else application.timer
+            heapq.heapreplace(self.events, (time + period, event))
             if event == "round":
                 self.heartbeat += 1
                 self.live = [
-                    name for name, member in self.members.items() if member.judge(time, application.initial_interval)
+                    member_id
+                    for member_id, member in self.members.items()
+                    if member.update_liveness(time, application.initial_interval)
                 ]
             if event == "timer" or not application.timer:
-                self.look(time)
+                self.look_at_members(time)
 
-    def look(self, time):
-        now = {name: self.members[name].keys for name in self.live}
-        has_changed = now != self.seen
-        if self.has_bug and (has_changed or (self.application.lease and time > self.judged + 1)):
-            self.judged = time
-            self.breaks_requests = None if has_changed else self.breaks_requests
+    def look_at_members(self, time):
+        live = {member_id: self.members[member_id].keys for member_id in self.live}
+        has_changed = live != self.seen
+        may_have_expired = self.application.lease and time > self.bugs_checked_at + 1
+        if self.has_bug and (has_changed or may_have_expired):
+            self.bugs_checked_at = time
+            if has_changed:
+                self.request_bug = None
             for bug in self.application.bugs:
-                if (has_changed or bug.trigger == "expired") and bug.is_triggered(self.seen, now, self.ever, time):
-                    if bug.symptom == "request":
-                        self.breaks_requests = bug
-                    else:
-                        self.fails_at.setdefault(bug, time + self.pick.uniform(0, self.application.delay))
-            self.ever.update(now)
-        self.seen = now
+                needs_checking = has_changed or bug.trigger == "expired"
+                if needs_checking and bug.is_triggered(self.seen, live, self.ever_live, time):
+                    self._trigger(bug, time)
+            self.ever_live.update(live)
+        self.seen = live
+
+    def _trigger(self, bug, time):
+        if bug.symptom == "request":
+            self.request_bug = bug
+        else:
+            self.fails_at.setdefault(bug, time + self.rng.uniform(0, self.application.delay))
 
     def fatal_bug(self, now):
-        """The first bug that has ended the node's gossip. It hides all others."""
+        """Return the first bug that has stopped the node, if any. It hides all the others."""
         if not self.fails_at:
             return None
         fatal = (bug for bug, time in self.fails_at.items() if time <= now and bug.symptom != "check")
         return min(fatal, key=self.fails_at.get, default=None)
 
     def receive(self, data, now):
-        beats, changes = (zip(data.members, repeat(data.number)), ()) if type(data) is Heartbeat else contents(data)
+        if type(data) is Heartbeat:
+            digest, changes = zip(data.members, repeat(data.number)), ()
+        else:
+            digest, changes = contents(data)
         self.heartbeat += 1
-        for name, heartbeat in beats:
-            member = self.members.get(name) or self.members.setdefault(name, Member())
+        for member_id, heartbeat in digest:
+            member = self.members.get(member_id) or self.members.setdefault(member_id, Member())
             if heartbeat > member.heartbeat:
-                if member.last and now - member.last <= 10:
-                    member.intervals += 1
-                    member.seconds += now - member.last
-                member.last, member.heartbeat = now if member.heartbeat else 0.0, heartbeat
-        for name, ops in changes:
-            keys = {**self.members[name].keys, **{op.key: None if op.status == "Delete" else op.value for op in ops}}
-            self.members[name].keys = {key: value for key, value in keys.items() if value is not None}
+                if member.last_heard and now - member.last_heard <= MAX_INTERVAL:
+                    member.interval_count += 1
+                    member.interval_sum += now - member.last_heard
+                member.last_heard = now if member.heartbeat else 0.0
+                member.heartbeat = heartbeat
+        for member_id, ops in changes:
+            member = self.members[member_id]
+            keys = member.keys | {op.key: None if op.status == "Delete" else op.value for op in ops}
+            member.keys = {key: value for key, value in keys.items() if value is not None}
 
 
 class ModelTarget(Target):
-    """A target whose node is a model. ``has_bug``: False for the build in which the bug is fixed."""
+    """A target whose node is a model. With ``has_bug=False``, it is a build in which all bugs have been fixed."""
 
     def __init__(self, application, clock, seed, has_bug=True):
         super().__init__(("127.0.0.1", 7280), "model", "c")
-        self.application, self.clock, self.has_bug = application, clock, has_bug
-        self.pick = random.Random(seed)
-        self.launcher.check = sys.executable if {bug.symptom for bug in application.bugs} & {"check", "request"} else ""
+        self.application = application
+        self.clock = clock
+        self.has_bug = has_bug
+        self.rng = random.Random(seed)
+        if any(bug.symptom in ("check", "request") for bug in application.bugs):
+            self.launcher.check = sys.executable  # any command will do, because _run_check takes its place
         self.prober.context = replace(self.prober.context, receiver=NODE)
-        # the model takes the place of the process and of the network
+        # Replace everything that would use a process or a socket.
         self.launcher.launch = self._launch
         self.launcher.has_crashed = self._has_crashed
         self.launcher.run_check = self._run_check
@@ -402,7 +484,7 @@ class ModelTarget(Target):
 
     def _launch(self, seed):
         self.clock.sleep(self.application.start)
-        self.node = Node(self.application, self.clock.now, self.pick, self.has_bug)
+        self.node = Node(self.application, self.clock.now, self.rng, self.has_bug)
 
     def _shows(self, symptom):
         self.node.run_until(self.clock.now)
@@ -441,8 +523,8 @@ class ModelTarget(Target):
         self.clock.sleep(0.01)
         node, now = self.node, self.clock.now
         node.run_until(now)
-        if node.breaks_requests:
-            node.fails_at.setdefault(node.breaks_requests, now)
+        if node.request_bug:
+            node.fails_at.setdefault(node.request_bug, now)
         if self.application.routes_requests and node.seen:
             return "connection refused"
         return "it is broken" if any(time <= now for time in node.fails_at.values()) else ""
@@ -452,7 +534,7 @@ class ModelTarget(Target):
 
 
 def run_campaign(application, clock, seed, seconds, stop_on_first=False, captured=()):
-    """Run a campaign as far as its planned tests go, and return it. It writes no folders."""
+    """Run the "keys" strategy without its random deviations, and return the campaign. It doesn't write any folders."""
     with (
         closing(ModelTarget(application, clock, seed)) as target,
         mock.patch.object(key_search, "RANDOM_DEVIATIONS", 0),
@@ -466,14 +548,23 @@ def run_campaign(application, clock, seed, seconds, stop_on_first=False, capture
 
 
 def campaign_findings(application, clock, seed, seconds, stop_on_first=False):
-    """Yield the findings of such a campaign as they are read from their folders."""
+    """Like ``run_campaign``, but yield each finding after saving it to a temporary folder and reading it back."""
     with TemporaryDirectory() as folder:
         for finding in run_campaign(application, clock, seed, seconds, stop_on_first).progress.findings:
             write_finding(finding, Path(folder))
             yield read_finding(Path(folder))
 
 
+def minimize(application, clock, finding, seconds, seed=1, show=lambda text: None):
+    """Do what ``fuzz minimize`` does, except for saving the result. Return the Minimization."""
+    with closing(ModelTarget(application, clock, seed)) as target:
+        minimization = Minimization(finding, target)
+        minimization.run(seconds, show)
+    return minimization
+
+
 def reproduce_outcome(application, clock, seed, finding, has_bug=True):
+    """Return what ``fuzz reproduce`` concludes from one try: "fails", "passes" or "cannot tell"."""
     with (
         closing(ModelTarget(application, clock, -seed, has_bug)) as target,
         redirect_stdout(io.StringIO()),

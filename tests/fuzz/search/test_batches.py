@@ -1,44 +1,66 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Batches that are made ahead of the one that runs."""
-
-from __future__ import annotations
+"""Tests for BatchQueue, which generates a campaign's cases ahead of time in a worker process."""
 
 from collections import Counter
 from contextlib import closing
 from itertools import cycle
 
-from scapy_chitchat.fuzz import Context, case
+import pytest
+
+from scapy_chitchat.fuzz import STRATEGIES, Context, Strategy, case
 from scapy_chitchat.fuzz.search.batches import BATCHES_AHEAD, BatchQueue
 from scapy_chitchat.fuzz.strategies.draw import DEFAULT_RECEIVER
 
-CHOSEN = ("order", "liar", "strings", "numbers")
+SEED = 3
 
 
-def test_batch_queue_returns_batches_in_the_order_chosen() -> None:
-    """And who wants to know what the target holds is told when the batch before runs, not earlier."""
-    now = 0
-    names = cycle(CHOSEN)
-
-    def known(strategy: str) -> Context:
-        return Context(receiver=DEFAULT_RECEIVER._replace(generation_id=now))
-
-    ahead = dict.fromkeys(CHOSEN, 0)
-    firsts = dict.fromkeys(CHOSEN, 0)
-    with closing(BatchQueue((3, (), True), lambda _: (next(names), 2), known, dict.fromkeys(CHOSEN, 1000))) as supply:
-        for now in range(1, 4 * BATCHES_AHEAD):
-            batch = supply.take()
-            assert (batch.strategy, batch.first) == (CHOSEN[(now - 1) % 4], firsts[batch.strategy])
-            assert batch.cases[0] == case(batch.strategy, 3, batch.first, batch.context).messages
-            firsts[batch.strategy] += 2
-            ahead[batch.strategy] = max(ahead[batch.strategy], now - batch.context.receiver.generation_id)
-    assert ahead == {name: 1 if name == "liar" else BATCHES_AHEAD for name in CHOSEN}
+def batch_queue(cases, choose, context_for=lambda strategy: Context()):
+    captured, allow_remote = (), True
+    return closing(BatchQueue((SEED, captured, allow_remote), choose, context_for, cases))
 
 
-def test_batch_queue_makes_exactly_the_requested_number_of_cases() -> None:
-    wanted = {"truncation": 90, "room": 4}  # of the second, a socket has room for one at a time
-    counts = Counter()
-    with closing(BatchQueue((3, (), False), lambda names: (names[-1], 30), lambda _: Context(), wanted)) as supply:
-        while counts.total() < 94:
-            batch = supply.take()
-            counts[batch.strategy] += len(batch.cases)
-    assert counts == wanted
+def test_batch_queue_returns_batches_in_the_order_chosen():
+    strategies = ["order", "liar", "strings", "numbers"]
+    turns = cycle(strategies)
+    with batch_queue(dict.fromkeys(strategies, 1000), choose=lambda available: (next(turns), 2)) as queue:
+        batches = [queue.take() for _ in range(24)]
+
+    expected = [(strategy, first) for first in range(0, 12, 2) for strategy in strategies]
+    assert [(batch.strategy, batch.first) for batch in batches] == expected
+    for batch in batches:
+        assert batch.cases[0] == case(batch.strategy, SEED, batch.first, batch.context).messages
+
+
+@pytest.mark.usefixtures("no_batch_worker")
+def test_only_strategies_that_learn_from_the_node_get_an_up_to_date_context():
+    """The liar builds on what the node holds, so its batch can't be generated until the one before it is taken."""
+    turns = cycle(["order", "liar"])
+
+    def context_for(strategy):
+        return Context(receiver=DEFAULT_RECEIVER._replace(generation_id=batch_number))  # the ID acts as a timestamp
+
+    max_age = Counter()
+    with batch_queue({"order": 1000, "liar": 1000}, lambda available: (next(turns), 2), context_for) as queue:
+        for batch_number in range(3 * BATCHES_AHEAD):
+            batch = queue.take()
+            age = batch_number - batch.context.receiver.generation_id
+            max_age[batch.strategy] = max(max_age[batch.strategy], age)
+    assert max_age == {"order": BATCHES_AHEAD, "liar": 1}
+
+
+@pytest.mark.usefixtures("no_batch_worker")
+def test_batch_queue_makes_exactly_the_requested_number_of_cases():
+    requested = {"truncation": 90, "room": 4}  # a case of "room" is so large that it needs a batch of its own
+    generated = Counter()
+    with batch_queue(requested, choose=lambda available: (available[-1], 30)) as queue:
+        while generated.total() < sum(requested.values()):
+            batch = queue.take()
+            generated[batch.strategy] += len(batch.cases)
+    assert generated == requested
+
+
+def test_batch_queue_supports_a_strategy_that_the_user_has_registered(monkeypatch):
+    custom = Strategy("custom", "", share=1, structured=True, make=lambda draw, number: (b"case %d" % number,))
+    monkeypatch.setitem(STRATEGIES, "custom", custom)
+    with batch_queue({"custom": 2}, choose=lambda available: ("custom", 2)) as queue:
+        assert queue.take().messages == (b"case 0", b"case 1")

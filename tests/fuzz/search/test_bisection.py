@@ -1,14 +1,26 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Bisection finds the culprit with few restarts."""
+"""Tests for the bisection that finds the one member that makes a node fail."""
+
+from statistics import mean
 
 from scapy_chitchat.fuzz.search.bisection import first_culprit
 
+SUSPECTS = list(range(128))
+
+
+def failing_tests_to_find(culprit, start_seconds):
+    failures = 0
+
+    def fails(members):
+        nonlocal failures
+        failures += culprit in members
+        return culprit in members
+
+    assert first_culprit(SUSPECTS, fails, test_seconds=0.5, start_seconds=start_seconds) == culprit
+    return failures
+
 
 def test_first_culprit_runs_fewer_failing_tests_if_the_node_starts_slowly():
-    def failures(culprit, start):
-        results = []
-        found = first_culprit(list(range(128)), lambda part: results.append(culprit in part) or results[-1], 0.5, start)
-        assert found == culprit
-        return sum(results)
-
-    assert sum(failures(each, 9) for each in range(128)) < 2 * 128 < sum(failures(each, 0.1) for each in range(128))
+    """Each failing test costs a restart. Plain halving takes 7 tests here, and on average half of them fail."""
+    assert mean(failing_tests_to_find(culprit, start_seconds=0.1) for culprit in SUSPECTS) == 3.5
+    assert mean(failing_tests_to_find(culprit, start_seconds=9) for culprit in SUSPECTS) < 2

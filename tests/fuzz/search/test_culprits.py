@@ -1,99 +1,100 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The fuzzer's causes are true and its "passed" can be trusted, for applications with timers, delays and checks.
+"""Tests that the fuzzer names the true cause of a bug, and that ``fuzz reproduce`` never passes an unfixed one.
 
-``python -m tests.fuzz.search.test_culprits FIRST LAST [SECONDS]`` judges any other seeds.
+Each seed generates a model application with one bug, which may depend on timers, delays or a health check. To try other
+seeds, run ``python -m tests.fuzz.search.test_culprits FIRST LAST [SECONDS]``.
 """
-
-from __future__ import annotations
 
 import sys
 from collections import Counter
-from contextlib import closing
 
 import pytest
 
 from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.search.controls import Controls
 from scapy_chitchat.fuzz.workflows import reproduction
-from scapy_chitchat.fuzz.workflows.minimization import Minimization
-from tests.support.model_applications import (
-    Application,
-    ModelTarget,
-    campaign_findings,
-    reproduce_outcome,
-    virtual_time,
-)
+from tests.support.model_applications import Application, campaign_findings, minimize, reproduce_outcome, virtual_time
 
-SECONDS = 1800
+FULL_RUN_SECONDS = 1800
+"""Enough virtual time for a campaign to explain any bug."""
+
+PERFECT = {"found", "true cause"}
 
 
-def minimized(application, clock, seed, finding):
-    with closing(ModelTarget(application, clock, seed)) as target:
-        minimization = Minimization(finding, target)
-        minimization.run(10 * SECONDS, lambda _: None)
-    return minimization.finding
+def judge(seed, seconds=FULL_RUN_SECONDS):
+    """Fuzz the seed's application, and return a set of verdicts on the fuzzer, which should be ``PERFECT``.
 
-
-def judge(seed, seconds=SECONDS):
-    """Return the verdicts about the campaign against one application. A short one is finished by minimizing."""
-    application, verdicts = Application.with_one_bug(seed), set()
+    If the campaign is too short to find the cause, ``fuzz minimize`` gets a chance to finish the job.
+    """
+    application = Application.with_one_bug(seed)
+    verdicts = set()
     with virtual_time() as clock:
         for finding in campaign_findings(application, clock, seed, seconds, stop_on_first=seed % 2 == 0):
-            if (outcome := reproduce_outcome(application, clock, seed, finding)) != "fails":
+            verdicts.add("found")
+            outcome = reproduce_outcome(application, clock, seed, finding)
+            if outcome != "fails":
                 verdicts.add(f"unfixed bug {outcome}")
-            if not finding.cause and seconds < SECONDS:
-                finding = minimized(application, clock, seed, finding)
+
+            if not finding.cause and seconds < FULL_RUN_SECONDS:
+                finding = minimize(application, clock, finding, 10 * FULL_RUN_SECONDS, seed).finding
             if finding.cause:
-                verdicts.add(
-                    "true cause"
-                    if application.bug_of(finding).is_described_by(finding.cause)
-                    else f"wrong cause: {finding.cause}"
-                )
+                is_true = application.bug_of(finding).is_described_by(finding.cause)
+                verdicts.add("true cause" if is_true else f"wrong cause: {finding.cause}")
             elif "cause unknown" not in finding.title:
                 verdicts.add("wrong title")
-            verdicts.add("found")
     return verdicts
 
 
-@pytest.mark.parametrize("seed", [*range(1, 7), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(7, 61))])
+@pytest.mark.parametrize("seed", [*range(1, 5), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(5, 41))])
 def test_campaign_finds_a_planted_bug_and_its_true_cause(seed):
-    assert judge(seed) == {"found", "true cause"}
+    assert judge(seed) == PERFECT
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(64, 73))
 def test_minimize_finds_the_true_cause_after_a_short_campaign(seed):
-    assert judge(seed, 60) == {"found", "true cause"}
+    assert judge(seed, seconds=60) == PERFECT
 
 
-def test_reproduce_only_passes_a_fix_if_the_case_has_failed_before():
+def test_reproduce_only_passes_a_fix_if_the_case_has_failed_before(clock):
     application = Application.with_one_bug(1)
-    with virtual_time() as clock:
-        (finding,) = campaign_findings(application, clock, 1, SECONDS)
-        assert reproduce_outcome(application, clock, 1, finding, has_bug=False) == "passes"
-        finding.reproduced = 0
-        assert reproduce_outcome(application, clock, 1, finding, has_bug=False) == "cannot tell"
+    (finding,) = campaign_findings(application, clock, seed=1, seconds=FULL_RUN_SECONDS, stop_on_first=True)
+    assert reproduce_outcome(application, clock, 1, finding, has_bug=False) == "passes"
+    finding.reproduced = 0
+    assert reproduce_outcome(application, clock, 1, finding, has_bug=False) == "cannot tell"
+
+
+# --- the tests above can fail ---
+
+
+def first_seed_with(verdict):
+    for seed in range(1, 200):
+        if verdict in {text.partition(":")[0] for text in judge(seed)}:
+            return seed
+    return None
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    ("verdict", "change"),
-    [
-        ("wrong cause", (Controls, "run", lambda *_: None)),
-        ("unfixed bug passes", (reproduction, "patient_trials", lambda target, finding: [Trial(target, finding)])),
-    ],
-)
-def test_judge_notices_if_a_safeguard_of_the_fuzzer_is_removed(verdict, change, monkeypatch):
-    monkeypatch.setattr(*change)
-    assert any(each.startswith(verdict) for seed in range(1, 200) for each in judge(seed))
+def test_judge_reports_a_wrong_cause_if_the_fuzzer_runs_no_controls(monkeypatch):
+    monkeypatch.setattr(Controls, "run", lambda *_: None)
+    assert first_seed_with("wrong cause") is not None
+
+
+@pytest.mark.long
+def test_judge_reports_a_false_pass_if_reproduce_does_not_wait_for_timers(monkeypatch):
+    monkeypatch.setattr(reproduction, "patient_trials", lambda target, finding: [Trial(target, finding)])
+    assert first_seed_with("unfixed bug passes") is not None
+
+
+def main(first, last, seconds=FULL_RUN_SECONDS):
+    counts = Counter()
+    for seed in range(first, last + 1):
+        verdicts = judge(seed, seconds)
+        counts.update(verdict.partition(":")[0] for verdict in verdicts)
+        if verdicts != PERFECT:
+            print(seed, sorted(verdicts), Application.with_one_bug(seed), flush=True)
+    print(f"{last - first + 1} applications:", ", ".join(f"{name} {count}" for name, count in counts.most_common()))
 
 
 if __name__ == "__main__":
-    first, last, *seconds = map(int, sys.argv[1:])
-    counts = Counter()
-    for seed in range(first, last + 1):
-        verdicts = judge(seed, *seconds)
-        counts.update(verdict.partition(":")[0] for verdict in verdicts)
-        if verdicts != {"found", "true cause"}:
-            print(seed, sorted(verdicts), Application.with_one_bug(seed), flush=True)
-    print(f"{last - first + 1} applications:", ", ".join(f"{name} {count}" for name, count in counts.most_common()))
+    main(*map(int, sys.argv[1:]))

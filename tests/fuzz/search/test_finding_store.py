@@ -1,23 +1,36 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The folders of a campaign's findings have the numbers that its summary prints."""
-
-from __future__ import annotations
+"""Tests that the folders of a campaign's findings have the same numbers as the findings in its summary."""
 
 from pathlib import Path
 
-from scapy_chitchat.fuzz import CampaignFinding, CampaignProgress, Context, Plan, read_finding
+from scapy_chitchat.cli.commands.fuzz.summary import summary
+from scapy_chitchat.fuzz import CampaignProgress, Plan, read_finding
+from scapy_chitchat.fuzz.failures import catalogue
 from scapy_chitchat.fuzz.search.finding_store import Findings
+from tests.support.fuzzing import StubTarget, run_plan, sample_finding
 
 
-def test_withdraw_renumbers_the_folders_of_later_findings(tmp_path: Path) -> None:
-    findings = Findings(None, Plan(), CampaignProgress(), tmp_path, print)
-    first, second = (
-        CampaignFinding(group, group, "order", 1, 0, "127.0.0.1:7280", "", "c", Context().receiver, messages=(b"x",))
-        for group in ("first", "second")
-    )
+def test_each_section_of_the_summary_is_numbered_from_1_like_its_folders(tmp_path, no_batch_worker):
+    allowed_by_the_protocol, bug_in_the_crate = catalogue.WRITTEN, catalogue.DROPPED
+    failures = iter([allowed_by_the_protocol, bug_in_the_crate])
+    target = StubTarget(on_send=lambda messages: next(failures, None))
+    text = "\n".join(summary(run_plan(target, Plan(strategies=("order",), cases=3), tmp_path)))
+
+    assert "--known crate):\n  1. The node drops keys" in text
+    assert "  1. Any sender can write the keys" in text
+    assert read_finding(tmp_path / "crate-01-The-node-drops-keys-that-their-owner-sti").group == bug_in_the_crate.group
+
+
+def test_withdraw_renumbers_the_folders_of_later_findings(tmp_path):
+    findings = Findings(target=None, plan=Plan(), progress=CampaignProgress(), folder=tmp_path, show_status=print)
+    first, second = sample_finding(group="first"), sample_finding(group="second")
     findings.save(first)
     findings.save(second)
+
     findings.withdraw(first)
-    assert [path.name for path in tmp_path.iterdir()] == [Path(second.folder).name] == ["01-second"]
-    assert read_finding(tmp_path / "01-second").group == "second"
-    assert "02-" not in (tmp_path / "01-second" / "README.txt").read_text("utf-8")
+
+    (folder,) = tmp_path.iterdir()
+    assert folder.name == "01-second"
+    assert Path(second.folder) == folder
+    assert read_finding(folder).group == "second"
+    assert "02-" not in (folder / "README.txt").read_text("utf-8")

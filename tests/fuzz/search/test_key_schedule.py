@@ -1,18 +1,25 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The schedule defers deviations that resemble a culprit."""
+"""Tests for Schedule, which decides which deviations from the real keys are tested next.
+
+Once a deviation is known to trigger a bug, similar ones are deferred, because they would only trigger it again.
+"""
 
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
 from scapy_chitchat.fuzz.strategies.deviations import Deviation
 
 
 def test_defer_similar_does_not_hold_back_other_parts_of_the_value():
-    culprit, alike, other = (
-        Deviation("k", value, part=part) for value, part in (("a", "/2"), ("b", "/2"), ("c", "/1"))
-    )
-    schedule = Schedule([Stage.QUICK], 10)
-    schedule.add([alike, other])
-    schedule.mark_sent([alike, other])
-    while schedule.defer_similar(culprit, [alike, other]):
+    culprit = Deviation("meta", '{"cores":0,"ram":8}', part="/cores")
+    same_part = Deviation("meta", '{"cores":-1,"ram":8}', part="/cores")
+    other_part = Deviation("meta", '{"cores":2,"ram":0}', part="/ram")
+    suspects = [same_part, other_part]
+    schedule = Schedule([Stage.QUICK], max_deviations=10)
+    schedule.add(suspects)
+    schedule.mark_sent(suspects)
+
+    while schedule.defer_similar(culprit, suspects):  # each call widens the definition of "similar"
         pass
-    assert schedule.next_test(10, lambda _: False, include_deferred=False) == (Stage.QUICK, [other])
+
+    next_test = schedule.next_test(max_members=10, is_held=lambda deviation: False, include_deferred=False)
+    assert next_test == (Stage.QUICK, [other_part])
     assert schedule.waiting_for(Stage.QUICK) == 1

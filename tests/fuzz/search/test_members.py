@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Fake members get their own version of the node's name, address and IDs."""
+"""Tests for MemberFactory, which copies the node's keys to simulated members.
+
+Wherever those keys contain the node's own name, ID or address, each member should get its own instead.
+"""
 
 import json
 
@@ -13,31 +16,49 @@ NODE = ChitchatId("host-2f9c", 7, "127.0.0.1:7280")
 KEYS = {"node_id": "2f9c", "name": "host-2f9c", "grpc": "127.0.0.1:7281", "slots": "4"}
 
 
+def members_of(node, keys, deviations):
+    return MemberFactory(node, []).members(keys, deviations)
+
+
 def test_each_member_gets_its_own_name_and_address_in_its_values():
-    members = MemberFactory(NODE, []).members(KEYS, [PLAIN, PLAIN])
-    assert len({NODE.node_id, *(member.id.node_id for member in members)}) == 3
-    for member in members:
+    first, second = members_of(NODE, KEYS, [PLAIN, PLAIN])
+    assert len({NODE.node_id, first.id.node_id, second.id.node_id}) == 3
+    for member in (first, second):
+        name = member.id.node_id
         host = member.id.gossip_advertise_addr.rpartition(":")[0]
-        assert member.id.node_id == member.keys["name"] == f"host-{member.keys['node_id']}"
-        assert (member.keys["grpc"], member.keys["slots"]) == (f"{host}:7281", "4")
+        assert name.startswith("host-")
         assert host != "127.0.0.1"
+        assert member.keys == {
+            "node_id": name.removeprefix("host-"),
+            "name": name,
+            "grpc": f"{host}:7281",
+            "slots": "4",
+        }
+
+
+def members_with_json_id(node_id):
+    """Return 30 members of a node whose ID is 17, and which happens to have 17 cores as well."""
+    return members_of(NODE._replace(node_id=node_id), {"meta": '{"id": 17, "cores": 17}'}, [PLAIN] * 30)
 
 
 @pytest.mark.parametrize("node_id", ["17", "web-17", "web"])
-def test_each_member_gets_its_own_id_in_a_json_value(node_id):
-    members = MemberFactory(NODE._replace(node_id=node_id), []).members(
-        {"meta": '{"id": 17, "cores": 17}'}, [PLAIN] * 30
-    )
-    metas = [json.loads(member.keys["meta"]) for member in members]
-    assert {meta["cores"] for meta in metas} == {17}
-    assert len({17, *(meta["id"] for meta in metas)}) == 31
-    assert node_id == "web" or all(
-        each.id.node_id.endswith(str(meta["id"])) for each, meta in zip(members, metas, strict=True)
-    )
+def test_each_member_gets_its_own_id_in_a_json_value_and_keeps_other_numbers(node_id):
+    values = [json.loads(member.keys["meta"]) for member in members_with_json_id(node_id)]
+    ids = {value["id"] for value in values}
+    assert len(ids) == 30
+    assert 17 not in ids
+    assert {value["cores"] for value in values} == {17}
+
+
+@pytest.mark.parametrize("node_id", ["17", "web-17"])
+def test_id_in_a_json_value_matches_the_name_of_the_member(node_id):
+    for member in members_with_json_id(node_id):
+        assert member.id.node_id.endswith(str(json.loads(member.keys["meta"])["id"]))
 
 
 def test_life_deviations_reuse_the_name_and_addresses_of_the_node():
-    members = {each.deviation.life: each for each in MemberFactory(NODE, []).members(KEYS, life_deviations(NODE, KEYS))}
-    assert members["node-name"].id[:2] == (NODE.node_id, 8)
-    assert members["gossip-address"].id.gossip_advertise_addr == NODE.gossip_advertise_addr
-    assert members["node-address"].deviation == Deviation("grpc", KEYS["grpc"], life="node-address")
+    by_life = {member.deviation.life: member for member in members_of(NODE, KEYS, life_deviations(NODE, KEYS))}
+    assert by_life["node-name"].id.node_id == NODE.node_id
+    assert by_life["node-name"].id.generation_id == NODE.generation_id + 1
+    assert by_life["gossip-address"].id.gossip_advertise_addr == NODE.gossip_advertise_addr
+    assert by_life["node-address"].deviation == Deviation("grpc", KEYS["grpc"], life="node-address")

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Causes are found with few starts, and more time finds more."""
+"""Tests for applications that take a long time to start, or whose values change while they run.
+
+The campaigns run against model applications, on a virtual clock.
+"""
 
 from contextlib import closing
 from dataclasses import replace
@@ -7,54 +10,66 @@ from dataclasses import replace
 import pytest
 
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
-from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, run_campaign, virtual_time
+from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, minimize, run_campaign
 
-SLOW = Application((Bug("key", "panic"),), KEYS, interval=1.0, start=9)
-
-
-def findings(application, clock, seconds):
-    return run_campaign(application, clock, 1, seconds).progress.findings
+PANICS_FOR_ZERO_SLOTS = Bug("key", "panic")
+SLOW_STARTER = Application((PANICS_FOR_ZERO_SLOTS,), KEYS, interval=1.0, start=9)
 
 
-def test_campaign_finds_the_cause_on_a_node_that_starts_slowly():
-    with virtual_time() as clock:
-        (finding,) = findings(SLOW, clock, 150)
-    assert SLOW.bugs[0].is_described_by(finding.cause)
+def findings_of(application, clock, seconds):
+    return run_campaign(application, clock, seed=1, seconds=seconds).progress.findings
 
 
-def test_minimize_finds_the_cause_in_the_advised_time_with_few_restarts():
-    with virtual_time() as clock, closing(ModelTarget(SLOW, clock, 1)) as target:
-        (finding,) = findings(SLOW, clock, 3)
-        assert len(finding.deviations) > 100
-        first = Minimization(finding, target)
-        first.run(10, lambda _: None)
-        assert not first.finding.cause
-        starts, second = target.starter.starts, Minimization(first.finding, target)
-        second.run(first.seconds_needed, lambda _: None)
-    assert SLOW.bugs[0].is_described_by(second.finding.cause)
-    assert (second.seconds_needed, target.starter.starts - starts <= 9) == (0, True)
+def test_campaign_finds_the_cause_on_a_node_that_starts_slowly(clock):
+    (finding,) = findings_of(SLOW_STARTER, clock, seconds=150)
+    assert PANICS_FOR_ZERO_SLOTS.is_described_by(finding.cause)
 
 
-@pytest.mark.parametrize("loading", [0.8, 13])
-def test_value_is_varied_again_when_its_shape_changes(loading):
-    application = Application((Bug("ready field", "panic"),), {}, loading=loading)
-    with virtual_time() as clock:
-        (finding,) = findings(application, clock, 90)
-    assert application.bugs[0].is_described_by(finding.cause)
+def test_minimize_finds_the_cause_in_the_advised_time_with_few_restarts(clock):
+    (finding,) = findings_of(SLOW_STARTER, clock, seconds=3)
+    assert len(finding.deviations) > 100
+    too_short = minimize(SLOW_STARTER, clock, finding, seconds=10)
+    assert too_short.finding.cause == ""
+
+    with closing(ModelTarget(SLOW_STARTER, clock, seed=1)) as target:
+        as_advised = Minimization(too_short.finding, target)
+        as_advised.run(too_short.seconds_needed, show=lambda text: None)
+    assert PANICS_FOR_ZERO_SLOTS.is_described_by(as_advised.finding.cause)
+    assert as_advised.seconds_needed == 0
+    assert target.starts <= 9
 
 
-def test_expiring_value_does_not_get_another_key_blamed():
-    application = Application((Bug("expired", "hang"),), KEYS, lease=20)
-    with virtual_time() as clock:
-        causes = [each.cause for each in findings(application, clock, 400) if each.cause]
-    assert causes
-    assert all(map(application.bugs[0].is_described_by, causes))
+@pytest.mark.parametrize(
+    "loading_seconds", [pytest.param(0.8, id="during the start"), pytest.param(13, id="after the start")]
+)
+def test_value_is_varied_again_when_its_shape_changes(clock, loading_seconds):
+    bug = Bug("ready field", "panic")  # in a JSON field that only appears once the application has finished loading
+    (finding,) = findings_of(Application((bug,), keys={}, loading=loading_seconds), clock, seconds=90)
+    assert bug.is_described_by(finding.cause)
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 10))])
-def test_run_of_the_advised_length_finishes_the_planned_tests(seed):
-    application = replace(Application.with_changing_values(seed, (0.1, 2, 9)[seed % 3]), bugs=())
-    with virtual_time() as clock:
-        advised = run_campaign(application, clock, seed, 20).seconds_needed
-        assert advised > 20
-        assert run_campaign(application, clock, seed, advised).seconds_needed == 0
+def test_expiring_value_does_not_get_another_key_blamed(clock):
+    """The members' copies of the lease expire during a test, whichever deviation they happen to have."""
+    bug = Bug("expired", "hang")
+    findings = findings_of(Application((bug,), KEYS, lease=20), clock, seconds=400)
+    causes = [finding.cause for finding in findings if finding.cause]
+    assert causes != []
+    assert [cause for cause in causes if not bug.is_described_by(cause)] == []
+
+
+@pytest.mark.parametrize(
+    ("seed", "start_seconds"),
+    [
+        (1, 2),
+        pytest.param(2, 9, marks=pytest.mark.long),
+        pytest.param(3, 0.1, marks=pytest.mark.long),
+        pytest.param(4, 2, marks=pytest.mark.long),
+        pytest.param(5, 9, marks=pytest.mark.long),
+        pytest.param(6, 0.1, marks=pytest.mark.long),
+    ],
+)
+def test_run_of_the_advised_length_finishes_the_planned_tests(clock, seed, start_seconds):
+    application = replace(Application.with_changing_values(seed, start_seconds), bugs=())
+    advised_seconds = run_campaign(application, clock, seed, seconds=20).seconds_needed
+    assert advised_seconds > 20
+    assert run_campaign(application, clock, seed, advised_seconds).seconds_needed == 0

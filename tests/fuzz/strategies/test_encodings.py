@@ -1,20 +1,24 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Hex and base64 values get valid values of other lengths."""
+"""Tests that a hex or base64 value, such as a public key, is also tried with other lengths in the same encoding.
+
+An application that rejects invalid hex may still assume that valid hex has exactly 32 bytes.
+"""
 
 import base64
-import json
 import re
 
 import pytest
 
+from scapy_chitchat.fuzz.strategies.deviations import LIKELY
 from scapy_chitchat.fuzz.strategies.encodings import with_other_lengths
-from scapy_chitchat.fuzz.strategies.keys import RealKeys
+from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.records.classes import KeyValueOp
 
-KEY = bytes(range(224, 256))
+PUBLIC_KEY = bytes(range(224, 256))
+"""32 bytes that look different in standard and in URL-safe base64."""
 
 
-def decode_unpadded(text):
+def decode_unpadded_urlsafe(text):
     assert re.fullmatch(r"[\w-]+", text)
     return base64.urlsafe_b64decode(text + "==")
 
@@ -22,11 +26,15 @@ def decode_unpadded(text):
 @pytest.mark.parametrize(
     ("value", "decode"),
     [
-        (KEY.hex(), bytes.fromhex),
-        (KEY.hex().upper(), bytes.fromhex),
-        (f"0x{KEY.hex()}", lambda text: bytes.fromhex(text[2:])),
-        (base64.b64encode(KEY).decode(), lambda text: base64.b64decode(text, validate=True)),
-        (base64.urlsafe_b64encode(KEY).decode().rstrip("="), decode_unpadded),
+        pytest.param(PUBLIC_KEY.hex(), bytes.fromhex, id="hex"),
+        pytest.param(PUBLIC_KEY.hex().upper(), bytes.fromhex, id="uppercase hex"),
+        pytest.param(f"0x{PUBLIC_KEY.hex()}", lambda text: bytes.fromhex(text[2:]), id="0x"),
+        pytest.param(
+            base64.b64encode(PUBLIC_KEY).decode(), lambda text: base64.b64decode(text, validate=True), id="base64"
+        ),
+        pytest.param(
+            base64.urlsafe_b64encode(PUBLIC_KEY).decode().rstrip("="), decode_unpadded_urlsafe, id="base64url"
+        ),
     ],
 )
 def test_with_other_lengths_keeps_the_encoding_valid(value, decode):
@@ -35,16 +43,18 @@ def test_with_other_lengths_keeps_the_encoding_valid(value, decode):
 
 @pytest.mark.parametrize("value", ["", "ready", "searcher-pool-a", "abcdef1", "a=", "Ready", "===="])
 def test_with_other_lengths_ignores_ordinary_words(value):
-    assert not list(with_other_lengths(value))
+    assert list(with_other_lengths(value)) == []
 
 
-@pytest.mark.parametrize("wrap", [str, "ed25519:{}".format, lambda text: json.dumps({"key": text}).replace(" ", "")])
-def test_shorter_and_longer_values_are_among_the_likeliest_deviations(wrap):
-    deviations = RealKeys().learn([KeyValueOp("public_key", wrap(KEY.hex()), 1, "Set")])
-    likely = {deviation.value for deviation in deviations if deviation.rank < 2}
-    assert {wrap(KEY[:-3].hex()), wrap((KEY + bytes(3)).hex())} <= likely
+@pytest.mark.parametrize("template", ["%s", "ed25519:%s", '{"key":"%s"}'])
+def test_shorter_and_longer_values_are_among_the_likeliest_deviations(template):
+    deviations = RealKeys().learn([KeyValueOp("public_key", template % PUBLIC_KEY.hex(), 1, "Set")])
+    likely_values = {deviation.value for deviation in deviations if deviation.rank <= LIKELY}
+    assert template % PUBLIC_KEY[:-3].hex() in likely_values
+    assert template % (PUBLIC_KEY + bytes(3)).hex() in likely_values
 
 
 def test_fixed_real_keys_do_not_get_other_lengths():
-    deviations = RealKeys(is_fixed=True).learn([KeyValueOp("public_key", KEY.hex(), 1, "Set")])
-    assert {deviation.value for deviation in deviations}.isdisjoint(with_other_lengths(KEY.hex()))
+    """``fuzz generate`` uses ``is_fixed``, because its cases must be the same as in earlier releases."""
+    deviations = RealKeys(is_fixed=True).learn([KeyValueOp("public_key", PUBLIC_KEY.hex(), 1, "Set")])
+    assert {deviation.value for deviation in deviations} & set(with_other_lengths(PUBLIC_KEY.hex())) == set()

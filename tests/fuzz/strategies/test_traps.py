@@ -1,234 +1,264 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The catalogue: whatever is known to have caught nodes, or those who reason about them, is in a case."""
+"""Tests that the fuzzer generates every kind of message that is known to be hazardous.
 
-from __future__ import annotations
+A *trap* is a named, handwritten case in the "traps" strategy. Each trap has a function here with the same name, which
+checks that the case really contains its hazard.
+"""
 
-from collections.abc import Callable, Sequence
 from itertools import pairwise
-from typing import TypeAlias
 
 import pytest
 
 from scapy_chitchat import DecodeError, decode, encode
-from scapy_chitchat.fuzz import CaseMessages, case
+from scapy_chitchat.fuzz import Context, Pause, case
 from scapy_chitchat.fuzz.strategies.messages import syn_ack
-from scapy_chitchat.fuzz.strategies.pause import Pause
-from scapy_chitchat.fuzz.strategies.traps import LONGEST, TRAPS
-from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, Message, NodeDigest, SetMaxVersionOp, Syn
+from scapy_chitchat.fuzz.strategies.traps import LONGEST, TRAPS, WINDOW
+from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, SetMaxVersionOp, Syn
 from scapy_chitchat.records.identity import id_of
-from scapy_chitchat.records.sections import Section, delta_of, digest_of, sections
+from scapy_chitchat.records.sections import delta_of, digest_of, sections
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 from tests.support.fuzzing import CONTEXT
 
-Has: TypeAlias = Callable[[CaseMessages], bool]
-
-OWN = CONTEXT.receiver
+RECEIVER = CONTEXT.receiver
 
 
-def read(messages: CaseMessages) -> list[Message]:
-    """What a node reads of them."""
-    found = []
-    for message in messages:
-        try:
-            found.append(decode(message, limit=1 << 26))
-        except DecodeError:
-            continue
-    return found
+class Trap:
+    """A generated trap, with its decoded messages and their contents as flat lists."""
+
+    def __init__(self, name, seed=1, round_number=0, context=CONTEXT):
+        number = round_number * len(TRAPS) + list(TRAPS).index(name)
+        self.items = case("traps", seed, number, context).messages
+        """The datagrams and pauses."""
+        self.messages = []
+        for item in self.items:
+            try:
+                self.messages.append(decode(item, limit=1 << 26))
+            except DecodeError:
+                continue  # a node would drop it too
+        self.entries = [entry for message in self.messages for entry in digest_of(message)]
+        self.heartbeats = [entry.heartbeat for entry in self.entries]
+        self.addresses = {entry.gossip_advertise_addr for entry in self.entries}
+        self.sections = [section for message in self.messages for section in sections(delta_of(message))]
+        self.changes = [change for section in self.sections for change in section.changes]
+        self.key_values = [change for change in self.changes if isinstance(change, KeyValueOp)]
 
 
-def entries(messages: CaseMessages) -> list[NodeDigest]:
-    return [entry for message in read(messages) for entry in digest_of(message)]
+CHECKS = {}
 
 
-def parts(messages: CaseMessages) -> list[Section]:
-    return [section for message in read(messages) for section in sections(delta_of(message))]
+def checks_trap(function):
+    CHECKS[function.__name__.replace("_", "-")] = function
+    return function
 
 
-def values(messages: CaseMessages) -> list[KeyValueOp]:
-    return [op for section in parts(messages) for op in section.changes if isinstance(op, KeyValueOp)]
+def test_every_trap_has_a_check():
+    assert sorted(CHECKS) == sorted(TRAPS)
 
 
-def lowered(messages: CaseMessages) -> bool:
-    return any(
-        isinstance(one, KeyValueOp) and isinstance(other, SetMaxVersionOp) and one.version > other.max_version
-        for section in parts(messages)
-        for one, other in pairwise(section.changes)
-    )
+@pytest.mark.parametrize("name", TRAPS)
+def test_trap_contains_its_hazard_whatever_its_random_values(name):
+    CHECKS[name](Trap(name, seed=1))
+    CHECKS[name](Trap(name, seed=2, round_number=3))
 
 
-def versions_repeat(messages: CaseMessages) -> bool:
-    versions = [{op.version for op in section.changes if isinstance(op, KeyValueOp)} for section in parts(messages)]
-    return len(versions) == 2 and bool(versions[0] & versions[1])
+def test_giant_node_id_trap_leaves_room_for_a_long_cluster_id():
+    """Otherwise the Syn would be truncated to fit in a datagram, and the node would simply drop it."""
+    context = Context("c" * 200, RECEIVER)
+    trap = Trap("giant-node-id-in-a-question", context=context)
+    assert len(trap.items[0]) > 60_000
+    assert [message.cluster_id for message in trap.messages] == [context.cluster_id]
 
 
-def ids_repeat(messages: CaseMessages) -> bool:
-    digests = [[id_of(entry) for entry in digest_of(message)] for message in read(messages)]
-    return any(len(set(ids)) < len(ids) for ids in digests)
+def test_blocks_strategy_generates_a_bomb_of_hundreds_of_identical_blocks():
+    def repetitions(number):
+        message = case("blocks", seed=1, number=number, context=CONTEXT).messages[0]
+        middle = len(message) // 2
+        return message.count(message[middle : middle + 12])
+
+    assert next((number for number in range(1000) if repetitions(number) > 200), None) is not None
 
 
-def falls(numbers: Sequence[int]) -> bool:
-    return any(later < earlier for earlier, later in pairwise(numbers))
+# --- traps that have made real nodes fail ---
 
 
-def heartbeats(messages: CaseMessages) -> list[int]:
-    return [entry.heartbeat for entry in entries(messages)]
+@checks_trap
+def lowered_max_version(trap):
+    key_value, set_max_version = trap.changes
+    assert isinstance(set_max_version, SetMaxVersionOp)
+    assert set_max_version.max_version < key_value.version
 
 
-def has_hundreds_of_blocks(messages: CaseMessages) -> bool:
-    """Whether it is one block over and over: such grow to all that a block can hold."""
-    middle = len(messages[0]) // 2
-    return messages[0].count(messages[0][middle : middle + 12]) > 200
+@checks_trap
+def key_that_is_not_ascii(trap):
+    assert not trap.key_values[0].key[0].isascii()
 
 
-def cut_everywhere(messages: CaseMessages) -> bool:
-    """The first case of a round: its message is cut before the first byte, the next after it, and so on."""
-    sizes = [len(case("truncation", 1, number, CONTEXT).messages[0]) for number in range(256)]
-    return messages[0] == b"" and set(range(max(sizes))) <= set(sizes)
+@checks_trap
+def twin_versions(trap):
+    first, second = trap.key_values
+    assert first.key != second.key
+    assert first.version == second.version
 
 
-CAUGHT_NODES: dict[str, tuple[str, Has]] = {
-    "a key-value above a later SetMaxVersion": ("lowered-max-version", lowered),
-    "a key whose first character is not ASCII": (
-        "key-that-is-not-ascii",
-        lambda case: any(op.key[:1] > "\x7f" for op in values(case)),
-    ),
-    "two keys of one version": (
-        "twin-versions",
-        lambda case: len({op.version for op in values(case)}) < len({op.key for op in values(case)}),
-    ),
-    "a node_id of nearly 64 KiB": ("giant-node-id", lambda case: any(len(e.node_id) > 60_000 for e in entries(case))),
-    "a node_id that leaves next to no room in a question": (
-        "giant-node-id-in-a-question",
-        lambda case: type(read(case)[0]) is Syn and len(entries(case)[0].node_id) > 65_400,
-    ),
-    "a node_id that is too long for an item of a packed digest": (
-        "longest-node-id",
-        lambda case: any(len(e.node_id) > LONGEST - 16 for e in entries(case)),
-    ),
-    "an operation beyond all lengths, and no room in an answer": (
-        "giant-operation-without-room",
-        lambda case: len(values(case)[0].value) == LONGEST and len(entries(case)[1].node_id) > 65_000,
-    ),
-    "the node's own version at 2^64 - 1, and it writes again": (
-        "own-version-at-its-end",
-        lambda case: (
-            parts(case)[0].reached == MAX_U64 and id_of(parts(case)[0].node) == OWN and type(case[-1]) is Pause
-        ),
-    ),
-    "a digest of 65,507 bytes and more": (
-        "full-digest",
-        lambda case: len(case[0]) > MAX_DATAGRAM - 30 and len(entries(case[1:2])) > 0,
-    ),
-    "operations near 64 KiB": ("giant-operation", lambda case: any(len(op.value) > 65_000 for op in values(case))),
-    "versions, heartbeats and last_gc_version at 2^64 - 1": (
-        "highest-numbers",
-        lambda case: (
-            {entries(case)[0].max_version, entries(case)[0].last_gc_version, *heartbeats(case)[:1]} == {MAX_U64}
-            and values(case)[0].version == MAX_U64
-        ),
-    ),
-    "the receiver's own id in digest and delta": (
-        "own-id",
-        lambda case: id_of(entries(case)[0]) == id_of(parts(case)[0].node) == OWN,
-    ),
-    "hundreds of frames that grow to all that they can": ("blocks", has_hundreds_of_blocks),
-    "addresses that are nobody's, broadcast and multicast": (
-        "address-of-nobody",
-        lambda case: (
-            {"0.0.0.0:0", "255.255.255.255:65535", "224.0.0.1:7280"}
-            < {entry.gossip_advertise_addr for entry in entries(case)}
-        ),
-    ),
-    "a message cut at every byte": ("truncation", cut_everywhere),
-    "a large cluster: an answer has no room for its next node": (
-        "no-room-for-another-node",
-        lambda case: sum(len(encode(syn_ack((), delta_of(message)))) for message in read(case)) > 30_000,
-    ),
-    "duplicate ids": ("duplicate-ids", ids_repeat),
-}
-"""What is to be in a case, and the trap or the strategy that has it."""
-
-MISLEADS: dict[str, tuple[str, Has]] = {
-    "equal Syns and equal Acks in one round": (
-        "the-same-twice",
-        lambda case: case[0] == case[1] and case[2] == case[3] and isinstance(read(case)[2], Ack),
-    ),
-    "several generations at the speaker's address": (
-        "several-generations-at-one-address",
-        lambda case: len(entries(case)) > len({entry.gossip_advertise_addr for entry in entries(case)}) == 1,
-    ),
-    "a restarted node gossips with itself": (
-        "gossip-with-itself",
-        lambda case: any(
-            entry.gossip_advertise_addr == OWN.gossip_advertise_addr and entry.generation_id < OWN.generation_id
-            for entry in entries(case)
-        ),
-    ),
-    "a constant generation_id: the heartbeat falls, versions have two contents": (
-        "constant-generation",
-        lambda case: falls(heartbeats(case)) and len(set(map(id_of, entries(case)))) == 1 and versions_repeat(case),
-    ),
-    "more signs of life than the window of a failure detector holds": (
-        "full-window",
-        lambda case: len(set(heartbeats(case))) > 1001 and not falls(heartbeats(case)),
-    ),
-    "heartbeat 0 and max_version below last_gc_version after a reset": (
-        "after-a-reset",
-        lambda case: any(e.heartbeat == 0 and e.max_version < e.last_gc_version for e in entries(case)),
-    ),
-    "the first fill is a reset": (
-        "first-fill-is-a-reset",
-        lambda case: parts(case)[0].node.last_gc_version > 0 == parts(case)[0].node.from_version_excluded,
-    ),
-    "a value comes back behind its collected tombstone": (
-        "value-back-from-the-dead",
-        lambda case: [op.status for op in values(case) if op.key == "k"] == ["Set", "Delete", "Set"],
-    ),
-    "a subject is missing, and comes back empty": (
-        "back-and-empty",
-        lambda case: any(isinstance(message, Pause) for message in case) and entries(case)[-1].max_version == 0,
-    ),
-    "BadCluster from a member, whose SynAck is still taken": (
-        "bad-cluster-of-a-member",
-        lambda case: (
-            any(isinstance(message, BadCluster) for message in read(case))
-            and any(isinstance(message, Syn) and message.cluster_id != CONTEXT.cluster_id for message in read(case))
-        ),
-    ),
-    "an older value of a key behind a newer one": (
-        "older-behind-newer",
-        lambda case: [op.version for op in values(case)] == [5, 3] and len({op.key for op in values(case)}) == 1,
-    ),
-    "versions that nobody should count through": (
-        "leap",
-        lambda case: values(case)[0].version == 1 and values(case)[1].version > 2**63,
-    ),
-    "keys that 0.9 loses: a collection above all, from the middle": (
-        "lost-below-the-start",
-        lambda case: (
-            parts(case)[1].node.last_gc_version >= parts(case)[0].reached
-            and parts(case)[1].node.from_version_excluded > 0
-        ),
-    ),
-    "a peer that changes between V0 and V1": (
-        "both-versions",
-        lambda case: {message.version for message in read(case)} == {0, 1},
-    ),
-}
-"""The same for what leads those astray who follow a cluster."""
-
-ROWS = {**CAUGHT_NODES, **MISLEADS}
+@checks_trap
+def giant_node_id(trap):
+    assert len(trap.entries[0].node_id) > 60_000
 
 
-@pytest.mark.parametrize("row", ROWS)
-def test_each_known_hazard_occurs_in_a_generated_case(row: str) -> None:
-    name, has = ROWS[row]
-    if name in TRAPS:
-        assert has(case("traps", 1, list(TRAPS).index(name), CONTEXT).messages)
-        assert has(case("traps", 2, list(TRAPS).index(name) + 3 * len(TRAPS), CONTEXT).messages), "by chance"
-    else:
-        assert any(has(case(name, 1, number, CONTEXT).messages) for number in range(1000))
+@checks_trap
+def giant_node_id_in_a_question(trap):
+    assert isinstance(trap.messages[0], Syn)
+    assert len(trap.entries[0].node_id) > 65_400
 
 
-def test_every_trap_is_listed_as_a_known_hazard() -> None:
-    assert set(TRAPS) <= {name for name, _ in ROWS.values()}
+@checks_trap
+def longest_node_id(trap):
+    assert len(trap.entries[0].node_id) > LONGEST - 16  # too long for an item in a compressed digest
+
+
+@checks_trap
+def giant_operation(trap):
+    assert len(trap.key_values[0].value) > 65_000
+
+
+@checks_trap
+def giant_operation_without_room(trap):
+    assert len(trap.key_values[0].value) == LONGEST
+    assert len(trap.entries[1].node_id) > 65_000
+
+
+@checks_trap
+def full_digest(trap):
+    assert len(trap.items[0]) > MAX_DATAGRAM - 30
+    assert len(trap.messages[1].digest) > 0
+
+
+@checks_trap
+def no_room_for_another_node(trap):
+    uncompressed_deltas = [encode(syn_ack((), delta_of(message))) for message in trap.messages]
+    assert sum(map(len, uncompressed_deltas)) > 30_000
+
+
+@checks_trap
+def highest_numbers(trap):
+    entry = trap.entries[0]
+    assert (entry.heartbeat, entry.last_gc_version, entry.max_version) == (MAX_U64, MAX_U64, MAX_U64)
+    assert trap.key_values[0].version == MAX_U64
+
+
+@checks_trap
+def own_id(trap):
+    assert id_of(trap.entries[0]) == RECEIVER
+    assert id_of(trap.sections[0].node) == RECEIVER
+
+
+@checks_trap
+def own_version_at_its_end(trap):
+    assert id_of(trap.sections[0].node) == RECEIVER
+    assert trap.sections[0].reached == MAX_U64
+    assert isinstance(trap.items[-1], Pause)  # gives the node time to write a key
+
+
+@checks_trap
+def address_of_nobody(trap):
+    assert trap.addresses > {"0.0.0.0:0", "255.255.255.255:65535", "224.0.0.1:7280"}
+
+
+@checks_trap
+def duplicate_ids(trap):
+    first, second = trap.messages[0].digest
+    assert id_of(first) == id_of(second)
+
+
+# --- traps that mislead a program that follows a cluster ---
+
+
+@checks_trap
+def the_same_twice(trap):
+    first_syn, second_syn, first_ack, second_ack = trap.messages
+    assert first_syn == second_syn
+    assert first_ack == second_ack
+    assert isinstance(first_ack, Ack)
+
+
+@checks_trap
+def several_generations_at_one_address(trap):
+    assert len(trap.entries) > 1
+    assert len(trap.addresses) == 1
+
+
+@checks_trap
+def gossip_with_itself(trap):
+    assert trap.addresses == {RECEIVER.gossip_advertise_addr}
+    assert trap.entries[0].generation_id < RECEIVER.generation_id
+
+
+@checks_trap
+def constant_generation(trap):
+    before_restart, after_restart = trap.entries
+    assert id_of(after_restart) == id_of(before_restart)
+    assert after_restart.heartbeat < before_restart.heartbeat
+    old_versions, new_versions = ({op.version for op in section.changes} for section in trap.sections)
+    assert old_versions & new_versions
+
+
+@checks_trap
+def full_window(trap):
+    intervals = [later - earlier for earlier, later in pairwise(trap.heartbeats)]
+    assert len(intervals) > WINDOW
+    assert min(intervals) > 0
+
+
+@checks_trap
+def after_a_reset(trap):
+    (entry,) = trap.entries
+    assert entry.heartbeat == 0
+    assert entry.max_version < entry.last_gc_version
+
+
+@checks_trap
+def first_fill_is_a_reset(trap):
+    assert trap.sections[0].node.from_version_excluded == 0
+    assert trap.sections[0].node.last_gc_version > 0
+
+
+@checks_trap
+def value_back_from_the_dead(trap):
+    assert [op.status for op in trap.key_values if op.key == "k"] == ["Set", "Delete", "Set"]
+
+
+@checks_trap
+def back_and_empty(trap):
+    assert Pause in map(type, trap.items)
+    assert trap.entries[-1].max_version == 0
+
+
+@checks_trap
+def bad_cluster_of_a_member(trap):
+    assert BadCluster in map(type, trap.messages)
+    (syn,) = (message for message in trap.messages if isinstance(message, Syn))
+    assert syn.cluster_id != CONTEXT.cluster_id
+
+
+@checks_trap
+def older_behind_newer(trap):
+    assert [(op.key, op.version) for op in trap.key_values] == [("k", 5), ("k", 3)]
+
+
+@checks_trap
+def leap(trap):
+    first, second = trap.key_values
+    assert first.version == 1
+    assert second.version > 2**63
+
+
+@checks_trap
+def lost_below_the_start(trap):
+    first, second = trap.sections
+    assert second.node.last_gc_version >= first.reached
+    assert second.node.from_version_excluded > 0
+
+
+@checks_trap
+def both_versions(trap):
+    assert {message.version for message in trap.messages} == {0, 1}

@@ -1,138 +1,200 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Only the node that was started gets cases, the time goes into cases, and reports name what was found."""
+"""Tests for starting and stopping a node, and for making sure that the program on its port really is that node."""
 
-from __future__ import annotations
-
-import shlex
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
-from scapy_chitchat.cli.commands.fuzz.summary import summary
-from scapy_chitchat.fuzz.failures import catalogue
-from scapy_chitchat.fuzz.failures.failure import Failure
-from scapy_chitchat.fuzz.failures.titles import TITLES
-from scapy_chitchat.fuzz.findings import delivery, narrowing, trial
-from scapy_chitchat.fuzz.findings.finding import read_finding, write_finding
-from scapy_chitchat.fuzz.findings.known import Known
-from scapy_chitchat.fuzz.process import TargetDownError, require_startable
-from scapy_chitchat.fuzz.search import batch_sender, finding_store, plan
-from scapy_chitchat.fuzz.targets import port, starter, target
-from scapy_chitchat.fuzz.targets.target import Target
-from scapy_chitchat.fuzz.workflows import campaign
-from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
-from scapy_chitchat.testing.node import NodeUnderTest
+from scapy_chitchat.fuzz import Target, TargetDownError
+from scapy_chitchat.fuzz.findings.finding import write_finding
+from scapy_chitchat.fuzz.targets import port
 from tests.support.commands import run
-from tests.support.fuzzing import StubTarget, sample_finding
+from tests.support.fuzzing import (
+    fake_node_command,
+    sample_finding,
+    spawned_target,
+    spawns_fake_node,
+    started,
+)
 from tests.support.peers import free_port
 from tests.support.systems import needs_linux, needs_spawn
+from tests.support.waiting import wait_until, wait_until_contains
 
-NODE = """
-import socket, sys
-opened = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-opened.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-opened.bind(("127.0.0.1", int(sys.argv[1].rpartition(":")[2])))
-while True:
-    opened.sendto(b"\\x53\\xb0\\0\\1\\0\\0\\0", opened.recvfrom(65536)[1])
-"""
+WRAPPED_NODE = f"""sh -c '"$@"; true' sh {fake_node_command()}"""
+"""The "true" makes the shell stay around as the node's parent."""
 
 
-@pytest.fixture
-def node(tmp_path: Path) -> str:
-    """The command of a node that answers everything."""
-    (tmp_path / "node.py").write_text(NODE)
-    return f"{sys.executable} -S {tmp_path / 'node.py'} {{listen}}"
+def other_program_at(host, port=0):
+    """Return a socket that is willing to share its port with the fake node."""
+    listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM)
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+    listener.bind((host, port))
+    listener.setblocking(False)
+    return listener
 
 
-def listener(host: str, number: int = 0) -> socket.socket:
-    opened = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM)
-    opened.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-    opened.bind((host, number))
-    opened.setblocking(False)
-    return opened
+@needs_spawn
+def test_start_replaces_the_node_and_close_stops_it(monkeypatch):
+    """This test waits for the node's port to open before probing it, so it also runs without a private network."""
+    target = spawned_target(fake_node_command())
+    launch = target.launcher.launch
+
+    def launch_and_wait(seed):
+        launch(seed)
+        wait_until_contains(target.launcher.log_text, "listening")
+
+    monkeypatch.setattr(target.launcher, "launch", launch_and_wait)
+    with started(target):
+        first = target.process
+        target.start()
+        second = target.process
+        assert first.exit_code is not None
+        assert target.failure() is None
+    assert second.exit_code is not None
 
 
-# --- other processes at the address ---
+# --- nodes that don't start ---
+
+
+def start_error_of(target):
+    with closing(target), pytest.raises(TargetDownError) as raised:
+        target.start()
+    return str(raised.value)
+
+
+@pytest.mark.usefixtures("private_network")
+def test_start_raises_if_nothing_listens_at_the_address():
+    assert "nothing answers" in start_error_of(spawned_target(command="", patience=0.3))
+
+
+@spawns_fake_node
+def test_start_raises_with_the_exit_code_and_log_if_the_node_exits():
+    error = start_error_of(spawned_target("sh -c 'echo not today >&2; exit 1'"))
+    assert "exited before it answered, with exit code 1: not today" in error
+
+
+@spawns_fake_node
+def test_start_timeout_error_names_the_option_and_shows_the_log():
+    target = spawned_target("sh -c 'echo Compiling app; exec sleep 100'")
+    target.start_timeout = 1.0
+    error = start_error_of(target)
+    assert "after 1 s" in error
+    assert "--start-timeout; its log: Compiling app" in error
+
+
+@needs_spawn
+def test_start_rejects_a_command_with_shell_syntax(udp_receiver):
+    assert "not run by a shell" in start_error_of(Target(udp_receiver.address, "true && node"))
+
+
+# --- another program on the port ---
 
 
 @needs_linux("/proc")
-@pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0", "::"])
-def test_commands_exit_3_and_send_nothing_if_the_port_is_taken(tmp_path: Path, node: str, host: str) -> None:
-    write_finding(sample_finding((b"x",)), tmp_path / "one")
-    with listener(host) as other:
-        where = ("--to", f"127.0.0.1:{other.getsockname()[1]}", "--spawn", node)
-        for words in (
-            ("run", "-n", "1", "-o", tmp_path),
-            ("reproduce", tmp_path / "one"),
-            ("minimize", tmp_path / "one"),
-        ):
-            done = run("fuzz", *words, *where)
-            assert (done.returncode, "another process is listening" in done.stderr) == (3, True)
+@pytest.mark.parametrize(("command", "host"), [("run", "127.0.0.1"), ("reproduce", "0.0.0.0"), ("minimize", "::")])
+def test_command_exits_3_and_sends_nothing_if_the_port_is_taken(tmp_path, command, host):
+    write_finding(sample_finding(), tmp_path / "finding")
+    arguments = ["-n", 1, "-o", tmp_path] if command == "run" else [tmp_path / "finding"]
+    with other_program_at(host) as listener:
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        result = run("fuzz", command, *arguments, "--to", address, "--spawn", fake_node_command())
         with pytest.raises(BlockingIOError):
-            other.recv(1)
+            listener.recv(1)
+    assert result.returncode == 3
+    assert "another process is listening" in result.stderr
 
 
-@needs_linux("/proc")
-def test_restart_fails_if_another_process_has_taken_the_port(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    with closing(Target(("127.0.0.1", free_port()), f"sh -c '{node}; true'", "c")) as target:
-        target.start()
-        target.start()
-        assert target.process
+@spawns_fake_node
+def test_restart_fails_if_another_process_has_taken_the_port(monkeypatch):
+    with started(spawned_target(WRAPPED_NODE)) as target:
+        target.start()  # the previous node isn't mistaken for another process
         target.end()
         monkeypatch.setattr(port, "RELEASE_SECONDS", 0.0)
-        with listener(*target.address), pytest.raises(TargetDownError, match="another process"):
+        with other_program_at(*target.address), pytest.raises(TargetDownError, match="another process"):
             target.start()
 
 
-@needs_linux("/proc")
-def test_start_fails_if_another_process_shares_the_port(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    with closing(Target(("127.0.0.1", free_port()), node, "c")) as target, ExitStack() as others:
+@spawns_fake_node
+def test_start_fails_if_another_process_shares_the_port(monkeypatch):
+    with closing(spawned_target(fake_node_command())) as target, ExitStack() as intruders:
         first_answer = target.starter._first_answer
 
-        def with_another() -> bytes:
+        def intrude_after_first_answer():
             answer = first_answer()
-            others.enter_context(listener(*target.address))
+            intruders.enter_context(other_program_at(*target.address))
             return answer
 
-        monkeypatch.setattr(target.starter, "_first_answer", with_another)
+        monkeypatch.setattr(target.starter, "_first_answer", intrude_after_first_answer)
         with pytest.raises(TargetDownError, match="another process"):
             target.start()
 
 
-WRAPPER = """
+# --- commands that wrap the node ---
+
+DOCKER_LIKE_WRAPPER = """
 import os, signal, subprocess, sys
-pid = int(subprocess.check_output(["sh", "-c", 'setsid "$@" >/dev/null & echo $!', "sh", *sys.argv[1:]]))
-signal.signal(signal.SIGTERM, lambda *_: (os.kill(pid, signal.SIGKILL), sys.exit()))
+
+def stop_node(*_):
+    os.kill(node_pid, signal.SIGKILL)
+    sys.exit()
+
+node_pid = int(subprocess.check_output(["sh", "-c", 'setsid "$@" >/dev/null & echo $!', "sh", *sys.argv[1:]]))
+signal.signal(signal.SIGTERM, stop_node)
 signal.pause()
 """
-"""As with ``docker run``, the node is no descendant of this program, which passes SIGTERM on."""
+"""As with ``docker run``, the node isn't a descendant of this program, which stops it on SIGTERM."""
 
 
-@needs_linux("/proc")
-@pytest.mark.long
-def test_restart_works_if_the_node_is_not_a_child_of_its_wrapper(tmp_path: Path, node: str) -> None:
-    (tmp_path / "wrapper.py").write_text(WRAPPER)
-    with closing(Target(("127.0.0.1", free_port()), f"{sys.executable} {tmp_path}/wrapper.py {node}", "c")) as target:
-        target.start()
+@spawns_fake_node
+def test_restart_works_if_the_node_is_not_a_child_of_its_wrapper(tmp_path):
+    wrapper = tmp_path / "wrapper.py"
+    wrapper.write_text(DOCKER_LIKE_WRAPPER)
+    with started(spawned_target(f"{sys.executable} -IS {wrapper} {fake_node_command()}")) as target:
         target.start()
         assert target.failure() is None
     target.launcher._port.require_free()
 
 
-REAPER = """
+WRAPPER_WITH_HELPER = """
+cd "$(dirname "$0")"
+trap "touch cleaned-up; exit" TERM
+(setsid sleep 100 & echo $! >helper.pid)
+"$@" &
+wait
+"""
+
+
+def command_line_of(pid):
+    """Return the command line of a process. It is empty if the process has exited, even if it hasn't been reaped."""
+    try:
+        return Path(f"/proc/{pid}/cmdline").read_bytes()
+    except (FileNotFoundError, ProcessLookupError):
+        return b""
+
+
+@spawns_fake_node
+def test_close_lets_a_wrapper_clean_up_and_kills_its_helpers(tmp_path):
+    wrapper = tmp_path / "wrapper.sh"
+    wrapper.write_text(WRAPPER_WITH_HELPER)
+    with started(spawned_target(f"bash {wrapper} {fake_node_command()}")):
+        helper = int((tmp_path / "helper.pid").read_text("utf-8"))
+        wait_until_contains(lambda: command_line_of(helper), b"sleep")
+    assert (tmp_path / "cleaned-up").exists()
+    wait_until(lambda: not command_line_of(helper), timeout=30, evidence=lambda: command_line_of(helper))
+
+
+FUZZER_AS_INIT = """
 import ctypes, os, sys
 from contextlib import closing
 from scapy_chitchat.fuzz.targets.target import Target
-ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)  # PR_SET_CHILD_SUBREAPER: orphans come here, as to process 1 of a container
-with closing(Target(("127.0.0.1", int(sys.argv[1])), sys.argv[2], "c")) as target:
+
+PR_SET_CHILD_SUBREAPER = 36
+ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+with closing(Target(sys.argv[1], sys.argv[2], "c")) as target:
     target.start()
     target.start()
 try:
@@ -140,152 +202,10 @@ try:
 except ChildProcessError:
     print("no children")
 """
+"""Restarts a node in a process that inherits all orphans, like process 1 in a container."""
 
 
-@needs_linux("/proc")
-def test_restarting_a_wrapper_leaves_no_zombies(node: str) -> None:
-    words = [sys.executable, "-c", REAPER, str(free_port()), f"sh -c '{node}; true'"]
-    assert subprocess.check_output(words, text=True) == "no children\n"
-
-
-# --- commands for a shell ---
-
-
-@pytest.mark.parametrize("command", ["A=b node", "~/node", "true && node", "true; node", "node 2>log", "node | cat"])
-@needs_spawn
-def test_shell_syntax_is_refused_with_an_sh_c_suggestion(command: str) -> None:
-    with listener("127.0.0.1") as own, closing(Target(own.getsockname(), command)) as target:
-        with pytest.raises(TargetDownError, match="not run by a shell") as raised:
-            target.start()
-        working = str(raised.value).partition("use this instead: ")[2]
-    assert shlex.split(working) == ["sh", "-c", command]
-    require_startable(working)
-
-
-@pytest.mark.parametrize("command", ["env A=b node", "node --key a=b;c", 'node "a && b"', r"node \; --url a?b&c"])
-@needs_spawn
-def test_require_startable_accepts_quoted_or_embedded_shell_characters(command: str) -> None:
-    require_startable(command)
-
-
-# --- nothing sent ---
-
-
-@needs_spawn
-def test_assert_survives_without_cases_raises_value_error(node: str) -> None:
-    with NodeUnderTest(node, cluster_id="c") as tested:
-        for cases in (0, []):
-            with pytest.raises(ValueError, match="nothing was sent"):
-                tested.assert_survives(cases)
-
-
-@needs_spawn
-def test_reproduce_and_minimize_exit_3_if_the_case_may_not_be_sent(
-    tmp_path: Path, node: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    write_finding(sample_finding((b"x",)), tmp_path / "one")
-    monkeypatch.setattr(Target, "may_send", lambda *_: False)
-    for command in ("reproduce", "minimize"):
-        done = run("fuzz", command, tmp_path / "one", "--to", f"127.0.0.1:{free_port()}", "--spawn", node)
-        assert (done.returncode, "was not sent" in done.stderr) == (3, True)
-
-
-@needs_spawn
-def test_run_reports_a_panic_logged_before_the_first_case(tmp_path: Path, node: str) -> None:
-    command = f"sh -c 'echo panicked at src/a.rs:7:1:; exec {node}'"
-    where = ("--to", f"127.0.0.1:{free_port()}", "--spawn", command, "--cluster-id", "c")
-    done = run("fuzz", "run", "-c", "1", "--strategy", "order", "-o", tmp_path, *where)
-    assert "the node panicked at src/a.rs:7 before it received any cases" in done.stdout
-
-
-# --- time, on a simulated clock ---
-
-
-class SlowTarget(StubTarget):
-    """Takes 2 s to start and 0.1 s for a batch. Each batch of a strategy in ``fatal`` makes a new panic."""
-
-    def __init__(self) -> None:
-        super().__init__(self._hear)
-        self.command, self.start_seconds, self.now = "node", 2.0, time.monotonic()
-        self.fatal: tuple[str, ...] = ()
-        self.running: Any = None
-        self._line = 0
-
-    def start(self) -> None:
-        self.now += 2
-        self.starts, self.starter._first_answered = self.starts + 1, self.now
-
-    def _hear(self, messages: tuple[bytes, ...]) -> Failure | None:
-        self.now += 0.1
-        doing = self.running.progress.doing
-        if doing in self.fatal:
-            self._line += 1
-        elif ":" not in doing:  # neither reducing nor confirming
-            return None
-        return Failure("panicked: x", f"a-1.0/src/b.rs:{self._line}", kind="panic")
-
-    def run(self, plan: Plan, folder: Path) -> Campaign:
-        running = self.running = Campaign(self, plan, folder)
-        running.progress.started = self.now
-        running.run()
-        return running
-
-
-@pytest.fixture
-def slow(monkeypatch: pytest.MonkeyPatch) -> Iterator[SlowTarget]:
-    with closing(SlowTarget()) as node:
-        for module in (campaign, finding_store, plan, batch_sender, starter, target, trial, delivery, narrowing):
-            monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: node.now, sleep=lambda _: None))
-        yield node
-
-
-def test_time_limit_starts_when_the_node_first_answers(slow: SlowTarget, tmp_path: Path) -> None:
-    assert slow.run(Plan(strategies=("order",), seconds=0.95), tmp_path).progress.cases == 10
-
-
-def test_campaign_without_cases_raises_target_down_error(slow: SlowTarget, tmp_path: Path) -> None:
-    with pytest.raises(TargetDownError, match="no cases were sent"):
-        slow.run(Plan(cases=0), tmp_path)
-
-
-def test_campaign_spends_no_more_time_on_restarts_than_on_cases(slow: SlowTarget, tmp_path: Path) -> None:
-    progress = slow.run(Plan(strategies=("order", "traps"), seconds=10), tmp_path).progress
-    assert progress.starting <= progress.sending + batch_sender.FREE_START
-
-
-def test_reducing_keeps_to_the_time_limit_and_saves_every_finding(slow: SlowTarget, tmp_path: Path) -> None:
-    slow.fatal = ("order",)
-    running = slow.run(Plan(strategies=slow.fatal, seconds=15), tmp_path)
-    assert running.progress.seconds < 15 + slow.start_seconds
-    saved = [read_finding(folder) for folder in sorted(tmp_path.iterdir())]
-    assert len(saved) > 3, "no finding takes all the time"
-    assert all(each.unfinished and each.messages for each in saved)
-    text = "\n".join(summary(running))
-    assert f"{running.progress.reducing:.1f} s minimizing" in text
-    assert round(running.progress.reducing) == 8
-    for finding in saved:
-        assert f"fuzz minimize --trust {finding.folder}" in text
-        assert "fuzz minimize" in Path(finding.folder, "README.txt").read_text("utf-8")
-
-
-# --- titles and numbers ---
-
-
-def test_summary_numbers_findings_like_their_folders(tmp_path: Path) -> None:
-    coming = [catalogue.DROPPED, catalogue.WRITTEN]
-    with closing(StubTarget(lambda _: coming.pop() if coming else None)) as target:
-        running = Campaign(target, Plan(strategies=("order",), cases=3), tmp_path)
-        running.run()
-    text = "\n".join(summary(running))
-    assert "--known crate):\n  1. The node drops keys that their owner still has;" in text
-    assert "  1. Any sender can write the keys of another member;" in text
-    assert read_finding(tmp_path / "crate-01-The-node-drops-keys-that-their-owner-sti").group == catalogue.DROPPED.group
-
-
-def test_known_matches_every_failure_by_title_and_by_group() -> None:
-    for failure in vars(catalogue).values():
-        if isinstance(failure, Failure):
-            assert Known([TITLES[failure.group]]).has(failure.group)
-            assert Known([failure.group]).has(failure.group)
-    assert Known(["The node panics at a-*"]).has("a-1.0/src/b.rs:3")
-    assert not Known(["*node*"]).has("a-1.0/src/b.rs:3")
+@spawns_fake_node
+def test_restarting_a_wrapper_leaves_no_zombies():
+    command = [sys.executable, "-c", FUZZER_AS_INIT, f"127.0.0.1:{free_port()}", WRAPPED_NODE]
+    assert subprocess.check_output(command, text=True) == "no children\n"

@@ -1,10 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The fuzzer uses the properties that a subclass of Target overrides."""
-
-from __future__ import annotations
+"""Tests that the fuzzer goes through the properties of Target, which users override, and doesn't bypass them."""
 
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
@@ -12,21 +9,31 @@ from scapy_chitchat.fuzz import Campaign, Plan, Report, Target
 from scapy_chitchat.fuzz.oracles import all_oracles
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_round
 from scapy_chitchat.fuzz.workflows.reproduction import try_again
-from tests.support.fuzzing import sample_finding
+from tests.support.fuzzing import real_node_command, run_plan, sample_finding, spawns_real_node
 from tests.support.peers import free_port
 
-pytestmark = pytest.mark.usefixtures("short_fuzzer_waits")
+pytestmark = [spawns_real_node, pytest.mark.usefixtures("no_batch_worker")]
+
+SHORT_PLAN = Plan(cases=20, strategies=("truncation",))
 
 
-def node(kind: type[Target], peer: Path, **options) -> Target:
-    command = f"{peer} node --version 0.13 --node-id n --cluster-id c --interval 100 --listen {{listen}}"
-    return kind(("127.0.0.1", free_port()), command, "c", **options)
+def new_target(target_class, **options):
+    return target_class(("127.0.0.1", free_port()), real_node_command("--interval 100"), "c", **options)
 
 
-def recording(used: set[str]) -> type[Target]:
+def test_overridden_answer_size_makes_the_campaign_restart_the_node(tmp_path):
+    class AlwaysFull(Target):
+        answer_size = property(lambda self: 10**9)
+
+    plan = Plan(cases=3, strategies=("truncation",))  # the first batches have one case each
+    assert run_plan(new_target(Target), plan, tmp_path).target.starts == 1
+    assert run_plan(new_target(AlwaysFull), plan, tmp_path).target.starts == 3
+
+
+def recording_subclass(used):
     """Return a subclass of Target that overrides every property, and adds the name of each one used to ``used``."""
 
-    def override(name: str, original: property) -> property:
+    def override(name, original):
         def read(target):
             used.add(name)
             return original.fget(target)
@@ -37,40 +44,31 @@ def recording(used: set[str]) -> type[Target]:
 
         return property(read, assign)
 
-    properties = {name: value for name, value in vars(Target).items() if isinstance(value, property)}
-    return type("Recording", (Target,), {name: override(name, value) for name, value in properties.items()})
+    overrides = {name: override(name, value) for name, value in vars(Target).items() if isinstance(value, property)}
+    return type("RecordingTarget", (Target,), overrides)
 
 
-def test_overridden_answer_size_makes_the_campaign_restart_the_node(peer: Path, tmp_path: Path) -> None:
-    class Heavy(Target):
-        answer_size = property(lambda self: 10**9)
+def test_each_part_of_the_fuzzer_uses_the_overridden_properties(tmp_path):
+    used = set()
 
-    starts = {}
-    for kind in (Target, Heavy):
-        with closing(node(kind, peer)) as target:
-            Campaign(target, Plan(cases=300, strategies=("truncation",)), tmp_path).run()
-            starts[kind] = target.starts
-    assert starts[Heavy] > starts[Target]
+    def properties_used_by(function, *arguments):
+        used.clear()
+        function(*arguments)
+        return used
 
+    with closing(new_target(recording_subclass(used), oracles=all_oracles())) as target:
+        campaign = Campaign(target, SHORT_PLAN, tmp_path)
+        more_than_the_node_can_buffer = [b""] * 200
 
-def test_each_part_of_the_fuzzer_uses_the_overridden_properties(peer: Path, tmp_path: Path) -> None:
-    used: set[str] = set()
-    with closing(node(recording(used), peer, oracles=all_oracles())) as target:
-        campaign = Campaign(target, Plan(cases=20, strategies=("truncation",)), tmp_path)
-        steps = [
-            (target.start, "address_text command context is_fresh knows_cluster process view"),
-            (lambda: target.may_send([b""]), "allow_remote context"),
-            (lambda: target.send([b""] * 200), "patience"),
-            (target.verdicts, "context knows_cluster process view"),
-            (lambda: await_round(target), "heartbeat"),
-            (lambda: CostWatch(target, 1).failure(), "process shows_costs"),
-            (campaign.run, "address allow_remote answer_size context while_starting"),
-            (lambda: Report.of(campaign), "address_text command"),
-            (lambda: list(try_again(target, sample_finding((b"",)), 1)), "backtraces command context startup"),
-        ]
-        bypassed = {}
-        for number, (step, expected) in enumerate(steps):
-            used.clear()
-            step()
-            bypassed[number] = set(expected.split()) - used
-    assert bypassed == {number: set() for number in bypassed}
+        expected = {"address_text", "command", "context", "is_fresh", "knows_cluster", "process", "view"}
+        assert properties_used_by(target.start) >= expected
+        assert properties_used_by(target.may_send, [b""]) >= {"allow_remote", "context"}
+        assert properties_used_by(target.send, more_than_the_node_can_buffer) >= {"patience"}
+        assert properties_used_by(target.verdicts) >= {"context", "knows_cluster", "process", "view"}
+        assert properties_used_by(await_round, target) >= {"heartbeat"}
+        assert properties_used_by(lambda: CostWatch(target, members=1).failure()) >= {"process", "shows_costs"}
+        expected = {"address", "allow_remote", "answer_size", "context", "while_starting"}
+        assert properties_used_by(campaign.run) >= expected
+        assert properties_used_by(Report.of, campaign) >= {"address_text", "command"}
+        expected = {"backtraces", "command", "context", "startup"}
+        assert properties_used_by(lambda: list(try_again(target, sample_finding(), tries=1))) >= expected

@@ -1,9 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Each part of a Target works without the Target, and the Target's attributes are those of its parts."""
+"""Tests for each part of a Target on its own, with mocks in place of the other parts."""
 
-from __future__ import annotations
-
-import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -23,23 +20,16 @@ from scapy_chitchat.fuzz.targets.starter import Starter
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError, Waiter
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.systems import needs_spawn
+from tests.support.waiting import TIMEOUT
 
 PANIC = "thread 'main' panicked at src/a.rs:7:1:\nno slots"
 
 
-@pytest.fixture
-def node():
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as opened:
-        opened.bind(("127.0.0.1", 0))
-        opened.settimeout(30)
-        yield opened
-
-
 @needs_spawn
 def test_launcher_fills_in_placeholders_and_notices_an_exit():
-    launcher = Launcher(free_address(("127.0.0.1", 0)), "echo {node_id} joins {seed}", "first")
-    launcher.launch("second")
-    launcher.process.wait(30)
+    launcher = Launcher(free_address(("127.0.0.1", 0)), "echo {node_id} joins {seed}", name="first")
+    launcher.launch(seed="second")
+    launcher.process.wait(TIMEOUT)
     assert launcher.has_crashed()
     with pytest.raises(TargetDownError, match="exit code 0: first joins second"):
         launcher.require_running()
@@ -47,59 +37,70 @@ def test_launcher_fills_in_placeholders_and_notices_an_exit():
     assert launcher.process is None
 
 
-def test_prober_retries_with_the_other_version_and_identifies_the_node(node):
-    own = ChitchatId("own", 7, f"127.0.0.1:{node.getsockname()[1]}")
-    with closing(TargetSockets(node.getsockname())) as sockets, ThreadPoolExecutor(1) as thread:
-        prober = Prober(sockets, "c", 30, has_crashed=lambda: False)
-        answer = thread.submit(prober.ask, 30)
-        ignored = node.recv(100)
-        second, sender = node.recvfrom(100)
-        node.sendto(encode(syn_ack([entry(own, 42)], ())), sender)
+def test_prober_retries_with_the_other_version_and_identifies_the_node(udp_receiver):
+    node = ChitchatId("own", 7, udp_receiver.endpoint)
+    with closing(TargetSockets(udp_receiver.address)) as sockets, ThreadPoolExecutor(1) as thread:
+        prober = Prober(sockets, cluster_id="c", patience=TIMEOUT, has_crashed=lambda: False)
+        answer = thread.submit(prober.ask, TIMEOUT)
+        ignored_probe = udp_receiver.receive()
+        second_probe, sender = udp_receiver.socket.recvfrom(100)
+        udp_receiver.socket.sendto(encode(syn_ack([entry(node, heartbeat=42)], ())), sender)
         prober.identify(answer.result())
         prober.learn_receiver(is_spawned=False)
-    assert (decode(ignored).version, decode(second).version) == (0, 1)
-    assert (prober.knows_cluster, prober.context.receiver, prober.heartbeat) == (True, own, 42)
+
+    assert (decode(ignored_probe).version, decode(second_probe).version) == (0, 1)
+    assert prober.knows_cluster
+    assert (prober.context.receiver, prober.heartbeat) == (node, 42)
 
 
-@pytest.mark.parametrize(
-    ("answer", "log", "exit_code", "group"),
-    [
-        (b"answer", "", None, None),
-        (b"answer", PANIC, None, "src/a.rs:7"),
-        (b"answer", "panicked at noon", None, "panicked, and still answers"),
-        (None, PANIC, 101, "src/a.rs:7"),
-        (None, "has overflowed its stack", 3, "ended with exit code 3: stack overflow"),
-        (None, "", None, "no longer answers a Syn"),
-    ],
-)
-def test_classifier_prefers_a_panic_to_an_exit_and_an_exit_to_silence(answer, log, exit_code, group):
+def classify(*, answers, log="", exit_code=None):
     process = mock.Mock(exit_code=exit_code, stderr=lambda: log)
     launcher = mock.Mock(process=process, has_panicked=lambda: "panicked" in log)
-    prober = mock.Mock(ask=lambda patience: answer, is_answer_too_large=lambda: False)
-    failure = Classifier(launcher, prober).failure()
-    assert (failure and failure.group) == group
+    prober = mock.Mock(ask=lambda patience: b"answer" if answers else None, is_answer_too_large=lambda: False)
+    return Classifier(launcher, prober).failure()
+
+
+def test_classifier_finds_no_failure_in_a_node_that_answers():
+    assert classify(answers=True) is None
+
+
+def test_classifier_reports_a_panic_even_if_the_node_still_answers():
+    assert classify(answers=True, log=PANIC).group == "src/a.rs:7"
+    assert classify(answers=True, log="panicked at an unknown location").group == "panicked, and still answers"
+
+
+def test_classifier_prefers_a_panic_to_an_exit_and_an_exit_to_silence():
+    assert classify(answers=False, log=PANIC, exit_code=101).group == "src/a.rs:7"
+    overflow = classify(answers=False, log="has overflowed its stack", exit_code=3)
+    assert overflow.group == "ended with exit code 3: stack overflow"
+    assert classify(answers=False).group == "no longer answers a Syn"
 
 
 def test_starter_waits_for_an_answer_and_identifies_the_node_only_once():
-    launcher = mock.Mock(start_timeout=30)
-    prober = mock.Mock(ask=mock.Mock(side_effect=[None, b"first", b"second"]))
-    starter = Starter(launcher, mock.Mock(), prober)
+    launcher = mock.Mock(start_timeout=TIMEOUT)
+    prober = mock.Mock(ask=mock.Mock(side_effect=[None, b"first answer", b"second answer"]))
+    starter = Starter(launcher, sockets=mock.Mock(), prober=prober)
     starter.start_node("seed")
     starter.start_node("seed")
-    prober.identify.assert_called_once_with(b"first")
+    prober.identify.assert_called_once_with(b"first answer")
     assert starter.starts == launcher.launch.call_count == launcher.begin_test.call_count == 2
 
 
-def test_waiter_stops_at_a_crash_and_at_its_deadline():
-    Waiter(has_crashed=lambda: True).sleep(3600)
+def test_waiter_stops_sleeping_when_the_node_crashes(clock):
+    start = clock.now
+    Waiter(has_crashed=lambda: clock.now >= start + 2).sleep(60)
+    assert clock.now - start == pytest.approx(2, abs=0.1)
+
+
+def test_waiter_raises_after_its_deadline_but_only_inside_the_until_block():
     waiter = Waiter(has_crashed=lambda: False)
     with waiter.until(time.monotonic() - 1), pytest.raises(TimeUpError):
-        waiter.sleep(3600)
+        waiter.sleep(60)
     waiter.require_time()
 
 
-def test_target_attribute_can_be_assigned_and_patched(node):
-    with closing(Target(node.getsockname())) as target:
+def test_target_attribute_can_be_assigned_and_patched(udp_receiver):
+    with closing(Target(udp_receiver.address)) as target:
         target.patience = 1.5
         with mock.patch.object(target, "patience", 9):
             assert target.prober.patience == 9

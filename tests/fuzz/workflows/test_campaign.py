@@ -1,146 +1,168 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a campaign sends, and how often it takes which strategy, against a target made of a few lines."""
+"""Tests for what a Campaign reports about nodes that fail in various ways, and about harmless servers."""
 
-from __future__ import annotations
-
-import sys
-import threading
-from collections import Counter
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
-from scapy_chitchat import DecodeError, decode, encode
-from scapy_chitchat.fuzz import STRATEGIES
-from scapy_chitchat.fuzz.coverage.corpus import Corpus
-from scapy_chitchat.fuzz.coverage.explorer import Explorer
-from scapy_chitchat.fuzz.failures.failure import Failure
-from scapy_chitchat.fuzz.search import batch_sender
-from scapy_chitchat.fuzz.search.batch_sender import MIN_WEIGHT
-from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
-from scapy_chitchat.fuzz.strategies.traps import TRAPS
-from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
-from scapy_chitchat.records.identity import ChitchatId
-from tests.support.fuzzing import StubTarget
+from scapy_chitchat import encode
+from scapy_chitchat.fuzz import Campaign, Case, Plan, Target, TargetDownError, read_finding
+from scapy_chitchat.fuzz.findings import narrowing
+from scapy_chitchat.fuzz.process import Process, fill_placeholders
+from scapy_chitchat.fuzz.strategies.messages import syn_ack
+from scapy_chitchat.records.classes import Ack
+from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.protocol import MessageType
+from tests.support.fuzzing import (
+    FAKE_NODE_EXIT,
+    FAKE_NODE_PANIC,
+    UNLIMITED_RATE,
+    StubTarget,
+    fake_node_command,
+    real_node_command,
+    run_plan,
+    spawned_target,
+    spawns_fake_node,
+    spawns_real_node,
+    started,
+    udp_server,
+)
+from tests.support.waiting import TIMEOUT, wait_until
 
-AWAY = "192.0.2.7:7280"
-
-
-def far_away(data: bytes) -> bool:
-    """Whether a node that reads this would gossip to another machine."""
-    try:
-        message: Any = decode(data)
-    except DecodeError:
-        return False
-    return any(entry.gossip_advertise_addr == AWAY for entry in getattr(message, "digest", ()))
-
-
-@pytest.mark.parametrize("allow_remote", [False, True])
-def test_campaign_only_sends_remote_addresses_with_allow_remote(tmp_path: Path, allow_remote: bool) -> None:
-    sent: list[bytes] = []
-    captured = [encode(syn_ack([entry(ChitchatId(f"n{index}", 1, AWAY))], ())) for index in range(4)]
-    target = StubTarget(lambda messages: sent.extend(messages))
-    plan = Plan(strategies=("mutation",), cases=200, rate=1e9)
-    target.allow_remote = allow_remote
-    running = Campaign(target, plan, tmp_path, captured=captured)
-    running.run()
-    target.close()
-    assert running.progress.cases == 200, "what is kept back does not count"
-    assert running.progress.messages == len(sent) >= 200
-    assert any(map(far_away, sent)) is allow_remote
-    assert (running.progress.kept_back > 0) is not allow_remote
+pytestmark = pytest.mark.usefixtures("no_batch_worker")
 
 
-def test_campaign_can_run_outside_the_main_thread(tmp_path: Path) -> None:
-    target = StubTarget(lambda messages: None)
-    running = Campaign(target, Plan(strategies=("order", "lives"), cases=30, rate=1e9), tmp_path)
-    thread = threading.Thread(target=running.run)
-    thread.start()
-    thread.join()
-    target.close()
-    assert running.progress.cases == 30
+def test_campaign_can_run_outside_the_main_thread(tmp_path):
+    plan = Plan(strategies=("order", "lives"), cases=30, rate=UNLIMITED_RATE)
+    with ThreadPoolExecutor(1) as thread:
+        campaign = thread.submit(run_plan, StubTarget(), plan, tmp_path).result()
+    assert campaign.progress.cases == 30
 
 
-PAIR = ("order", "strings")
-"""Two strategies that make messages quickly."""
+def test_campaign_without_cases_raises_target_down_error(tmp_path):
+    with pytest.raises(TargetDownError, match="no cases were sent"):
+        run_plan(StubTarget(), Plan(cases=0), tmp_path)
 
 
-def share_of(name: str, folder: Path, *, failing: bool) -> float:
-    """What share of the batches one of two strategies gets, when it makes a failure in each batch or none."""
-    batches: Counter[str] = Counter()
-
-    def heard(_: tuple[bytes, ...]) -> Failure | None:
-        batches[running.progress.doing] += 1
-        return Failure("panicked", "a-1.0/src/b.rs:3") if failing and running.progress.doing == name else None
-
-    target = StubTarget(heard)
-    running = Campaign(
-        target, Plan(strategies=PAIR, rate=1e9, cases=sys.maxsize), folder, watch=lambda: enough(batches)
-    )
-    with pytest.raises(EnoughError):
-        running.run()
-    target.close()
-    assert len(running.progress.findings) == int(failing)
-    return batches[name] / batches.total()
+# --- nodes that fail ---
 
 
-class EnoughError(Exception):
-    """Enough batches were run."""
+@spawns_fake_node
+@pytest.mark.parametrize(
+    ("on_ack", "group", "kind"),
+    [
+        pytest.param("exit", FAKE_NODE_EXIT, "exit", id="exit"),
+        pytest.param("signal", "ended with signal 40", "exit", id="signal", marks=pytest.mark.long),
+        pytest.param("hang", "no longer answers a Syn", "silence", id="hang", marks=pytest.mark.long),
+    ],
+)
+def test_campaign_reduces_an_exit_a_signal_or_a_hang_to_the_ack_that_causes_it(
+    tmp_path, monkeypatch, on_ack, group, kind
+):
+    monkeypatch.setattr(narrowing, "NARROW_PATIENCE", 0.4)
+    monkeypatch.setattr(narrowing, "FIRM_TRIES", 2)
+    target = spawned_target(fake_node_command(on_ack), patience=2.0)
+    plan = Plan(strategies=("order",), cases=300, stop_on_first=True, narrow_seconds=3.0)
+
+    (finding,) = run_plan(target, plan, tmp_path).progress.findings
+
+    assert (finding.group, finding.kind) == (group, kind)
+    assert finding.confirmed, finding.repetitions
+    assert [type_of(message) for message in finding.messages] == [MessageType.Ack]
+    assert read_finding(Path(finding.folder)).messages == finding.messages
 
 
-def enough(batches: Counter[str], count: int = 1200) -> None:
-    if batches.total() >= count:
-        raise EnoughError
+@spawns_fake_node
+def test_backtraces_are_only_enabled_when_a_finding_is_replayed(tmp_path, monkeypatch):
+    """A real node takes a tenth of a second to print a backtrace, which would slow the campaign down."""
+    monkeypatch.setenv("RUST_BACKTRACE", "1")
+    logs = []
+
+    def record_logs():
+        logs.extend(finding.stderr for finding in campaign.progress.findings)
+
+    with closing(spawned_target(fake_node_command("panic"))) as target:
+        plan = Plan(strategies=("order",), stop_on_first=True, narrow_seconds=0.0)
+        campaign = Campaign(target, plan, tmp_path, watch=record_logs)
+        campaign.run()
+
+    (finding,) = campaign.progress.findings
+    assert finding.group == FAKE_NODE_PANIC
+    assert "RUST_BACKTRACE=0" in logs[0]
+    assert "RUST_BACKTRACE=1" in finding.stderr
+
+
+class OracleThatCausesAPanic:
+    """Makes the fake node log a panic while it is being checked, and reports nothing itself."""
+
+    def begin(self, target):
+        pass
+
+    def check(self, target, wanted):
+        target.tell(encode(Ack()))
+        wait_until(target.launcher.has_panicked, evidence=target.launcher.log_text)
+        return []
+
+
+@spawns_fake_node
+def test_panic_during_the_oracles_checks_of_the_last_case_is_a_finding(tmp_path, monkeypatch):
+    monkeypatch.setattr(narrowing, "FIRM_TRIES", 1)
+    target = spawned_target(fake_node_command("log-panic"), patience=TIMEOUT, oracles=[OracleThatCausesAPanic()])
+    with started(target):
+        campaign = Campaign(target, Plan(narrow_seconds=0.0), tmp_path)
+        campaign.run_cases([Case("given", seed=1, number=0, messages=(b"harmless",))])
+    assert [finding.group for finding in campaign.progress.findings] == [FAKE_NODE_PANIC]
 
 
 @pytest.mark.long
-def test_strategy_that_repeats_a_finding_drops_to_the_minimum_weight(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """However fast the machine is: batches are counted, and which strategy has the next is drawn from a seed."""
-    monkeypatch.setattr(batch_sender, "LARGEST_BATCH", 1)
-    for name in PAIR:
-        shares = {strategy: STRATEGIES[strategy].share * 100 for strategy in PAIR}
-        total = sum(shares.values())
-        assert share_of(name, tmp_path / "well", failing=False) == pytest.approx(shares[name] / total, abs=0.05)
-        least = MIN_WEIGHT / (total - shares[name] + MIN_WEIGHT)
-        assert share_of(name, tmp_path / "fails", failing=True) == pytest.approx(least, abs=0.05)
+@spawns_real_node
+def test_campaign_without_spawn_saves_an_untried_finding_and_stops(tmp_path):
+    """After a panic, this node keeps running but stops answering. The fuzzer has no way of restarting it."""
+    target = spawned_target(command="", cluster_id=None, patience=1.0)
+    command = real_node_command("--interval 50", cluster_id="unguessable")
+    node = Process(fill_placeholders(command, listen=target.address_text, node_id="own", seed=""))
+    try:
+        wait_until(lambda: "ready" in node.stderr(), evidence=node.stderr)
+        campaign = Campaign(target, Plan(strategies=("strings",), cases=3000), tmp_path)
+        with closing(target), pytest.raises(TargetDownError, match="see --spawn"):
+            campaign.run()
+        assert "panicked" in node.stderr()
+        assert node.exit_code is None
+    finally:
+        node.end()
+
+    assert target.context.cluster_id == "unguessable"
+    (finding,) = campaign.progress.findings
+    assert finding.tries == 0
+    assert read_finding(Path(finding.folder)).messages == finding.messages
 
 
-def test_each_strategy_sends_a_case_before_any_sends_a_second(tmp_path: Path) -> None:
-    names, batches = tuple(name for name in STRATEGIES if name != "keys"), []
-    target = StubTarget(lambda _: batches.append(running.progress.doing))
-    running = Campaign(target, Plan(strategies=names), tmp_path, watch=lambda: enough(Counter(batches), len(names)))
-    with pytest.raises(EnoughError):
-        running.run()
-    target.close()
-    assert running.untried == []
+# --- servers that don't fail ---
 
 
-def test_every_trap_is_sent_within_the_first_150_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A run of a few minutes has some hundred batches, because what is found is narrowed in between."""
-    monkeypatch.setattr("scapy_chitchat.fuzz.oracles.delayed_failures.SLOWEST", 0.0)
-    batches: list[str] = []
-    target = StubTarget(lambda _: batches.append(running.progress.doing))
-    running = Campaign(target, Plan(rate=1e9), tmp_path, watch=lambda: enough(Counter(batches), 150))
-    with pytest.raises(EnoughError):
-        running.run()
-    target.close()
-    assert batches.count("traps") >= len(TRAPS)
-    assert len(set(batches)) > len(STRATEGIES) // 2, "the others have theirs meanwhile"
+@pytest.mark.long
+@pytest.mark.usefixtures("private_network", "short_fuzzer_waits")
+def test_echo_server_causes_no_findings(tmp_path):
+    with udp_server(lambda datagram: datagram) as address:
+        campaign = run_plan(Target(address, cluster_id="c"), Plan(cases=300), tmp_path)
+    assert campaign.progress.findings == []
+    assert campaign.progress.cases == 300
+    assert not campaign.target.is_node
 
 
-def test_corpus_case_that_may_not_be_sent_counts_as_kept_back(tmp_path):
-    sent = []
-    target = StubTarget(sent.extend)
-    corpus = Corpus()
-    corpus.cases = [(encode(syn_ack([entry(ChitchatId("n", 1, AWAY))], ())),)]
-    no_coverage = SimpleNamespace(environment={}, begin=lambda: None, take_new=set, new=set, lines=dict)
-    explorer = Explorer(target, no_coverage, corpus)
-    running = Campaign(target, Plan(strategies=("order",), cases=1, rate=1e9), tmp_path, explorer=explorer)
-    running.run()
-    target.close()
-    assert running.progress.kept_back == 1
-    assert [data for data in sent if far_away(data)] == []
+@pytest.mark.long
+@pytest.mark.usefixtures("private_network")
+def test_slow_node_causes_no_findings(tmp_path):
+    def answer_slowly(datagram):
+        is_probe = type_of(datagram) is MessageType.Syn and len(datagram) <= 20
+        time.sleep(0.25 if is_probe else 0.02)
+        return encode(syn_ack((), ())) if is_probe else None
+
+    with udp_server(answer_slowly) as address:
+        plan = Plan(cases=6, strategies=("addresses", "truncation"))
+        campaign = run_plan(Target(address, cluster_id="c"), plan, tmp_path)
+    assert campaign.progress.findings == []
+    assert campaign.target.slowest > 0.2

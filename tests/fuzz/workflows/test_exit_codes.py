@@ -1,91 +1,95 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Exit codes of the commands: 1 is for a node that fails, 4 for an error of scapy-chitchat itself."""
+"""Tests that the ``fuzz`` commands keep exit code 1 for a node that fails, so that CI can rely on it.
 
-from __future__ import annotations
+Wrong usage exits with 2, a node that can't be tested with 3, and an error in scapy-chitchat itself with 4.
+"""
 
+import errno
 import json
-import socket
-from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
+from unittest import mock
 from xml.etree import ElementTree
 
 import pytest
 
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, write_finding
-from scapy_chitchat.fuzz.targets.target import Target
-from scapy_chitchat.fuzz.workflows.campaign import Campaign
-from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.fuzz import Campaign, Target
+from scapy_chitchat.fuzz.findings.finding import write_finding
 from tests.support.commands import run
-from tests.support.fuzzing import CONTEXT
+from tests.support.fuzzing import sample_finding
+from tests.support.peers import free_port
 from tests.support.systems import needs_linux
 
 
-@pytest.fixture
-def silent() -> Iterator[tuple[str, str]]:
-    """The option --to with the address of a socket of our own, which answers nothing."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as opened:
-        opened.bind(("127.0.0.1", 0))
-        yield "--to", join_address(*opened.getsockname())
-
-
-@pytest.fixture
-def sent(tmp_path: Path, silent: tuple[str, str]) -> Path:
-    """The folder of a finding."""
-    finding = CampaignFinding("x", "x", "order", 1, 0, silent[1], "false", "c", CONTEXT.receiver, messages=(b"x",))
-    write_finding(finding, tmp_path / "sent")
-    return tmp_path / "sent"
-
-
-def fails_with(error: Exception) -> Any:
-    def fail(*_: Any, **__: Any) -> None:
-        raise error
-
-    return fail
+@pytest.fixture(autouse=True)
+def in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("error", "sentence"),
-    [(OSError(28, "No space left on device", "f"), "f: No space left"), (KeyError("x"), "KeyError")],
+    ("arguments", "named_in_error"),
+    [
+        ("generate -n 1", "-w"),
+        ("generate -n 1 -w missing/file", "missing"),
+        ("corpus missing/file --to {address} --spawn false", "missing"),
+        ("run --to {address} --strategy nonsense", "nonsense"),
+        ("run --to {address} --known missing/file", "missing"),
+        ("run --to {address} --capture missing/file", "missing"),
+        ("run --to {address} --junit missing/file", "missing"),
+        ("run --to {address} --corpus regular-file", "regular-file"),
+        ("run --to {address} -o regular-file/folder", "regular-file"),
+        ("reproduce missing/file", "missing"),
+        ("reproduce empty-folder", "empty-folder"),
+    ],
 )
-def test_internal_error_in_run_exits_4_and_still_writes_the_reports(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, silent: tuple[str, str], error: Exception, sentence: str
-) -> None:
-    monkeypatch.setattr(Campaign, "run", fails_with(error))
-    files = ("--junit", tmp_path / "a.xml", "--sarif", tmp_path / "a.sarif")
-    done = run("fuzz", "run", *silent, "-o", tmp_path / "found", *files)
-    assert done.returncode == 4
-    assert sentence in done.stderr.splitlines()[-1]
-    assert ElementTree.parse(tmp_path / "a.xml").find(".//error") is not None
-    (sarif_run,) = json.loads((tmp_path / "a.sarif").read_bytes())["runs"]
-    assert not sarif_run["invocations"][0]["executionSuccessful"]
+def test_invalid_argument_or_unusable_path_exits_2_with_one_line(tmp_path, udp_receiver, arguments, named_in_error):
+    (tmp_path / "regular-file").touch()
+    (tmp_path / "empty-folder").mkdir()
+    result = run("fuzz", *arguments.format(address=udp_receiver.endpoint).split())
+    assert result.returncode == 2
+    (error,) = result.stderr.splitlines()
+    assert named_in_error in error
 
 
-def test_internal_error_in_reproduce_or_minimize_exits_4(sent: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Target, "start", fails_with(OSError(24, "Too many open files")))
-    for command in ("reproduce", "minimize"):
-        done = run("fuzz", command, sent, "--trust")
-        assert (done.returncode, "Too many open files" in done.stderr) == (4, True)
+@pytest.mark.usefixtures("private_network")
+@pytest.mark.parametrize("options", [[], ["--spawn", "false"]], ids=["closed port", "node exits"])
+def test_run_exits_3_and_leaves_no_folder_if_there_is_no_node(tmp_path, options):
+    result = run("fuzz", "run", "--to", f"127.0.0.1:{free_port()}", "--timeout", 0.2, "-o", "findings", *options)
+    assert result.returncode == 3
+    assert list((tmp_path / "findings").iterdir()) == []
 
 
-def test_unreadable_or_unwritable_path_exits_2(tmp_path: Path, silent: tuple[str, str]) -> None:
-    missing = tmp_path / "no" / "file"
-    for words in (
-        ("generate", "-n", "1", "-w", missing),
-        ("corpus", missing, *silent, "--spawn", "false"),
-        ("run", *silent, "--corpus", __file__),
-        ("run", *silent, "-o", Path(__file__) / "x"),
-        ("reproduce", missing),
-    ):
-        done = run("fuzz", *words)
-        assert (done.returncode, done.stderr.count("\n")) == (2, 1), done.stderr
+@pytest.mark.parametrize(
+    ("error", "message"),
+    [
+        pytest.param(OSError(errno.ENOSPC, "No space left on device", "f"), "f: No space left", id="full disk"),
+        pytest.param(KeyError("x"), "KeyError", id="bug"),
+    ],
+)
+def test_internal_error_in_run_exits_4_and_still_writes_the_reports(tmp_path, udp_receiver, error, message):
+    with mock.patch.object(Campaign, "run", side_effect=error):
+        result = run("fuzz", "run", "--to", udp_receiver.endpoint, "--junit", "report.xml", "--sarif", "report.sarif")
+    assert result.returncode == 4
+    assert message in result.stderr.splitlines()[-1]
+    assert ElementTree.parse(tmp_path / "report.xml").find(".//error") is not None
+    (sarif_run,) = json.loads((tmp_path / "report.sarif").read_bytes())["runs"]
+    assert sarif_run["invocations"][0]["executionSuccessful"] is False
+
+
+@pytest.mark.parametrize("command", ["reproduce", "minimize"])
+def test_internal_error_in_reproduce_or_minimize_exits_4(tmp_path, udp_receiver, command):
+    write_finding(sample_finding(to=udp_receiver.endpoint), tmp_path)
+    with mock.patch.object(Target, "start", side_effect=OSError(errno.EMFILE, "Too many open files")):
+        result = run("fuzz", command, tmp_path, "--trust")
+    assert result.returncode == 4
+    assert "Too many open files" in result.stderr
 
 
 @needs_linux("/dev/full")
-def test_run_prints_its_summary_and_exits_4_if_a_report_cannot_be_written(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, silent: Any
-) -> None:
-    monkeypatch.setattr(Campaign, "run", lambda campaign: setattr(campaign.progress, "cases", 5))
-    done = run("fuzz", "run", *silent, "-o", tmp_path / "found", "--junit", "/dev/full")
-    assert (done.returncode, "No space left on device" in done.stderr) == (4, True)
-    assert done.stdout.startswith("5 cases")
+def test_run_prints_its_summary_and_exits_4_if_a_report_cannot_be_written(udp_receiver, monkeypatch):
+    def pretend_to_send_5_cases(campaign):
+        campaign.progress.cases = 5
+
+    monkeypatch.setattr(Campaign, "run", pretend_to_send_5_cases)
+    result = run("fuzz", "run", "--to", udp_receiver.endpoint, "--junit", "/dev/full")
+    assert result.returncode == 4
+    assert "No space left on device" in result.stderr
+    assert result.stdout.startswith("5 cases")
