@@ -46,7 +46,7 @@ NEVER = 3_600_000
 SIZES = (60_000, *range(65_350, 65_551, 25), 66_000, 70_000)
 """The search begins here. Between two of these with different outcomes it looks for the exact byte."""
 
-REPEATS = 10
+REPEATS = 30
 """A node that is to send a Syn and to read a message begins with either. After so many answers it has done both."""
 
 
@@ -122,6 +122,7 @@ def outcome(question: Question, size: int) -> str:
     if question.node_protocol:
         node["protocol"] = 1
     with running_nodes(node, stderr=subprocess.DEVNULL) as nodes:
+        nodes.wait_for_first_round("a")  # a late one would send us a Syn, which we would mistake for an answer
         host, _, port = nodes.address["a"].rpartition(":")
         with Line((host, int(port))) as line:
             return _outcome(question, size, nodes, line)

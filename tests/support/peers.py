@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Real nodes for tests: the program of tests/peer, built when first wanted, and how to talk to it."""
+"""Runs real chitchat nodes for tests, using the program in tests/peer. Its README describes the commands."""
 
 from __future__ import annotations
 
@@ -18,27 +18,31 @@ from pathlib import Path
 from typing import Any
 
 from tests.support import ROOT
-from tests.support.waiting import TIMEOUT
+from tests.support.waiting import TIMEOUT, wait_until_at_least
 
 PEER_FOLDER = ROOT / "tests" / "peer"
 
+NO_GOSSIP = 86_400_000
+"""A gossip interval of a day, in milliseconds. After its first round, a node with this interval only answers."""
+
 
 class NoPeer(Exception):
-    """There is no real node here, and why."""
+    """The program in tests/peer isn't available. The message says how to build it."""
 
 
 @cache
 def peer_program() -> Path:
-    """The chitchat-peer program. Raises NoPeer where it is not built: that takes minutes, and nobody asked for it."""
+    """Return the path of chitchat-peer, or raise NoPeer. We don't build it on demand, because that takes minutes."""
     program = Path(os.environ.get("CHITCHAT_PEER", PEER_FOLDER / "target" / "release" / "chitchat-peer"))
-    is_quick_build = program.resolve().parent == (PEER_FOLDER / "target" / "debug").resolve()  # of examples/cluster.sh
+    # examples/cluster.sh makes a debug build that leaves out the older versions.
+    is_quick_build = program.resolve().parent == (PEER_FOLDER / "target" / "debug").resolve()
     if not program.exists() or is_quick_build:
         raise NoPeer("tests/peer is not built in full: cargo build --release --manifest-path tests/peer/Cargo.toml")
     return program
 
 
 def peer_skip_reason() -> str:
-    """Why there is no real node here; nothing where there is one. In continuous integration there must be one."""
+    """Return why real nodes are unavailable, or an empty string if they work. In CI, raise NoPeer instead."""
     try:
         peer_program()
     except NoPeer as missing:
@@ -49,7 +53,7 @@ def peer_skip_reason() -> str:
 
 
 class Oracle:
-    """A decoder of a real node: gives one answer for each message."""
+    """The decoder of a real node, running in a subprocess. Use it as a context manager."""
 
     def __init__(self, version: str, *, reencode: bool = False) -> None:
         command = [str(peer_program()), "oracle", "--version", version]
@@ -60,7 +64,7 @@ class Oracle:
         )
 
     def ask(self, messages: Sequence[bytes]) -> list[dict[str, Any]]:
-        """What the node says to each message."""
+        """Return the decoder's verdict on each message."""
         assert self.process.stdin
         assert self.process.stdout
         lines = b"".join(message.hex().encode() + b"\n" for message in messages)
@@ -87,13 +91,13 @@ class Oracle:
 
 
 class RunningNodes:
-    """Real nodes in one process, and what they know."""
+    """Real nodes that share one process. ``address`` maps each node's ID to its IP:PORT."""
 
     def __init__(
         self, nodes: Sequence[dict[str, Any]], command_prefix: Sequence[str] = (), stderr: int | None = None
     ) -> None:
         config = json.dumps({"nodes": list(nodes)})
-        with tempfile.TemporaryFile() as file:  # no pipe: that holds 64 KiB, and nobody reads it yet
+        with tempfile.TemporaryFile() as file:  # a pipe would block at 64 KiB, since nothing reads it yet
             file.write(config.encode())
             file.flush()
             command = [*command_prefix, str(peer_program()), "node", "--json-config", f"/dev/fd/{file.fileno()}"]
@@ -105,27 +109,36 @@ class RunningNodes:
                 pass_fds=(file.fileno(),),
                 text=True,
             )
-        self.address = {ready["node"]: ready["ready"] for ready in map(self._line, nodes)}
+        ready_lines = [self._read_line() for _ in nodes]
+        self.address = {line["node"]: line["ready"] for line in ready_lines}
 
-    def _line(self, _: object = None) -> dict[str, Any]:
+    def _read_line(self) -> dict[str, Any]:
         assert self.process.stdout
         line = self.process.stdout.readline()
-        assert line, "the nodes have ended"
-        return json.loads(line)  # type: ignore[no-any-return]
+        assert line, "the nodes have exited"
+        return json.loads(line)
 
     def ask(self, node: str, op: str, **arguments: str) -> dict[str, Any]:
-        """What a node answers to a command."""
+        """Send a command such as "state" to a node, and return its reply."""
         assert self.process.stdin
         self.process.stdin.write(json.dumps({"node": node, "op": op, **arguments}) + "\n")
         self.process.stdin.flush()
-        return self._line()
+        return self._read_line()
 
     def members_known_to(self, node: str) -> dict[str, dict[str, Any]]:
-        """What a node knows of each member, by node_id."""
+        """Return a node's copy of each member, by node ID."""
         return {entry["node_id"]: entry for entry in self.ask(node, "state")["nodes"]}
 
+    def wait_for_first_round(self, node: str) -> None:
+        """Wait for the gossip round that a node starts right after it's ready, however long its interval is.
+
+        That round increments the node's heartbeat, and contacts any members that it has learned about by then. Call
+        this before you send the node anything, because incoming messages increment the heartbeat too.
+        """
+        wait_until_at_least(lambda: self.members_known_to(node)[node]["heartbeat"], 2)
+
     def stop(self) -> None:
-        """End the process."""
+        """Tell the process to exit, and wait until it has."""
         assert self.process.stdin
         assert self.process.stdout
         self.process.stdin.close()
@@ -137,12 +150,12 @@ class RunningNodes:
 def running_nodes(
     *nodes: dict[str, Any], command_prefix: Sequence[str] = (), stderr: int | None = None
 ) -> Iterator[RunningNodes]:
-    """Real nodes that run for a while: ``version`` and ``node_id`` are required, the rest has defaults.
+    """Run real nodes for the duration of the block. Each one's settings must include ``version`` and ``node_id``.
 
-    Each panic of a node is reported on ``stderr``, as ``subprocess`` has it.
+    ``stderr``: where panics are reported, as in ``subprocess.Popen``.
     """
-    plain = {"cluster_id": "test", "listen": "127.0.0.1:0", "interval": 50}
-    started = RunningNodes([{**plain, **node} for node in nodes], command_prefix, stderr)
+    defaults = {"cluster_id": "test", "listen": "127.0.0.1:0", "interval": 50}
+    started = RunningNodes([{**defaults, **node} for node in nodes], command_prefix, stderr)
     try:
         yield started
     finally:
@@ -150,31 +163,31 @@ def running_nodes(
 
 
 PORTS = range(20000, 32000)
-"""Below those that Linux gives to sockets that ask for any (``ip_local_port_range``): nobody else takes a free one."""
+"""These are below Linux's ephemeral ports, so the kernel won't give one to another socket before a test binds it."""
 
 _worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 _workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-_mine = PORTS[_worker::_workers]
-"""Tests that run at the same time take none of each other's."""
-_untried = iter(random.Random().sample(_mine, len(_mine)))
+_worker_ports = PORTS[_worker::_workers]
+"""Each pytest-xdist worker has its own share of the ports."""
+_untried = iter(random.Random().sample(_worker_ports, len(_worker_ports)))
 
 
 def free_port(host: str = "127.0.0.1") -> int:
-    """A UDP port that nobody uses now, and that was not given before."""
-    with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as made:
+    """Return a UDP port that isn't in use, and that hasn't been returned before."""
+    with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for port in _untried:
             with suppress(OSError):
-                made.bind((host, port))
+                sock.bind((host, port))
                 return port
     raise AssertionError("all ports are in use")
 
 
 def receive_queue_bytes(address: str) -> int:
-    """The bytes that wait in the UDP socket at an IPv4 address with a port, as Linux counts them. On this machine."""
+    """Return how many bytes are waiting in the local UDP socket at an IPv4 ``IP:PORT``. This only works on Linux."""
     host, _, port = address.rpartition(":")
-    place = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{int(port):04X}"
+    hex_address = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}:{int(port):04X}"
     for line in Path("/proc/thread-self/net/udp").read_text("utf-8").splitlines()[1:]:
         _, local, _, _, queues, *_ = line.split()
-        if local == place:
+        if local == hex_address:
             return int(queues.partition(":")[2], 16)
-    raise AssertionError(f"nobody listens at {address}")
+    raise AssertionError(f"nothing is listening at {address}")
