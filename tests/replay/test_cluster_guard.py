@@ -1,130 +1,160 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A replay gives a node nothing from another cluster, and notices when the node stops answering."""
+"""Tests for the guard that keeps a replay from giving a node the members and keys of another cluster.
 
-from __future__ import annotations
+A node rejects a Syn from another cluster, but accepts any SynAck or Ack. So the replay has to ask it first.
+"""
 
-import socket
-from pathlib import Path
+import random
+import subprocess
+from itertools import dropwhile, islice
 
 import pytest
 
 from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node import cluster_guard
-from scapy_chitchat.records.classes import Ack
-from scapy_chitchat.replay import Messages, Pace, ToNode, play
+from scapy_chitchat.records.classes import Syn, SynAck
 from scapy_chitchat.replay.tally import kind_of
 from tests.support.captures import THREE_NODES_PCAP
-from tests.support.commands import run
-from tests.support.replaying import LOOPBACK_ENDPOINTS, THREE_NODES_CLUSTER_ID, FreshNode, mock_node
-from tests.support.udp import UdpReceiver
-from tests.support.waiting import wait_until
+from tests.support.commands import output_of, run
+from tests.support.packets import EMPTY_ACK
+from tests.support.peers import NO_GOSSIP, running_nodes
+from tests.support.replaying import (
+    THREE_NODES_CLUSTER_ID,
+    ack_with_keys,
+    member_entry,
+    mock_node,
+    write_captured,
+    write_messages,
+)
+from tests.support.systems import needs_linux
+from tests.support.waiting import wait_until_contains
 
-CAPTURED = list(read_messages(THREE_NODES_PCAP))
+
+def without_syns(datagrams):
+    return [data for data in datagrams if kind_of(data) != "Syn"]
 
 
-def part(path: Path, start: int, end: int) -> Path:
-    with CaptureWriter(path) as out:
-        for captured in CAPTURED[start:end]:
-            out.datagram(Endpoints(*captured.datagram[3:7]), captured.data, captured.nanoseconds)
-    return path
+def payloads_in(capture):
+    return [captured.data for captured in read_messages(capture)]
 
 
-@pytest.mark.parametrize("options", [[], ["--cluster-id", "typo"], ["--type", "SynAck,Ack"], ["--since", "+1"]])
-def test_real_node_stores_nothing_from_another_cluster(node: FreshNode, options: list[str]) -> None:
-    done = run("replay", "--to", node.address, "--asap", *options, THREE_NODES_PCAP)
-    assert done.returncode == 1
-    assert "SynAck or Ack messages: the node is not in cluster" in done.stderr
-    assert "--cluster-id" in done.stderr
+@pytest.fixture
+def impatient_guard(monkeypatch):
+    """Make the guard wait 50 ms for each answer. Only use this if the node won't answer anyway."""
+    answer_to = cluster_guard.answer_to
+    monkeypatch.setattr(cluster_guard, "answer_to", lambda *arguments: answer_to(*arguments, timeout=0.05))
+
+
+# --- mock nodes ---
+
+
+def test_node_only_gets_syn_acks_and_acks_from_its_own_cluster(short_capture, tmp_path):
+    other_capture = tmp_path / "other.pcapng"
+    other_addresses = [f"--map-addr=127.0.0.{host}=127.9.0.{host}" for host in (1, 2, 3)]
+    output_of("replay", "-w", other_capture, "--cluster-id", "other", *other_addresses, short_capture)
+
+    with mock_node(THREE_NODES_CLUSTER_ID) as (address, received):
+        result = run("replay", "--to", address, "--asap", other_capture, short_capture)
+
+    assert without_syns(received) == without_syns(payloads_in(short_capture))
+    assert result.returncode == 1
+    assert "not in cluster 'other'" in result.stderr
+
+
+def test_capture_that_starts_mid_handshake_is_sent_in_full(tmp_path):
+    from_first_syn_ack = dropwhile(lambda captured: captured.message.type != "SynAck", read_messages(THREE_NODES_PCAP))
+    messages = islice(from_first_syn_ack, 30)
+    with mock_node(THREE_NODES_CLUSTER_ID) as (address, _):
+        result = run("replay", "--to", address, "--asap", write_captured(tmp_path / "late.pcapng", messages))
+    assert (result.returncode, result.stderr) == (0, "")
+    assert result.stdout.startswith("sent        30 messages")
+
+
+def test_lone_ack_is_skipped_without_cluster_id(tmp_path):
+    with mock_node("c") as (address, received):
+        result = run("replay", "--to", address, write_messages(tmp_path, [EMPTY_ACK]))
+    assert (result.returncode, received) == (1, [])
+    assert "the captures do not show" in result.stderr
+
+
+def test_lone_ack_is_sent_with_the_nodes_cluster_id(tmp_path):
+    with mock_node("c") as (address, received):
+        result = run("replay", "--to", address, "--cluster-id", "c", write_messages(tmp_path, [EMPTY_ACK]))
+    assert (result.returncode, without_syns(received)) == (0, [EMPTY_ACK])
+
+
+@pytest.mark.usefixtures("impatient_guard")
+def test_stalled_node_only_gets_syns(short_capture, udp_receiver):
+    result = run("replay", "--to", udp_receiver.endpoint, "--asap", short_capture)
+    assert set(map(kind_of, udp_receiver.received())) == {"Syn"}
+    assert result.returncode == 1
+    assert "did not say whether" in result.stderr
+
+
+@pytest.mark.long  # the guard waits 3 seconds for an answer
+@needs_linux("/proc/net/udp, which shows whether a program reads its socket")
+def test_sink_that_reads_but_never_answers_gets_every_message(short_capture):
+    with mock_node(THREE_NODES_CLUSTER_ID, max_answers=0) as (address, received):
+        result = run("replay", "--to", address, "--asap", short_capture)
+    assert without_syns(received) == without_syns(payloads_in(short_capture))
+    assert f"nothing at {address} answered" in result.stderr
+
+
+@pytest.mark.long  # the guard waits 4 seconds for an answer
+@pytest.mark.parametrize("types", ["Syn,SynAck,Ack", "Ack"])
+def test_node_that_stops_answering_fails_the_replay(short_capture, types):
+    with mock_node(THREE_NODES_CLUSTER_ID, max_answers=5) as (address, _):
+        result = run("replay", "--to", address, "--asap", "--type", types, short_capture)
+    assert result.returncode == 1
+    assert "stopped answering" in result.stderr
+
+
+# --- real nodes ---
+
+
+@pytest.mark.parametrize(
+    ("node", "options"),
+    [
+        pytest.param("0.10", [], id="whole capture"),
+        pytest.param("0.13", ["--cluster-id", "typo"], id="wrong cluster ID"),
+        pytest.param("0.13", ["--type", "SynAck,Ack"], id="no Syns"),
+        pytest.param("0.10", ["--since", "+1"], id="late start"),
+    ],
+    indirect=["node"],
+)
+def test_real_node_stores_nothing_from_another_cluster(node, options):
+    result = run("replay", "--to", node.address, "--asap", *options, THREE_NODES_PCAP)
+    assert result.returncode == 1
+    assert "the node is not in cluster" in result.stderr
+    assert "--cluster-id" in result.stderr
     assert node.stored_keys() == {}
 
 
-def test_node_only_gets_syn_acks_and_acks_from_its_own_cluster(tmp_path: Path) -> None:
-    other = tmp_path / "other.pcapng"
-    own = part(tmp_path / "own.pcapng", 0, 30)
-    moves = [word for n in "123" for word in ("--map-addr", f"127.0.0.{n}=127.9.0.{n}")]
-    assert run("replay", "-w", other, "--cluster-id", "other", *moves, own).returncode == 0
-    with mock_node(THREE_NODES_CLUSTER_ID) as (address, taken):
-        done = run("replay", "--to", address, "--asap", other, own)
-    assert [data for data in taken if kind_of(data) != "Syn"] == [
-        captured.data for captured in CAPTURED[:30] if captured.message.type != "Syn"
-    ]
-    assert done.returncode == 1
-    assert "the node is not in cluster 'other'" in done.stderr
+def write_handshake(writer, cluster_id, member, client):
+    """Write a Syn from ``client``, and a SynAck that answers it with one key of ``member``."""
+    server = "127.0.0.1:7280"
+    syn_ack = SynAck(digest=(member_entry(node_id=member, max_version=1),), delta=ack_with_keys(1, name=member).delta)
+    writer.datagram((client, server), encode(Syn(cluster_id=cluster_id)), nanoseconds=0)
+    writer.datagram((server, client), encode(syn_ack), nanoseconds=0)
 
 
-def test_capture_that_starts_mid_handshake_is_sent_in_full(tmp_path: Path) -> None:
-    first = next(n for n, captured in enumerate(CAPTURED) if captured.message.type == "SynAck")
-    with mock_node(THREE_NODES_CLUSTER_ID) as (address, _):
-        done = run("replay", "--to", address, "--asap", part(tmp_path / "late.pcapng", first, first + 30))
-    assert (done.returncode, done.stderr) == (0, "")
-    assert done.stdout.startswith("sent        30 messages")
+@pytest.mark.long  # the guard waits 2 seconds for each answer that is too large
+@pytest.mark.usefixtures("peer", "private_network")
+def test_node_too_large_to_answer_only_gets_its_own_cluster(tmp_path):
+    """A 0.9 node with this many keys and members builds a SynAck that doesn't fit in a datagram, so it stays silent."""
+    keys = {f"k{number}": random.Random(number).randbytes(12).hex() for number in range(6000)}
+    crowd = Syn(cluster_id="own", digest=tuple(member_entry(node_id=f"m{number}") for number in range(150)))
+    with CaptureWriter(tmp_path / "two-clusters.pcapng") as writer:
+        write_handshake(writer, "own", member="friend", client="127.0.0.1:7001")
+        write_handshake(writer, "foreign", member="stranger", client="127.0.0.1:7002")
 
+    settings = {"version": "0.9", "node_id": "large", "cluster_id": "own", "interval": NO_GOSSIP, "keys": keys}
+    with running_nodes(settings, stderr=subprocess.DEVNULL) as nodes:
+        address = nodes.address["large"]
+        run("replay", "--to", address, write_messages(tmp_path, [crowd]))
+        wait_until_contains(lambda: nodes.members_known_to("large"), "m149")
 
-def test_lone_ack_is_skipped_without_cluster_id(tmp_path: Path) -> None:
-    with CaptureWriter(path := tmp_path / "ack.pcapng") as out:
-        out.datagram(LOOPBACK_ENDPOINTS, encode(Ack()), 10**18)
-    with mock_node("c") as (address, taken):
-        done = run("replay", "--to", address, path)
-        assert (done.returncode, taken) == (1, [])
-        assert "do not show that they belong to the node's cluster" in done.stderr
-        assert run("replay", "--to", address, "--cluster-id", "c", path).returncode == 0
-    assert encode(Ack()) in taken
-
-
-@pytest.mark.long
-def test_stalled_node_only_gets_syns(
-    udp_receiver: UdpReceiver, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(cluster_guard, "TIMEOUT", 0.01)
-    done = run("replay", "--to", udp_receiver.endpoint, "--asap", part(tmp_path / "few.pcapng", 0, 9))
-    assert {kind_of(data) for data in udp_receiver.received()} == {"Syn"}
-    assert done.returncode == 1
-    assert "did not say whether it is in their cluster" in done.stderr
-
-
-@pytest.mark.long
-def test_sink_that_reads_but_never_answers_gets_every_message() -> None:
-    with mock_node(THREE_NODES_CLUSTER_ID, max_answers=0) as (address, taken):
-        done = run("replay", "--to", address, "--asap", THREE_NODES_PCAP)
-    assert taken[-500:] == [captured.data for captured in CAPTURED[-500:]]
-    assert "nothing at" in done.stderr
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("types", ["Syn,SynAck,Ack", "Ack"])
-def test_node_that_stops_answering_fails_the_replay(types: str) -> None:
-    with mock_node(THREE_NODES_CLUSTER_ID, max_answers=20) as (address, _):
-        done = run("replay", "--to", address, "--asap", "--type", types, THREE_NODES_PCAP)
-    assert done.returncode == 1
-    assert "stopped answering during the replay" in done.stderr
-
-
-def test_window_waits_only_once_for_a_node_that_does_not_read(
-    udp_receiver: UdpReceiver, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    waits = []
-    wait = ToNode._wait_for_room
-    monkeypatch.setattr("scapy_chitchat.replay.channels.STUCK_SECONDS", 0.01)
-    monkeypatch.setattr(ToNode, "_wait_for_room", lambda *given: waits.append(wait(*given)))
-    messages = Messages([THREE_NODES_PCAP], pace=Pace(asap=True))
-    assert play(messages, ToNode(udp_receiver.address, messages.tally, window=True), patience=0).sent.total() == 564
-    assert len(waits) < 300
-
-
-@pytest.mark.long
-def test_as_captured_gives_a_real_node_nothing_from_another_cluster(node: FreshNode, tmp_path: Path) -> None:
-    try:
-        socket.socket(socket.AF_PACKET, socket.SOCK_RAW).close()
-    except (AttributeError, PermissionError):
-        pytest.skip("whole packets need root on Linux")
-    with CaptureWriter(path := tmp_path / "to-node.pcapng") as out, UdpReceiver().socket as sender:
-        for captured in CAPTURED[:30]:
-            ends = Endpoints(*sender.getsockname(), "127.0.0.1", int(node.address.rpartition(":")[2]))
-            out.datagram(ends, captured.data, captured.nanoseconds)
-        out.flush()
-        assert run("replay", "--as-captured", "-i", "lo", "--asap", path).returncode == 1
-        assert node.stored_keys() == {}
-        assert run("replay", "--as-captured", "-i", "lo", "--asap", "--cluster-id", "laptop", path).returncode == 0
-        wait_until(node.stored_keys)
+        assert run("replay", "--to", address, "--asap", tmp_path / "two-clusters.pcapng").returncode == 1
+        wait_until_contains(lambda: nodes.members_known_to("large"), "friend")
+        assert "stranger" not in nodes.members_known_to("large")

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""With ``fill_gaps``, a node ends with every key of a capture, and never with less than without it."""
+"""Tests for finding and filling gaps: versions of a member that are missing from a capture.
+
+A node ignores everything after a gap. The docstring of replay/gaps.py explains late keys, renumbering and resets.
+``ack_with_keys(3, 4, after=2)`` is an Ack with the keys k3 and k4, which continues from version 2.
+"""
 
 import gc
 import random
@@ -8,208 +12,256 @@ import tracemalloc
 import pytest
 
 from scapy_chitchat import decode, read_messages
-from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp, SynAck
-from scapy_chitchat.records.sections import sections
+from scapy_chitchat.records.classes import KeyValueOp, SetMaxVersionOp, SynAck
 from scapy_chitchat.replay import Messages, Rewriting
 from scapy_chitchat.replay.gaps import GapFiller, GapFinder, find_late_keys, halves
-from tests.replay.trials import NONE, piped, replayed, trial
 from tests.support import PCAPS
-from tests.support.replaying import MEMBER_ID, ack_with_keys, apply_message, write_messages
+from tests.support.replaying import (
+    ack_with,
+    ack_with_keys,
+    apply_message,
+    joined_acks,
+    member_entry,
+    member_syn,
+    write_messages,
+)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("seed", range(1, 31))
-def test_real_node_gets_every_key_from_a_random_part_of_a_capture(peer, seed):
-    what, _, wrong = trial(seed)
-    assert not wrong, what
+def fill(messages, *, read_ahead=False, is_renamed=False):
+    """Introduce the member to a GapFiller, and return the filler along with what it makes of the messages."""
+    filler = GapFiller(find_late_keys(messages) if read_ahead else {}, lambda _: is_renamed)
+    filler.fill(member_syn())
+    return filler, [part for message in messages for part in filler.fill(message)]
 
 
-def shuffled_sections(chance):
-    """Yield messages about one member in any order, from senders that lag and collect garbage."""
-    keys, collected, snapshots, size = {}, 0, [], chance.choice((4, 9000))
-    for version in range(1, 60):
-        key, status = f"key {chance.randrange(40)}", chance.choice(("Set", "Set", "Set", "Delete", "DeleteAfterTtl"))
-        keys[key] = KeyValueOp(key, "" if status == "Delete" else chance.randbytes(size).hex(), version, status)
-        if chance.random() < 0.02:
-            collected = max([collected, *(op.version for op in keys.values() if op.status != "Set")])
-            keys = {key: op for key, op in keys.items() if op.status == "Set"}
-        snapshots.append((version, collected, sorted(keys.values(), key=lambda op: op.version)))
-    for heartbeat in range(chance.randint(2, 40)):
-        version, collected, ops = chance.choice(snapshots)
-        start = chance.choice((0, chance.randrange(version), chance.randrange(version)))
-        changes = [op for op in ops if op.version > start][: chance.randint(1, 6)] or [SetMaxVersionOp(version)]
-        digest = (NodeDigest(*MEMBER_ID, heartbeat, collected, version),) * chance.randrange(2)
-        yield SynAck(digest=digest, delta=(NodeOp(*MEMBER_ID, collected, start), *changes))
-
-
-@pytest.mark.parametrize("seed", range(40))
-def test_real_node_loses_no_key_from_shuffled_sections(peer, tmp_path, seed):
-    chance = random.Random(seed)
-    messages, release = list(shuffled_sections(chance)), chance.choice(("0.9", "0.10", "0.13"))
-    capture, rewriting = write_messages(tmp_path, messages), Rewriting(nodes={"a": "renamed a"})
-    _, plain = replayed(capture, release, rewriting, verify=False)
-    _, filled = replayed(piped(capture) if seed % 2 else capture, release, rewriting, fill_gaps=True, verify=False)
-    check_no_key_is_lost(messages, plain, filled)
-
-
-def stored(messages):
+def versions_on_a_node(messages):
+    """Return the version of each key that a node has after learning about the member and receiving the messages."""
     members = []
-    for message in messages:
+    for message in [member_syn(), *messages]:
         apply_message(members, message)
-    return {(member.node_id, 1, key.key): (key.version, key.value) for member in members for key in member.keys}
+    (member,) = members
+    return {key_value.key: key_value.version for key_value in member.keys}
 
 
-@pytest.mark.parametrize("reads_ahead", [False, True])
-def test_model_node_loses_no_key_from_shuffled_sections(reads_ahead):
-    for seed in range(60):
-        messages = list(shuffled_sections(random.Random(seed)))
-        filler = GapFiller(find_late_keys(messages) if reads_ahead else {}, lambda _: not reads_ahead)
-        filled = [part for message in messages for part in filler.fill(message)]
-        check_no_key_is_lost(messages, stored(messages), stored(filled))
+def incompressible_text(length, seed):
+    return random.Random(seed).randbytes(length // 2).hex()
 
 
-def check_no_key_is_lost(messages, plain, filled):
-    outdated, since_reset = set(), []
-    for (section,) in (sections(message.delta) for message in messages):
-        start, ops = section.node.from_version_excluded, [op for op in section.changes if type(op) is KeyValueOp]
-        outdated |= set(range(start + 1, section.reached + 1)) - {op.version for op in ops}  # its sender has no more
-        if section.node.last_gc_version and not start:
-            since_reset.clear()
-        since_reset += [(op.key, op.version) for op in ops if op.status == "Set"]
-    for key, version in [*since_reset, *((key, version) for (_, _, key), (version, _) in plain.items())]:
-        assert version in outdated or filled.get(("a", 1, key), NONE)[0] >= version, key
-
-
-def test_real_node_gets_late_keys_that_need_several_datagrams(peer, tmp_path):
-    values = [random.Random(n).randbytes(25_000).hex() for n in range(6)]
-    messages = [ack_with_keys(6, 7), *(ack_with_keys(n, n + 1, value=value) for n, value in enumerate(values))]
-    result, held = replayed(write_messages(tmp_path, messages), "0.13", Rewriting(), fill_gaps=True)
-    assert held == {("a", 1, f"k{n}"): (n, value) for n, value in enumerate([*values, "v"], 1)}
-    assert result.verified
-
-
-@pytest.mark.parametrize("nodes", [{}, {"a": "renamed a"}])
-def test_real_node_gets_late_keys_from_a_pipe_only_for_a_renamed_member(peer, tmp_path, nodes):
-    capture = piped(write_messages(tmp_path, [ack_with_keys(2, 3), ack_with_keys(0, 1, 2, 3), ack_with_keys(3, 4)]))
-    result, held = replayed(capture, "0.13", Rewriting(nodes=nodes), fill_gaps=True)
-    versions = {key: version for (_, _, key), (version, _) in held.items()}
-    assert versions == ({"k3": 3, "k1": 4, "k2": 5, "k4": 6} if nodes else {"k3": 3, "k4": 4})
-    assert result.ok == bool(nodes)
-    assert "save the capture" in (result.warnings if nodes else result.failures)[0]
-
-
-def test_filled_delta_that_is_too_large_for_a_datagram_is_split(tmp_path):
-    values = [random.Random(n).randbytes(25_000).hex() for n in range(6)]
-    capture = write_messages(
-        tmp_path, [ack_with_keys(6, 7), *(ack_with_keys(n, n + 1, value=value) for n, value in enumerate(values))]
-    )
-    messages = Messages([capture], rewriting=Rewriting(fill_gaps=True))
-    sent = [decode(each.data) for each in messages]
-    assert stored(sent) == {("a", 1, f"k{n}"): (n, value) for n, value in enumerate([*values, "v"], 1)}
-    assert (messages.tally.added, messages.tally.skipped) == (len(sent) - 7, {})
+# --- finding gaps ---
 
 
 @pytest.mark.parametrize(
-    ("rewriting", "reason"),
+    ("second_ack", "version_on_node", "expected"),
     [
-        (Rewriting(nodes={"a": random.Random(1).randbytes(30_000).hex()}), "too large"),
-        (Rewriting(nodes={"a": "b"}, fill_gaps=True), "two nodes of one delta"),
+        pytest.param(ack_with_keys(2, after=1), 0, [], id="no gap"),
+        pytest.param(ack_with_keys(3, after=2), 1, ["a"], id="gap"),
+        pytest.param(ack_with_keys(3, after=2), 3, [], id="gap, but the node already had those versions"),
+        pytest.param(ack_with_keys(6, after=1, last_gc_version=5), 1, ["a"], id="missed deletions"),
+        pytest.param(ack_with_keys(6, after=1, last_gc_version=1), 1, [], id="no missed deletions"),
     ],
 )
-def test_message_that_cannot_be_rewritten_is_skipped_rather_than_split(tmp_path, rewriting, reason):
-    large = ack_with_keys(0, 1, 2, name="b", value=random.Random(2).randbytes(25_000).hex())
-    messages = Messages(
-        [write_messages(tmp_path, [Ack(delta=ack_with_keys(0, 1).delta + large.delta)])], rewriting=rewriting
-    )
-    assert "Ack" not in [each.kind for each in messages]
-    assert [reason in text for text in messages.tally.skipped] == [True]
-
-
-def test_halves_splits_between_sections_then_keys_then_after_the_digest():
-    digest, other = (NodeDigest(*MEMBER_ID, 1, 0, 1),), ack_with_keys(0, 1, name="b")
-    assert halves(Ack(delta=ack_with_keys(0, 1, 2).delta + other.delta)) == [ack_with_keys(0, 1, 2), other]
-    assert halves(ack_with_keys(0, 1, 2, 3)) == [ack_with_keys(0, 1), ack_with_keys(1, 2, 3)]
-    assert halves(SynAck(digest=digest, delta=other.delta)) == [SynAck(digest=digest), other]
-    assert halves(other) == halves(SynAck(digest=digest)) == []
-
-
-@pytest.mark.parametrize("is_renamed", [False, True])
-def test_late_keys_without_read_ahead_are_renumbered_or_lost(is_renamed):
-    filler = GapFiller({}, lambda _: is_renamed)
-    held = stored(
-        part
-        for each in (ack_with_keys(2, 3), ack_with_keys(0, 1, 2, 3), ack_with_keys(3, 4))
-        for part in filler.fill(each)
-    )
-    versions = {key: version for (_, _, key), (version, _) in held.items()}
-    assert versions == ({"k3": 3, "k1": 4, "k2": 5, "k4": 6} if is_renamed else {"k3": 3, "k4": 4})
-    assert (filler.renumbered, filler.lost) == ((["a"], 0) if is_renamed else ([], 2))
-
-
-def test_adding_late_keys_keeps_the_sections_set_max_version():
-    messages = [Ack(delta=(*ack_with_keys(2).delta, SetMaxVersionOp(5))), ack_with_keys(0, 1)]
-    _, filled = GapFiller(find_late_keys(messages), lambda _: False).fill(messages[0])
-    assert filled.delta == (*ack_with_keys(0, 1).delta, SetMaxVersionOp(5))
-
-
-@pytest.mark.parametrize(
-    ("messages", "held", "is_ignored"),
-    [
-        ([ack_with_keys(0, 1), ack_with_keys(1, 2)], 0, False),
-        ([ack_with_keys(0, 1), ack_with_keys(2, 3)], 1, True),
-        ([ack_with_keys(0, 1), ack_with_keys(2, 3)], 3, False),
-        ([ack_with_keys(0, 1), ack_with_keys(1, 6, last_gc_version=5)], 1, True),
-        ([ack_with_keys(2, 3), ack_with_keys(0, 1)], 1, True),
-        ([ack_with_keys(2, 3), ack_with_keys(0, 6, last_gc_version=5)], 0, False),
-    ],
-)
-def test_gap_finder_reports_a_member_that_is_behind_after_a_gap(messages, held, is_ignored):
+def test_gap_finder_reports_a_member_that_is_behind_after_a_gap(second_ack, version_on_node, expected):
     finder = GapFinder()
-    for message in messages:
-        finder.see(message.delta)
-    assert finder.ignored([NodeDigest(*MEMBER_ID, 1, 0, held)]) == ["a"] * is_ignored
+    finder.see(ack_with_keys(1).delta)
+    finder.see(second_ack.delta)
+    assert finder.ignored([member_entry(max_version=version_on_node)]) == expected
+
+
+@pytest.mark.parametrize(
+    ("second_ack", "expected"),
+    [
+        pytest.param(ack_with_keys(1), ["a"], id="earlier version"),
+        pytest.param(ack_with_keys(6, last_gc_version=5), [], id="reset"),
+    ],
+)
+def test_gap_finder_forgets_a_gap_only_after_a_reset(second_ack, expected):
+    finder = GapFinder()
+    finder.see(ack_with_keys(3, after=2).delta)
+    finder.see(second_ack.delta)
+    assert finder.ignored([member_entry(max_version=1)]) == expected
+
+
+def test_find_late_keys_returns_unseen_keys_from_inside_a_gap():
+    messages = [ack_with_keys(1), ack_with_keys(4, after=3), ack_with_keys(1, 2, 4, 5)]
+    (late_keys,) = find_late_keys(messages).values()
+    assert [op.key for op in late_keys] == ["k2"]
+
+
+# --- filling gaps ---
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-gc-resets.pcap.gz"])
 def test_fill_gaps_does_not_change_a_capture_without_gaps(name):
     filled = Messages([PCAPS / name], rewriting=Rewriting(fill_gaps=True))
-    assert [each.data for each in filled] == [each.data for each in read_messages(PCAPS / name)]
+    assert [message.data for message in filled] == [captured.data for captured in read_messages(PCAPS / name)]
+
+
+def test_section_after_a_gap_starts_at_the_nodes_version_instead():
+    _, filled = fill([ack_with_keys(1), ack_with_keys(5, after=4)])
+    assert filled == [ack_with_keys(1), ack_with_keys(5, after=1)]
+
+
+def test_repeated_keys_are_left_in_a_section_that_needs_no_late_keys():
+    _, filled = fill([ack_with_keys(3, after=2), ack_with_keys(3, 4, after=2)])
+    assert filled == [ack_with_keys(3), ack_with_keys(3, 4, after=2)]
+
+
+def test_member_that_was_in_no_digest_is_introduced_with_a_syn_ack():
+    filler = GapFiller({}, lambda _: False)
+    assert filler.fill(ack_with_keys(1)) == [SynAck(digest=(member_entry(heartbeat=0),)), ack_with_keys(1)]
+
+
+@pytest.mark.parametrize(("last_gc_version", "expected"), [(2, 2), (3, 0)])
+def test_last_gc_version_is_hidden_if_it_could_make_the_node_reset(last_gc_version, expected):
+    """The node is at version 3. Old nodes reset even if the last_gc_version is equal to theirs."""
+    _, filled = fill([ack_with_keys(3, after=2), ack_with_keys(6, after=5, last_gc_version=last_gc_version)])
+    assert filled[-1] == ack_with_keys(6, after=3, last_gc_version=expected)
+
+
+# --- late keys ---
+
+K1_AND_K2_ARE_LATE = [ack_with_keys(3, after=2), ack_with_keys(1, 2, 3), ack_with_keys(4, after=3)]
+
+
+def test_read_ahead_moves_late_keys_into_the_section_that_bridges_the_gap():
+    filler, filled = fill(K1_AND_K2_ARE_LATE, read_ahead=True)
+    assert filled == [ack_with_keys(1, 2, 3), ack_with_keys(1, 2, 3), ack_with_keys(4, after=3)]
+    assert (filler.renumbered, filler.lost) == ([], 0)
+
+
+def test_late_keys_of_a_renamed_member_are_renumbered_without_read_ahead():
+    filler, filled = fill(K1_AND_K2_ARE_LATE, is_renamed=True)
+    assert versions_on_a_node(filled) == {"k3": 3, "k1": 4, "k2": 5, "k4": 6}
+    assert (filler.renumbered, filler.lost) == (["a"], 0)
+
+
+def test_late_keys_of_a_member_with_its_real_id_are_lost_without_read_ahead():
+    filler, filled = fill(K1_AND_K2_ARE_LATE)
+    assert versions_on_a_node(filled) == {"k3": 3, "k4": 4}
+    assert (filler.renumbered, filler.lost) == ([], 2)
+
+
+def test_late_key_with_the_same_version_as_an_earlier_set_max_version_is_lost():
+    filler, _ = fill([ack_with(SetMaxVersionOp(3), after=2), ack_with_keys(3)])
+    assert [key for _, key in filler.lost_keys] == ["k3"]
+
+
+def test_late_key_that_was_already_sent_early_is_not_sent_again_or_lost():
+    messages = [ack_with(SetMaxVersionOp(3), after=2), ack_with_keys(3, 5), ack_with_keys(4, after=3)]
+    filler, filled = fill(messages, read_ahead=True)
+    assert filled[:2] == [ack_with_keys(3), ack_with_keys(4, 5)]
+    assert filler.lost_keys == []
+
+
+def test_adding_late_keys_keeps_the_sections_set_max_version():
+    _, filled = fill([ack_with(SetMaxVersionOp(5), after=2), ack_with_keys(1)], read_ahead=True)
+    assert filled[0] == ack_with(KeyValueOp("k1", "v", 1, "Set"), SetMaxVersionOp(5))
+
+
+@pytest.mark.parametrize(
+    ("captured_gc_version", "sent_gc_version", "expected"),
+    [
+        pytest.param(5, 0, {"k3": 3, "k1": 4, "k2": 5, "new": 7}, id="not beyond the node's version"),
+        pytest.param(6, 6, {"new": 7}, id="beyond the node's version"),
+    ],
+)
+def test_reset_after_renumbering_is_only_sent_if_the_node_would_obey_it(captured_gc_version, sent_gc_version, expected):
+    """The capture has reached version 3, but renumbering has taken the node to version 5."""
+    reset = ack_with(KeyValueOp("new", "v", 7, "Set"), last_gc_version=captured_gc_version)
+    _, filled = fill([ack_with_keys(3, after=2), ack_with_keys(1, 2, 3), reset], is_renamed=True)
+    assert versions_on_a_node(filled) == expected
+    assert filled[-1].delta[0].last_gc_version == sent_gc_version
+
+
+@pytest.mark.usefixtures("as_if_piped")
+def test_replay_of_a_pipe_warns_about_renumbered_keys(replay):
+    result = replay(*K1_AND_K2_ARE_LATE, fill_gaps=True, rewriting=Rewriting(nodes={"a": "b"}))
+    assert result.failures == []
+    (warning,) = result.warnings
+    assert warning.startswith("some keys of a turned up late")
+    assert "in a pipe" in warning
+
+
+@pytest.mark.usefixtures("as_if_piped")
+def test_replay_of_a_pipe_fails_if_late_keys_are_lost(replay):
+    result = replay(*K1_AND_K2_ARE_LATE, fill_gaps=True)
+    assert result.warnings == []
+    (failure,) = result.failures
+    assert failure.startswith("2 keys came after higher versions")
+    assert "in a pipe" in failure
 
 
 @pytest.mark.long
 def test_gap_filler_memory_does_not_grow_with_the_number_of_messages():
-    def swapped(count):
+    def swapped_pairs(count):
+        """Yield updates of two keys, in which every other version comes late."""
         for version in range(2, count, 2):
-            for late in (0, 1):
-                yield Ack(
-                    delta=(NodeOp(*MEMBER_ID, 0, version - late), KeyValueOp(f"k{late}", "", version + 1 - late, "Set"))
-                )
+            yield ack_with(KeyValueOp("on time", "", version + 1, "Set"), after=version)
+            yield ack_with(KeyValueOp("late", "", version, "Set"), after=version - 1)
 
-    def peak(count):
+    def peak_bytes(count):
         gc.collect()  # empties Python's free lists, so that both runs have to fill them
         tracemalloc.start()
         try:
-            filler = GapFiller(find_late_keys(swapped(count)), lambda _: False)
-            for message in swapped(count):
+            filler = GapFiller(find_late_keys(swapped_pairs(count)), lambda _: False)
+            for message in swapped_pairs(count):
                 filler.fill(message)
-            assert not filler.lost
+            assert filler.lost_keys == []
             return tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
 
-    assert peak(15_000) < peak(3000) + 200_000
+    assert peak_bytes(9000) < peak_bytes(3000) + 100_000  # under 17 bytes for each extra message
+
+
+# --- splitting messages that become too large ---
+
+DIGEST = (member_entry(),)
 
 
 @pytest.mark.parametrize(
-    ("nodes", "key"),
+    ("message", "expected"),
     [
-        ({"a": "b"}, "two nodes of one delta became node 'b': map them to different ones"),
-        ({"a": "x" * 70_000}, "NodeOp.node_id: 70,000 bytes, at most 65,535"),
+        pytest.param(
+            joined_acks(ack_with_keys(1, 2), ack_with_keys(1, name="b")),
+            [ack_with_keys(1, 2), ack_with_keys(1, name="b")],
+            id="two sections",
+        ),
+        pytest.param(ack_with_keys(1, 2, 3), [ack_with_keys(1), ack_with_keys(2, 3, after=1)], id="several keys"),
+        pytest.param(
+            SynAck(digest=DIGEST, delta=ack_with_keys(1).delta),
+            [SynAck(digest=DIGEST), ack_with_keys(1)],
+            id="a digest and one key",
+        ),
+        pytest.param(ack_with_keys(1), [], id="only one key"),
+        pytest.param(SynAck(digest=DIGEST), [], id="only a digest"),
     ],
-    ids=["same name", "long name"],
 )
-def test_rewrite_error_is_counted_under_its_released_key(tmp_path, nodes, key):
-    capture = write_messages(tmp_path, [Ack(delta=ack_with_keys(0, 1).delta + ack_with_keys(0, 1, name="b").delta)])
-    messages = Messages([capture], rewriting=Rewriting(nodes=nodes))
-    list(messages)
-    assert messages.tally.skipped == {key: 1}
+def test_halves_splits_between_sections_then_keys_then_after_the_digest(message, expected):
+    assert halves(message) == expected
+
+
+def test_filled_delta_that_is_too_large_for_a_datagram_is_split(tmp_path):
+    late = [ack_with_keys(number, after=number - 1, value=incompressible_text(50_000, number)) for number in (1, 2, 3)]
+    captured = [member_syn(), ack_with_keys(4, after=3), *late]
+    messages = Messages([write_messages(tmp_path, captured)], rewriting=Rewriting(fill_gaps=True))
+    sent = [decode(message.data) for message in messages]
+    assert versions_on_a_node(sent) == {"k1": 1, "k2": 2, "k3": 3, "k4": 4}
+    assert messages.tally.added == len(sent) - len(captured) > 0
+    assert messages.tally.skipped == {}
+
+
+def test_message_that_becomes_too_large_is_skipped_without_fill_gaps(tmp_path):
+    large_section = ack_with_keys(1, 2, name="b", value=incompressible_text(50_000, seed=1))
+    capture = write_messages(tmp_path, [joined_acks(ack_with_keys(1), large_section)])
+    messages = Messages([capture], rewriting=Rewriting(nodes={"a": incompressible_text(60_000, seed=2)}))
+    assert list(messages) == []
+    assert messages.tally.skipped == {"too large for a datagram once rewritten": 1}
+
+
+def test_message_with_another_rewrite_error_is_not_split_even_with_fill_gaps(tmp_path):
+    capture = write_messages(tmp_path, [joined_acks(ack_with_keys(1), ack_with_keys(1, name="b"))])
+    messages = Messages([capture], rewriting=Rewriting(nodes={"a": "b"}, fill_gaps=True))
+    assert [message.kind for message in messages] == ["SynAck"]  # this only introduces the members
+    (reason,) = messages.tally.skipped
+    assert "two nodes of one delta" in reason

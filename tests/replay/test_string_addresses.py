@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Checks that the replay API takes addresses as "host:port" strings, as the Python reference says."""
+"""Tests that the replay API accepts addresses as "host:port" strings, as the Python reference promises."""
 
 import pytest
 
@@ -15,7 +15,7 @@ def capture_path(tmp_path):
     """A capture with one BadCluster message."""
     path = tmp_path / "in.pcapng"
     with CaptureWriter(path) as writer:
-        writer.datagram((SOURCE, DESTINATION), encode(BadClusterRecord()), 10**18)
+        writer.datagram((SOURCE, DESTINATION), encode(BadClusterRecord()), nanoseconds=0)
     return path
 
 
