@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Which keys and values count as hosts and are moved to loopback, and which stay as they are."""
+"""Tests for finding host names and IP addresses in key-values, and for replacing them with loopback hosts.
+
+A node's application may connect to the hosts in a value, so the fuzzer replaces them and replay warns about them.
+Whether something counts as a host can depend on its key, or on its field name if it's inside a JSON value.
+"""
 
 from __future__ import annotations
 
@@ -54,6 +58,7 @@ HOSTS = [
     ("mac_address", "mac-mini.local", "localhost"),
     ("email_address", "smtp.example.com", "localhost"),
 ]
+"""A key, a value that contains a host, and the same value with a loopback host."""
 
 NOT_HOSTS = [
     ("mem_per_host", "16GiB"),
@@ -91,24 +96,26 @@ NOT_HOSTS = [
     ("version", "1.2.3:4000"),
     ("shard", "logs:01JX:source:123456789:1,2"),
 ]
+"""Keys and values that resemble hosts, but that must be left alone."""
 
 
 def in_json(name: str, value: str) -> str:
+    """Return a JSON object that has this field between two harmless ones."""
     return json.dumps({"cores": 4, name: value, "zone": "a"}, ensure_ascii=False)
 
 
-@pytest.mark.parametrize(("key", "value", "moved"), HOSTS)
-def test_to_loopback_replaces_a_host(key: str, value: str, moved: str) -> None:
-    assert to_loopback(key, value) == (key, moved)
-    assert to_loopback("meta", in_json(key, value)) == ("meta", in_json(key, moved))
+@pytest.mark.parametrize(("key", "value", "replaced"), HOSTS)
+def test_to_loopback_replaces_a_host(key: str, value: str, replaced: str) -> None:
+    assert to_loopback(key, value) == (key, replaced)
+    assert to_loopback("meta", in_json(key, value)) == ("meta", in_json(key, replaced))
 
 
-@pytest.mark.parametrize(("key", "value", "moved"), HOSTS)
-def test_has_other_host_is_true_until_the_host_is_replaced(key: str, value: str, moved: str) -> None:
+@pytest.mark.parametrize(("key", "value", "replaced"), HOSTS)
+def test_has_other_host_is_true_until_the_host_is_replaced(key: str, value: str, replaced: str) -> None:
     assert may_have_host(in_json(key, value).encode())
     assert has_other_host("meta", in_json(key, value))
-    assert not has_other_host("meta", in_json(key, moved))
-    assert not has_other_host(key, moved)
+    assert not has_other_host("meta", in_json(key, replaced))
+    assert not has_other_host(key, replaced)
 
 
 def test_has_other_host_ignores_a_bare_word_but_not_a_name_with_a_port() -> None:
@@ -123,12 +130,13 @@ def test_value_that_is_not_a_host_is_left_alone(key: str, value: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "moved"),
+    ("value", "replaced"),
     [
         ('{"pci_address":"0000:c5:00.0"}', '{"pci_address":"localhost:c5:00.0"}'),
         ("cpu:4000", "localhost:4000"),
         ("3f4e5a6b7c8d:7281", "3f4e5a6b7c8d:7281"),
     ],
 )
-def test_to_loopback_with_lookalikes_keeps_the_released_rules(value: str, moved: str) -> None:
-    assert to_loopback("k", value, lookalikes=True) == ("k", moved)
+def test_to_loopback_with_lookalikes_keeps_the_released_rules(value: str, replaced: str) -> None:
+    """These results are wrong, but ``fuzz generate`` must keep writing the same cases for the same seed."""
+    assert to_loopback("k", value, lookalikes=True) == ("k", replaced)

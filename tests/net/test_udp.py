@@ -1,82 +1,85 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Sockets to a node: unlucky port numbers, and closed ports."""
+"""Tests for the UDP sockets that talk to a node: unlucky port numbers, and the errors that closed ports cause."""
 
 import socket
-import subprocess
-import sys
 from contextlib import closing
+from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
 from scapy_chitchat.fuzz.targets.prober import learn_cluster_id
 from scapy_chitchat.fuzz.targets.target import Target
-from scapy_chitchat.net.udp import udp_socket
-from scapy_chitchat.records.classes import Syn
-from scapy_chitchat.records.codec import encode
-from scapy_chitchat.replay.channels import ToNode
-from scapy_chitchat.replay.tally import Tally
-from tests.support.namespaces import namespace
+from scapy_chitchat.net.udp import connected_to, udp_socket
+from scapy_chitchat.replay import Tally, ToNode
+from tests.support.packets import syn_bytes
 
-FEW_PORTS = """
-import socket
-from scapy_chitchat.net.udp import connected_to
 
-open("/proc/sys/net/ipv4/ip_local_port_range", "w").write("40000 40003")
-for host in "127.0.0.1", "::1":
-    place = socket.getaddrinfo(host, 40002)[0][4]
-    naive = 0
+def connect_naively(address):
+    sock = socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_DGRAM)
+    sock.connect(address)
+    return sock
+
+
+def own_ports(connect, address):
+    """Connect to an address 100 times, and return the local ports that the sockets got."""
+    ports = set()
     for _ in range(100):
-        with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as made:
-            made.connect(place)
-            naive += made.getsockname() == place
-    ours = 0
-    for _ in range(100):
-        with connected_to(place) as made:
-            assert made.getpeername() == place
-            ours += made.getsockname() == place
-    print(naive > 0, ours)
-"""
+        with connect(address) as sock:
+            assert sock.getpeername() == address
+            ports.add(sock.getsockname()[1])
+    return ports
 
 
-@pytest.mark.usefixtures("namespaces")
-def test_connected_to_never_connects_a_socket_to_itself() -> None:
-    with namespace("few-ports") as command_prefix:
-        done = subprocess.run(
-            [*command_prefix, sys.executable, "-c", FEW_PORTS], capture_output=True, text=True, check=True, timeout=60
-        )
-    assert done.stdout == "True 0\nTrue 0\n"
+@pytest.mark.usefixtures("private_network")
+@pytest.mark.parametrize("address", [("127.0.0.1", 40002), ("::1", 40002, 0, 0)], ids=["IPv4", "IPv6"])
+def test_connected_to_never_connects_a_socket_to_itself(address):
+    """If nothing is listening at a port, the kernel may pick it as the socket's own. With four ports, it often does."""
+    Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("40000 40003", "ascii")  # only affects this namespace
+    assert 40002 in own_ports(connect_naively, address)
+    assert 40002 not in own_ports(connected_to, address)
+
+
+# --- closed ports, simulated by replacing the methods of sockets ---
+
+closed_port_errors = pytest.mark.parametrize(
+    "error", [pytest.param(ConnectionRefusedError, id="Unix"), pytest.param(ConnectionResetError, id="Windows")]
+)
+
+
+def fail_once(monkeypatch, method, error, *, then):
+    mock = Mock(side_effect=[error, then])
+    monkeypatch.setattr(socket.socket, method, mock)
+    return mock
 
 
 @pytest.mark.parametrize("method", ["recv", "recvfrom", "send", "sendto"])
-def test_udp_socket_turns_connection_reset_into_connection_refused(
-    monkeypatch: pytest.MonkeyPatch, method: str
-) -> None:
+def test_udp_socket_turns_connection_reset_into_connection_refused(monkeypatch, method):
     monkeypatch.setattr(socket.socket, method, Mock(side_effect=ConnectionResetError))
-    with udp_socket(socket.AF_INET) as opened, pytest.raises(ConnectionRefusedError):
-        getattr(opened, method)()
+    with udp_socket(socket.AF_INET) as sock, pytest.raises(ConnectionRefusedError):
+        getattr(sock, method)()
 
 
-@pytest.mark.parametrize("error", [ConnectionRefusedError, ConnectionResetError])
-def test_fuzzer_sends_again_after_a_closed_port_error(monkeypatch: pytest.MonkeyPatch, error: type[OSError]) -> None:
-    def fail_once(method: str, then: object) -> Mock:
-        monkeypatch.setattr(socket.socket, method, mock := Mock(side_effect=[error, then]))
-        return mock
+@closed_port_errors
+def test_fuzzer_sends_again_after_a_closed_port_error(monkeypatch, udp_receiver, error):
+    send = fail_once(monkeypatch, "send", error, then=1)
+    fail_once(monkeypatch, "recv", error, then=BlockingIOError)
+    with closing(Target(udp_receiver.address)) as target:
+        target.send([b"x"])
+    assert send.call_count == 2
 
-    with udp_socket(socket.AF_INET) as node:
-        node.bind(("127.0.0.1", 0))
-        address = node.getsockname()
-        sent, _ = fail_once("send", 1), fail_once("recv", BlockingIOError)
-        with closing(Target(address)) as target:
-            target.send([b"x"])
-        assert sent.call_count == 2
 
-        fail_once("recv", BlockingIOError)
-        channel = ToNode(address, Tally())
-        channel.wait(0)
-        channel.finish(0)
-        assert channel.tally.nobody == 1
+@closed_port_errors
+def test_learn_cluster_id_keeps_listening_after_a_closed_port_error(monkeypatch, udp_receiver, error):
+    fail_once(monkeypatch, "sendto", error, then=1)
+    fail_once(monkeypatch, "recv", error, then=syn_bytes("c"))
+    assert learn_cluster_id(udp_receiver.address, udp_receiver.address) == "c"
 
-        fail_once("sendto", 1)
-        fail_once("recv", encode(Syn(0, cluster_id="c", digest=())))
-        assert learn_cluster_id(address, address) == "c"
+
+@closed_port_errors
+def test_replay_counts_a_closed_port_error_instead_of_raising_it(monkeypatch, udp_receiver, error):
+    fail_once(monkeypatch, "recv", error, then=BlockingIOError)
+    channel = ToNode(udp_receiver.address, Tally())
+    channel.wait(0)
+    channel.finish(patience=0)
+    assert channel.tally.nobody == 1

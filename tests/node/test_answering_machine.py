@@ -1,252 +1,285 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The answering machine: real nodes list its members, and nothing that comes ends it."""
-
-from __future__ import annotations
+"""Tests for ``ChitchatNode_am``, the Scapy answering machine that answers Syns on behalf of a simulated cluster."""
 
 import json
 import logging
-import os
+import random
 import socket
 import time
-from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
-from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import zstandard
 from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.l2 import CookedLinux, Ether
-from scapy.packet import Packet, Raw
 from scapy.supersocket import SuperSocket
 
-from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, decode, layers
+from scapy_chitchat import (
+    Block,
+    Chitchat,
+    ChitchatBadCluster,
+    ChitchatSyn,
+    ChitchatSynAck,
+    KeyValueOp,
+    NodeDigest,
+    NodeOp,
+    SetMaxVersionOp,
+    decode,
+)
 from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
-from scapy_chitchat.records import classes
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
+from tests.support.packets import EMPTY_ACK, syn_bytes, syn_layers
 from tests.support.peers import free_port, running_nodes
 from tests.support.systems import IS_WINE
-from tests.support.typed_messages import expect_type
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
 
-def ghosts(address: str = "127.0.0.1:7280", size: int = 1) -> dict[str, Any]:
-    """A made-up cluster of three, as JSON has it."""
-    return {
-        "cluster_id": "test",
-        "members": [
-            {
-                "node_id": f"ghost-{number}",
-                "gossip_advertise_addr": address,
-                "generation_id": 7,
-                "key_values": {"first": os.urandom(size).hex()[:size], "second": str(number)},
-            }
+def cluster_of(*members):
+    """Return the description of a cluster. Each dict has the fields in which a member differs from the defaults."""
+    defaults = {"node_id": "n", "gossip_advertise_addr": "127.0.0.1:7280"}
+    return {"cluster_id": "test", "members": [defaults | member for member in members]}
+
+
+def three_members(address="127.0.0.1:7280", first_value="v"):
+    """Return a cluster whose members all have the same address, and the keys "first" and "second"."""
+    common = {"gossip_advertise_addr": address, "generation_id": 7}
+    return cluster_of(
+        *(
+            common | {"node_id": f"sim-{number}", "key_values": {"first": first_value, "second": str(number)}}
             for number in range(3)
-        ],
-    }
+        )
+    )
+
+
+def random_text(length):
+    return random.Random(length).randbytes(length // 2).hex()
+
+
+def request(message=None, *, src="127.0.0.9", dst="127.0.0.1", sport=4000):
+    return IP(src=src, dst=dst) / UDP(sport=sport, dport=7280) / (message or syn_layers("test"))
+
+
+def syn_ack_from(machine, *digest):
+    return machine.make_reply(request(syn_layers("test", digest)))[ChitchatSynAck]
+
+
+@pytest.fixture
+def machine():
+    return ChitchatNode_am(cluster=three_members(), verbose=False)
 
 
 @contextmanager
-def answering(machine: ChitchatNode_am) -> Iterator[None]:
+def answering(machine):
     sniffer = machine.bg()
-    wait_until(lambda: getattr(sniffer, "stop_cb", None) is not None)
+    wait_until(lambda: getattr(sniffer, "stop_cb", None))  # until then, Scapy can't stop it
     try:
         yield
     finally:
         sniffer.stop()
 
 
-def lists_the_ghosts(address: str, **node: Any) -> None:
-    """Whether a real node that has the machine as its seed lists its members, alive and with their keys."""
-    listen = f"{address.rpartition(':')[0]}:0"
-    with running_nodes({"version": "0.13", "node_id": "real", "listen": listen, "seeds": [address], **node}) as nodes:
-        expected = {"real", "ghost-0", "ghost-1", "ghost-2"}
-        wait_until_equal(lambda: {each["node_id"] for each in nodes.ask("real", "state")["live"]}, expected)
-        known = nodes.members_known_to("real")
-        assert [each["value"] for each in known["ghost-2"]["key_values"]][1] == "2"
-        assert known["ghost-1"]["generation_id"] == 7
+# --- describing the cluster ---
 
 
-@pytest.mark.usefixtures("peer")
-@pytest.mark.parametrize(
-    ("version", "protocol", "host"),
-    [("0.13", 1, "127.0.0.1"), ("0.13", 0, "127.0.0.1"), ("0.10", 0, "127.0.0.1"), ("0.13", 1, "[::1]")],
-)
-def test_real_node_learns_the_members_through_a_gossip_socket(version: str, protocol: int, host: str) -> None:
-    with GossipSocket(f"{host}:0") as opened:
-        listening: Any = opened
-        address = f"{host}:{listening.ins.getsockname()[1]}"
-        described = json.dumps(ghosts(address, 1000))
-        with answering(ChitchatNode_am(cluster=described, opened_socket=listening, verbose=False)):
-            lists_the_ghosts(address, version=version, protocol=protocol)
-
-
-@pytest.mark.usefixtures("peer", "private_network")
-@pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
-def test_real_node_learns_the_members_through_raw_packets(host: str) -> None:
-    address = f"{host}:{free_port(host.strip('[]'))}"
-    described = ghosts(address, 3000)  # which goes out in fragments
-    with answering(ChitchatNode_am(cluster=described, iface="lo", verbose=False)):
-        lists_the_ghosts(address)
-
-
-def test_cluster_can_be_loaded_from_a_json_file(tmp_path: Path) -> None:
+def test_cluster_can_be_loaded_from_a_json_file(tmp_path):
     path = tmp_path / "cluster.json"
-    path.write_text(json.dumps(ghosts()))
-    assert ChitchatNode_am(cluster=path).cluster.members[2].keys[1].value == "2"
+    path.write_text(json.dumps(three_members()), "utf-8")
+    assert ChitchatNode_am(cluster=path).cluster == ChitchatNode_am(cluster=three_members()).cluster
+
+
+def test_cluster_without_a_cluster_id_raises_value_error():
     with pytest.raises(ValueError, match="cluster_id"):
         ChitchatNode_am(cluster="{}")
 
 
-def test_members_with_remote_addresses_need_allow_remote() -> None:
-    """What probe tells of a real cluster can be described here, and a node that heard it would join that cluster."""
-    with pytest.raises(ValueError, match="'ghost-0' has a non-loopback address"):
-        ChitchatNode_am(cluster=ghosts("192.0.2.1:7280"))
-    assert ChitchatNode_am(cluster=ghosts("192.0.2.1:7280"), allow_remote=True).cluster.members
+def test_members_with_remote_addresses_need_allow_remote():
+    """The description could come from probing a real cluster. A node that heard about its members would join it."""
+    cluster = three_members("192.0.2.1:7280")
+    with pytest.raises(ValueError, match="'sim-0' has a non-loopback address"):
+        ChitchatNode_am(cluster=cluster)
+    assert len(ChitchatNode_am(cluster=cluster, allow_remote=True).cluster.members) == 3
 
 
-def machine_and_syn(**fields: Any) -> tuple[ChitchatNode_am, Any]:
-    machine = ChitchatNode_am(cluster=ghosts(), verbose=False)
-    return machine, IP(src="127.0.0.9") / UDP(dport=7280) / Chitchat() / ChitchatSyn(**fields)
+# --- which packets are answered ---
 
 
-def test_reply_has_only_the_keys_that_the_sender_is_missing() -> None:
-    known = [NodeDigest(node_id=f"ghost-{number}", generation_id=7, max_version=number) for number in range(3)]
-    machine, request = machine_and_syn(cluster_id="test", digest=known)
-    reply = machine.make_reply(request)
-    assert (reply[UDP].dport, reply.dst) == (request[UDP].sport, "127.0.0.9")
-    sections = [(op.node_id, op.from_version_excluded) for op in reply[ChitchatSynAck].delta if isinstance(op, NodeOp)]
-    assert sections == [("ghost-0", 0), ("ghost-1", 1)]
-    keys = [op.key for op in reply[ChitchatSynAck].delta if isinstance(op, KeyValueOp)]
-    assert keys == ["first", "second", "second"]
-    heartbeats = [entry.heartbeat for entry in reply[ChitchatSynAck].digest]
-    again = [entry.heartbeat for entry in machine.make_reply(request)[ChitchatSynAck].digest]
-    assert again == [each + 1 for each in heartbeats]
+def test_is_request_accepts_a_local_syn_to_a_member(machine):
+    assert machine.is_request(request())
 
 
-def delta_for(known: NodeDigest, **member: Any) -> list[str]:
-    """What a made-up member's section of an answer is, for somebody who knows it as far as this."""
-    described = {"node_id": "n", "gossip_advertise_addr": "127.0.0.1:7280", **member}
-    machine = ChitchatNode_am(cluster={"cluster_id": "c", "members": [described]})
-    request = IP() / UDP(dport=7280) / Chitchat() / ChitchatSyn(cluster_id="c", digest=[known])
-    return [op.command() for op in machine.make_reply(request)[ChitchatSynAck].delta]
+def test_is_request_ignores_a_syn_to_another_address(machine):
+    assert not machine.is_request(request(dst="127.0.0.5"))
 
 
-def test_sender_that_missed_garbage_collection_gets_a_reset() -> None:
-    (node, key) = delta_for(
-        NodeDigest(node_id="n", generation_id=1, max_version=3),
-        last_gc_version=5,
-        key_values=[{"key": "k", "value": "v", "version": 9}],
-    )
-    assert "last_gc_version=5, from_version_excluded=0" in node
-    assert "version=9" in key
+def test_is_request_ignores_other_message_types(machine):
+    assert not machine.is_request(request(EMPTY_ACK))
 
 
-def test_member_without_keys_is_sent_with_set_max_version() -> None:
-    (_, op) = delta_for(NodeDigest(node_id="n", generation_id=1, max_version=3), max_version=7)
-    assert op.startswith("SetMaxVersionOp(")
-    assert "max_version=7" in op
-    assert delta_for(NodeDigest(node_id="n", generation_id=1, max_version=7), max_version=7) == []
+@pytest.mark.parametrize("allow_remote", [False, True])
+def test_is_request_accepts_a_syn_from_another_machine_only_with_allow_remote(allow_remote):
+    machine = ChitchatNode_am(cluster=three_members(), allow_remote=allow_remote)
+    assert machine.is_request(request(src="192.0.2.1")) is allow_remote
 
 
-def test_syn_from_another_cluster_gets_bad_cluster() -> None:
-    machine, request = machine_and_syn(cluster_id="other")
-    assert layers.ChitchatBadCluster in machine.make_reply(request)
+# --- replies ---
 
 
-def test_is_request_accepts_a_local_syn_to_a_member() -> None:
-    machine, request = machine_and_syn(cluster_id="test")
-    assert machine.is_request(request)
-    for change in ({"dst": "127.0.0.5"}, {"src": "192.0.2.1"}):
-        ends = {"src": "127.0.0.9", "dst": "127.0.0.1", **change}
-        other = IP(src=ends["src"], dst=ends["dst"]) / request[UDP].copy()
-        assert not machine.is_request(other)
-    assert not machine.is_request(IP() / UDP(dport=7280) / Chitchat() / layers.ChitchatAck())
-    remote = ChitchatNode_am(cluster=ghosts(), allow_remote=True)
-    assert remote.is_request(IP(src="192.0.2.1", dst="127.0.0.1") / request[UDP].copy())
+def test_reply_goes_back_to_the_senders_address_and_port(machine):
+    reply = machine.make_reply(request(src="127.0.0.9", sport=4000))
+    assert (reply[IP].dst, reply[UDP].dport) == ("127.0.0.9", 4000)
 
 
-def test_machine_keeps_answering_after_hostile_datagrams(caplog: pytest.LogCaptureFixture) -> None:
-    """A sender without a port, and what takes long to look at; then somebody else gets an answer."""
-    caplog.set_level(logging.WARNING, logger="scapy")  # which a command's test may have hushed
-    bomb = syn_of_many_members(400_000)
-    assert len(bomb) < 65_507
-    with GossipSocket("127.0.0.1:0") as opened:
-        listening: Any = opened
-        machine = ChitchatNode_am(cluster=ghosts(), opened_socket=listening, verbose=False)
-        machine.reply(IP(src="127.0.0.9", dst="127.0.0.1") / UDP(sport=0, dport=7280) / Raw(SYN))
-        assert "no answer to 127.0.0.9:0" in caplog.text or IS_WINE  # which sends even to port 0
-        with answering(machine), udp_socket(socket.AF_INET) as asking:
-            asking.connect(listening.ins.getsockname())
-            for data in (bomb, b"\x53\xb0", b"", SYN):
-                asking.send(data)
-            asking.settimeout(TIMEOUT)
-            assert expect_type(classes.SynAck, decode(asking.recv(65536))).digest
+def test_reply_has_only_the_keys_that_the_sender_is_missing(machine):
+    digest = [NodeDigest(node_id=f"sim-{version}", generation_id=7, max_version=version) for version in (0, 1, 2)]
+    delta = syn_ack_from(machine, *digest).delta
+    starts = {op.node_id: op.from_version_excluded for op in delta if isinstance(op, NodeOp)}
+    assert starts == {"sim-0": 0, "sim-1": 1}
+    assert [op.key for op in delta if isinstance(op, KeyValueOp)] == ["first", "second", "second"]
 
 
-def test_datagrams_from_a_gossip_socket_are_not_dissected() -> None:
-    """Which takes 20 s for 65 KB."""
-    with GossipSocket("127.0.0.1:0") as opened, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asking:
-        listening: Any = opened
-        asking.sendto(SYN, listening.ins.getsockname())
-        received = listening.recv()
-    session: Any = ChitchatNode_am.sniff_options["session"]
-    given = session().process(received)
-    assert given is not None
-    assert Chitchat not in received
-    assert Chitchat not in given
-    assert bytes(given[UDP].payload) == SYN
+def test_each_syn_increments_all_heartbeats_up_to_the_maximum():
+    cluster = cluster_of({"node_id": "a", "heartbeat": 5}, {"node_id": "b", "heartbeat": MAX_U64})
+    machine = ChitchatNode_am(cluster=cluster)
+    assert [entry.heartbeat for entry in syn_ack_from(machine).digest] == [6, MAX_U64]
+    assert [entry.heartbeat for entry in syn_ack_from(machine).digest] == [7, MAX_U64]
 
 
-class Frames(SuperSocket):
-    """An interface on which these packets come, one by one."""
-
-    def __init__(self, *packets: Packet) -> None:
-        self.packets = list(packets)
-
-    def recv_raw(self, x: int = 65535) -> Any:
-        """As sockets of Scapy give them."""
-        packet = self.packets.pop(0)
-        return type(packet), bytes(packet), None
+def test_sender_that_missed_garbage_collection_gets_a_reset():
+    cluster = cluster_of({"last_gc_version": 5, "key_values": [{"key": "k", "value": "v", "version": 9}]})
+    entry = NodeDigest(node_id="n", generation_id=1, max_version=3)
+    node_op, key_value = syn_ack_from(ChitchatNode_am(cluster=cluster), entry).delta
+    assert (node_op.last_gc_version, node_op.from_version_excluded, key_value.version) == (5, 0, 9)
 
 
-def test_frames_from_an_interface_are_not_dissected(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(*_: Any) -> None:
-        raise AssertionError("dissected")
-
-    message = IP() / UDP(sport=7280, dport=7280) / Raw(SYN)
-    pieces = fragment(message, 16)  # type: ignore[no-untyped-call]
-    frames = Frames(
-        Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / message, CookedLinux() / message, message, *pieces
-    )
-    session: Any = ChitchatNode_am.sniff_options["session"]
-    listening = session()
-    monkeypatch.setattr(Chitchat, "do_dissect", refuse)
-    given = [packet for _ in list(frames.packets) for packet in listening.recv(frames)]
-    assert [bytes(packet[UDP].payload) for packet in given] == [SYN] * 4
-    assert all(abs(float(packet.time) - time.time()) < 60 for packet in given)
+def test_member_without_keys_is_sent_with_set_max_version():
+    machine = ChitchatNode_am(cluster=cluster_of({"max_version": 7}))
+    _node_op, op = syn_ack_from(machine, NodeDigest(node_id="n", generation_id=1, max_version=3)).delta
+    assert (type(op), op.max_version) == (SetMaxVersionOp, 7)
 
 
-SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="test"))
+def test_reply_has_only_as_many_keys_as_fit_in_a_datagram():
+    members = [{"node_id": f"n{number}", "key_values": {"k": random_text(8000)}} for number in range(20)]
+    reply = ChitchatNode_am(cluster=cluster_of(*members)).make_reply(request())
+    assert len(bytes(reply[Chitchat])) <= MAX_DATAGRAM
+    assert len(reply[ChitchatSynAck].digest) == 20
+    assert sum(isinstance(op, KeyValueOp) for op in reply[ChitchatSynAck].delta) == 8
 
 
-def syn_of_many_members(count: int) -> bytes:
-    """A Syn whose digest is the same short entry so many times, compressed into one block after the other."""
+def test_syn_from_another_cluster_gets_bad_cluster(machine):
+    assert ChitchatBadCluster in machine.make_reply(request(syn_layers("other")))
+
+
+# --- hostile input ---
+
+
+@pytest.mark.skipif(IS_WINE, reason="Wine doesn't refuse to send to port 0")
+def test_reply_that_cannot_be_sent_is_logged_instead_of_raised(caplog):
+    caplog.set_level(logging.WARNING, logger="scapy")
+    with GossipSocket("127.0.0.1:0") as sock:
+        machine = ChitchatNode_am(cluster=three_members(), opened_socket=sock, verbose=False)
+        machine.reply(request(src="127.0.0.1", sport=0))
+    assert "no answer to 127.0.0.1:0" in caplog.text
+
+
+def syn_with_huge_digest(entry_count):
+    """Return a Syn that fits in a datagram, because its digest repeats the same entry."""
     entry = bytes(NodeDigest(node_id="", ip="127.0.0.1", port=9))
-    per_block = 65535 // len(entry)
-    packed = zstandard.ZstdCompressor(level=19).compress(entry * per_block)
-    blocks = [layers.Block(type=1, data=packed)] * (count // per_block) + [layers.Block(type=0)]
+    entries_per_block = 65535 // len(entry)
+    block = Block(type=1, data=zstandard.ZstdCompressor().compress(entry * entries_per_block))
+    blocks = [block] * (entry_count // entries_per_block) + [Block(type=0)]
     return bytes(Chitchat(version=1) / ChitchatSyn(cluster_id="test", digest_blocks=blocks))
 
 
-def test_reply_has_only_as_many_keys_as_fit_in_a_datagram() -> None:
-    many = ghosts()
-    many["members"] = [
-        {"node_id": f"g{n}", "gossip_advertise_addr": "127.0.0.1:7280", "key_values": {"k": os.urandom(4000).hex()}}
-        for n in range(20)
-    ]
-    machine = ChitchatNode_am(cluster=many)
-    reply = machine.make_reply(IP() / UDP(dport=7280) / Chitchat() / ChitchatSyn(cluster_id="test"))
-    assert len(reply[ChitchatSynAck].digest) == 20
-    assert len(bytes(reply[Chitchat])) <= 65507
-    assert sum(isinstance(op, KeyValueOp) for op in reply[ChitchatSynAck].delta) == 8
+def test_machine_keeps_answering_after_hostile_datagrams():
+    hostile = [syn_with_huge_digest(400_000), b"\x53\xb0", b""]
+    with GossipSocket("127.0.0.1:0") as sock, udp_socket(socket.AF_INET) as client:
+        client.connect(sock.ins.getsockname())
+        client.settimeout(TIMEOUT)
+        with answering(ChitchatNode_am(cluster=three_members(), opened_socket=sock, verbose=False)):
+            for data in (*hostile, syn_bytes("test")):
+                client.send(data)
+            answer = decode(client.recv(65536))
+    assert (answer.type, answer.version, len(answer.digest)) == ("SynAck", 0, 3)  # the huge Syn uses V1
+
+
+def new_session():
+    return ChitchatNode_am.sniff_options["session"]()
+
+
+def test_datagrams_from_a_gossip_socket_are_not_dissected():
+    """Dissecting a hostile datagram into layers could keep the machine busy for many seconds."""
+    with GossipSocket("127.0.0.1:0") as sock, socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.sendto(syn_bytes("test"), sock.ins.getsockname())
+        received = sock.recv()
+    assert Chitchat not in received
+
+    processed = new_session().process(received)
+    assert Chitchat not in processed
+    assert bytes(processed[UDP].payload) == syn_bytes("test")
+
+
+class FakeInterface(SuperSocket):
+    """A Scapy socket that receives the given packets, one at a time."""
+
+    def __init__(self, packets):
+        self._packets = iter(packets)
+
+    def recv_raw(self, x=65535):
+        packet = next(self._packets)
+        return type(packet), bytes(packet), None
+
+
+def test_frames_from_an_interface_are_not_dissected(monkeypatch):
+    syn = syn_bytes("test")
+    packet = request(syn)
+    ether = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
+    frames = [ether / packet, CookedLinux() / packet, packet, *fragment(packet, 16)]
+    interface, session, dissect = FakeInterface(frames), new_session(), Mock()
+    monkeypatch.setattr(Chitchat, "do_dissect", dissect)
+
+    messages = [message for _ in frames for message in session.recv(interface)]
+
+    dissect.assert_not_called()
+    assert [bytes(message[UDP].payload) for message in messages] == [syn] * 4
+    assert [message.time for message in messages] == [pytest.approx(time.time(), abs=TIMEOUT)] * 4
+
+
+# --- real nodes ---
+
+
+def assert_real_node_learns_the_members(machine, address, **settings):
+    """Start a real node with the machine as its seed. It must come to consider the members live, and get their keys."""
+    host, _, _ = address.rpartition(":")
+    node = {"version": "0.13", "node_id": "real", "listen": f"{host}:0", "seeds": [address], **settings}
+    with running_nodes(node) as nodes, answering(machine):
+
+        def live_members():
+            return {member["node_id"] for member in nodes.ask("real", "state")["live"]}
+
+        wait_until_equal(live_members, {"real", "sim-0", "sim-1", "sim-2"})
+        member = nodes.members_known_to("real")["sim-2"]
+    assert member["generation_id"] == 7
+    assert {pair["key"]: pair["value"] for pair in member["key_values"]}["second"] == "2"
+
+
+@pytest.mark.usefixtures("peer")
+@pytest.mark.parametrize(
+    ("release", "protocol", "host"),
+    [("0.13", 1, "127.0.0.1"), ("0.13", 0, "127.0.0.1"), ("0.10", 0, "127.0.0.1"), ("0.13", 1, "[::1]")],
+)
+def test_real_node_learns_the_members_through_a_gossip_socket(release, protocol, host):
+    with GossipSocket(f"{host}:0") as sock:
+        address = f"{host}:{sock.ins.getsockname()[1]}"
+        cluster = json.dumps(three_members(address, first_value=random_text(1000)))
+        machine = ChitchatNode_am(cluster=cluster, opened_socket=sock, verbose=False)
+        assert_real_node_learns_the_members(machine, address, version=release, protocol=protocol)
+
+
+@pytest.mark.usefixtures("peer", "private_network")
+@pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
+def test_real_node_learns_the_members_through_raw_packets(host):
+    address = f"{host}:{free_port()}"
+    cluster = three_members(address, first_value=random_text(6000))  # this makes the reply need IP fragments
+    assert_real_node_learns_the_members(ChitchatNode_am(cluster=cluster, iface="lo", verbose=False), address)

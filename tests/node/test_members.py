@@ -1,87 +1,115 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a made-up cluster answers: the reader's floor, and where the answer ends."""
+"""Tests for ``Member`` and ``Membership``, which describe a simulated cluster and answer Syns on its behalf."""
 
-from __future__ import annotations
+import json
+import re
 
 import pytest
 
-from scapy_chitchat import KeyValueOp, NodeDigest, NodeOp, encode
+from scapy_chitchat import encode
 from scapy_chitchat.node.members import KeyValue, Member, Membership
-from scapy_chitchat.records import classes
-from scapy_chitchat.records.sections import sections
+from scapy_chitchat.records.classes import KeyValueOp, NodeOp, SetMaxVersionOp, Syn
+from scapy_chitchat.records.codec import item_bytes
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM
-from tests.support.packets import syn_layers
-from tests.support.typed_messages import decode_as, expect_type
+from tests.support.replaying import MEMBER_ID, member_entry
 
-ADDRESS = "127.0.0.1:7280"
-KEYS = [KeyValue("a", "1", 4), KeyValue("b", "2", 6), KeyValue("c", "3", 9)]
+KEY_VERSIONS = 4, 6, 9
 
 
-def syn_record(*digest: NodeDigest) -> classes.Syn:
-    return decode_as(classes.Syn, bytes(syn_layers(digest=digest)))
+def member_with(key_values, **fields):
+    return Member(**MEMBER_ID._asdict(), key_values=key_values, **fields)
 
 
-def told(member: Member, known: int | None) -> list[tuple[object, ...]]:
-    """What a reader hears of a member: the floor of each section, then the versions in it."""
-    digest = [] if known is None else [NodeDigest(node_id="n", generation_id=1, max_version=known)]
-    heard: list[tuple[object, ...]] = []
-    for op in expect_type(classes.SynAck, Membership("c", [member]).answer(syn_record(*digest))).delta:
-        if isinstance(op, classes.NodeOp):
-            heard.append(("from", op.from_version_excluded, op.last_gc_version))
-        elif isinstance(op, classes.KeyValueOp):
-            heard.append(("key", op.version))
-        else:
-            heard.append(("max", op.max_version))
-    return heard
+def member_with_three_keys(**fields):
+    return member_with([KeyValue(f"k{version}", "v", version) for version in KEY_VERSIONS], **fields)
+
+
+def answer_about(member, *digest):
+    return Membership("c", [member]).answer(Syn(cluster_id="c", digest=digest))
+
+
+# --- describing members ---
+
+
+def test_key_without_a_version_gets_the_next_free_one():
+    member = member_with([KeyValue("a", "", version=3), KeyValue("b", "", version=2), KeyValue("c", "")])
+    assert [key_value.version for key_value in member.keys] == [3, 2, 4]
+    assert member.max_version == 4
 
 
 @pytest.mark.parametrize(
-    ("known", "expected"),
+    ("fields", "expected_error"),
     [
-        pytest.param(None, [("from", 0, 5), ("key", 4), ("key", 6), ("key", 9)], id="who knows nothing hears all"),
-        pytest.param(4, [("from", 0, 5), ("key", 4), ("key", 6), ("key", 9)], id="who missed what was collected"),
-        pytest.param(5, [("from", 5, 5), ("key", 6), ("key", 9)], id="who stands where collection does"),
-        pytest.param(6, [("from", 6, 5), ("key", 9)], id="who knows some hears the rest"),
-        pytest.param(8, [("from", 8, 5), ("key", 9)], id="who knows all but one"),
-        pytest.param(9, [], id="who knows all hears nothing"),
-        pytest.param(12, [], id="who knows more hears nothing"),
+        pytest.param({"gossip_advertise_addr": "nonsense"}, "not an IP address", id="invalid address"),
+        pytest.param({"heartbeat": -1}, "NodeDigest.heartbeat: -1", id="negative heartbeat"),
+        pytest.param({"key_values": {"k" * 65536: ""}}, "KeyValueOp.key: 65,536 bytes", id="key too long"),
+        pytest.param({"key_values": [{"key": "k", "value": "", "version": 3}] * 2}, "same version", id="same version"),
+        pytest.param({"key_values": 5}, "key_values", id="wrong type"),
     ],
 )
-def test_answer_starts_after_the_version_that_the_sender_has(
-    known: int | None, expected: list[tuple[object, ...]]
-) -> None:
-    assert told(Member("n", ADDRESS, last_gc_version=5, key_values=list(KEYS)), known) == expected
+def test_from_json_rejects_a_member_that_cannot_be_encoded(fields, expected_error):
+    member = {"node_id": "n", "gossip_advertise_addr": "127.0.0.1:1"} | fields
+    with pytest.raises(ValueError, match=re.escape(expected_error)):
+        Membership.from_json(json.dumps({"cluster_id": "c", "members": [member]}))
 
 
-def test_answer_has_set_max_version_if_there_are_no_newer_keys() -> None:
-    assert told(Member("n", ADDRESS, max_version=20, key_values=list(KEYS)), 9) == [("from", 9, 0), ("max", 20)]
+# --- answering a Syn ---
 
 
-def test_digest_entry_with_another_chitchat_id_is_ignored() -> None:
-    for entry in (
-        NodeDigest(node_id="n", generation_id=2, max_version=9),
-        NodeDigest(node_id="n", generation_id=1, port=7281, max_version=9),
-        NodeDigest(node_id="m", generation_id=1, max_version=9),
-    ):
-        said = Membership("c", [Member("n", ADDRESS, key_values=list(KEYS))]).answer(syn_record(entry))
-        (section, *_) = sections(expect_type(classes.SynAck, said).delta)
-        assert section.node.from_version_excluded == 0
+@pytest.mark.parametrize(
+    ("senders_version", "expected_start", "expected_versions"),
+    [
+        pytest.param(4, 0, [4, 6, 9], id="sender missed deletions and must start over"),
+        pytest.param(5, 5, [6, 9], id="sender is exactly at last_gc_version"),
+        pytest.param(6, 6, [9], id="sender has the version of a key"),
+        pytest.param(8, 8, [9], id="sender is one version behind"),
+    ],
+)
+def test_answer_starts_after_the_version_that_the_sender_has(senders_version, expected_start, expected_versions):
+    member = member_with_three_keys(last_gc_version=5)
+    node_op, *key_values = answer_about(member, member_entry(max_version=senders_version)).delta
+    assert node_op == NodeOp(*MEMBER_ID, last_gc_version=5, from_version_excluded=expected_start)
+    assert [op.version for op in key_values] == expected_versions
 
 
-def filling(size: int) -> Member:
-    """A member whose section is ``size`` bytes long: its Node operation and four keys."""
-    start = len(bytes(NodeOp(node_id="n")))
-    parts = [(size - start) // 4 + (index < (size - start) % 4) for index in range(4)]
-    empty = len(bytes(KeyValueOp(key="0")))
-    return Member("n", ADDRESS, key_values=[KeyValue(str(n), "v" * (part - empty)) for n, part in enumerate(parts)])
+@pytest.mark.parametrize("senders_version", [9, 12])
+def test_answer_has_no_section_if_the_sender_is_up_to_date(senders_version):
+    assert answer_about(member_with_three_keys(), member_entry(max_version=senders_version)).delta == ()
 
 
-def test_answer_is_truncated_where_a_real_node_would_truncate_it() -> None:
-    """A node counts operations as if nothing of them were compressed, and three bytes for each block's header."""
-    room = MAX_DATAGRAM - len(encode(Membership("c", [Member("n", ADDRESS)]).answer(syn_record())))
+def test_answer_has_every_key_in_version_order_for_a_sender_that_does_not_know_the_member():
+    member = member_with([KeyValue("a", "", version=3), KeyValue("b", "", version=2)])
+    node_op, *key_values = answer_about(member).delta
+    assert node_op.from_version_excluded == 0
+    assert [op.key for op in key_values] == ["b", "a"]
+
+
+def test_answer_has_set_max_version_if_there_are_no_newer_keys():
+    delta = answer_about(member_with_three_keys(max_version=20), member_entry(max_version=9)).delta
+    assert delta == (NodeOp(*MEMBER_ID, last_gc_version=0, from_version_excluded=9), SetMaxVersionOp(20))
+
+
+@pytest.mark.parametrize(
+    "difference", [{"node_id": "other"}, {"generation_id": 2}, {"gossip_advertise_addr": "127.0.0.9:7281"}], ids=str
+)
+def test_digest_entry_with_another_chitchat_id_is_ignored(difference):
+    member = member_with_three_keys()
+    assert answer_about(member, member_entry(max_version=9, **difference)) == answer_about(member)
+
+
+def member_with_section_of(size):
+    """Return a member with four keys, whose operations take exactly ``size`` bytes before compression."""
+    empty_ops = [NodeOp(*MEMBER_ID, 0, 0), *[KeyValueOp("k", "", 1, "Set")] * 4]
+    value_size, remainder = divmod(size - sum(len(item_bytes(op, 0)) for op in empty_ops), 4)
+    values = ["v" * value_size] * 3 + ["v" * (value_size + remainder)]
+    return member_with([KeyValue(key, value) for key, value in zip("abcd", values, strict=True)])
+
+
+@pytest.mark.parametrize(("excess_bytes", "expected_keys"), [(-1, 4), (0, 4), (1, 3), (12, 3)])
+def test_answer_is_truncated_where_a_real_node_would_truncate_it(excess_bytes, expected_keys):
+    """A node assumes that nothing will compress, and allows three bytes for each block's header."""
+    room = MAX_DATAGRAM - len(encode(answer_about(member_with([]))))
     blocks = room // BLOCK_SIZE + 1
-    fits = room - 3 * blocks
-    assert (fits // BLOCK_SIZE + 1, blocks) == (4, 4), "both sizes take as many blocks"
-    for size, keys in ((fits - 1, 4), (fits, 4), (fits + 1, 3), (room, 3)):
-        delta = expect_type(classes.SynAck, Membership("c", [filling(size)]).answer(syn_record())).delta
-        assert len(delta) - 1 == keys, size - fits
+    largest_section = room - 3 * blocks
+    _node_op, *key_values = answer_about(member_with_section_of(largest_section + excess_bytes)).delta
+    assert len(key_values) == expected_keys
