@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Scapy's live functions get the large messages of real nodes, or say that they did not."""
+"""Tests that Scapy's live functions receive bursts of large messages, or warn that they have missed some."""
 
 import json
 import socket
@@ -11,68 +11,86 @@ from scapy.config import conf
 
 from scapy_chitchat.integration import buffers
 from tests.support import ROOT
-from tests.support.namespaces import namespace
-from tests.support.programs import needs_programs
+from tests.support.programs import needs_peer, needs_programs
 
-pytestmark = pytest.mark.usefixtures("namespaces")
+pytestmark = pytest.mark.usefixtures("private_network")
 
-
-def joining(*words):
-    command = ["unshare", "-n", sys.executable, "-m", "tests.integration.joining", *words]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout), done.stderr
+ABOVE_SYSTEM_LIMIT = 2**29
+"""A buffer size that only root can set, because it exceeds net.core.rmem_max."""
 
 
-@pytest.mark.long
-@needs_programs("tcpdump")
-@pytest.mark.parametrize("mtu", ["65536", "1500"])
-def test_scapy_sniffs_the_same_messages_as_tcpdump(peer, mtu):
-    result, warned = joining(mtu)
-    assert result["same"], result
-    assert result["large"] >= 8
-    assert result["sr1"] > 40_000
-    assert result["sr"] == [[]]
-    assert "ChitchatSession" not in warned
+def run_python(*arguments):
+    result = subprocess.run([sys.executable, *map(str, arguments)], cwd=ROOT, capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr
+    return result
+
+
+def sniff_joining_nodes(*, mtu, bufsize=0):
+    """Return the script's counts, and Scapy's warnings."""
+    result = run_python("-m", "tests.integration.sniff_joining_nodes", mtu, bufsize)
+    return json.loads(result.stdout), result.stderr
 
 
 @pytest.mark.long
-@needs_programs("tcpdump")
-def test_small_conf_bufsize_is_respected_and_its_drops_are_reported(peer):
-    result, warned = joining("1500", "4096")
-    assert result["scapy"] < result["tcpdump"]
-    assert "the kernel dropped" in warned
-    assert "port filter" not in warned
+@needs_peer
+@needs_programs("tcpdump", "ip")
+@pytest.mark.parametrize("mtu", [65536, 1500], ids=["unfragmented", "fragmented"])
+def test_scapy_sniffs_the_same_messages_as_tcpdump(mtu):
+    counts, warnings = sniff_joining_nodes(mtu=mtu)
+    assert (counts["only_tcpdump"], counts["only_scapy"]) == (0, 0)
+    assert counts["large_messages"] >= 8
+    assert counts["sr1_answer_size"] > 40_000
+    assert counts["findings_of_answered_requests"] == [[]]  # only the valid Syn was answered
+    assert "ChitchatSession" not in warnings
 
 
-@pytest.mark.parametrize(("asked", "expected"), [(None, 2**29), (2**29, 2**29), (50_000, 50_000)])
-def test_enlarge_applies_conf_bufsize_unless_the_socket_has_its_own_size(monkeypatch, asked, expected):
-    monkeypatch.setattr(type(conf), "bufsize", 2**29)
-    with socket.socket(type=socket.SOCK_DGRAM) as receiver:
-        if asked:
-            receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, asked)
-        buffers.enlarge(receiver)
-        assert receiver.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) == 2 * expected  # Linux doubles it
+@pytest.mark.long
+@needs_peer
+@needs_programs("tcpdump", "ip")
+def test_small_conf_bufsize_is_respected_and_its_drops_are_reported():
+    counts, warnings = sniff_joining_nodes(mtu=1500, bufsize=4096)
+    assert counts["only_tcpdump"] > 0
+    assert "the kernel dropped" in warnings
+    assert "port filter" not in warnings
 
 
-BURST = """
+@pytest.mark.parametrize(
+    ("own_size", "expected"),
+    [
+        pytest.param(None, ABOVE_SYSTEM_LIMIT, id="system default"),
+        pytest.param(ABOVE_SYSTEM_LIMIT, ABOVE_SYSTEM_LIMIT, id="set by Scapy and capped by Linux"),
+        pytest.param(50_000, 50_000, id="set by the user"),
+    ],
+)
+def test_enlarge_applies_conf_bufsize_unless_the_socket_has_its_own_size(monkeypatch, own_size, expected):
+    monkeypatch.setattr(type(conf), "bufsize", ABOVE_SYSTEM_LIMIT)
+    with socket.socket(type=socket.SOCK_DGRAM) as sock:
+        if own_size:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, own_size)
+        buffers.enlarge(sock)
+        assert sock.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) == 2 * expected  # Linux doubles it
+
+
+SNIFF_BURST_WITH_LIBPCAP = """
 import socket, sys
 from scapy.all import conf, sniff
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn
 
 conf.use_pcap = True
-own = socket.socket(type=socket.SOCK_DGRAM)
-own.bind(("127.0.0.1", 7280))
-burst = [bytes(Chitchat() / ChitchatSyn(cluster_id="c" * 60_000))] * int(sys.argv[1])
-send = lambda: [own.sendto(data, own.getsockname()) for data in burst]
-assert sniff(iface="lo", session=ChitchatSession, count=1, timeout=60, started_callback=send)
+sock = socket.socket(type=socket.SOCK_DGRAM)
+sock.bind(("127.0.0.1", 7280))
+message = bytes(Chitchat() / ChitchatSyn(cluster_id="c" * 60_000))
+
+def send_burst():
+    for _ in range(int(sys.argv[1])):
+        sock.sendto(message, sock.getsockname())
+
+assert sniff(iface="lo", session=ChitchatSession, count=1, timeout=60, started_callback=send_burst)
 """
 
 
 @pytest.mark.long
-@needs_programs("tcpdump")  # which brings libpcap
-@pytest.mark.parametrize(("messages", "warnings"), [(1, 0), (500, 1)])
-def test_session_warns_if_libpcap_drops_packets(messages, warnings):
-    with namespace("libpcap") as inside:
-        done = subprocess.run([*inside, sys.executable, "-c", BURST, str(messages)], capture_output=True, text=True)
-    assert (done.returncode, done.stderr.count("libpcap dropped")) == (0, warnings), done.stderr
+@needs_programs("tcpdump")  # installing it brings in libpcap
+@pytest.mark.parametrize(("burst_size", "expected_warnings"), [(1, 0), (500, 1)])
+def test_session_warns_if_libpcap_drops_packets(burst_size, expected_warnings):
+    assert run_python("-c", SNIFF_BURST_WITH_LIBPCAP, burst_size).stderr.count("libpcap dropped") == expected_warnings

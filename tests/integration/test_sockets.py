@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""How a session reads each kind of socket, and what it warns of. The sockets are mocks, so this needs no root."""
+"""Tests for how a session reads from each kind of Scapy socket, and when it warns about lost data.
+
+The sockets and the kernel's counters are mocks, so these tests don't need root. test_live.py uses real ones.
+"""
 
 import socket
 import sys
 from ctypes import Structure, c_uint
-from unittest.mock import Mock
+from unittest.mock import Mock, sentinel
 
 import pytest
 from scapy.layers.inet import IP, UDP, fragment
@@ -15,124 +18,113 @@ from scapy.sendrecv import sniff
 from scapy.supersocket import SuperSocket
 from scapy.utils import wrpcap
 
-from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn
+from scapy_chitchat import ChitchatSession
 from scapy_chitchat.integration import buffers, session
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.interfaces import ETHERNET_HARDWARE, LOOPBACK_HARDWARE
 from tests.support.captures import THREE_NODES_PCAP
+from tests.support.packets import SYN, syn_bytes
 
 AF_PACKET = 17
-ETHER = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
-SYN, LARGEST = (bytes(Chitchat() / ChitchatSyn(cluster_id="c" * size)) for size in (100, 65_499))
+SCAPY_SNAP_LENGTH = 65_535
+CAPTURE_TIME = 5.0
+
+both_sessions = pytest.mark.parametrize("session_class", [ChitchatSession, BytesSession])
 
 
-def in_ip(data=SYN, **fields):
-    return IP(src="127.0.0.1", dst="127.0.0.1", **fields) / UDP(sport=7280, dport=7280) / data
+def ether(**fields):
+    return Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02", **fields)
+
+
+def ip_packet(data=SYN):
+    return IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=7280, dport=7280) / data
+
+
+def frame_with(data=SYN):
+    return bytes(ether() / ip_packet(data))
+
+
+@pytest.fixture(scope="module")
+def largest_message():
+    """This fills a datagram, so with its headers it's longer than Scapy's usual snapshot length."""
+    return syn_bytes("c" * 65_499)
 
 
 class MockSocket(SuperSocket):
-    """Returns one frame again and again, and like a real socket no more bytes than are asked for."""
+    """A Linux packet socket that keeps returning the same frame. Like a real one, it truncates it to ``x`` bytes."""
 
     closed = True
 
-    def __init__(self, frame=None, family=AF_PACKET, hardware=ETHERNET_HARDWARE):
-        self.ins = Mock(socket.socket, family=family, getsockname=lambda: ("mock", 0, 0, hardware))
-        self.outs, self.layer, self.frame = None, Ether, frame or bytes(ETHER / in_ip())
+    def __init__(self, frame, *, layer=Ether, family=AF_PACKET, hardware=ETHERNET_HARDWARE):
+        self.ins = Mock(socket.socket, family=family, getsockname=lambda: ("mock0", 0, 0, hardware))
+        self.outs = None
+        self._layer, self._frame = layer, frame
 
-    def recv_raw(self, x=65_535):
-        return self.layer, self.frame[:x], 5.0
+    def recv_raw(self, x=SCAPY_SNAP_LENGTH):
+        return self._layer, self._frame[:x], CAPTURE_TIME
+
+
+def libpcap_socket(frame):
+    sock = MockSocket(frame[:SCAPY_SNAP_LENGTH])
+    sock.ins, sock.pcap_fd = None, Mock()
+    return sock
 
 
 @pytest.fixture(autouse=True)
-def kernel(monkeypatch):
-    kernel = Mock(libpcap_drops=lambda _: 0, drops_while_opening=lambda _: 3, drops=lambda _: 3)
+def counters(monkeypatch):
+    """A mock of the ``buffers`` module. The kernel dropped three packets while Scapy was opening the socket."""
+    counters = Mock(libpcap_drops=lambda _: 0, drops_while_opening=lambda _: 3, drops=lambda _: 3)
     monkeypatch.setattr(socket, "AF_PACKET", AF_PACKET, raising=False)
-    monkeypatch.setattr(session, "buffers", kernel)
-    return kernel
+    monkeypatch.setattr(session, "buffers", counters)
+    return counters
 
 
-@pytest.fixture
-def warned(monkeypatch):
-    lines = []
-    monkeypatch.setattr(session, "log_runtime", Mock(warning=lines.append))
-    return lines
+# --- reading frames ---
 
 
-@pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
-def test_largest_message_is_read_in_full_from_an_interface_and_a_file(kind, warned, tmp_path):
-    frame, path = ETHER / in_ip(LARGEST), str(tmp_path / "a.pcap")
-    wrpcap(path, frame, snaplen=2**17)
-    packets = [*kind().recv(MockSocket(bytes(frame))), *sniff(offline=path, session=kind)]
-    assert [len(packet[UDP].payload) for packet in packets] == [len(LARGEST)] * 2
-    assert (packets[0].time, warned) == (5, [])
+@both_sessions
+def test_largest_message_is_read_in_full_from_an_interface(session_class, largest_message, logged_warnings):
+    (packet,) = session_class().recv(MockSocket(frame_with(largest_message)))
+    assert (len(packet[UDP].payload), packet.time) == (len(largest_message), CAPTURE_TIME)
+    assert logged_warnings == []
 
 
-@pytest.mark.parametrize(("family", "warnings"), [(AF_PACKET, 1), (socket.AF_INET, 0)])
-def test_truncated_message_causes_a_warning_only_on_a_packet_socket(warned, family, warnings):
-    assert list(ChitchatSession().recv(MockSocket(bytes(ETHER / in_ip())[:-5], family)))
-    assert ["got a truncated message" in line for line in warned] == [True] * warnings
+@both_sessions
+def test_largest_message_is_read_in_full_from_a_file(session_class, largest_message, logged_warnings, tmp_path):
+    path = str(tmp_path / "largest.pcap")
+    wrpcap(path, ether() / ip_packet(largest_message), snaplen=2**17)
+    (packet,) = sniff(offline=path, session=session_class)
+    assert len(packet[UDP].payload) == len(largest_message)
+    assert logged_warnings == []
 
 
-@pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
-@pytest.mark.parametrize(("data", "warnings"), [(LARGEST, 1), (SYN, 0)], ids=["largest", "small"])
-def test_message_truncated_by_libpcap_causes_one_warning(kind, data, warnings, warned):
-    reader, sock = kind(), MockSocket(bytes(ETHER / in_ip(data))[:65_535])
-    sock.ins, sock.pcap_fd = None, Mock()
-    assert len([*reader.recv(sock), *reader.recv(sock)]) == 2
-    assert ["libpcap truncate" in line for line in warned] == [True] * warnings
+@both_sessions
+@pytest.mark.parametrize(("layer", "frame"), [(None, b"data"), (Ether, b"")], ids=["no layer", "no data"])
+def test_recv_yields_nothing_if_the_socket_has_no_frame(session_class, layer, frame):
+    reader = session_class()
+    assert list(reader.recv(MockSocket(frame, layer=layer))) == []
+    assert reader.counters.frames == 0
 
 
-@pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
-@pytest.mark.parametrize("nothing", [{"layer": None}, {"frame": b""}])
-def test_recv_yields_nothing_if_the_socket_has_no_frame(kind, nothing):
-    reader, sock = kind(), MockSocket()
-    vars(sock).update(nothing)
-    assert (list(reader.recv(sock)), reader.counters.frames) == ([], 0)
-
-
-@pytest.mark.parametrize(("counter", "who"), [("drops", "the kernel"), ("libpcap_drops", "libpcap")])
-def test_drops_cause_one_warning_and_none_about_missing_fragments(kernel, warned, counter, who):
-    reader, sock = ChitchatSession(), MockSocket(bytes(ETHER / fragment(in_ip(), 64)[0]))
-    list(reader.recv(sock))
-    assert not warned
-    setattr(kernel, counter, lambda _: 4)
-    for _ in range(2):
-        list(reader.recv(sock))
-    reader.process(in_ip())
-    assert [f"{who} dropped" in line for line in warned] == [True]
-    assert kernel.enlarge.call_count == 1
-
-
-def test_no_port_filter_warning_once_a_datagram_has_been_reassembled(warned):
-    packets = [*fragment(in_ip(id=1), 64), fragment(in_ip(id=2), 64)[0]]
-    assert (len(sniff(offline=packets, session=ChitchatSession)), warned) == (1, [])
+def test_receive_only_loopback_socket_is_made_to_skip_outgoing_packets():
+    sock = MockSocket(frame_with(), hardware=LOOPBACK_HARDWARE)
+    list(ChitchatSession().recv(sock))
+    assert sock.outs is sock.ins  # Scapy skips outgoing packets on a socket that can also send
 
 
 @pytest.mark.parametrize(
-    ("hardware", "outs", "is_changed"),
-    [(LOOPBACK_HARDWARE, None, True), (LOOPBACK_HARDWARE, "its own", False), (ETHERNET_HARDWARE, None, False)],
+    ("hardware", "outs"),
+    [
+        pytest.param(LOOPBACK_HARDWARE, sentinel.sending_socket, id="loopback socket that can send"),
+        pytest.param(ETHERNET_HARDWARE, None, id="Ethernet"),
+    ],
 )
-def test_only_a_receive_only_loopback_socket_skips_outgoing_packets(hardware, outs, is_changed):
-    sock = MockSocket(hardware=hardware)
+def test_other_sockets_keep_their_outs_attribute(hardware, outs):
+    sock = MockSocket(frame_with(), hardware=hardware)
     sock.outs = outs
     list(ChitchatSession().recv(sock))
-    assert sock.outs == (sock.ins if is_changed else outs)
-
-
-@pytest.mark.parametrize("header", [IP(src="127.0.0.1"), IPv6(src="::1")], ids=["IPv4", "IPv6"])
-def test_process_returns_an_unfragmented_frame_itself(header):
-    frame = Ether(bytes(ETHER / header / UDP(sport=7280, dport=7280) / SYN))
-    assert ChitchatSession().process(frame) is frame
-
-
-def test_rebuilt_packet_keeps_the_comments_of_its_frame():
-    tunnelled, unknown = IP(bytes(IP(src="127.0.0.1") / in_ip())), ETHER / Raw(bytes(in_ip()))
-    unknown.type, unknown.comments = 0x0800, [b"mine"]
-    reader = ChitchatSession()
-    assert reader.process(unknown).comments == [b"mine"]
-    assert reader.process(tunnelled).layers().count(IP) == 1
-    assert reader.process(in_ip()).comments is None
+    assert sock.outs is outs
 
 
 def test_capture_socket_closes_at_the_end_of_a_with_block():
@@ -141,18 +133,105 @@ def test_capture_socket_closes_at_the_end_of_a_with_block():
     assert sock.closed
 
 
-@pytest.mark.parametrize(("waiting", "harmless"), [(0, 7), (900, 0)])
-def test_early_drops_are_ignored_unless_the_buffer_has_filled_up(waiting, harmless):
-    receiver = Mock(getsockopt=lambda *_: buffers._MEMINFO.pack(waiting, 1000, 7))
-    assert (buffers.drops(receiver), buffers.drops_while_opening(receiver)) == (7, harmless)
+# --- the packets that ``process`` returns ---
+
+
+@pytest.mark.parametrize(("ip_class", "address"), [(IP, "127.0.0.1"), (IPv6, "::1")], ids=["IPv4", "IPv6"])
+def test_process_returns_an_unfragmented_frame_itself(ip_class, address):
+    frame = Ether(bytes(ether() / ip_class(src=address) / UDP(sport=7280, dport=7280) / SYN))
+    assert ChitchatSession().process(frame) is frame
+
+
+def test_rebuilt_packet_keeps_the_comments_of_its_frame():
+    undissected = ether(type=0x0800) / Raw(bytes(ip_packet()))
+    undissected.comments = [b"a comment"]
+    assert ChitchatSession().process(undissected).comments == [b"a comment"]
+
+
+def test_tunnelled_message_starts_at_the_inner_ip_header_and_has_the_tunnel_as_a_comment():
+    packet = ChitchatSession().process(IP(bytes(IP(src="127.0.0.2", dst="127.0.0.3") / ip_packet())))
+    assert (packet.layers().count(IP), packet[IP].src) == (1, "127.0.0.1")
+    (comment,) = packet.comments
+    assert b"127.0.0.2 > 127.0.0.3" in comment
+
+
+def test_message_outside_a_tunnel_gets_no_comments():
+    assert ChitchatSession().process(ip_packet()).comments is None
+
+
+# --- truncated messages ---
+
+
+def test_message_truncated_on_a_packet_socket_causes_a_warning_about_filters(logged_warnings):
+    assert len(list(ChitchatSession().recv(MockSocket(frame_with()[:-5])))) == 1
+    (warning,) = logged_warnings
+    assert "Any Scapy filter truncates" in warning
+
+
+def test_message_truncated_on_another_kind_of_socket_causes_no_warning(logged_warnings):
+    assert len(list(ChitchatSession().recv(MockSocket(frame_with()[:-5], family=socket.AF_INET)))) == 1
+    assert logged_warnings == []
+
+
+@both_sessions
+def test_messages_truncated_by_libpcap_cause_one_warning(session_class, largest_message, logged_warnings):
+    reader, sock = session_class(), libpcap_socket(frame_with(largest_message))
+    assert len([*reader.recv(sock), *reader.recv(sock)]) == 2
+    (warning,) = logged_warnings
+    assert "libpcap truncate" in warning
+
+
+@both_sessions
+def test_small_message_from_libpcap_causes_no_warning(session_class, logged_warnings):
+    assert len(list(session_class().recv(libpcap_socket(frame_with())))) == 1
+    assert logged_warnings == []
+
+
+# --- dropped packets ---
+
+
+@pytest.mark.parametrize(("counter", "culprit"), [("drops", "the kernel"), ("libpcap_drops", "libpcap")])
+def test_drops_cause_one_warning_and_none_about_missing_fragments(counters, logged_warnings, counter, culprit):
+    first_fragment = fragment(ip_packet(), 32)[0]
+    reader, sock = ChitchatSession(), MockSocket(bytes(ether() / first_fragment))
+    list(reader.recv(sock))
+    assert logged_warnings == []
+
+    setattr(counters, counter, lambda _: 4)
+    list(reader.recv(sock))
+    list(reader.recv(sock))
+    reader.process(ip_packet())  # this has the current time, so the other fragments are long overdue
+
+    (warning,) = logged_warnings
+    assert f"{culprit} dropped" in warning
+
+
+def test_sockets_buffer_is_enlarged_once(counters):
+    reader, sock = ChitchatSession(), MockSocket(frame_with())
+    list(reader.recv(sock))
+    list(reader.recv(sock))
+    counters.enlarge.assert_called_once_with(sock.ins)
+
+
+def socket_with_usage(*, waiting_bytes, size, dropped):
+    return Mock(getsockopt=lambda *_: buffers._MEMINFO.pack(waiting_bytes, size, dropped))
+
+
+@pytest.mark.parametrize(("waiting_bytes", "expected"), [(0, 7), (900, 0)], ids=["empty buffer", "almost full"])
+def test_early_drops_are_ignored_unless_the_buffer_has_filled_up(waiting_bytes, expected):
+    assert buffers.drops_while_opening(socket_with_usage(waiting_bytes=waiting_bytes, size=1000, dropped=7)) == expected
+
+
+def test_drops_returns_the_kernels_count_or_zero_on_error():
+    assert buffers.drops(socket_with_usage(waiting_bytes=900, size=1000, dropped=7)) == 7
     assert buffers.drops(Mock(getsockopt=Mock(side_effect=OSError))) == 0
 
 
-@pytest.mark.parametrize(("status", "drops"), [(0, 7), (-1, 0)])
-def test_libpcap_drops_returns_ps_drop_or_zero_on_error(monkeypatch, status, drops):
-    class Counts(Structure):
+@pytest.mark.parametrize(("return_code", "expected"), [(0, 7), (-1, 0)], ids=["success", "error"])
+def test_libpcap_drops_returns_ps_drop_or_zero_on_error(monkeypatch, return_code, expected):
+    class PcapStat(Structure):
         _fields_ = [("ps_drop", c_uint)]
 
-    libpcap = Mock(pcap_stat=lambda: Counts(7), pcap_stats=lambda *_: status)
+    libpcap = Mock(pcap_stat=lambda: PcapStat(ps_drop=7), pcap_stats=lambda *_: return_code)
     monkeypatch.setitem(sys.modules, "scapy.libs.winpcapy", libpcap)
-    assert buffers.libpcap_drops(Mock()) == drops
+    assert buffers.libpcap_drops(Mock()) == expected
