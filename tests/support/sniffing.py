@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import re
 import signal
-import socket
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -56,13 +55,6 @@ def run_sniff(*arguments: object, traffic: Callable[[], object] = lambda: None) 
     for sender in senders:
         sender.result()  # raises if ``traffic`` did
     return result
-
-
-def send_udp(port: int, *messages: bytes, host: str = "127.0.0.1") -> None:
-    """Send datagrams to a local port. The test must have bound it, for which ``udp_receiver`` is simpler."""
-    with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as sender:
-        for message in messages:
-            sender.sendto(message, (host, port))
 
 
 def read_lines(process: subprocess.Popen[str], count: int) -> list[str]:
