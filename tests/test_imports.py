@@ -4,6 +4,8 @@
 Most tests read the imports from the source, so they also see those inside functions and those for type annotations.
 """
 
+import subprocess
+import sys
 from functools import cache
 from graphlib import TopologicalSorter
 
@@ -12,7 +14,6 @@ import pytest
 from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE
 from scapy_chitchat.cli.commands import fuzz, wireshark
 from tests.support import ROOT
-from tests.support.processes import run_python
 from tests.support.sources import PACKAGE, parse_source, source_files
 
 DIRECTLY_BELOW = {
@@ -259,7 +260,8 @@ def test_shared_helpers_are_in_support_and_nobody_imports_a_test():
 
 def modules_loaded_by(statement):
     """Run an import statement in a new process."""
-    return run_python(f"import sys; {statement}; print(*sys.modules)", ROOT).split()
+    script = f"import sys; {statement}; print(*sys.modules)"
+    return subprocess.check_output([sys.executable, "-c", script], text=True).split()
 
 
 def test_net_and_util_import_no_scapy():

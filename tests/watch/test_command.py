@@ -10,7 +10,6 @@ import pytest
 
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
-from tests.support.processes import run_python
 from tests.support.systems import unix_module
 from tests.support.waiting import TIMEOUT
 
@@ -91,11 +90,11 @@ def test_missing_watch_extra_is_reported_with_install_advice(monkeypatch):
     assert "needs textual, from the 'watch' extra: run " in result.stderr
 
 
-def test_textual_is_not_imported_until_watch_runs(tmp_path):
+def test_textual_is_not_imported_until_watch_runs():
     """It is optional, and slow to import."""
     script = """
 import sys
 from scapy_chitchat.cli.commands import sniff, timeline, watch
 print([name for name in sys.modules if name == "textual"])
 """
-    assert run_python(script, tmp_path) == "[]\n"
+    assert subprocess.check_output([sys.executable, "-c", script], text=True) == "[]\n"

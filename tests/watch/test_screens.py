@@ -156,7 +156,17 @@ async def test_unchanged_rows_are_not_redrawn():
         assert members.drawn == lines_drawn > 0
 
 
-# --- sorting, filtering and searching ---
+# --- moving, sorting, filtering and searching ---
+
+
+@async_test
+async def test_g_moves_the_cursor_to_the_first_row_and_k_stops_there():
+    async with paused_watch(THREE_NODES_PCAP, at_second=1) as pilot:
+        members = table_widget(pilot, "members")
+        await pilot.press("G")
+        assert members.cursor == 2
+        await pilot.press("g", "k")
+        assert members.cursor == 0
 
 
 @async_test
@@ -191,8 +201,6 @@ async def test_slash_searches_the_members_and_n_moves_between_matches():
         assert members.current.key.node_id == "node-0"
         await pilot.press("N", "N")
         assert members.current.key.node_id == "node-3"
-        await pilot.press("g")
-        assert members.current.key.node_id == "node-0"
 
         await answer_prompt(pilot, "slash", "nowhere")
         assert "not found: nowhere" in screen_text(pilot)
