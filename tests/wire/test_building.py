@@ -195,3 +195,9 @@ def test_count_can_still_be_left_out_of_a_message_with_an_error():
     size_with_count = len(message)
     message.digest_count = ABSENT
     assert len(message) == size_with_count - 2
+
+
+def test_none_is_sent_as_0_and_not_as_the_default_in_an_item_with_an_error():
+    operation = KeyValueOp(bytes(KeyValueOp(key=b"\xff", version=5)))
+    operation.version = None
+    assert bytes(operation) == bytes(KeyValueOp(key=b"\xff", version=0))

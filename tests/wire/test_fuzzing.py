@@ -86,6 +86,11 @@ def test_fuzzing_a_packet_twice_keeps_its_lists_random():
     assert isinstance(fuzz(Chitchat() / fuzz(ChitchatSynAck())).digest, RandItems)
 
 
+def test_random_list_can_be_assigned_without_fuzzing_anything_else():
+    syn = ChitchatSyn(cluster_id="c", digest=RandItems([NodeDigest]))
+    assert (Chitchat() / syn).summary().endswith("Syn cluster=c digest=random")
+
+
 def test_appending_to_a_random_list_raises_instead_of_being_lost():
     with pytest.raises(AttributeError, match="cannot append"):
         fuzz(ChitchatAck()).delta.append(NodeOp())

@@ -137,6 +137,10 @@ def test_sr_does_not_take_its_own_requests_for_responses(ip):
     assert pair_messages(requests, [], sport=NODE_PORT, ip=ip) == []
 
 
+def test_our_own_syn_ack_is_not_taken_for_the_response_to_our_syn():
+    assert pair_messages([syn(version=0), syn_ack(version=0)], [], sport=NODE_PORT) == []
+
+
 def test_request_that_the_node_echoes_counts_as_a_response():
     request = Chitchat(type=UNKNOWN)
     assert pair_messages([request], [request]) == [(0, bytes(request))]

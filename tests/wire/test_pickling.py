@@ -59,6 +59,11 @@ def test_pickling_keeps_messages_that_chitchat_session_found_on_unbound_ports():
         assert (bytes(loaded), loaded.time) == (bytes(frame), frame.time)
 
 
+def test_unedited_frame_that_was_captured_with_a_wrong_length_keeps_its_original_bytes():
+    data = bytes(IP(src="127.0.0.1", dst="127.0.0.1", len=999) / UDP(sport=7280, dport=7280) / SYN)
+    assert unpickled(IP(data)).original == data
+
+
 def test_frame_without_a_message_is_pickled_without_this_package():
     assert b"chitchat" not in pickle.dumps(ethernet() / ip() / unbound_udp() / b"data")
 

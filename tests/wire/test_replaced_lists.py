@@ -182,11 +182,21 @@ def test_emptying_a_list_after_setting_its_undissected_blocks_raises(statement):
         bytes(frame)
 
 
-def test_setting_the_delta_raises_if_the_message_ended_before_its_blocks():
-    message = IP(frame_bytes(version=0)[:50])[Chitchat]  # it ends in the first digest entry
+@pytest.mark.parametrize(
+    ("bytes_of_second_entry", "first_step"),
+    [
+        (0, "remove the NotDissected packet from digest"),
+        (5, "remove the NotDissected packet from digest, along with the incomplete item before it"),
+    ],
+    ids=["between entries", "inside an entry"],
+)
+def test_error_for_a_delta_that_was_never_reached_has_only_the_necessary_steps(bytes_of_second_entry, first_step):
+    end_of_first_entry = len(in_udp(Chitchat())) + 2 + len(NodeDigest(node_id="old"))  # the count has two bytes
+    message = IP(frame_bytes(version=0)[: end_of_first_entry + bytes_of_second_entry])[Chitchat]
     message.delta = [NodeOp()]
-    with pytest.raises(UnbuildableError, match="del delta_blocks"):
+    with pytest.raises(UnbuildableError) as raised:
         bytes(message)
+    assert str(raised.value).endswith(f"To drop the rest of the message, {first_step} and then del delta_blocks")
 
 
 @pytest.mark.parametrize("name", ["digest", "digest_blocks", "delta", "delta_blocks"])

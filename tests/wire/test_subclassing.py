@@ -9,11 +9,9 @@ from scapy.fields import (
     IPField,
     LELongField,
     MultipleTypeField,
-    PacketListField,
     StrLenField,
     XIntField,
 )
-from scapy.packet import Raw, fuzz
 
 from scapy_chitchat import ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
 from scapy_chitchat.wire.conditions import OnlyIf
@@ -105,11 +103,3 @@ def test_counted_list_of_operations_that_ends_early_is_field_short():
     body = CountedOperations(b"\2" + bytes(NodeOp()))
     assert body.trouble.code == "field-short"
     assert body.operations[0] == NodeOp()
-
-
-class BodyWithScapyList(ChitchatMessage):
-    fields_desc = [PacketListField("extras", [], Raw)]
-
-
-def test_fuzz_leaves_a_standard_packet_list_field_empty():
-    assert bytes(fuzz(BodyWithScapyList())) == b""

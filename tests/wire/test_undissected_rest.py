@@ -30,7 +30,7 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.wire import fuzzing
 from scapy_chitchat.wire.headers import HEADER_SIZE
-from tests.support.packets import SYN, redissect
+from tests.support.packets import EMPTY_ACK, SYN, redissect
 from tests.wire.samples import (
     COPY_METHODS,
     UNKNOWN,
@@ -187,7 +187,6 @@ def test_new_body_with_the_same_items_raises_rather_than_drop_the_rest(request, 
     [
         pytest.param(ChitchatAck, id="empty"),
         pytest.param(lambda: ChitchatAck(delta=[NodeOp(node_id="new")]), id="other items"),
-        pytest.param(lambda: ChitchatAck(delta=[NodeOp()], delta_blocks=[end_block()]), id="its own blocks"),
         pytest.param(ChitchatSyn, id="no delta"),
         pytest.param(lambda: Raw(b"body"), id="raw bytes"),
     ],
@@ -197,6 +196,32 @@ def test_unrelated_body_replaces_the_whole_message(cut_between_items, make_body)
     message.payload = make_body()
     assert bytes(message.payload) == bytes(make_body())
     assert NotDissected not in message
+
+
+def test_new_body_with_its_own_blocks_replaces_the_whole_message(cut_between_items):
+    message = cut_between_items
+    message.payload = ChitchatAck(delta=list(message.delta), delta_blocks=[end_block()])
+    assert bytes(message) == EMPTY_ACK
+
+
+def test_new_body_that_leaves_out_the_marker_drops_the_rest(cut_inside_an_item):
+    message = cut_inside_an_item
+    message.payload = ChitchatAck(delta=message.delta[:1])
+    assert redissect(message).delta == [NodeOp()]
+
+
+def test_new_body_only_takes_over_an_empty_list_if_it_was_given_one():
+    def cut_before_the_first_item():
+        return first_fragment_of(ack_with_blocks(bytes(2000)), 1480)
+
+    message = cut_before_the_first_item()
+    message.payload = ChitchatAck()
+    assert bytes(message) == EMPTY_ACK
+
+    message = cut_before_the_first_item()
+    message.payload = ChitchatAck(delta=list(message.delta))
+    with pytest.raises(UnbuildableError, match="remove the NotDissected packet"):
+        bytes(message)
 
 
 # --- random messages and edits ---
