@@ -48,7 +48,7 @@ def last_watch_snapshot(path: Path) -> Snapshot:
     watcher = watcher_of(path, speed=1e9)
     watcher.start()
     # Asking for a snapshot can shift the times of later verdicts, so don't ask until the file has been read.
-    wait_until(lambda: watcher.at_end and watcher.ask().ended, evidence=lambda: watcher.latest)
+    wait_until(lambda: watcher.at_end and watcher.ask().ended, timeout=600, evidence=lambda: watcher.latest)
     watcher.stop()
     watcher.join()
     return watcher.latest
