@@ -1,18 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What Scapy reads of a message, field by field with its place, to compare with what a generated dissector shows.
+"""Compares the fields that Scapy reads from a message with those that a generated dissector shows, offsets included.
 
-Scapy keeps no places. So while ``watched`` is entered, every function that reads a field tells what it read, and the
-bytes know where in the message they are.
+Scapy doesn't record where a field was. So we give it bytes that remember their offset when they are sliced
+(``Placed``), and temporarily wrap every ``getfield`` method to note what it consumed (``watched``).
 """
 
 from __future__ import annotations
 
+import math
 import re
 import xml.etree.ElementTree as ElementTree
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any
+from unittest.mock import patch
 
 from scapy.fields import Field, FieldListField, _BitField, _FieldContainer
 from scapy.packet import Packet
@@ -20,40 +22,43 @@ from scapy.packet import Packet
 from scapy_chitchat.wireshark.translator.dissector import BUILTIN_DISSECTORS, StockDissector
 from scapy_chitchat.wireshark.translator.names import plain
 
+# --- what Scapy reads ---
+
 
 class Placed(bytes):
-    """Bytes of a message that know where they start."""
+    """A part of a message that knows its offset in that message."""
 
-    at = 0
+    offset = 0
 
-    def __getitem__(self, part: Any) -> Any:
-        if not isinstance(part, slice):
-            return super().__getitem__(part)
-        found = Placed(super().__getitem__(part))
-        found.at = self.at + (0 if part.step else range(len(self))[part].start)
-        return found
+    @classmethod
+    def at(cls, offset: int, data: bytes) -> Placed:
+        placed = cls(data)
+        placed.offset = offset
+        return placed
+
+    def __getitem__(self, index: Any) -> Any:
+        if not isinstance(index, slice):
+            return super().__getitem__(index)
+        start = 0 if index.step else range(len(self))[index].start
+        return Placed.at(self.offset + start, super().__getitem__(index))
 
     def __add__(self, other: Any) -> Placed:
-        found = Placed(super().__add__(other))
-        found.at = self.at if self else getattr(other, "at", 0)
-        return found
+        return Placed.at(self.offset if self else getattr(other, "offset", 0), super().__add__(other))
 
-    def __radd__(self, other: Any) -> Placed:  # what is left of a list, and what stands behind it
-        found = Placed(bytes.__add__(other, self))
-        found.at = self.at - len(other)
-        return found
+    def __radd__(self, other: Any) -> Placed:  # Scapy puts the unread part of a list back in front of the rest
+        return Placed.at(self.offset - len(other), bytes.__add__(other, self))
 
-    def __bytes__(self) -> Placed:  # bytes() of them loses no place
+    def __bytes__(self) -> Placed:  # so that bytes() doesn't lose the offset
         return self
 
 
 GIVEN_UP = "given up"
-"""In place of a field's name: Scapy could not read this layer, and leaves its bytes as they are."""
+"""Stands in for a field's name if Scapy couldn't dissect a layer, and kept it as raw bytes."""
 
 
 @dataclass(frozen=True)
 class Reading:
-    """A field as it was read."""
+    """A field that Scapy has read."""
 
     layer: str
     name: str
@@ -63,181 +68,180 @@ class Reading:
     is_bits: bool = False
 
 
-def _subclasses(kind: type) -> Iterator[type]:
-    each: type
-    for each in kind.__subclasses__():
-        yield each
-        yield from _subclasses(each)
+def _subclasses(cls: type) -> Iterator[type]:
+    for subclass in cls.__subclasses__():
+        yield subclass
+        yield from _subclasses(subclass)
 
 
 @contextmanager
 def watched() -> Iterator[list[Reading]]:
-    """The readings of all fields, while this is entered."""
+    """Collect a reading for every field that Scapy reads from ``Placed`` bytes inside the ``with`` block."""
     readings: list[Reading] = []
-    within: list[Any] = []
-    changed: list[tuple[type, str, Any]] = []
+    open_fields: list[Any] = []  # those whose getfield is running, outermost first
+    original_dissect = Packet.dissect
 
-    def change(owner: type, name: str, made: Any) -> None:
-        changed.append((owner, name, owner.__dict__[name]))
-        setattr(owner, name, made)
-
-    def watching(read: Callable[..., Any]) -> Callable[..., Any]:
+    def recording(original_getfield: Callable[..., Any]) -> Callable[..., Any]:
         def getfield(self: Any, pkt: Any, s: Any) -> Any:
-            if isinstance(self, _FieldContainer) or (within and within[-1] is self):
-                return read(self, pkt, s)
-            within.append(self)
+            is_super_call = open_fields and open_fields[-1] is self
+            if is_super_call or isinstance(self, _FieldContainer):
+                return original_getfield(self, pkt, s)
+            open_fields.append(self)
             try:
-                rest, value = read(self, pkt, s)
+                rest, value = original_getfield(self, pkt, s)
             finally:
-                within.pop()
-            outer = within[-1] if within else None
+                open_fields.pop()
+            outer = open_fields[-1] if open_fields else None
             name = outer.name if isinstance(outer, FieldListField) else self.name
             if not (self.holds_packets or isinstance(self, FieldListField)):
-                readings.extend(_reading(self, type(pkt).__name__, name, s, rest, value))
+                readings.extend(_readings(self, type(pkt).__name__, name, s, rest, value))
             return rest, value
 
         return getfield
 
     def dissect(self: Packet, s: bytes) -> None:
-        before, depth = len(readings), len(within)
+        reading_count, depth = len(readings), len(open_fields)
         try:
-            plain_dissect(self, s)
+            original_dissect(self, s)
         except BaseException:
-            del readings[before:], within[depth:]
+            del readings[reading_count:], open_fields[depth:]
             if isinstance(s, Placed):
-                readings.append(Reading(type(self).__name__, GIVEN_UP, s.at, s.at + len(s), None))
+                readings.append(Reading(type(self).__name__, GIVEN_UP, s.offset, s.offset + len(s), None))
             raise
 
-    plain_dissect = Packet.dissect
-    kinds: list[type] = list(dict.fromkeys([Field, *_subclasses(Field)]))
-    for kind in kinds:
-        if "getfield" in kind.__dict__:
-            change(kind, "getfield", watching(kind.__dict__["getfield"]))
-    change(Packet, "dissect", dissect)
-    try:
+    with ExitStack() as patches:
+        for cls in dict.fromkeys([Field, *_subclasses(Field)]):
+            if "getfield" in vars(cls):
+                patches.enter_context(patch.object(cls, "getfield", recording(vars(cls)["getfield"])))
+        patches.enter_context(patch.object(Packet, "dissect", dissect))
         yield readings
-    finally:
-        for owner, name, before in reversed(changed):
-            setattr(owner, name, before)
 
 
-def _reading(field: Any, layer: str, name: str, before: Any, after: Any, value: Any) -> Iterator[Reading]:
-    """What was read, if it is known where."""
+def _readings(field: Any, layer: str, name: str, before: Any, after: Any, value: Any) -> Iterator[Reading]:
+    """Yield what one call of ``getfield`` read. In the middle of a byte, Scapy passes (bytes, bit offset) pairs."""
     data, bit = before if isinstance(before, tuple) else (before, 0)
     rest, _ = after if isinstance(after, tuple) else (after, 0)
     if not isinstance(data, Placed):
         return
     if isinstance(field, _BitField):
-        yield Reading(layer, name, data.at, data.at + (bit + field.size + 7) // 8, value, True)
+        yield Reading(layer, name, data.offset, data.offset + (bit + field.size + 7) // 8, value, is_bits=True)
         return
-    stop = data.at + len(data) - len(rest)
-    values = value if isinstance(value, list) else [value]  # a list of one kind, all of one size
-    size = (stop - data.at) // max(1, len(values))
-    if size:
-        for index, each in enumerate(values):
-            yield Reading(layer, name, data.at + index * size, data.at + (index + 1) * size, each)
+    items = value if isinstance(value, list) else [value]  # we assume that the items of a list all have one size
+    item_size = (len(data) - len(rest)) // max(1, len(items))
+    if item_size:
+        for index, item in enumerate(items):
+            start = data.offset + index * item_size
+            yield Reading(layer, name, start, start + item_size, item)
 
 
 def scapy_fields(layer: type[Packet], data: bytes) -> list[Reading] | None:
-    """What Scapy reads of a message; None where it gives up."""
+    """Return the fields that Scapy reads from a message, or None if it raises an exception."""
     with watched() as readings:
         try:
             layer(Placed(data))
         except Exception:
             return None
-    return [each for each in readings if each.layer not in ("Raw", "Padding")]
+    return [reading for reading in readings if reading.layer not in ("Raw", "Padding")]
 
 
 # --- what tshark shows ---
 
 
 def field_types(dissector: StockDissector) -> dict[str, str]:
-    """The type of each field of a generated dissector, by its name in filters."""
+    """Return the Wireshark type of each field of a generated dissector, by filter name."""
     declarations = "\n".join(dissector.names.fields.values())
-    return {name: form for form, name in re.findall(r'^ProtoField\.(\w+)\("([^"]+)"', declarations, re.MULTILINE)}
+    return {name: kind for kind, name in re.findall(r'^ProtoField\.(\w+)\("([^"]+)"', declarations, re.MULTILINE)}
 
 
 @dataclass(frozen=True)
 class TsharkField:
-    """A leaf of tshark's tree."""
+    """A field with a value in tshark's tree."""
 
     name: str
     start: int
     stop: int
     text: str
-    form: str
+    type: str
 
 
 def tshark_fields(
     pdml: str, protocols: Mapping[str, Mapping[str, str]], header: int = 28
 ) -> dict[int, list[TsharkField]]:
-    """The leaves of some protocols by number of frame, from `-T pdml`.
+    """Return the fields of some protocols in the output of ``-T pdml``, by frame number.
 
-    ``protocols``: their names, with the types of their fields; ``header``: how many bytes stand before each message.
+    ``protocols`` has the ``field_types`` of each protocol by name. Offsets don't count the first ``header`` bytes of a
+    frame, which by default are the IPv4 and UDP headers.
     """
-    found: dict[int, list[TsharkField]] = {}
-    for number, packet in enumerate(ElementTree.fromstring(pdml).iter("packet"), 1):
+    fields: dict[int, list[TsharkField]] = {}
+    for frame, packet in enumerate(ElementTree.fromstring(pdml).iter("packet"), 1):
         for proto in packet.iter("proto"):
             name = proto.get("name", "")
             if name in protocols:
-                found[number] = list(_leaves(proto, name, protocols[name], header))
-    return found
+                fields[frame] = list(_fields_in(proto, name, protocols[name], header))
+    return fields
 
 
-def _leaves(tree: ElementTree.Element, protocol: str, forms: Mapping[str, str], header: int) -> Iterator[TsharkField]:
-    for each in tree:
-        name = each.get("name", "")
-        if name.startswith(protocol) and forms.get(name) not in ("none", "bool"):
-            start = int(each.get("pos", 0)) - header
-            yield TsharkField(name, start, start + int(each.get("size", 0)), each.get("show", ""), forms.get(name, ""))
-        yield from _leaves(each, protocol, forms, header)
+def _fields_in(
+    tree: ElementTree.Element, protocol: str, types: Mapping[str, str], header: int
+) -> Iterator[TsharkField]:
+    for element in tree:
+        name = element.get("name", "")
+        if name.startswith(protocol) and types.get(name) not in ("none", "bool"):  # skip subtrees and single flags
+            start = int(element.get("pos", 0)) - header
+            stop = start + int(element.get("size", 0))
+            yield TsharkField(name, start, stop, element.get("show", ""), types.get(name, ""))
+        yield from _fields_in(element, protocol, types, header)
 
 
-# --- both beside each other ---
+# --- comparing the two ---
 
 THEIRS = {layer.__name__ for layer in BUILTIN_DISSECTORS}
+"""The layers that a generated dissector hands over to Wireshark's own dissectors."""
 
 
 def field_differences(name: str, readings: list[Reading], leaves: list[TsharkField]) -> Iterator[str]:
-    """What one of them has and the other has not, or has otherwise. ``name``: the protocol's in tshark.
+    """Describe each field that only one side has, or on which the two disagree. ``name`` is the protocol's in tshark.
 
-    From where Wireshark may go on by itself, the dissector need not show anything; where Scapy gave a layer up, it may
-    show the fields before that.
+    The dissector may leave out whatever it hands over to Wireshark or marks as undecoded. And in a layer that Scapy
+    gave up on, it may still show the first few fields.
     """
-    given_up = [each for each in readings if each.name == GIVEN_UP]
-    readings = [each for each in readings if each.name != GIVEN_UP]
-    names = [each.layer for each in readings]
-    handed_over = next((index for index, layer in enumerate(names) if layer in THEIRS), len(names))
-    unread = [each for each in leaves if each.name in {f"{name}.{word}" for word in ("unread", "payload", "padding")}]
-    fields = [each for each in leaves if each not in unread and not each.name.endswith("_padding")]
-    left = list(readings)
-    for leaf in fields:
-        match = next((each for each in left if _agree(each, leaf)), None)
-        if match is None and not any(each.start <= leaf.start < each.stop for each in given_up):
-            here = [each for each in readings if each.start <= leaf.start < each.stop]
-            yield f"tshark shows {leaf}, Scapy reads {here[:3]}"
-        elif match:
-            left.remove(match)
-    for each in left:
-        if each in readings[:handed_over] and not any(
-            leaf.start <= each.start and each.stop <= leaf.stop for leaf in unread
-        ):
-            yield f"Scapy reads {each}, tshark does not show it"
+    given_up = [reading for reading in readings if reading.name == GIVEN_UP]
+    readings = [reading for reading in readings if reading.name != GIVEN_UP]
+    handover = next((index for index, reading in enumerate(readings) if reading.layer in THEIRS), len(readings))
+    undecoded = [leaf for leaf in leaves if leaf.name in (f"{name}.unread", f"{name}.payload", f"{name}.padding")]
+    decoded = [leaf for leaf in leaves if leaf not in undecoded and not leaf.name.endswith("_padding")]
+
+    unmatched = list(readings)
+    for leaf in decoded:
+        match = next((reading for reading in unmatched if _agree(reading, leaf)), None)
+        if match:
+            unmatched.remove(match)
+        elif not _covering(given_up, leaf.start):
+            yield f"tshark shows {leaf}, but Scapy reads {_covering(readings, leaf.start)[:3]}"
+
+    for reading in unmatched:
+        is_undecoded = any(leaf.start <= reading.start and reading.stop <= leaf.stop for leaf in undecoded)
+        if reading in readings[:handover] and not is_undecoded:
+            yield f"Scapy reads {reading}, but tshark does not show it"
+
+
+def _covering(readings: list[Reading], offset: int) -> list[Reading]:
+    return [reading for reading in readings if reading.start <= offset < reading.stop]
 
 
 def _agree(reading: Reading, leaf: TsharkField) -> bool:
-    """Whether a leaf is a field as Scapy read it: by name, place and, for numbers and addresses, value."""
+    """Return whether both have the same name, position and value."""
     if not leaf.name.rpartition(".")[2].startswith(plain(reading.name)):
         return False
-    if reading.is_bits:  # Scapy turns the bytes of little-endian groups round, so the place is about that
-        return abs(leaf.start - reading.start) < 8 and _same(reading.value, leaf)
-    return (reading.start, reading.stop) == (leaf.start, leaf.stop) and _same(reading.value, leaf)
+    if reading.is_bits:  # Scapy reverses the bytes of a little-endian group of bit fields, so its offset is approximate
+        return abs(leaf.start - reading.start) < 8 and _has_value(leaf, reading.value)
+    return (reading.start, reading.stop) == (leaf.start, leaf.stop) and _has_value(leaf, reading.value)
 
 
-def _same(value: Any, leaf: TsharkField) -> bool:
-    """Whether what tshark shows is Scapy's value. Bytes and texts are compared by their place alone."""
-    if leaf.form in ("float", "double"):
-        return bool(abs(float(leaf.text) - value) <= 1e-3 + 1e-5 * abs(value) or value != value)
-    if leaf.form.startswith(("uint", "int")):
+def _has_value(leaf: TsharkField, value: Any) -> bool:
+    """Compare numbers and addresses. For bytes and strings, having the same position is enough."""
+    if leaf.type in ("float", "double"):
+        return bool(abs(float(leaf.text) - value) <= 1e-3 + 1e-5 * abs(value) or math.isnan(value))
+    if leaf.type.startswith(("uint", "int")):
         return int(leaf.text, 0) == int(value)
-    return leaf.form in ("bytes", "string") or leaf.text.lower() == str(value).lower()
+    return leaf.type in ("bytes", "string") or leaf.text.lower() == str(value).lower()

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A small protocol of layers as chitchat's, for the generator of dissectors.
+"""A toy protocol that is built from the same kinds of fields as chitchat, for testing the dissector generator.
 
-A message is a header and a greeting: a list of words (in V0 after its count, later in blocks), and who greets.
+A message is a header followed by a greeting, which has a list of words and the name of the greeter. In version 0, the
+list starts with a count. In later versions, it's packed into blocks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any
@@ -34,27 +34,21 @@ class Block(IntEnum):
 
 
 def layer(name: str, *fields: Any) -> type[WirePacket]:
-    """A layer with these fields."""
-    made: Any = type(WirePacket)
-    return made(name, (WirePacket,), {"name": name, "fields_desc": list(fields)})  # type: ignore[no-any-return]
+    """Return a new layer class with these fields."""
+    return type(WirePacket)(name, (WirePacket,), {"name": name, "fields_desc": list(fields)})
 
 
 def string(name: str) -> list[Any]:
-    """A string behind its length."""
+    """Return the fields for a length and a string."""
     return [
         FieldLenField(f"{name}_len", None, length_of=name, fmt="<H"),
         StringField(name, "", length_from=f"{name}_len"),
     ]
 
 
-def word(name: str, *more: Any) -> type[WirePacket]:
-    """An item of the list."""
-    return layer(name, *string("text"), LELongField("count", 0), *more)
-
-
 @dataclass(frozen=True)
 class Toy:
-    """A protocol of greetings."""
+    """The layers of the protocol."""
 
     root: Any
     greeting: Any
@@ -62,14 +56,14 @@ class Toy:
     block: Any
 
     def message(self, version: int = 0, **values: Any) -> Packet:
-        """A greeting."""
-        return self.root(version=version) / self.greeting(**values)  # type: ignore[no-any-return]
+        """Return a header and a greeting with these field values."""
+        return self.root(version=version) / self.greeting(**values)
 
 
-def toy_protocol(*more: Any, in_words: Sequence[Any] = ()) -> Toy:
-    """The protocol with ``more`` fields in its greeting, and more fields in its words."""
+def toy_protocol(*extra_fields: Any) -> Toy:
+    """Return a fresh set of layers, with any ``extra_fields`` at the end of the greeting."""
     not_last = Unless("type", 0)
-    entry = word("Word", *in_words)
+    word = layer("Word", *string("text"), LELongField("count", 0))
     packed = PackedField(
         "data",
         b"",
@@ -96,9 +90,9 @@ def toy_protocol(*more: Any, in_words: Sequence[Any] = ()) -> Toy:
         "Greeting",
         ConditionalField(FieldLenField("words_count", None, count_of="words", fmt="<H"), OnlyIf("version", 0)),
         ConditionalField(blocks, Unless("version", 0)),
-        ItemsField("words", [entry], count_from="words_count", blocks_from="blocks"),
+        ItemsField("words", [word], count_from="words_count", blocks_from="blocks"),
         *string("who"),
-        *more,
+        *extra_fields,
     )
     root = layer(
         "Header",
@@ -107,4 +101,4 @@ def toy_protocol(*more: Any, in_words: Sequence[Any] = ()) -> Toy:
         KnownByteField("type", None, {5: "Greeting"}, short_as="bad-type", refused_as="bad-type"),
     )
     bind_layers(root, greeting, type=5)
-    return Toy(root, greeting, entry, block)
+    return Toy(root, greeting, word, block)

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The frames of a capture as Wireshark reads them, by its own library: what tshark does, without starting one.
+"""Reads capture files with Wireshark's and tcpdump's own libraries, as references for our reader.
 
-A tshark takes a third of a second to start; the library reads thousands of small files in that time. Its structures are
-those of Wireshark 4.0 (libwiretap 13); another one is not loaded.
+Calling a library is fast enough for thousands of small files, which starting tshark isn't. The structure offsets below
+are those of Wireshark 4.0 (libwiretap 13), so no other version is loaded.
 """
 
 from __future__ import annotations
@@ -15,12 +15,14 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 LIBRARIES = ("libwsutil.so.14", "libwiretap.so.13")
-_PACKET = 0  # a record that is a packet; others count as frames, too
-_CRITICAL = 6  # what the library logs below that level is of no interest
+_PACKET_RECORD = 0  # other types of record have a frame number too, but no packet
+_LOG_LEVEL_CRITICAL = 6
+_PCAP_NANOSECONDS = 1
+_PCAP_END_OF_FILE = -2
 
 
 class LibraryFrame(NamedTuple):
-    """A frame, as any reader sees it."""
+    """The parts of a frame that every reader reports."""
 
     number: int
     nanoseconds: int
@@ -29,13 +31,13 @@ class LibraryFrame(NamedTuple):
 
 
 class ReadResult(NamedTuple):
-    """What a reader makes of a file."""
+    """What a reader got out of a file."""
 
     frames: list[LibraryFrame]
     error: str
-    """Why it did not come to the end; nothing where it did."""
+    """Why it stopped before the end of the file, or an empty string if it didn't."""
     kind: str = ""
-    """What the file was taken for."""
+    """The file format that Wireshark detected, such as "pcapng"."""
 
 
 class _Buffer(ctypes.Structure):
@@ -44,24 +46,24 @@ class _Buffer(ctypes.Structure):
 
 @cache
 def _libraries() -> tuple[ctypes.CDLL, ctypes.CDLL]:
-    """Both, made ready: a second time in one process that would end it."""
+    """Load and initialise both libraries. Doing that twice would abort the process."""
     util, lib = map(ctypes.CDLL, LIBRARIES)
-    util.ws_log_set_level(_CRITICAL)
+    util.ws_log_set_level(_LOG_LEVEL_CRITICAL)
     lib.wtap_init(0)
     return util, lib
 
 
 class Wiretap:
-    """The library. Raises OSError where it is not there."""
+    """Wireshark's reader. Raises OSError if the library isn't installed."""
 
     def __init__(self) -> None:
         util, self._lib = _libraries()
         util.ws_buffer_init.argtypes = [c_void_p, c_size_t]
         lib = self._lib
-        trouble: list[Any] = [POINTER(c_int), POINTER(c_char_p)]
-        lib.wtap_open_offline.argtypes = [c_char_p, c_uint, *trouble, c_int]
+        error_arguments: list[Any] = [POINTER(c_int), POINTER(c_char_p)]
+        lib.wtap_open_offline.argtypes = [c_char_p, c_uint, *error_arguments, c_int]
         lib.wtap_open_offline.restype = c_void_p
-        lib.wtap_read.argtypes = [c_void_p, c_void_p, c_void_p, *trouble, POINTER(c_int64)]
+        lib.wtap_read.argtypes = [c_void_p, c_void_p, c_void_p, *error_arguments, POINTER(c_int64)]
         lib.wtap_close.argtypes = lib.wtap_rec_init.argtypes = lib.wtap_file_type_subtype.argtypes = [c_void_p]
         lib.wtap_strerror.restype = lib.wtap_file_type_subtype_name.restype = c_char_p
         self._record = ctypes.create_string_buffer(8192)
@@ -70,19 +72,19 @@ class Wiretap:
         util.ws_buffer_init(byref(self._buffer), 1 << 16)
 
     def read(self, path: Path) -> ReadResult:
-        """The packets of a file, and what ended it early."""
-        lib, error, info, place = self._lib, c_int(), c_char_p(), c_int64()
+        """Return the packets of a file, up to the first error."""
+        lib, error, info, offset = self._lib, c_int(), c_char_p(), c_int64()
         file = lib.wtap_open_offline(bytes(path), 0, byref(error), byref(info), 0)
         if not file:
-            return ReadResult([], f"not opened: {self._said(error, info)}")
+            return ReadResult([], f"not opened: {self._describe_error(error, info)}")
         kind = lib.wtap_file_type_subtype_name(lib.wtap_file_type_subtype(file)).decode()
         frames, number = [], 0
-        while lib.wtap_read(file, self._record, byref(self._buffer), byref(error), byref(info), byref(place)):
+        while lib.wtap_read(file, self._record, byref(self._buffer), byref(error), byref(info), byref(offset)):
             number += 1
-            if struct.unpack_from("I", self._record)[0] == _PACKET:
+            if struct.unpack_from("I", self._record)[0] == _PACKET_RECORD:
                 frames.append(self._frame(number))
         lib.wtap_close(file)
-        return ReadResult(frames, self._said(error, info) if error.value else "", kind)
+        return ReadResult(frames, self._describe_error(error, info) if error.value else "", kind)
 
     def _frame(self, number: int) -> LibraryFrame:
         seconds, nanoseconds = struct.unpack_from("qi", self._record, 16)
@@ -90,13 +92,13 @@ class Wiretap:
         data = ctypes.string_at(self._buffer.data + self._buffer.start, captured)
         return LibraryFrame(number, seconds * 10**9 + nanoseconds, length, data)
 
-    def _said(self, error: c_int, info: c_char_p) -> str:
+    def _describe_error(self, error: c_int, info: c_char_p) -> str:
         text: bytes = self._lib.wtap_strerror(error.value)
         return f"{text.decode()} ({(info.value or b'').decode('utf-8', 'replace')})"
 
 
 class Libpcap:
-    """tcpdump's library: another judge of pcap files, which never takes one for a variant of the format."""
+    """tcpdump's reader. Unlike Wireshark's, it never mistakes a damaged pcap file for a vendor's variant."""
 
     def __init__(self) -> None:
         self._lib = lib = ctypes.CDLL("libpcap.so.0.8")
@@ -107,16 +109,16 @@ class Libpcap:
         lib.pcap_geterr.restype = c_char_p
 
     def read(self, path: Path) -> ReadResult:
-        """The packets of a file, and what ended it early."""
-        lib, said, header, data = self._lib, ctypes.create_string_buffer(256), c_void_p(), c_void_p()
-        file = lib.pcap_open_offline_with_tstamp_precision(bytes(path), 1, said)
+        """Return the packets of a file, up to the first error."""
+        lib, error_buffer, header, data = self._lib, ctypes.create_string_buffer(256), c_void_p(), c_void_p()
+        file = lib.pcap_open_offline_with_tstamp_precision(bytes(path), _PCAP_NANOSECONDS, error_buffer)
         if not file:
-            return ReadResult([], f"not opened: {said.value.decode()}")
+            return ReadResult([], f"not opened: {error_buffer.value.decode()}")
         frames: list[LibraryFrame] = []
-        while (found := lib.pcap_next_ex(file, byref(header), byref(data))) == 1:
+        while (status := lib.pcap_next_ex(file, byref(header), byref(data))) == 1:
             seconds, nanoseconds, captured, length = struct.unpack("qqII", ctypes.string_at(header.value or 0, 24))
             packet = ctypes.string_at(data.value or 0, captured)
             frames.append(LibraryFrame(len(frames) + 1, seconds * 10**9 + nanoseconds, length, packet))
-        trouble = "" if found == -2 else lib.pcap_geterr(file).decode()
+        error = "" if status == _PCAP_END_OF_FILE else lib.pcap_geterr(file).decode()
         lib.pcap_close(file)
-        return ReadResult(frames, trouble)
+        return ReadResult(frames, error)

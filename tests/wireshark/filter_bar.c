@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Prints each argument that would not turn Wireshark's filter bar green, as dftest would, which Debian does not ship.
+ * Prints each argument that is not a valid display filter, or that compiles with a warning. These are the filters that
+ * don't turn Wireshark's filter bar green. Wireshark's own dftest would do, but Debian doesn't ship it.
  */
 
 #include <stdio.h>

@@ -1,14 +1,14 @@
 #!/bin/sh
 # SPDX-License-Identifier: GPL-2.0-or-later
 #
-# Makes a folder with another Debian in it, whose tshark the tests can call through chroot:
+# Installs another Debian release in a folder, so that the tests can run its tshark through chroot:
 #
 #     tests/wireshark/get_tshark.sh trixie FOLDER     Wireshark 4.4
 #     tests/wireshark/get_tshark.sh sid FOLDER        Wireshark 4.6, and the interpreter of Lua 5.5
 #
-# What the dissector in C is built with comes along, and so do packages that are named after FOLDER. Does nothing where
-# the folder is complete already. Must be root; needs debootstrap. Print the line that it ends with into the environment,
-# and `pytest tests/wireshark` tests that tshark as well.
+# It also installs what the C plugin needs to build, and any packages listed after FOLDER. It needs root and debootstrap,
+# and does nothing if the folder is already complete. Export the variable that it prints at the end, and
+# `pytest -m long tests/wireshark` will test that tshark too.
 
 set -eu
 
@@ -28,7 +28,7 @@ is_complete() {
     chroot "$folder" tshark --version >"$folder/version.out" 2>&1 && chroot "$folder" dpkg -s $packages >/dev/null 2>&1
 }
 
-# The folder's apt uses the same mirror as this machine's, so it judges the dates of that mirror's lists the same way.
+# The apt in the folder uses this machine's mirror, so it needs this machine's setting for expired package lists.
 apt_get() {
     valid_until=true
     eval "$(apt-config shell valid_until Acquire::Check-Valid-Until/b 2>/dev/null)"
@@ -42,8 +42,8 @@ if ! is_complete; then
         echo "debootstrap is missing: apt-get install debootstrap" >&2
         exit 1
     fi
-    # debootstrap makes only the base, because it does not resolve the virtual packages that Wireshark depends on.
-    # `-f install` completes what an interrupted run left. What counts in the end is whether the programs run.
+    # debootstrap can't resolve the virtual packages that Wireshark depends on, so it only installs the base system.
+    # `-f install` finishes an interrupted run. We ignore errors here, and check the result afterwards.
     {
         [ -x "$folder/usr/bin/apt-get" ] ||
             debootstrap --variant=minbase "$suite" "$folder" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} || true
@@ -53,7 +53,7 @@ if ! is_complete; then
     rm -rf "$folder"/var/cache/apt/archives/*.deb "$folder"/var/lib/apt/lists/* "$folder"/usr/share/doc
     if ! is_complete; then
         tail -n 20 "$log" >&2
-        echo "$folder lacks some of: $packages; see $log" >&2
+        echo "$folder is missing some of: $packages; see $log" >&2
         exit 1
     fi
 fi

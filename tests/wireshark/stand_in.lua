@@ -1,11 +1,12 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- A stand-in for Wireshark's Lua API, for versions of Lua (5.3 and newer) with which no Wireshark is at hand:
+-- A mock of Wireshark's Lua API, for trying the dissector on a version of Lua (5.3 or newer) that none of our tsharks has:
 --
 --     lua5.5 stand_in.lua DISSECTOR < DATAGRAMS
 --
--- A line of input has frame, time, source, its port, destination, its port, and the payload in hex. Each datagram is
--- dissected twice, as by `tshark -2 -V`. A line of output has frame, filter name, and the value as text in hex.
+-- Each input line has a frame number, a time, the source and its port, the destination and its port, and the payload in hex.
+-- The datagrams are dissected in two passes, as by `tshark -2 -V`. Each output line has a frame number, a field's filter
+-- name, and the text of its value in hex.
 
 local function nothing() end
 
@@ -14,12 +15,12 @@ local function itself(self)
 end
 
 local function hex(text)
-  return (text:gsub(".", function(one) return ("%02x"):format(one:byte()) end))
+  return (text:gsub(".", function(char) return ("%02x"):format(char:byte()) end))
 end
 
--- A table that has every member: `make` gives it for its name.
-local function having_all(make, known)
-  return setmetatable(known or {}, { __index = function(_, name) return make(name) end })
+-- Returns a table in which every key exists, with the value make(key).
+local function with_every_key(make)
+  return setmetatable({}, { __index = function(_, name) return make(name) end })
 end
 
 local function name_itself(name)
@@ -28,17 +29,17 @@ end
 
 -- Constants and registration
 
-base, frametype, ftypes = having_all(function() return 0 end), having_all(name_itself), having_all(name_itself)
-expert = { group = having_all(name_itself), severity = having_all(name_itself) }
+base, frametype, ftypes = with_every_key(function() return 0 end), with_every_key(name_itself), with_every_key(name_itself)
+expert = { group = with_every_key(name_itself), severity = with_every_key(name_itself) }
 ENC_UTF_8, ENC_ASCII, ENC_NA, ENC_BIG_ENDIAN, ENC_LITTLE_ENDIAN, MENU_TOOLS_UNSORTED = 2, 0, 0, 0, 0x80000000, 0
 set_plugin_info, register_menu, register_stat_cmd_arg, gui_enabled = nothing, nothing, nothing, nothing
 register_postdissector = nothing
 Dissector = { get = nothing }
-Pref = having_all(function() return function(_, default) return default end end)
-ProtoField = having_all(function(kind) return function(name) return { name = name, kind = kind } end end)
+Pref = with_every_key(function() return function(_, default) return default end end)
+ProtoField = with_every_key(function(kind) return function(name) return { name = name, kind = kind } end end)
 ProtoExpert = { new = function(name) return { name = name } end }
 
-local protocol -- as the file registers it for its ports, which it does last
+local protocol -- set when the dissector registers for its ports
 DissectorTable = { get = function() return { add = function(_, _, added) protocol = added end, remove = nothing } end }
 
 local inits = {} -- Wireshark calls every function that was ever assigned to `init`
@@ -69,7 +70,7 @@ end
 UInt64 = class(function(low, high) return shown_as(unsigned((high or 0) << 32 | low)) end)
 NSTime = class(function(seconds, nanoseconds) return shown_as(("%d.%09d"):format(seconds or 0, nanoseconds or 0)) end)
 
--- Bytes: a Tvb, a range of it and a ByteArray are all the same here
+-- Bytes: one class stands in for Tvb, TvbRange and ByteArray
 
 local Bytes = {}
 Bytes.__index = Bytes
@@ -95,7 +96,7 @@ Bytes.__call, Bytes.reported_len, Bytes.captured_len, Bytes.string = Bytes.range
 Bytes.tvb, Bytes.bytes = itself, itself
 ByteArray = { new = bytes_of }
 
--- The tree: one item stands for all, and prints what is added to it
+-- The tree: there is only one item, which prints whatever is added to it
 
 local printed_frame -- nil in the first pass
 
@@ -127,11 +128,11 @@ function TreeItem:add_packet_field(field, range, encoding)
 end
 
 local function columns()
-  local column = having_all(function() return nothing end)
+  local column = with_every_key(function() return nothing end)
   return setmetatable({}, { __index = function() return column end, __newindex = nothing })
 end
 
--- The run
+-- Main
 
 dofile(arg[1])
 for _, init in ipairs(inits) do

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The profile's colouring rules, with stand-ins for the data folders of Wireshark 4 and 5."""
+"""Tests the colouring rules that ``wireshark install --profile`` writes.
+
+The profile has our rules as well as Wireshark's standard ones. Wireshark 4 keeps those in ``colorfilters``, and
+Wireshark 5 in ``coloring_rules.jsonc``. These tests use a mock data folder, so they need neither version.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,8 @@ from scapy_chitchat.wireshark import profile
 from scapy_chitchat.wireshark.filters import COLOURS
 from tests.support.commands import error_of, output_of
 
-OLD_FILE, NEW_FILE = "colorfilters", "coloring_rules.jsonc"
+OLD_FILE = "colorfilters"
+NEW_FILE = "coloring_rules.jsonc"
 OUR_NAMES = [f"chitchat: {name}" for name, _, _ in COLOURS]
 
 OLD_RULES = "@Errors@tcp.analysis.flags@[0,0,0][65535,0,0]\n@UDP@udp@[0,0,65535][0,0,0]\n"
@@ -28,9 +33,15 @@ NEW_RULES = r"""// A comment that mentions "UDP" and has a [
 
 
 @pytest.fixture
-def data(tmp_path, monkeypatch):
+def data_folder(tmp_path, monkeypatch):
     """Wireshark's data folder, with the standard rules of Wireshark 5."""
-    folders = setup.WiresharkFolders(tmp_path / "plugins", None, tmp_path / "settings", True, tmp_path / "data")
+    folders = setup.WiresharkFolders(
+        personal=tmp_path / "plugins",
+        everyone=None,
+        configuration=tmp_path / "settings",
+        asked=True,
+        data=tmp_path / "data",
+    )
     monkeypatch.setattr(setup, "folders", lambda: folders)
     monkeypatch.setattr(setup, "is_loaded", lambda plugin=None: None)
     folders.data.mkdir()
@@ -39,7 +50,7 @@ def data(tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def installed(tmp_path):
+def profile_folder(tmp_path):
     return profile.folder(tmp_path / "settings")
 
 
@@ -53,10 +64,10 @@ def old_rule_names(path):
     return [line.split("@")[1] for line in path.read_text("utf-8").splitlines() if line.startswith("@")]
 
 
-def test_wireshark_5_profile_has_our_rules_between_the_standard_ones(data, installed):
+def test_wireshark_5_profile_has_our_rules_between_the_standard_ones(data_folder, profile_folder):
     output_of("wireshark", "install", "--profile")
 
-    rules = json_rules(installed / NEW_FILE)
+    rules = json_rules(profile_folder / NEW_FILE)
     assert list(rules) == ["Errors", *OUR_NAMES, "UDP", "Broadcast"]
     assert rules["Errors"] == {"filter": 'http.referer == "http://a/*b*/,]"', "foreground": "#ff0000", "enabled": False}
     assert rules["chitchat: malformed"] == {
@@ -65,42 +76,50 @@ def test_wireshark_5_profile_has_our_rules_between_the_standard_ones(data, insta
         "background": "#ff9c9c",
         "enabled": True,
     }
-    assert old_rule_names(installed / OLD_FILE) == OUR_NAMES
+    assert old_rule_names(profile_folder / OLD_FILE) == OUR_NAMES
 
 
-def test_unchanged_wireshark_5_profile_is_reinstalled_and_removed_without_force(data, installed):
+def test_unchanged_wireshark_5_profile_is_reinstalled_and_removed_without_force(data_folder, profile_folder):
     output_of("wireshark", "install", "--profile")
-    assert f"{installed} is up to date" in output_of("wireshark", "install", "--profile")
+    assert f"{profile_folder} is up to date" in output_of("wireshark", "install", "--profile")
     output_of("wireshark", "uninstall")
-    assert not installed.exists()
+    assert not profile_folder.exists()
 
 
-def test_edited_wireshark_5_rules_are_kept(data, installed):
+def test_edited_wireshark_5_rules_are_kept(data_folder, profile_folder):
     output_of("wireshark", "install", "--profile")
-    edited = (installed / NEW_FILE).read_text("utf-8").replace("#0000ff", "#00ff00")
-    (installed / NEW_FILE).write_text(edited)
+    edited = (profile_folder / NEW_FILE).read_text("utf-8").replace("#0000ff", "#00ff00")
+    (profile_folder / NEW_FILE).write_text(edited)
 
     assert NEW_FILE in error_of("wireshark", "install", "--profile")
     assert NEW_FILE in output_of("wireshark", "uninstall")
-    assert (installed / NEW_FILE).read_text("utf-8") == edited
+    assert (profile_folder / NEW_FILE).read_text("utf-8") == edited
 
 
-def test_installing_for_wireshark_4_removes_the_jsonc_rules(data, installed):
+def test_installing_for_wireshark_4_removes_the_jsonc_rules(data_folder, profile_folder):
     output_of("wireshark", "install", "--profile")
-    assert (installed / NEW_FILE).exists()
-    (data / NEW_FILE).unlink()
-    (data / OLD_FILE).write_text(OLD_RULES)
+    assert (profile_folder / NEW_FILE).exists()
+    (data_folder / NEW_FILE).unlink()
+    (data_folder / OLD_FILE).write_text(OLD_RULES)
 
     output_of("wireshark", "install", "--profile")
 
-    assert not (installed / NEW_FILE).exists()
-    assert old_rule_names(installed / OLD_FILE) == ["Errors", *OUR_NAMES, "UDP"]
+    assert not (profile_folder / NEW_FILE).exists()
+    assert old_rule_names(profile_folder / OLD_FILE) == ["Errors", *OUR_NAMES, "UDP"]
 
 
-@pytest.mark.parametrize("text", ["", "[ /* never closed", '{"rules": []}', "[1]"])
-def test_unreadable_standard_rules_are_reported(data, installed, text):
-    (data / NEW_FILE).write_text(text)
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param("", id="empty"),
+        pytest.param("[ /* never closed", id="unclosed comment"),
+        pytest.param('{"rules": []}', id="not a list"),
+        pytest.param("[1]", id="rule is not an object"),
+    ],
+)
+def test_unreadable_standard_rules_are_reported(data_folder, profile_folder, text):
+    (data_folder / NEW_FILE).write_text(text)
 
     assert "standard colouring rules" in output_of("wireshark", "install", "--profile")
-    assert not (installed / NEW_FILE).exists()
-    assert old_rule_names(installed / OLD_FILE) == OUR_NAMES
+    assert not (profile_folder / NEW_FILE).exists()
+    assert old_rule_names(profile_folder / OLD_FILE) == OUR_NAMES

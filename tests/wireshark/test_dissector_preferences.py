@@ -1,170 +1,127 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What makes the dissector a good citizen: preferences, heuristic, Decode As, data sources."""
-
-from __future__ import annotations
-
-from pathlib import Path
+"""Tests the preferences that limit the dissector's work. Those that select datagrams are in test_port_selection.py."""
 
 import pytest
-from scapy.layers.inet import ICMP, IP, UDP, fragment
-from scapy.packet import Packet, Raw
-from scapy.utils import wrpcap
+import zstandard
 
-from scapy_chitchat import (
-    Block,
-    Chitchat,
-    ChitchatAck,
-    ChitchatSyn,
-    KeyValueOp,
-    NodeDigest,
-    NodeOp,
-)
-from tests.support import PCAPS
+from scapy_chitchat import Block, Chitchat, ChitchatAck, NodeOp, SetMaxVersionOp, encode, read_messages
+from scapy_chitchat.records import classes as records
+from scapy_chitchat.wire.protocol import BlockType
+from scapy_chitchat.wireshark.shared_constants import LIMITS
 from tests.support.capture_files import write_datagrams
-from tests.support.dissecting import PROD_SYN, field_values, info_column
-from tests.support.tsharks import Tshark, every_dissector
+from tests.support.captures import FIVE_NODES_PCAP
+from tests.support.dissecting import ScriptedCapture, field_values, info_tags, matching_frames
+from tests.support.tsharks import both_dissectors, every_dissector
 
-pytestmark = pytest.mark.long
+
+def write_ack_with_blocks(folder, *blocks):
+    ack = Chitchat() / ChitchatAck(delta_blocks=[*blocks, Block(type=BlockType.NoMoreBlocks)])
+    return write_datagrams(folder / "ack.pcap", [bytes(ack)])
 
 
-# --- which datagrams ---
+# --- late_after ---
+
+
+@pytest.fixture
+def answer_after_300_ms(tmp_path):
+    script = ScriptedCapture()
+    script.syn(0, "alice", "bob")
+    script.answer(0.3, "bob", "alice")
+    return script.write(tmp_path)
+
+
+@both_dissectors
+def test_response_slower_than_late_after_is_tagged_late(tshark, answer_after_300_ms):
+    output = tshark.run(answer_after_300_ms, "-o", "chitchat.late_after:200", "-P", "-O", "chitchat")
+    assert "[Late response: bob, 300 ms] SynAck" in output
+    assert "the limit is 200 ms" in output
+
+
+@pytest.mark.long
+@both_dissectors
+def test_response_faster_than_late_after_is_not_tagged(tshark, answer_after_300_ms):
+    assert info_tags(tshark, answer_after_300_ms, "-o", "chitchat.late_after:400") == {}
+
+
+# --- decompress ---
 
 
 @every_dissector
-@pytest.mark.parametrize(
-    ("options", "taken", "others"),
-    [
-        (
-            "",
-            [(7280, PROD_SYN), (10000, PROD_SYN), (4444, PROD_SYN), (7280, b"\x53\xb0\x09")],
-            [
-                (7280, b"something else"),
-                (10000, b"something else"),
-                (7280, b"signed: " + PROD_SYN),
-                (4444, b"\x53\xb0\xff\x00" + bytes(20)),
-                (4444, b"\x53\xb0\x00\xff" + bytes(20)),
-                (4444, b"\x53\xb0\x00"),
-                (5353, PROD_SYN),
-            ],
-        ),
-        (
-            "-o chitchat.skip_bytes:8",
-            [(7280, b"signed: " + PROD_SYN), (4444, b"signed: " + PROD_SYN)],
-            [(7280, b"signed: ")],
-        ),
-        ("--disable-heuristic chitchat_udp", [], [(4444, PROD_SYN)]),
-        ("-o chitchat.ports:7280", [(7280, b"something else")], []),
-        ("-o chitchat.ports:4444", [(4444, b"something else")], [(7280, b"something else")]),
-        ("-o chitchat.ports:", [], [(7280, b"something else")]),
-        ("-d udp.port==4444,chitchat -d udp.port==5353,chitchat", [(4444, b"something else"), (5353, PROD_SYN)], []),
-    ],
-)
-def test_default_ports_need_the_magic_number_and_other_ports_a_valid_header(
-    tshark: Tshark, tmp_path: Path, options: str, taken: list[tuple[int, bytes]], others: list[tuple[int, bytes]]
-) -> None:
-    packets = [  # each from an address of its own: behind a message the conversation is known
-        IP(src=f"10.0.0.{number}", dst="10.0.1.1") / UDP(sport=port, dport=port) / Raw(data)
-        for number, (port, data) in enumerate(taken + others, 1)
+def test_decompress_off_shows_blocks_but_not_their_contents(tshark, tmp_path):
+    syn_ack = next(message.data for message in read_messages(FIVE_NODES_PCAP) if message.frame == 5)
+    capture = write_datagrams(tmp_path / "syn_ack.pcap", [syn_ack])
+    fields = ("chitchat.block.data", "chitchat.node_digest", "chitchat.node_op", "chitchat.key_value_op")
+
+    [(blocks, *contents)] = field_values(tshark, capture, *fields, options=("-o", "chitchat.decompress:FALSE"))
+
+    assert blocks != ""
+    assert contents == ["", "", ""]
+
+
+# --- stream_limit ---
+
+
+@every_dissector
+def test_stream_is_not_read_beyond_stream_limit(tshark, sharkd, tmp_path):
+    operations = bytes(NodeOp()) + bytes(SetMaxVersionOp(max_version=1)) * 2000
+    capture = write_ack_with_blocks(tmp_path, Block(type=BlockType.Uncompressed, data=operations[:-1]))
+
+    # Only the default limit is high enough to reach the incomplete operation at the end.
+    assert sharkd.column(capture, "chitchat.finding") == ["field-short"]
+    assert field_values(tshark, capture, "chitchat.finding", options=("-o", "chitchat.stream_limit:10")) == [
+        ("stream-limit",)
     ]
-    wrpcap(str(tmp_path / "all.pcap"), packets, linktype=101)
-    rows = field_values(tshark, tmp_path / "all.pcap", "frame.protocols", options=tuple(options.split()))
-    are_taken = ["chitchat" in protocols.split(":") for (protocols,) in rows]
-    assert are_taken == [True] * len(taken) + [False] * len(others)
 
 
+@pytest.mark.long
 @every_dissector
-def test_heuristic_claims_the_rest_of_a_conversation_after_one_valid_message(tshark: Tshark, tmp_path: Path) -> None:
-    capture = write_datagrams(tmp_path / "two.pcap", [PROD_SYN, b"\x53\xb0\xff\x00"], port=4444)
-    assert field_values(tshark, capture, "chitchat.bad_version")[1] != ("",)
+def test_decompression_bomb_stops_at_the_default_stream_limit(tshark, sharkd, tmp_path):
+    block = Block(type=BlockType.Compressed, data=zstandard.compress(bytes(65535), level=19))
+    capture = write_ack_with_blocks(tmp_path, *[block] * 2800)  # 175 MiB in a single datagram
+
+    assert sharkd.columns(capture, "chitchat.finding", "_ws.lua.error") == [("stream-limit", "")]
+    hex_dump_lines = tshark.run(capture, "-x").count("\n")
+    assert 16 * hex_dump_lines < LIMITS["STREAM_LIMIT"] * 1024
 
 
-@every_dissector
-def test_message_quoted_in_an_icmp_error_gets_no_finding(tshark: Tshark, tmp_path: Path) -> None:
-    entries = [NodeDigest(node_id=f"node-{index:02d}") for index in range(20)]
-    sent: Packet = IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=7280, dport=7280)
-    sent = sent / Chitchat() / ChitchatSyn(digest=entries, cluster_id="prod")
-    error = IP(src="10.0.0.2", dst="10.0.0.1") / ICMP(type=3, code=3) / Raw(bytes(sent)[:548])
-    capture = tmp_path / "icmp.pcap"
-    wrpcap(str(capture), [sent, error], linktype=101)
-    fields = ("chitchat.type", "chitchat.string_short", "chitchat.field_short", "chitchat.cut", "_ws.lua.error")
-    assert [row[1:3] for row in field_values(tshark, capture, *fields)] == [("", ""), ("", "")]
-    assert field_values(tshark, capture, *fields)[1][0] == "0"
+# --- tree_items ---
+
+THOUSAND_ITEMS = ("-o", "chitchat.tree_items:1000")
+"""Each key takes ten items, so this leaves room for nearly 100 keys in the tree, and three times that in filters."""
 
 
-NODE = b"\x06\x00node-2"
-ADDRESS = b"\x04\x7f\x00\x00\x03\x70\x1c"
-STUN = b"\x00\x01\x00\x08\x21\x12\xa4\x42" + bytes(20)
+def ack_with_keys(count):
+    section = records.NodeOp("a", 1, "10.0.0.1:7280", last_gc_version=0, from_version_excluded=0)
+    keys = (records.KeyValueOp(f"k{version}", "", version, "Set") for version in range(1, count + 1))
+    return encode(records.Ack(delta=(section, *keys)))
 
 
-@every_dissector
-def test_gossip_from_before_0_8_is_identified_but_not_called_malformed(tshark: Tshark, tmp_path: Path) -> None:
-    old = [b"\x00\x01\x00" + NODE + ADDRESS + bytes(14), b"\x02\x01\x00" + NODE + b"\x40" * 8 + ADDRESS + bytes(20)]
-    others = [STUN, b"\x00\x01\x00\x04\x00\x01\x02\x03\x04" + ADDRESS, b"\x00\x01\x00" + NODE + bytes(20)]
-    capture = write_datagrams(tmp_path / "old.pcap", [*old, *others], port=10000)
-    rows = field_values(tshark, capture, "frame.protocols", "_ws.expert.message", info_column(tshark))
-    named = "CHITCHAT before 0.8, without a magic number: not read"
-    assert rows[:2] == [("raw:ip:udp:chitchat", "", named)] * 2
-    assert all("chitchat" not in protocols for protocols, *_ in rows[2:])
+@pytest.fixture
+def many_keys(tmp_path):
+    """A capture of messages with 50, 200 and 400 keys."""
+    return write_datagrams(tmp_path / "keys.pcap", map(ack_with_keys, (50, 200, 400)))
 
 
-@every_dissector
-def test_first_fragment_is_cut_when_reassembly_is_off(tshark: Tshark, tmp_path: Path) -> None:
-    entries = [NodeDigest(node_id=f"node-{index:02d}") for index in range(80)]
-    whole = IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(digest=entries)
-    capture = tmp_path / "fragments.pcap"
-    wrpcap(str(capture), fragment(IP(bytes(whole)), 1400), linktype=101)  # type: ignore[no-untyped-call]
-    fields = ("chitchat.cut", "_ws.expert.severity", info_column(tshark))
-    first, _, last = field_values(tshark, capture, *fields, options=("-o", "ip.defragment:FALSE"))
-    assert first[0]
-    assert first[1] == "6291456"  # a warning
-    assert first[2].startswith("[cut] Syn V0, at least ")
-    assert last[0] == ""
-    assert field_values(tshark, capture, *fields)[-1][:2] == ("", "")
+@both_dissectors
+@pytest.mark.parametrize(
+    "passes", [pytest.param((), id="one pass"), pytest.param(("-2",), id="two passes", marks=pytest.mark.long)]
+)
+def test_message_beyond_tree_items_is_tagged_not_all_shown(tshark, many_keys, passes):
+    assert info_tags(tshark, many_keys, *THOUSAND_ITEMS, *passes) == {2: "[Not all shown]", 3: "[Not all shown]"}
+    assert matching_frames(tshark, many_keys, "chitchat.tree_limit", *THOUSAND_ITEMS, *passes) == [2, 3]
 
 
-# --- the packet list ---
+@pytest.mark.long
+@both_dissectors
+def test_filter_matches_keys_beyond_tree_items(tshark, many_keys):
+    assert "Key: k200" not in tshark.run(many_keys, *THOUSAND_ITEMS, "-V")
+    assert tshark.run(many_keys, *THOUSAND_ITEMS, "-Y", 'chitchat.key_value_op.key == "k200"').count("\n") == 2
 
 
-@every_dissector
-def test_display_filter_accepts_value_names(tshark: Tshark) -> None:
-    named = tshark.run(PCAPS / "v0-bad-cluster.pcap", "-Y", 'chitchat.type == "BadCluster" && chitchat.version == "V0"')
-    assert named == tshark.run(PCAPS / "v0-bad-cluster.pcap", "-Y", "chitchat.type == 3")
-    assert named
-
-
-@every_dissector
-def test_display_filter_matches_inside_a_compressed_delta(tshark: Tshark, tmp_path: Path) -> None:
-    delta = [NodeOp(node_id="a"), *(KeyValueOp(key=f"key-{index:04d}", version=index + 1) for index in range(2000))]
-    message = bytes(Chitchat() / ChitchatAck(delta=delta))
-    assert b"key-1999" not in message
-    capture = write_datagrams(tmp_path / "packed.pcap", [message, PROD_SYN])
-    for condition in (
-        'chitchat.key_value_op.key == "key-1999"',
-        "chitchat.key_value_op",
-        "chitchat.node_op.ip == 127.0.0.1",
-    ):
-        assert len(tshark.run(capture, "-Y", condition).splitlines()) == 1, condition
-
-
-@every_dissector
-def test_value_that_spans_two_blocks_is_read_in_one_piece(tshark: Tshark, tmp_path: Path) -> None:
-    delta = [NodeOp(node_id="a"), KeyValueOp(key="straddling", value="v" * 20000), KeyValueOp(key="end", version=2)]
-    capture = write_datagrams(tmp_path / "packed.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
-    assert "\nDecompressed delta (" in tshark.run(capture, "-V", "-x")
-    assert field_values(tshark, capture, "chitchat.key_value_op.value_len") == [("20000,0",)]
-
-
-# --- broken and expensive input ---
-
-
-@every_dissector
-def test_decompression_bomb_stops_at_the_default_stream_limit(tshark: Tshark, tmp_path: Path) -> None:
-    import zstandard
-
-    bomb = Block(type=1, data=zstandard.ZstdCompressor(level=19).compress(bytes(65535)))
-    message = Chitchat() / ChitchatAck(delta_blocks=[*[bomb] * 2800, Block(type=0)])
-    assert len(bytes(message)) < 65507
-    capture = write_datagrams(tmp_path / "bomb.pcap", [bytes(message)])
-    assert field_values(tshark, capture, "chitchat.stream_limit", "_ws.lua.error") != [("", "")]
-    held = tshark.run(capture, "-x").count("\n")
-    assert held < 2 * 1024 * 1024 / 16
+@pytest.mark.long
+@both_dissectors
+def test_default_tree_items_shows_as_many_keys_as_a_real_node_sends(tshark, tmp_path):
+    capture = write_datagrams(tmp_path / "keys.pcap", [ack_with_keys(21_831)])
+    [(keys, finding)] = field_values(tshark, capture, "chitchat.key_value_op.key", "chitchat.finding")
+    assert keys.split(",")[-1] == "k21831"
+    assert finding == ""

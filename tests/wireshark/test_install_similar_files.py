@@ -1,55 +1,70 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``install`` and ``uninstall`` beside files that resemble ours."""
-
-from __future__ import annotations
+"""Tests that ``wireshark install`` and ``uninstall`` leave alone files that only resemble the dissector."""
 
 from pathlib import Path
 
 import pytest
+from scapy.layers.vxlan import VXLAN
 
-from scapy_chitchat.wireshark import install as setup
-from tests.support.commands import run
+from scapy_chitchat import Chitchat
+from scapy_chitchat.wireshark import dissector, install
+from scapy_chitchat.wireshark.generic import dissector_of
+from tests.support.commands import error_of, output_of
 from tests.support.folders import folder_contents
-from tests.support.tsharks import LUA_DISSECTOR
+
+both_commands = pytest.mark.parametrize("command", ["install", "uninstall"])
 
 
 @pytest.fixture(autouse=True)
-def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def _wireshark_in_current_folder(tmp_path, monkeypatch):
+    folders = install.WiresharkFolders(Path("plugins"), everyone=None, configuration=Path("settings"), asked=False)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(setup, "folders", lambda: setup.WiresharkFolders(Path("plugins"), None, Path("own"), False))
-    monkeypatch.setattr(setup, "is_loaded", lambda *_: True)
-    Path("plugins").mkdir()
+    monkeypatch.setattr(install, "folders", lambda: folders)
+    monkeypatch.setattr(install, "is_loaded", lambda plugin=None: True)
 
 
-def test_install_and_uninstall_keep_other_dissectors_forks_and_user_settings() -> None:
-    ours = LUA_DISSECTOR.read_text("utf-8")
-    for layer, name in (("scapy.layers.vxlan:VXLAN", "tunnel"), ("scapy_chitchat:Chitchat", "second")):
-        assert not run("wireshark", "generate", "--layer", layer, "--name", name, "-o", f"plugins/{name}.lua")[0]
-    Path("plugins/notes.lua").write_text("-- see `scapy-chitchat wireshark generate`\n")
-    Path("plugins/fork.lua").write_bytes(
-        ours.replace('Proto(PROTOCOL_NAME, "Chitchat Gossip")', 'Proto("A", "B")').encode()
-    )
-    Path("own/profiles/chitchat").mkdir(parents=True)
-    Path("own/profiles/chitchat/recent").write_text("a profile of the user's\n")
-    Path("own/chitchat.colorfilters").write_text("@mine@udp@[0,0,0][0,0,0]\n")
+def write(path, text):
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_text(text, "utf-8", newline="\n")
+
+
+def dissector_with(old, new):
+    assert old in dissector.lua()
+    return dissector.lua().replace(old, new)
+
+
+def test_install_and_uninstall_keep_other_dissectors_forks_and_user_settings():
+    write("plugins/tunnel.lua", dissector_of(VXLAN, "tunnel").text)
+    write("plugins/second.lua", dissector_of(Chitchat, "second").text)
+    write("plugins/fork.lua", dissector_with('Proto(PROTOCOL_NAME, "Chitchat Gossip")', 'Proto("A", "B")'))
+    write("plugins/notes.lua", "-- see `scapy-chitchat wireshark generate`\n")
+    write("settings/profiles/chitchat/recent", "the user's own profile\n")
+    write("settings/chitchat.colorfilters", "@mine@udp@[0,0,0][0,0,0]\n")
     before = folder_contents()
-    for command in ("install", "uninstall"):
-        Path("plugins/early.lua").write_bytes(ours.replace("Proto(PROTOCOL_NAME,", 'Proto("Chitchat",').encode())
-        done = run("wireshark", command)
-        assert (done.returncode, "early.lua removed" in done.stdout) == (0, True), done
+
+    output_of("wireshark", "install")
+    output_of("wireshark", "uninstall")
+
     assert folder_contents() == before
 
 
-@pytest.mark.parametrize("command", ["install", "uninstall"])
-def test_dissector_for_another_protocol_named_chitchat_lua_is_kept_without_force(command: str) -> None:
-    run("wireshark", "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "plugins/chitchat.lua")
+@both_commands
+def test_renamed_dissector_from_an_early_release_is_removed(command):
+    write("plugins/early.lua", dissector_with("Proto(PROTOCOL_NAME,", 'Proto("Chitchat",'))
+    assert "early.lua removed" in output_of("wireshark", command)
+    assert not Path("plugins/early.lua").exists()
+
+
+@both_commands
+def test_dissector_for_another_protocol_named_chitchat_lua_is_kept_without_force(command):
+    write("plugins/chitchat.lua", dissector_of(VXLAN, "tunnel").text)
     before = folder_contents()
-    assert "--force" in run("wireshark", command).stderr
+    assert "--force" in error_of("wireshark", command)
     assert folder_contents() == before
 
 
-def test_retire_does_not_overwrite_a_file_when_it_sets_the_plugin_aside() -> None:
-    Path("chitchat.so").touch()
-    Path("chitchat.aside").write_text("mine")
-    assert setup.retire(Path("chitchat.so"))
+def test_retire_does_not_overwrite_a_file_when_it_sets_the_plugin_aside():
+    write("chitchat.so", "")
+    write("chitchat.aside", "mine")
+    assert install.retire(Path("chitchat.so"))
     assert folder_contents() == {Path("chitchat.aside"): b"mine"}

@@ -1,141 +1,206 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Which node sends a message, and to which: as the cluster engine says it."""
+"""Tests which nodes the dissector names as the source and destination of a message. See lua/names.lua for the rules.
 
-from __future__ import annotations
-
-import json
-import shutil
-import subprocess
-from collections.abc import Iterator, Sequence
-from pathlib import Path
+The nodes a, b and c advertise the addresses A, B and C. An empty name means that the dissector doesn't know.
+"""
 
 import pytest
 
-from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck, NodeDigest
-from scapy_chitchat.capture import read_messages
-from scapy_chitchat.cluster import Cluster
+from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck, Cluster, NodeDigest, read_messages
+from scapy_chitchat.records.classes import BadCluster, SynAck
 from tests.support import PCAPS
-from tests.support.dissecting import syn_with_heartbeats, write_addressed_messages
-from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_dissector, world_readable_folder
+from tests.support.dissecting import (
+    NODE_IPS,
+    ScriptedCapture,
+    digest_entry,
+    field_values,
+    ip_of,
+    statistics_rows,
+    statistics_tables,
+    syn_with_heartbeats,
+    tags_by_frame,
+    write_addressed_messages,
+)
+from tests.support.tsharks import every_dissector, every_tshark
 
-pytestmark = pytest.mark.long
-
-NAMES = ("-T", "fields", "-e", "frame.number", "-e", "chitchat.src_node", "-e", "chitchat.dst_node")
-
-
-def names(tshark: Tshark, capture: Path, *options: str) -> dict[int, tuple[str, str]]:
-    """Source and destination of each frame."""
-    lines = tshark.run(capture, *NAMES, *options).splitlines()
-    return {int(frame): (source, target) for frame, source, target in (line.split("\t") for line in lines)}
+A, B, C = map(ip_of, "abc")
+NAT = "10.0.0.1"
+"""An address that no node advertises."""
+NAMES = ("chitchat.src_node", "chitchat.dst_node")
 
 
-def engine_names(capture: Path) -> Iterator[tuple[int, str, str]]:
-    """The same as the engine has it when it has taken the message; empty where it cannot tell."""
+def syn_listing_nodes_at_a(**nodes):
+    """Return a Syn in which all the nodes advertise the address A. Each node is a dict of further fields."""
+    digest = [NodeDigest(node_id=name, ip=A, **fields) for name, fields in nodes.items()]
+    return Chitchat() / ChitchatSyn(digest=digest)
+
+
+def engine_names(capture):
+    """Yield each frame's number, and its source and destination as far as the cluster engine knows them by then."""
     cluster = Cluster()
-    speakers, ids = cluster._peers, cluster._roster.ids
+    speakers, ids = cluster._peers, cluster._roster.ids  # the engine doesn't publish names for single messages
     for message in read_messages(capture):
         cluster.feed(message)
-        of = message.datagram
-        ends = speakers.at(of.source, of.source_port), speakers.at(of.destination, of.destination_port)
-        generations = (ends[0].generation, speakers.pair(*ends).destination.generation)
-        source, target = ("" if generation is None else ids[generation].node_id for generation in generations)
-        yield message.frame, source, target
+        datagram = message.datagram
+        source = speakers.at(datagram.source, datagram.source_port)
+        destination = speakers.pair(source, speakers.at(datagram.destination, datagram.destination_port)).destination
+        generations = source.generation, destination.generation
+        yield message.frame, ["" if generation is None else ids[generation].node_id for generation in generations]
 
 
 @every_dissector
-@pytest.mark.parametrize("name", [pytest.param("story.pcap.gz", marks=pytest.mark.long), "v0-bad-cluster.pcap"])
-def test_node_names_agree_with_the_cluster_engine(tshark: Tshark, name: str) -> None:
-    told = names(tshark, PCAPS / name)
-    count = 0
-    for frame, *expected in engine_names(PCAPS / name):
-        for one, other in zip(told[frame], expected, strict=True):
-            assert one == other or not other, f"frame {frame}"
-            count += bool(other)
-    assert count > len(told)
+@pytest.mark.parametrize("name", ["v0-bad-cluster.pcap", pytest.param("story.pcap.gz", marks=pytest.mark.long)])
+def test_node_names_agree_with_the_cluster_engine(tshark, name):
+    rows = field_values(tshark, PCAPS / name, *NAMES)
+    compared = 0
+    for frame, expected_names in engine_names(PCAPS / name):
+        for shown, expected in zip(rows[frame - 1], expected_names, strict=True):
+            if expected:
+                assert shown == expected, f"frame {frame}"
+                compared += 1
+    assert compared > len(rows)
 
 
-@every_dissector
-def test_sender_behind_nat_is_the_only_node_whose_heartbeat_always_increases(tshark: Tshark, tmp_path: Path) -> None:
+# --- behind NAT ---
+
+
+@pytest.fixture
+def a_behind_nat(tmp_path):
     sent = [
-        ("9.9.9.2", "9.9.9.3", syn_with_heartbeats(a=5, b=5, c=5)),  # b, from its own address
-        ("10.0.0.1", "9.9.9.2", syn_with_heartbeats(a=6, b=5, c=5)),  # any of the others
-        ("10.0.0.1", "9.9.9.2", syn_with_heartbeats(a=7, b=6, c=5)),  # b rises as well, and may have a second address
-        ("10.0.0.1", "9.9.9.2", syn_with_heartbeats(a=8, b=6, c=6)),
-        ("9.9.9.2", "10.0.0.1", Chitchat() / ChitchatAck()),
+        (B, C, syn_with_heartbeats(a=5, b=5, c=5)),
+        (NAT, B, syn_with_heartbeats(a=6, b=5, c=5)),  # this could be from any of them
+        (NAT, B, syn_with_heartbeats(a=7, b=6, c=5)),  # from a or b, since b might have a second address
+        (NAT, B, syn_with_heartbeats(a=8, b=6, c=6)),  # only a's heartbeat has increased every time
+        (B, NAT, Chitchat() / ChitchatAck()),
+    ]
+    return write_addressed_messages(tmp_path / "nat.pcap", sent)
+
+
+@every_dissector
+def test_sender_behind_nat_is_the_only_node_whose_heartbeat_always_increases(tshark, a_behind_nat):
+    assert field_values(tshark, a_behind_nat, *NAMES) == [("b", "c"), ("", "b"), ("", "b"), ("a", "b"), ("b", "a")]
+
+
+@every_dissector
+def test_second_pass_names_the_sender_behind_nat_from_its_first_message(sharkd, a_behind_nat):
+    assert sharkd.column(a_behind_nat, "chitchat.src_node") == ["b", "a", "a", "a", "b"]
+
+
+@every_dissector
+@pytest.mark.parametrize(
+    ("heartbeat_of_a", "sender"),
+    [pytest.param(9, "b", id="one behind"), pytest.param(10, "", id="up to date")],
+)
+def test_node_with_a_stale_heartbeat_is_ruled_out_as_the_sender_behind_nat(sharkd, heartbeat_of_a, sender, tmp_path):
+    """Both heartbeats increase behind NAT. But a has already sent 10, so a digest with less than that isn't a's."""
+    sent = [
+        (A, C, syn_with_heartbeats(a=10, b=1)),
+        (NAT, C, syn_with_heartbeats(a=heartbeat_of_a, b=2)),
+        (NAT, C, syn_with_heartbeats(a=heartbeat_of_a + 1, b=3)),
     ]
     capture = write_addressed_messages(tmp_path / "nat.pcap", sent)
-    assert list(names(tshark, capture).values()) == [("b", "c"), ("", "b"), ("", "b"), ("a", "b"), ("b", "a")]
-    assert list(names(tshark, capture, "-2").values())[1] == ("a", "b")  # it is known by then
+    assert sharkd.column(capture, "chitchat.src_node") == ["a", sender, sender]
 
 
 @every_dissector
-def test_nat_address_that_two_nodes_take_turns_to_use_has_no_name(tshark: Tshark, tmp_path: Path) -> None:
+def test_heartbeat_that_falls_from_2_to_the_63_does_not_count_as_an_increase(sharkd, tmp_path):
+    """As a signed integer, which is all that Lua has, 2**63 would be negative."""
+    sent = [(NAT, C, syn_with_heartbeats(a=5, b=2**63)), (NAT, C, syn_with_heartbeats(a=6, b=7))]
+    assert sharkd.column(write_addressed_messages(tmp_path / "nat.pcap", sent), "chitchat.src_node")[1] == "a"
+
+
+@every_dissector
+def test_nat_address_that_two_nodes_take_turns_to_use_has_no_name(sharkd, tmp_path):
+    sent = [(NAT, C, syn_with_heartbeats(a=1)), (NAT, C, syn_with_heartbeats(b=1)), (NAT, C, syn_with_heartbeats(a=2))]
+    assert sharkd.column(write_addressed_messages(tmp_path / "nat.pcap", sent), "chitchat.src_node") == ["", "", ""]
+
+
+# --- reused addresses ---
+
+
+@every_dissector
+def test_address_that_two_live_nodes_advertise_has_no_name(tshark, sharkd, tmp_path):
+    def syn(old, new):
+        return syn_listing_nodes_at_a(
+            new={"generation_id": 1_800_000_002, "heartbeat": new},
+            old={"generation_id": 1_800_000_001, "heartbeat": old},
+        )
+
+    sent = [(A, B, syn(old=5, new=1)), (A, B, syn(old=6, new=1)), (A, B, syn(old=6, new=2))]
+    capture = write_addressed_messages(tmp_path / "shared.pcap", sent)
+
+    # The first pass only finds out when the sender changes for the second time.
+    assert field_values(tshark, capture, "chitchat.src_node") == [("new",), ("old",), ("",)]
+    assert sharkd.column(capture, "chitchat.src_node") == ["", "", ""]
+
+
+@every_dissector
+def test_reused_address_is_named_after_its_owner_at_the_time(tshark, sharkd, tmp_path):
+    old, new = {"generation_id": 1, "heartbeat": 1}, {"generation_id": 2, "heartbeat": 1}
     sent = [
-        ("10.0.0.1", "9.9.9.3", message)
-        for message in (syn_with_heartbeats(a=1), syn_with_heartbeats(b=1), syn_with_heartbeats(a=2))
+        (A, B, syn_listing_nodes_at_a(old=old)),
+        (B, A, Chitchat() / ChitchatSynAck()),
+        (A, B, syn_listing_nodes_at_a(new=new, old=old)),
+        (B, A, Chitchat() / ChitchatSynAck()),
     ]
-    assert {
-        source for source, _ in names(tshark, write_addressed_messages(tmp_path / "shared.pcap", sent), "-2").values()
-    } == {""}
+    capture = write_addressed_messages(tmp_path / "reused.pcap", sent)
+    expected = [("old", ""), ("", "old"), ("new", ""), ("", "new")]
+
+    assert field_values(tshark, capture, *NAMES) == expected
+    assert sharkd.columns(capture, *NAMES) == expected
+
+
+@pytest.fixture
+def takeover(tmp_path):
+    """A capture in which bob misses three Syns, a stranger at his address rejects one, and then dave answers there."""
+    script = ScriptedCapture(known=["alice", "bob"])
+    script.exchange(0, "alice", "bob")
+    for second in range(1, 6):
+        last_syn = script.syn(second, "alice", "bob")
+    script.send(4.001, "bob", "alice", BadCluster())
+    script.send(5.001, "bob", "alice", SynAck(digest=[*last_syn.digest, digest_entry("dave", NODE_IPS["bob"])]))
+    return script.write(tmp_path)
 
 
 @every_dissector
-def test_address_that_two_live_nodes_advertise_has_no_name(tshark: Tshark, tmp_path: Path) -> None:
-    def sent(old: int, new: int) -> tuple[str, str, Chitchat]:
-        entries = [("new", 1_800_000_002, new), ("old", 1_800_000_001, old)]
-        digest = [
-            NodeDigest(node_id=name, generation_id=born, ip="9.9.9.1", heartbeat=at) for name, born, at in entries
-        ]
-        return "9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest)
-
-    capture = write_addressed_messages(tmp_path / "twice.pcap", [sent(5, 1), sent(6, 1), sent(6, 2)])
-    assert [source for source, _ in names(tshark, capture).values()] == ["new", "old", ""]
-    assert [source for source, _ in names(tshark, capture, "-2").values()] == [""] * 3
+def test_address_has_no_name_between_two_owners(sharkd, takeover):
+    rows = sharkd.columns(takeover, "chitchat.type", "chitchat.dst_node")
+    assert [destination for kind, destination in rows if kind == "Syn"] == ["bob", "bob", "bob", "bob", "", "dave"]
+    assert tags_by_frame(sharkd.info(takeover))[8] == "[Refused: alice, cluster c, by 10.0.0.2:7280]"
 
 
-@every_dissector
-def test_reused_address_is_named_after_its_owner_at_the_time(tshark: Tshark, tmp_path: Path) -> None:
-    def digest(*entries: tuple[str, int]) -> list[NodeDigest]:
-        return [NodeDigest(node_id=name, generation_id=born, ip="9.9.9.1", heartbeat=1) for name, born in entries]
+@pytest.mark.long
+@every_tshark
+def test_statistics_count_each_frame_under_the_owner_at_the_time(tshark, takeover):
+    requests, _times = statistics_tables(tshark, takeover, "answers")
+    assert {row["Request"]: (row["Sent"], row["Unanswered"]) for row in requests if row["Source"] == "alice"} == {
+        "Syn to bob": ("4", "3"),
+        "Syn to 10.0.0.2:7280": ("1", "0"),
+        "Syn to dave": ("1", "0"),
+    }
+    findings = statistics_rows(tshark, takeover, "findings")
+    assert {row["Node"]: row["Count"] for row in findings} == {"alice": "1", "bob": "3"}
+    messages = statistics_rows(tshark, takeover, "messages")
+    assert {row["Source"] for row in messages} == {"alice", "bob", "10.0.0.2:7280", "dave"}
 
-    sent = [
-        ("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest(("old", 1)))),
-        ("9.9.9.2", "9.9.9.1", Chitchat() / ChitchatSynAck()),
-        ("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest(("new", 2), ("old", 1)))),
-        ("9.9.9.2", "9.9.9.1", Chitchat() / ChitchatSynAck()),
-    ]
-    capture = write_addressed_messages(tmp_path / "renamed.pcap", sent)
-    for options in ((), ("-2",)):
-        assert list(names(tshark, capture, *options).values()) == [("old", ""), ("", "old"), ("new", ""), ("", "new")]
 
-
-def names_in_one_process(tshark: Tshark, captures: Sequence[Path]) -> list[list[list[str]]]:
-    """Source and destination of each frame of captures that Wireshark opens one after the other."""
-    if not (tshark.root / "usr/bin/sharkd").exists():
-        pytest.skip("there is no sharkd, which comes with Wireshark")
-    command = [*tshark.command()[:-1], "sharkd", "-"]
-    if not tshark.in_c:
-        home = world_readable_folder(tshark.root) / "home-in-lua"
-        plugins = home / ".local/lib/wireshark/plugins"
-        plugins.mkdir(parents=True, exist_ok=True)
-        shutil.copy(LUA_DISSECTOR, plugins)
-        command = [f"HOME=/{home.relative_to(tshark.root)}" if part[:5] == "HOME=" else part for part in command]
-    columns = {"column0": "chitchat.src_node:0", "column1": "chitchat.dst_node:0"}
-    calls = [call for each in captures for call in (("load", {"file": tshark.path_of(each)}), ("frames", columns))]
-    asked = "".join(
-        json.dumps({"jsonrpc": "2.0", "id": index, "method": method, "params": params}) + "\n"
-        for index, (method, params) in enumerate(calls, start=1)
-    )
-    said = subprocess.run(command, input=asked, capture_output=True, text=True, timeout=60).stdout
-    answers = [json.loads(line)["result"] for line in said.splitlines() if line]
-    return [[frame["c"] for frame in frames] for frames in answers[1::2]]
+# --- what a name doesn't depend on ---
 
 
 @every_dissector
-def test_names_are_forgotten_when_another_capture_is_opened(tshark: Tshark, tmp_path: Path) -> None:
-    digest = [NodeDigest(node_id="old", ip="9.9.9.1")]
-    first = write_addressed_messages(
-        tmp_path / "first.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest))]
-    )
-    second = write_addressed_messages(tmp_path / "second.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSynAck())])
-    assert names_in_one_process(tshark, [first, second, first]) == [[["old", ""]], [["", ""]], [["old", ""]]]
+def test_message_with_an_invalid_header_still_names_both_nodes(sharkd, tmp_path):
+    script = ScriptedCapture()
+    script.exchange(0, "alice", "carol")
+    script.frames[-1].load = b"\x53\xb0\x09\x00"  # version 9
+    rows = sharkd.columns(script.write(tmp_path), "chitchat.malformed", "chitchat.src", "chitchat.dst")
+    assert rows[-1] == ("bad-version", "alice", "carol")
+
+
+@every_dissector
+def test_names_are_forgotten_when_another_capture_is_opened(sharkd, tmp_path):
+    with_digest = write_addressed_messages(tmp_path / "first.pcap", [(A, B, syn_with_heartbeats(a=1))])
+    without_digest = write_addressed_messages(tmp_path / "second.pcap", [(A, B, Chitchat() / ChitchatSynAck())])
+
+    assert sharkd.column(with_digest, "chitchat.src_node") == ["a"]
+    assert sharkd.column(without_digest, "chitchat.src_node") == [""]
+    assert sharkd.column(with_digest, "chitchat.src_node") == ["a"]

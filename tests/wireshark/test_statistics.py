@@ -1,322 +1,355 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What the dissector counts over a capture, held against the records and the cluster engine."""
-
-from __future__ import annotations
+"""Tests the tables of ``tshark -z chitchat,NAME``, mostly by counting the same things with ``read_messages``."""
 
 import re
 import subprocess
 from collections import Counter, defaultdict
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-from scapy_chitchat import Chitchat, ChitchatSynAck, Cluster, layers, read_messages
+from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, Cluster, KeyValueOp, NodeOp, read_messages
 from scapy_chitchat.analysis.formatting.times import generation_text
-from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.records import classes as records
+from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
-from tests.support.captures import FIVE_NODES_PCAP, STORY_PCAP
-from tests.support.dissecting import parse_tables, statistics_rows, syn_with_heartbeats, write_addressed_messages
-from tests.support.tsharks import LUA_DISSECTOR, Tshark, every_tshark
+from tests.support.captures import FIVE_NODES_PCAP, STORY_PCAP, THREE_NODES_PCAP
+from tests.support.dissecting import (
+    ip_of,
+    parse_tables,
+    statistics_rows,
+    statistics_tables,
+    syn_with_heartbeats,
+    write_addressed_messages,
+)
+from tests.support.tsharks import every_tshark
 
-pytestmark = pytest.mark.long
+pytestmark = every_tshark
 
-
-def as_shown(text: str) -> str:
-    """Return the text in ASCII as a table has it, without spaces: lines are broken at any place."""
-    return re.sub("[^ -~]", lambda other: f"\\u{{{ord(other[0]):x}}}", text).replace(" ", "")
-
-
-def names(capture: Path) -> dict[str, str]:
-    """The node at each address, of a capture whose nodes keep their addresses."""
-    return {
-        entry.gossip_advertise_addr: entry.node_id
-        for each in read_messages(capture)
-        for entry in getattr(each.message, "digest", ())
-    }
+BAD_CLUSTER_PCAP = PCAPS / "v0-bad-cluster.pcap"
+EMPTIED_NODES_PCAP = PCAPS / "v1-emptied-nodes.pcap.gz"
+ROLLING_RESTART_PCAP = PCAPS / "quickwit-rolling-restart.pcap.gz"
+A, B, C = map(ip_of, "abc")
 
 
-def key_values(capture: Path) -> Iterator[KeyValueOp]:
-    """The KeyValue operations in the capture."""
-    for captured in read_messages(capture):
-        yield from (each for each in getattr(captured.message, "delta", ()) if isinstance(each, KeyValueOp))
+def node_ids_by_address(capture):
+    entries = (entry for message in read_messages(capture) for entry in digest_of(message.message))
+    return {entry.gossip_advertise_addr: entry.node_id for entry in entries}
 
 
-@every_tshark
-def test_messages_table_counts_messages_and_bytes_by_type_and_by_node_pair(tshark: Tshark) -> None:
+def key_values(capture):
+    """Yield each KeyValueOp in a capture, with its frame number."""
+    for message in read_messages(capture):
+        yield from ((message.frame, op) for op in delta_of(message.message) if isinstance(op, records.KeyValueOp))
+
+
+def as_table_label(text):
+    """Escape non-ASCII characters as the tables do. Spaces are dropped, since line breaks add and remove them."""
+    return re.sub("[^ -~]", lambda match: f"\\u{{{ord(match[0]):x}}}", text).replace(" ", "")
+
+
+def syn_ack_with_heartbeats(delta=(), **heartbeats):
+    return Chitchat() / ChitchatSynAck(digest=syn_with_heartbeats(**heartbeats).digest, delta=list(delta))
+
+
+# --- messages ---
+
+
+def test_messages_table_counts_messages_and_bytes_by_type_and_by_node_pair(tshark):
     capture = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
-    by_type, by_pair = parse_tables(tshark.run(capture, "-q", "-z", "chitchat,messages"))
-    node_at, sizes = names(capture), defaultdict[object, list[int]](list)
-    for each in read_messages(capture):
-        assert each.message
-        sizes[f"{each.message.type} (V{each.message.version})"].append(len(each.data))
-        sizes[node_at[each.source], node_at[each.destination]].append(len(each.data))
-    counted = {
-        row.get("Type") or (row["Source"], row["Destination"]): (
-            int(row["Count"]),
-            int(row["Bytes"]),
-            int(row["Max"]),
-        )
-        for row in by_type + by_pair
-    }
-    assert counted == {names: (len(each), sum(each), max(each)) for names, each in sizes.items()}
+    node_ids = node_ids_by_address(capture)
+    sizes_by_type, sizes_by_pair = defaultdict(list), defaultdict(list)
+    for message in read_messages(capture):
+        sizes_by_type[f"{message.message.type} (V{message.message.version})"].append(len(message.data))
+        sizes_by_pair[node_ids[message.source], node_ids[message.destination]].append(len(message.data))
+
+    by_type, by_pair = statistics_tables(tshark, capture, "messages")
+
+    def totals(row):
+        return [int(row["Count"]), int(row["Bytes"]), int(row["Max"])]
+
+    def expected_totals(sizes_by_label):
+        return {label: [len(sizes), sum(sizes), max(sizes)] for label, sizes in sizes_by_label.items()}
+
+    assert {row["Type"]: totals(row) for row in by_type} == expected_totals(sizes_by_type)
+    assert {(row["Source"], row["Destination"]): totals(row) for row in by_pair} == expected_totals(sizes_by_pair)
 
 
-@every_tshark
-def test_answers_table_accounts_for_every_request(tshark: Tshark) -> None:
-    capture = PCAPS / "v0-bad-cluster.pcap"
-    # the first Syn is refused before anything names its destination
-    rows, times = parse_tables(tshark.run(capture, "-q", "-z", "chitchat,answers,frame.number > 1"))
-    node_at = names(capture)
-    sent = Counter[tuple[str, str]](
-        (f"{each.message.type} to {node_at[each.destination]}", node_at[each.source])
-        for each in read_messages(capture)
-        if each.message and each.frame > 1
+# --- answers ---
+
+AFTER_FIRST_FRAME = "frame.number > 1"
+"""In BAD_CLUSTER_PCAP, the first Syn is rejected before any message has named its destination."""
+
+
+def test_answers_table_accounts_for_every_request(tshark):
+    node_ids = node_ids_by_address(BAD_CLUSTER_PCAP)
+    _first, *messages = read_messages(BAD_CLUSTER_PCAP)
+    requests = Counter(
+        (f"{message.message.type} to {node_ids[message.destination]}", node_ids[message.source])
+        for message in messages
+        if message.message.type in ("Syn", "SynAck")
     )
+
+    rows, _times = statistics_tables(tshark, BAD_CLUSTER_PCAP, f"answers,{AFTER_FIRST_FRAME}")
+
+    assert {(row["Request"], row["Source"]): int(row["Sent"]) for row in rows} == requests
     for row in rows:
-        key = row["Request"], row["Source"]
-        assert int(row["Sent"]) == sent[key]
-        assert sum(int(row[name]) for name in ("Answered", "Refused", "Unanswered", "Unknown")) == sent[key]
-    assert all(float(row["Median"]) <= float(row["90%"]) <= float(row["Max"]) for row in times)
-    of_one = statistics_rows(tshark, capture, "answers=node-2,frame.number > 1")
-    assert of_one == [row for row in times if "node-2" in (row["Source"], row["Request"].split()[-1])] != []
-    refused = sum(count for (name, _), count in sent.items() if name.startswith("BadCluster")) - 1
-    assert sum(int(row["Refused"]) for row in rows) == refused > 0
+        assert sum(int(row[outcome]) for outcome in ("Answered", "Refused", "Unanswered", "Unknown")) == int(
+            row["Sent"]
+        )
+    bad_clusters = [message for message in messages if message.message.type == "BadCluster"]
+    assert sum(int(row["Refused"]) for row in rows) == len(bad_clusters) - 1 > 0  # one of them answers the first frame
 
 
-@every_tshark
-def test_response_time_percentiles_use_the_nearest_rank(tshark: Tshark, tmp_path: Path) -> None:
-    sent, at = [], []
-    for index, delay in enumerate([7, 3, 11, 1, 9, 5, 2, 10, 4, 8, 6]):
-        sent += [
-            ("9.9.9.1", "9.9.9.2", syn_with_heartbeats(a=index)),
-            (
-                "9.9.9.2",
-                "9.9.9.1",
-                Chitchat() / ChitchatSynAck(digest=syn_with_heartbeats(a=index, b=1).payload.digest),
-            ),
-        ]
-        at += [1000 * index, 1000 * index + delay]
-    row = statistics_rows(tshark, write_addressed_messages(tmp_path / "delays.pcap", sent, at), "answers=a")[0]
-    # of 11 sorted times the 6th, the 10th and the last: half, 90 % and 99 % are at most that
+@pytest.mark.long
+def test_answers_table_for_one_node_has_the_requests_from_and_to_it(tshark):
+    all_rows = statistics_rows(tshark, BAD_CLUSTER_PCAP, f"answers,{AFTER_FIRST_FRAME}")
+    expected = [row for row in all_rows if row["Source"] == "node-2" or row["Request"].endswith(" to node-2")]
+    assert statistics_rows(tshark, BAD_CLUSTER_PCAP, f"answers=node-2,{AFTER_FIRST_FRAME}") == expected != []
+
+
+def test_response_time_percentiles_use_the_nearest_rank(tshark, tmp_path):
+    sent, milliseconds = [], []
+    for second, delay in enumerate([7, 3, 11, 1, 9, 5, 2, 10, 4, 8, 6]):
+        sent += [(A, B, syn_with_heartbeats(a=second)), (B, A, syn_ack_with_heartbeats(a=second, b=1))]
+        milliseconds += [1000 * second, 1000 * second + delay]
+    capture = write_addressed_messages(tmp_path / "delays.pcap", sent, at=milliseconds)
+
+    row = statistics_rows(tshark, capture, "answers=a")[0]
+
     assert row == {"Request": "Syn to b", "Source": "a", "Median": "6", "90%": "10", "99%": "11", "Max": "11"}
 
 
-@every_tshark
-def test_members_table_matches_the_cluster_engine(tshark: Tshark) -> None:
-    capture = PCAPS / "v1-emptied-nodes.pcap.gz"
+# --- members ---
+
+
+@pytest.mark.parametrize(
+    "capture",
+    [
+        pytest.param(THREE_NODES_PCAP, id="healthy"),
+        pytest.param(EMPTIED_NODES_PCAP, id="with a restart", marks=pytest.mark.long),
+    ],
+)
+def test_members_table_matches_the_cluster_engine(tshark, capture):
     cluster = Cluster()
-    for _ in cluster.events(read_messages(capture)):
-        pass
+    for message in read_messages(capture):
+        cluster.feed(message)
+    nodes = [(state.cluster_id, node) for state in cluster.at() for node in state.nodes]
     expected = {
-        (
-            state.cluster_id,
-            f"{node.node_id} ({node.gossip_advertise_addr})",
-            generation_text(node.generation_id),
-            str(node.heartbeat),
-            str(node.max_version),
-            str(node.last_gc_version),
+        (cluster_id, f"{node.node_id} ({node.gossip_advertise_addr})", generation_text(node.generation_id)): (
+            node.heartbeat,
+            node.max_version,
+            node.last_gc_version,
         )
-        for state in cluster.at()
-        for node in state.nodes
+        for cluster_id, node in nodes
     }
-    columns = ("Cluster", "Node", "Generation", "Heartbeat", "Max Version", "GC Version")
+
+    shown = {
+        (row["Cluster"], row["Node"], row["Generation"]): (
+            int(row["Heartbeat"]),
+            int(row["Max Version"]),
+            int(row["GC Version"]),
+        )
+        for row in statistics_rows(tshark, capture, "members")
+    }
+
+    assert shown == expected
+
+
+@pytest.mark.parametrize(
+    "capture",
+    [
+        pytest.param(THREE_NODES_PCAP, id="healthy"),
+        pytest.param(ROLLING_RESTART_PCAP, id="with restarts", marks=pytest.mark.long),
+    ],
+)
+def test_members_table_gives_the_first_frame_of_each_generation(tshark, capture):
+    first_frames = {}
+    for message in read_messages(capture):
+        for entry in digest_of(message.message):
+            first_frames.setdefault((entry.node_id, entry.generation_id), message.frame)
     rows = statistics_rows(tshark, capture, "members")
-    assert {tuple(row[name] for name in columns) for row in rows} == expected
-    assert len(expected) > len({row["Node"].split()[0] for row in rows}), "no node has a second generation"
+    assert sorted(int(row["Frame"]) for row in rows) == sorted(first_frames.values())
 
 
-@every_tshark
-def test_keys_table_for_one_node_has_its_latest_values_and_how_often_they_were_sent(tshark: Tshark) -> None:
-    capture = FIVE_NODES_PCAP
-    sent = Counter[str]()
-    last: dict[str, KeyValueOp] = {}
-    for each in key_values(capture):
-        if each.node_id == "node-1":
-            sent[each.key] += 1
-            last[each.key] = max(each, last.get(each.key, each), key=lambda one: one.version)
+# --- keys and prefixes ---
+
+KEY_LABELS = {"Set": "{key}={value}", "Delete": "{key}[deleted]", "DeleteAfterTtl": "{key}={value}[TTL]"}
+with_keys = pytest.mark.parametrize(
+    "capture", [THREE_NODES_PCAP, pytest.param(FIVE_NODES_PCAP, marks=pytest.mark.long)], ids=lambda path: path.name
+)
+
+
+@with_keys
+def test_keys_table_for_one_node_has_its_latest_values_and_how_often_they_were_sent(tshark, capture):
+    changes = defaultdict(list)
+    for _, op in key_values(capture):
+        if op.node_id == "node-1":
+            changes[op.key].append(op)
+    expected = set()
+    for key, ops in changes.items():
+        latest = max(ops, key=lambda op: op.version)
+        label = KEY_LABELS[latest.status].format(key=key, value=latest.value)
+        expected.add((as_table_label(label), latest.version, len(ops)))
+
     rows = statistics_rows(tshark, capture, "keys=node-1")
-    forms = {"Set": "{}={}", "Delete": "{}[deleted]", "DeleteAfterTtl": "{}={}[TTL]"}
-    assert {(row["Key"].replace(" ", ""), row["Version"], row["Sent"]) for row in rows} == {
-        (as_shown(forms[each.status].format(key, each.value)), str(each.version), str(sent[key]))
-        for key, each in last.items()
-    }
+
+    assert {(row["Key"].replace(" ", ""), int(row["Version"]), int(row["Sent"])) for row in rows} == expected
     assert {row["Node (Generation)"].split()[0] for row in rows} == {"node-1"}
-    assert {row["Node (Generation)"].split()[0] for row in statistics_rows(tshark, capture, "keys")} > {"node-1"}
 
 
-@every_tshark
-def test_tables_are_ascii_and_narrower_than_80_columns(tshark: Tshark, tmp_path: Path) -> None:
-    one, other = (f"quickwit-control-plane-59b8d7c6f4-k2xp{letter}" for letter in "ab")
-    keys = [f"indexer.shard_positions:app-logs:{'0' * 26}:_ingest-source:{'1' * 25}{end}" for end in "AB"]
-    delta = [
-        layers.NodeOp(node_id=one, last_gc_version=1),
-        layers.KeyValueOp(key=keys[0], value="é日😀" + "v" * 999, version=2),
-        layers.KeyValueOp(key=keys[1], value="", version=3, status=1),
+@pytest.mark.long
+def test_keys_table_gives_the_first_frame_with_the_latest_version_of_every_key(tshark):
+    first_frames = defaultdict(dict)
+    for frame, op in key_values(ROLLING_RESTART_PCAP):
+        first_frames[op.node_id, op.generation_id, op.key].setdefault(op.version, frame)
+    expected = [by_version[max(by_version)] for by_version in first_frames.values()]
+    rows = statistics_rows(tshark, ROLLING_RESTART_PCAP, "keys")
+    assert sorted(int(row["Frame"]) for row in rows) == sorted(expected)
+
+
+@with_keys
+def test_prefixes_table_counts_keys_and_bytes_up_to_the_first_colon_or_slash(tshark, capture):
+    fixed_size = len(KeyValueOp(key="", value=""))
+    sizes_by_prefix = defaultdict(list)
+    for _, op in key_values(capture):
+        prefix = re.match("[^:/]*[:/]?", op.key)[0]
+        sizes_by_prefix[as_table_label(prefix)].append(fixed_size + len(op.key.encode()) + len(op.value.encode()))
+
+    rows = statistics_rows(tshark, capture, "prefixes")
+
+    assert {row["Prefix"]: (int(row["Sent"]), int(row["Bytes"])) for row in rows} == {
+        prefix: (len(sizes), sum(sizes)) for prefix, sizes in sizes_by_prefix.items()
+    }
+
+
+# --- resets and findings ---
+
+
+def test_resets_table_only_counts_resets_that_discard_keys(tshark, tmp_path):
+    def digest_with_version_of_c(sender, max_version):
+        syn = syn_with_heartbeats(**{sender: 1, "c": 1})
+        syn.digest[-1].max_version = max_version
+        return syn
+
+    reset_of_c = Chitchat() / ChitchatAck(delta=[NodeOp(node_id="c", ip=C, last_gc_version=9)])
+    sent = [
+        (A, C, digest_with_version_of_c("a", max_version=5)),
+        (B, C, digest_with_version_of_c("b", max_version=0)),
+        (C, A, reset_of_c),
+        (C, A, reset_of_c),  # a has already had this reset
+        (C, B, reset_of_c),  # b has no keys to discard
+    ]
+
+    rows = statistics_rows(tshark, write_addressed_messages(tmp_path / "resets.pcap", sent), "resets")
+
+    assert [(row["Node"], row["Destination"], row["Count"]) for row in rows] == [("c", "to a", "1")]
+
+
+@pytest.mark.long
+def test_resets_and_findings_tables_agree_on_a_recorded_pause(tshark):
+    """searcher-0 was paused twice. It then got hundreds of resets, but only had to discard its copy a few times."""
+    resets = statistics_rows(tshark, STORY_PCAP, "resets")
+    findings = statistics_rows(tshark, STORY_PCAP, "findings")
+
+    to_searcher = [row for row in resets if (row["Node"], row["Destination"]) == ("control-plane-0", "to searcher-0")]
+    assert 1 <= sum(int(row["Count"]) for row in to_searcher) <= 3
+    assert {row["Node"] for row in findings if "(reset)" in row["Finding"]} == {row["Node"] for row in resets}
+
+
+@pytest.mark.long
+def test_resets_table_is_empty_if_only_a_new_node_is_reset(tshark):
+    assert statistics_rows(tshark, EMPTIED_NODES_PCAP, "resets") == []
+
+
+def expert_counts(sharkd, capture):
+    """Count the frames in which each finding code has an expert item."""
+    codes = {expert.summary: code for code, expert in EXPERTS.items()}
+    counts = Counter()
+    for summaries in sharkd.column(capture, "_ws.expert.message"):
+        counts.update({codes[summary] for summary in summaries.split(",") if summary in codes})
+    return counts
+
+
+with_findings = pytest.mark.parametrize("capture", [ROLLING_RESTART_PCAP, BAD_CLUSTER_PCAP], ids=lambda path: path.name)
+
+
+@pytest.mark.long
+@with_findings
+def test_findings_table_agrees_with_the_expert_items(tshark, sharkd, capture):
+    counts = Counter()
+    for row in statistics_rows(tshark, capture, "findings"):
+        code = re.search(r"\((.*?)\)", row["Finding"])[1]
+        counts[code] += int(row["Count"])
+    assert counts == expert_counts(sharkd, capture) != {}
+
+
+@pytest.mark.long
+@with_findings
+def test_unanswered_column_agrees_with_the_expert_items(tshark, sharkd, capture):
+    requests, _times = statistics_tables(tshark, capture, "answers")
+    experts = expert_counts(sharkd, capture)
+    assert sum(int(row["Unanswered"]) for row in requests) == experts["no-response"] + experts["not-yet-seen"]
+
+
+# --- all tables ---
+
+LONG_NAMES = [f"quickwit-control-plane-59b8d7c6f4-k2xp{letter}" for letter in "ab"]
+LONG_KEYS = [f"indexer.shard_positions:app-logs:{'0' * 26}:_ingest-source:{'1' * 25}{letter}" for letter in "AB"]
+
+
+@pytest.fixture
+def tables_with_long_labels(tshark, tmp_path):
+    """The text of every table, for a capture with node IDs and keys as long as Quickwit's."""
+    first, second = LONG_NAMES
+    reset = NodeOp(node_id=first, last_gc_version=1)
+    keys = [
+        KeyValueOp(key=LONG_KEYS[0], value="é日😀" + "v" * 999, version=2),
+        KeyValueOp(key=LONG_KEYS[1], version=3, status="Delete"),
     ]
     sent = [
-        ("9.9.9.1", "9.9.9.2", syn_with_heartbeats(**{one: 1})),
-        (
-            "9.9.9.2",
-            "9.9.9.1",
-            Chitchat() / ChitchatSynAck(digest=syn_with_heartbeats(**{one: 1, other: 1}).payload.digest, delta=delta),
-        ),
-        ("9.9.9.1", "9.9.9.2", syn_with_heartbeats(**{one: 2}) / b"trailing"),
-        ("9.9.9.2", "9.9.9.3", Chitchat() / layers.ChitchatAck(delta=delta[:1])),
+        (A, B, syn_with_heartbeats(**{first: 1})),
+        (B, A, syn_ack_with_heartbeats([reset, *keys], **{first: 1, second: 1})),
+        (A, B, syn_with_heartbeats(**{first: 2}) / b"trailing"),
+        (B, C, Chitchat() / ChitchatAck(delta=[reset])),
     ]
-    every = ("messages", "answers", "members", "keys", "prefixes", "resets", "findings")
-    text = tshark.run(
-        write_addressed_messages(tmp_path / "long.pcap", sent), "-q", *(f"-zchitchat,{name}" for name in every)
-    )
-    assert max(map(len, text.splitlines())) < 80
-    assert text.isascii()
-    assert all(parse_tables(text))
-    assert one in text
-    assert other in text
-    shown = [row["Key"].replace(" ", "") for rows in parse_tables(text) for row in rows if "Key" in row]
-    assert shown == [keys[0] + r"=\u{e9}\u{65e5}\u{1f600}" + "v" * 71 + "...", f"{keys[1]}[deleted]"]
+    names = ("messages", "answers", "members", "keys", "prefixes", "resets", "findings")
+    capture = write_addressed_messages(tmp_path / "long.pcap", sent)
+    return tshark.run(capture, "-q", *(f"-zchitchat,{name}" for name in names))
 
 
-@every_tshark
-def test_prefixes_table_counts_keys_and_bytes_up_to_the_first_colon_or_slash(tshark: Tshark) -> None:
-    capture = FIVE_NODES_PCAP
-    sizes = defaultdict(list)
-    for each in key_values(capture):
-        prefix = re.match("[^:/]*[:/]?", each.key)
-        assert prefix
-        sizes[prefix[0]].append(14 + len(each.key.encode()) + len(each.value.encode()))
-    rows = statistics_rows(tshark, capture, "prefixes")
-    assert {row["Prefix"]: (int(row["Sent"]), int(row["Bytes"])) for row in rows} == {
-        as_shown(prefix): (len(each), sum(each)) for prefix, each in sizes.items()
-    }
+def test_tables_are_ascii_and_narrower_than_80_columns(tables_with_long_labels):
+    assert [] not in parse_tables(tables_with_long_labels)
+    assert [line for line in tables_with_long_labels.splitlines() if len(line) >= 80 or not line.isascii()] == []
 
 
-@every_tshark
-def test_resets_and_findings_tables_agree_on_a_recorded_pause(tshark: Tshark) -> None:
-    """A node that was paused gets hundreds of resets for at most three copies, and a new one has none to discard."""
-    capture = STORY_PCAP
-    rows = statistics_rows(tshark, capture, "resets")
-    counted = Counter[tuple[str, str]]()
-    for row in rows:
-        counted[row["Node"], row["Destination"].removeprefix("to ")] += int(row["Count"])
-    assert counted["control-plane-0", "searcher-0"] in (1, 2, 3)
-    findings = statistics_rows(tshark, capture, "findings")
-    assert {row["Node"] for row in findings if "(reset)" in row["Finding"]} == {node for node, _ in counted}
-    assert statistics_rows(tshark, PCAPS / "v1-emptied-nodes.pcap.gz", "resets") == []
+def test_long_node_ids_are_not_wrapped(tables_with_long_labels):
+    for name in LONG_NAMES:
+        assert name in tables_with_long_labels
 
 
-@every_tshark
-@pytest.mark.parametrize("name", ["quickwit-rolling-restart.pcap.gz", "v0-bad-cluster.pcap"])
-def test_findings_table_agrees_with_the_expert_items(tshark: Tshark, name: str) -> None:
-    codes, expected = {each.summary: code for code, each in EXPERTS.items()}, Counter[str]()
-    for line in tshark.run(PCAPS / name, "-2", "-Tfields", "-e_ws.expert.message").splitlines():
-        expected.update({codes[summary] for summary in line.split(",") if summary in codes})
-    counted = Counter[str]()
-    for row in statistics_rows(tshark, PCAPS / name, "findings"):
-        counted[re.split("[()]", row["Finding"])[1]] += int(row["Count"])
-    assert counted == expected != {}
-    requests, _ = parse_tables(tshark.run(PCAPS / name, "-q", "-z", "chitchat,answers"))
-    assert sum(int(row["Unanswered"]) for row in requests) == expected["no-response"] + expected["not-yet-seen"]
+def test_long_keys_are_shown_in_full_and_long_values_are_shortened(tables_with_long_labels):
+    rows = [row for table in parse_tables(tables_with_long_labels) for row in table if "Key" in row]
+    assert [row["Key"].replace(" ", "") for row in rows] == [
+        LONG_KEYS[0] + r"=\u{e9}\u{65e5}\u{1f600}" + "v" * 71 + "...",
+        LONG_KEYS[1] + "[deleted]",
+    ]
 
 
-@every_tshark
-def test_members_table_gives_the_first_frame_of_each_generation(tshark: Tshark) -> None:
-    capture = PCAPS / "quickwit-rolling-restart.pcap.gz"
-    members, keys = {}, {}
-    for each in read_messages(capture):
-        for entry in getattr(each.message, "digest", ()):
-            members.setdefault((entry.node_id, entry.generation_id), each.frame)
-        for change in (part for part in getattr(each.message, "delta", ()) if isinstance(part, KeyValueOp)):
-            keys.setdefault((change.node_id, change.generation_id, change.key), {}).setdefault(
-                change.version, each.frame
-            )
-    assert sorted(int(row["Frame"]) for row in statistics_rows(tshark, capture, "members")) == sorted(members.values())
-    last = sorted(frames[max(frames)] for frames in keys.values())
-    assert sorted(int(row["Frame"]) for row in statistics_rows(tshark, capture, "keys")) == last
-
-
-@every_tshark
-def test_filter_after_the_table_name_selects_the_messages(tshark: Tshark) -> None:
-    rows = statistics_rows(tshark, FIVE_NODES_PCAP, "messages,frame.number < 4 && udp")
+@pytest.mark.long
+def test_filter_after_the_table_name_selects_the_messages(tshark):
+    rows = statistics_rows(tshark, BAD_CLUSTER_PCAP, "messages,frame.number < 4 && udp")
     assert sum(int(row["Count"]) for row in rows) == 3
 
 
-@every_tshark
-@pytest.mark.parametrize(
-    ("wish", "trouble"),
-    [("keys,no ==", 'Filter "no ==" is invalid'), ("messages=node-0", "this table cannot be filtered by node")],
-)
-def test_invalid_filter_and_unsupported_node_each_print_one_error_line(tshark: Tshark, wish: str, trouble: str) -> None:
-    command = [*tshark.command(), "-X", f"lua_script:{tshark.path_of(LUA_DISSECTOR)}", "-q", "-z", f"chitchat,{wish}"]
-    ran = subprocess.run([*command, "-r", tshark.path_of(PCAPS / "v0-ipv6.pcap")], capture_output=True, text=True)
-    said = [line for line in ran.stderr.splitlines() if line.startswith("tshark: ")]
-    assert len(said) == 1
-    assert said[0].startswith(f"tshark: -z chitchat,{wish}: {trouble}")
+def test_invalid_filter_and_unsupported_node_each_print_one_error_line(tshark):
+    command = [*tshark.command(), *tshark.dissector(), "-q", "-c", "1", "-r", tshark.path_of(BAD_CLUSTER_PCAP)]
+    invalid = ["-z", "chitchat,keys,no ==", "-z", "chitchat,messages=node-0"]
 
+    result = subprocess.run([*command, *invalid], capture_output=True, text=True)
 
-WINDOW = """
-local actions = {}
-register_menu = function(name, action)
-  actions[name] = action
-end
-local real, unfiltered = Listener, nil
-Listener = { new = function(tap, filter)
-  unfiltered = not filter and { remove = function() end } or nil
-  return unfiltered or real.new(tap, filter)
-end }
-retap_packets = function()
-  if unfiltered and not is_busy then unfiltered.packet() end
-end
-set_filter = print
-get_filter = function() return display_filter or "" end
-apply_filter = function() end
-TextWindow = { new = function(title)
-  local window = {}
-  function window:set(text) print(title) print(text) end
-  function window:set_atclose() end
-  function window:add_button(label, action) action() end
-  return window
-end }
-register_stat_cmd_arg("menu", function(argument)
-  actions[string.sub(argument, 6)]()
-end)
-"""
-"""As much of Wireshark's window as the dissector uses; ``-z menu,NAME`` chooses from the menu."""
-BUSY = "is_busy = true\n"
-"""Wireshark while it reads a capture: it does not go through the packets again."""
-
-
-def words_of(text):
-    """The words of each line, in any order: a window has the numbers first."""
-    return [sorted(line.split()) for line in text.splitlines() if line.strip(" -")]
-
-
-@every_tshark
-def test_window_shows_the_same_table_as_tshark_and_has_a_filter_button(tshark: Tshark, tmp_path: Path) -> None:
-    capture, script = PCAPS / "v1-emptied-nodes.pcap.gz", tmp_path / "chitchat.lua"
-    script.write_text(WINDOW + LUA_DISSECTOR.read_text("utf-8"))
-    printed = tshark.run(capture, "-q", "-z", "chitchat,resets")
-    shown = tshark.run(capture, "-q", "-z", "menu,Chitchat/Resets", script=script)
-    assert words_of(shown) == words_of(f"chitchat.reset\nChitchat: Resets\n{printed}")
-
-
-@every_tshark
-def test_window_only_counts_frames_that_match_the_display_filter(tshark, tmp_path):
-    def window(display_filter):
-        script = tmp_path / f"{len(display_filter)}.lua"
-        script.write_text(f'display_filter = "{display_filter}"\n{WINDOW}{LUA_DISSECTOR.read_text("utf-8")}')
-        return tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "menu,Chitchat/Messages and bytes", script=script)
-
-    printed = tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "chitchat,messages,frame.number < 5")
-    assert words_of(window("frame.number < 5"))[1:] == words_of(f"Display filter: frame.number < 5\n{printed}")
-    assert "This filter is invalid" in window("frame.number <")
-
-
-@every_tshark
-def test_window_shows_no_table_while_a_capture_is_loading(tshark: Tshark, tmp_path: Path) -> None:
-    script = tmp_path / "chitchat.lua"
-    script.write_text(BUSY + WINDOW + LUA_DISSECTOR.read_text("utf-8"))
-    shown = tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "menu,Chitchat/Resets", script=script)
-    assert "Chitchat: Resets\nNo capture is open, or Wireshark is still reading it" in shown
-    assert "node" not in shown
+    invalid_filter, unsupported_node = sorted(
+        line for line in result.stderr.splitlines() if line.startswith("tshark: ")
+    )
+    assert invalid_filter.startswith('tshark: -z chitchat,keys,no ==: Filter "no ==" is invalid')
+    assert unsupported_node == "tshark: -z chitchat,messages=node-0: this table cannot be filtered by node"

@@ -1,20 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The dissectors from an installed wheel, which has the hand-written parts as package data."""
+"""Tests that the wheel includes the Lua and C sources from which the dissectors are assembled."""
 
-from __future__ import annotations
-
+import re
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from scapy_chitchat.wireshark import dissector
-from tests.support.tsharks import LUA_DISSECTOR
+from tests.support import ROOT
 from tests.support.wheels import install_wheel
 
-SOURCE_IN_C = """
-import sys
+WRITE_C_SOURCE = """
 from pathlib import Path
 from scapy_chitchat.wireshark import dissector
 Path("chitchat.c").write_text(dissector.c(), "utf-8")
@@ -22,28 +19,32 @@ print(dissector.__file__)
 """
 
 
+def test_package_data_patterns_cover_every_lua_and_c_source():
+    package = ROOT / "scapy_chitchat"
+    (setting,) = re.findall(r"^scapy_chitchat = \[.*\]$", (ROOT / "pyproject.toml").read_text("utf-8"), re.MULTILINE)
+    packaged = {path for pattern in re.findall('"(.*?)"', setting) for path in package.glob(pattern)}
+    sources = {path for path in (package / "wireshark").rglob("*") if path.suffix in (".lua", ".c", ".h")}
+    assert sources
+    assert sources - packaged == set()
+
+
 @pytest.mark.long
-def test_installed_wheel_generates_and_installs_the_dissectors(tmp_path: Path) -> None:
-    home = tmp_path / "home"
-    home.mkdir()
-    environment = {**install_wheel(tmp_path), "HOME": str(home)}
-    environment.pop("XDG_CONFIG_HOME", None)
+def test_installed_wheel_generates_and_installs_the_dissectors(tmp_path):
+    environment = install_wheel(tmp_path)
 
-    def run(*arguments: str) -> str:
+    def python(*arguments):
         command = [sys.executable, *arguments]
-        done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        result = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
+        assert result.returncode == 0, result.stderr
+        return result.stdout
 
-    assert run("-c", SOURCE_IN_C).startswith(str(tmp_path / "installed"))
+    imported_from = python("-c", WRITE_C_SOURCE)
+    assert imported_from.startswith(str(tmp_path / "installed"))
     assert (tmp_path / "chitchat.c").read_text("utf-8") == dissector.c()
+
     wireshark = ("-m", "scapy_chitchat", "wireshark")
-    run(*wireshark, "generate", "-o", "chitchat.lua")
-    assert (tmp_path / "chitchat.lua").read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
-    assert "registered on UDP 4789" in run(
-        *wireshark, "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "vxlan.lua"
-    )
-    said = run(*wireshark, "install")
-    (installed,) = home.rglob("chitchat.lua")
-    assert str(installed) in said
-    assert installed.read_text("utf-8") == LUA_DISSECTOR.read_text("utf-8")
+    output = python(*wireshark, "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "vxlan.lua")
+    assert "registered on UDP 4789" in output
+
+    python(*wireshark, "install", "--folder", "plugins")
+    assert (tmp_path / "plugins/chitchat.lua").read_text("utf-8") == dissector.lua()

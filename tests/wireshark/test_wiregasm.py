@@ -1,63 +1,65 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Wireshark in WebAssembly, which has no zstd of its own, shows what the Scapy layers show.
+"""Tests that the Lua dissector shows the same fields as Scapy in Wiregasm, which is Wireshark 4.4 in WebAssembly.
 
-CHITCHAT_WIREGASM names the folder of the npm package @goodtools/wiregasm.
+Wiregasm has no zstd, so this also shows that the dissector only needs its own decoder. Set CHITCHAT_WIREGASM to the
+folder of the npm package @goodtools/wiregasm. Just starting it takes seconds, so there are no quick tests here.
+test_dissector_matches_layers.py makes the same comparison with tshark.
 """
-
-from __future__ import annotations
 
 import gzip
 import json
 import os
 import subprocess
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from scapy_chitchat.capture import read_messages
-from scapy_chitchat.wire.layers import Chitchat
+from scapy_chitchat import Chitchat, read_messages
 from scapy_chitchat.wire.protocol import MAGIC
 from tests.support import PCAPS
 from tests.support.capture_files import write_datagrams
 from tests.support.programs import needs_programs
-from tests.support.tsharks import LUA_DISSECTOR, Leaf, first_difference, scapy_leaves
+from tests.support.tsharks import current_lua_dissector, first_difference, scapy_leaves
 
-PACKAGE = os.environ.get("CHITCHAT_WIREGASM", "")
+WIREGASM = os.environ.get("CHITCHAT_WIREGASM", "")
+DRIVER = Path(__file__).with_name("wiregasm.mjs")
 
 pytestmark = [
     pytest.mark.long,
     needs_programs("node"),
-    pytest.mark.skipif(not Path(PACKAGE, "dist/wiregasm.wasm").exists(), reason="CHITCHAT_WIREGASM names no wiregasm"),
+    pytest.mark.skipif(
+        not Path(WIREGASM, "dist/wiregasm.wasm").exists(), reason="CHITCHAT_WIREGASM is not set to Wiregasm's folder"
+    ),
 ]
 
 
-def shown_by_wiregasm(capture: Path) -> dict[int, list[Leaf]]:
-    """The leaves of every message, by frame."""
-    script = Path(__file__).with_name("wiregasm.mjs")
-    ran = subprocess.run(["node", script, PACKAGE, LUA_DISSECTOR, capture], capture_output=True, text=True)
-    assert ran.returncode == 0, ran.stderr[-2000:]
-    lines = map(json.loads, ran.stdout.splitlines())
-    return {frame: [(name, bytes.fromhex(data)) for name, data in leaves] for frame, leaves in lines}
+def leaves_in_wiregasm(capture):
+    """Return the leaves of each message, by frame number."""
+    command = ["node", DRIVER, WIREGASM, current_lua_dissector(), capture]
+    result = subprocess.run(command, capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr[-2000:]
+    frames = map(json.loads, result.stdout.splitlines())
+    return {frame: [(name, bytes.fromhex(data)) for name, data in leaves] for frame, leaves in frames}
 
 
-def test_wiregasm_shows_the_same_fields_as_scapy_for_a_capture(tmp_path: Path) -> None:
-    """Of one capture, with both versions and fragments: it is slow, and of others tshark shows the same."""
-    capture, plain = PCAPS / "v0-v1-mixed-fragmented.pcap.gz", tmp_path / "plain.pcap"
-    plain.write_bytes(gzip.decompress(capture.read_bytes()))
-    shown = shown_by_wiregasm(plain)
+def test_wiregasm_shows_the_same_fields_as_scapy_for_a_capture(tmp_path):
+    capture = tmp_path / "uncompressed.pcap"
+    capture.write_bytes(gzip.decompress((PCAPS / "v0-v1-mixed-fragmented.pcap.gz").read_bytes()))
+
+    shown = leaves_in_wiregasm(capture)
+
     for message in read_messages(capture):
         expected = list(scapy_leaves(Chitchat(message.data)))
-        assert not first_difference(shown[message.frame], expected), f"frame {message.frame}"
+        assert first_difference(shown[message.frame], expected) == "", f"frame {message.frame}"
 
 
-def test_wiregasm_shows_the_same_fields_as_scapy_for_malformed_messages(
-    verdicts: list[dict[str, Any]], tmp_path: Path
-) -> None:
+def test_wiregasm_shows_the_same_fields_as_scapy_for_malformed_messages(verdicts, tmp_path):
     messages = [bytes.fromhex(row["hex"]) for row in verdicts]
-    shown = shown_by_wiregasm(write_datagrams(tmp_path / "verdicts.pcap", messages))
-    for number, data in enumerate(messages, 1):
-        if data[:2] == MAGIC.to_bytes(2, "little"):
-            assert not first_difference(shown[number], list(scapy_leaves(Chitchat(data)))), data.hex()
-        else:  # its port may be another protocol's
-            assert number not in shown, data.hex()
+
+    shown = leaves_in_wiregasm(write_datagrams(tmp_path / "verdicts.pcap", messages))
+
+    for frame, data in enumerate(messages, 1):
+        if data.startswith(MAGIC.to_bytes(2, "little")):
+            assert first_difference(shown[frame], list(scapy_leaves(Chitchat(data)))) == "", data.hex()
+        else:  # the dissector leaves it to any other protocol that may be using the port
+            assert frame not in shown, data.hex()

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 //
-// What Wireshark in WebAssembly shows of a capture: a JSON line for each frame, its number and the leaves of a protocol as
-// pairs of filter name and bytes.
+// Dissects a capture with Wiregasm, which is Wireshark compiled to WebAssembly. For each frame of the protocol, it prints a
+// line of JSON with the frame number and the leaves of the tree, as pairs of a filter name and bytes in hex.
 //
 //     npm install @goodtools/wiregasm
 //     node wiregasm.mjs node_modules/@goodtools/wiregasm DISSECTOR.lua CAPTURE [PROTOCOL]
@@ -10,7 +10,8 @@ import fs from "node:fs";
 import { createRequire } from "node:module";
 import path from "node:path";
 
-const [folder, dissector, capture, protocol = "chitchat"] = process.argv.slice(2).map((each, index) => index < 3 ? path.resolve(each) : each);
+const [folder, dissector, capture] = process.argv.slice(2, 5).map((argument) => path.resolve(argument));
+const protocol = process.argv[5] ?? "chitchat";
 const dist = path.join(folder, "dist");
 const require = createRequire(import.meta.url);
 const { Wiregasm } = require(path.join(dist, "main.js"));
@@ -30,18 +31,18 @@ await wireshark.init(loader.default ?? loader, {
 
 const loaded = wireshark.load("capture.pcap", fs.readFileSync(capture));
 if (loaded.code !== 0) {
-  console.error(`wiregasm does not open the capture: ${loaded.error}`);
+  console.error(`wiregasm can't open the capture: ${loaded.error}`);
   process.exit(1);
 }
 
-const each = (vector) => Array.from({ length: vector.size() }, (_, index) => vector.get(index));
+const toArray = (vector) => Array.from({ length: vector.size() }, (_, index) => vector.get(index));
 
 function* leaves(node, sources) {
   const name = node.filter.split(" ")[0];
   if (node.label.includes("Lua Error")) {
     throw new Error(node.label);
   }
-  const children = each(node.tree).filter((child) => !/^_ws\.|\.finding\./.test(child.filter)); // without expert infos
+  const children = toArray(node.tree).filter((child) => !/^_ws\.|\.finding\./.test(child.filter)); // without expert infos
   if (children.length) {
     for (const child of children) {
       yield* leaves(child, sources);
@@ -55,10 +56,10 @@ function* leaves(node, sources) {
 const lines = [];
 for (let number = 1; number <= loaded.summary.packet_count; number += 1) {
   const frame = wireshark.frame(number);
-  const sources = each(frame.data_sources).map((source) => Buffer.from(source.data, "base64"));
-  const found = each(frame.tree).filter((tree) => tree.filter === protocol);
-  if (found.length) {
-    lines.push(JSON.stringify([number, found.flatMap((tree) => [...leaves(tree, sources)])]));
+  const sources = toArray(frame.data_sources).map((source) => Buffer.from(source.data, "base64"));
+  const trees = toArray(frame.tree).filter((tree) => tree.filter === protocol);
+  if (trees.length) {
+    lines.push(JSON.stringify([number, trees.flatMap((tree) => [...leaves(tree, sources)])]));
   }
 }
-process.stdout.write(`${lines.join("\n")}\n`, () => process.exit(0)); // Wireshark would keep node alive
+process.stdout.write(`${lines.join("\n")}\n`, () => process.exit(0)); // otherwise, Wiregasm keeps Node.js running

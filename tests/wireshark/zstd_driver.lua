@@ -1,8 +1,11 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Decompresses what the tests send: lua zstd_driver.lua ZSTD_LUA LIMIT < inputs > outcomes
--- An input is its length (four bytes, little-endian) and its bytes; an outcome is a byte, 1 or 0 for accepted or refused,
--- and in the same form the content or the reason.
+-- Runs the dissector's zstd decoder for test_zstd.py:
+--
+--     lua zstd_driver.lua ZSTD_LUA LIMIT < requests > replies
+--
+-- A request is a length (four bytes, little-endian) and that many bytes. A reply starts with 1 if the input was accepted,
+-- and with 0 otherwise. Then come a length and the decompressed data, or the reason for rejecting it.
 
 local path, limit = arg[1], tonumber(arg[2])
 package.path = path:gsub("zstd%.lua$", "?.lua") -- its modules are in the same folder

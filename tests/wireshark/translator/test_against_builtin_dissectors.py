@@ -1,208 +1,235 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Dissectors made from Scapy's own layers, beside Wireshark's dissectors of the same protocols: leaf by leaf.
+"""Tests dissectors that are generated from Scapy's own layers against Wireshark's dissectors for the same protocols.
 
-A leaf of ours has a counterpart where Wireshark shows the same bytes, or the same number out of some bits of them.
-Each field without one is named here, with the reason.
+Each of our fields needs a counterpart, which is a field of Wireshark's with the same bytes, or an overlapping one with
+the same number. The cases list the exceptions, and the reason for each.
 """
 
-from __future__ import annotations
-
 import importlib
-import re
 import xml.etree.ElementTree as ElementTree
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from pathlib import Path
-from typing import Any
 
 import pytest
 from scapy.layers.inet import IP, TCP, UDP
-from scapy.packet import Packet, Raw
+from scapy.layers.l2 import Ether
+from scapy.packet import Raw
 from scapy.utils import wrpcap
 
 from scapy_chitchat.wireshark.generic import dissector_of, find_layer
 from scapy_chitchat.wireshark.translator.dissector import Ports, bound_ports
-from tests.support.tsharks import Tshark, last_tshark
+from tests.support.tsharks import all_tsharks
 
-AROUND = {"geninfo", "frame", "raw", "ip", "udp", "tcp"}
-GROUPED = "Wireshark shows these bits with others, or one by one"
-RESERVED = "Wireshark does not show what is reserved"
+OUTER_PROTOCOLS = {"geninfo", "frame", "raw", "ip", "udp", "tcp"}
+GROUPED_DIFFERENTLY = "Wireshark groups these bits differently"
 
 
 @dataclass(frozen=True)
 class Case:
-    """A protocol."""
-
     layer: str
-    messages: Callable[[Any], list[Packet]]
-    """Of the module that the layer is in."""
-    leaves: int
-    """How many ours shows."""
-    alone: Mapping[str, str] = field(default_factory=dict)
-    """Fields that Wireshark has not, or otherwise, and why."""
+    messages: Callable
+    """Builds some messages, given the module that defines the layer."""
+    field_count: int
+    """How many fields our dissector shows in all the messages together."""
+    unmatched: dict[str, str] = field(default_factory=dict)
+    """Our fields that have no counterpart, and why."""
     tcp: bool = False
     ports: Ports | None = None
+    """The ports to use if Scapy doesn't bind the layer itself to any."""
+
+    def __str__(self):
+        return self.layer.partition(":")[2]
 
 
-def ethernet(payload: str = "hello") -> Packet:
-    from scapy.layers.l2 import Ether
-
-    ether = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
-    return ether / IP(src="10.1.0.1", dst="10.1.0.2") / UDP(sport=9999, dport=9999) / Raw(payload.encode())
+def inner_frame():
+    ethernet = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
+    return ethernet / IP(src="10.1.0.1", dst="10.1.0.2") / UDP(sport=9999, dport=9999) / Raw(b"hello")
 
 
 CASES = [
     Case(
         "scapy.layers.ntp:NTP",
-        lambda m: [
-            m.NTPHeader(mode=3),
-            m.NTPHeader(leap=3, version=3, mode=4, stratum=1, poll=6, precision=-20, delay=1.5, ref=1000, sent=3.9e9),
+        lambda module: [
+            module.NTPHeader(mode=3),
+            module.NTPHeader(
+                leap=3, version=3, mode=4, stratum=1, poll=6, precision=-20, delay=1.5, ref=1000, sent=3.9e9
+            ),
         ],
-        26,
+        field_count=26,
     ),
     Case(
         "scapy.contrib.bfd:BFD",
-        lambda m: [m.BFD(), m.BFD(diag=3, sta=3, flags=0x38, my_discriminator=7, your_discriminator=9)],
-        22,
-        {"flags": GROUPED},
+        lambda module: [module.BFD(), module.BFD(diag=3, sta=3, flags=0x38, my_discriminator=7, your_discriminator=9)],
+        field_count=22,
+        unmatched={"flags": GROUPED_DIFFERENTLY},
     ),
     Case(
         "scapy.layers.rip:RIP",
-        lambda m: [
-            m.RIP(cmd=2, version=2)
-            / m.RIPEntry(addr="10.1.0.0", mask="255.255.0.0", nextHop="10.0.0.9", metric=3)
-            / m.RIPEntry(addr="10.2.0.0", mask="255.255.0.0", metric=16)
+        lambda module: [
+            module.RIP(cmd=2, version=2)
+            / module.RIPEntry(addr="10.1.0.0", mask="255.255.0.0", nextHop="10.0.0.9", metric=3)
+            / module.RIPEntry(addr="10.2.0.0", mask="255.255.0.0", metric=16)
         ],
-        15,
-        {"null": RESERVED},
+        field_count=15,
+        unmatched={"null": "Wireshark doesn't show reserved bytes"},
     ),
-    Case("scapy.layers.vxlan:VXLAN", lambda m: [m.VXLAN(vni=77, flags=8) / ethernet()], 4, {"flags": GROUPED}),
-    Case("scapy.contrib.geneve:GENEVE", lambda m: [m.GENEVE(vni=5) / ethernet()], 8),
+    Case(
+        "scapy.layers.vxlan:VXLAN",
+        lambda module: [module.VXLAN(vni=77, flags=8) / inner_frame()],
+        field_count=4,
+        unmatched={"flags": GROUPED_DIFFERENTLY},
+    ),
+    Case("scapy.contrib.geneve:GENEVE", lambda module: [module.GENEVE(vni=5) / inner_frame()], field_count=8),
     Case(
         "scapy.layers.tftp:TFTP",
-        lambda m: [
-            m.TFTP() / m.TFTP_RRQ(filename="boot.img", mode="octet"),
-            m.TFTP() / m.TFTP_ERROR(errorcode=1, errormsg="no file"),
+        lambda module: [
+            module.TFTP() / module.TFTP_RRQ(filename="boot.img", mode="octet"),
+            module.TFTP() / module.TFTP_ERROR(errorcode=1, errormsg="no file"),
         ],
-        6,
+        field_count=6,
     ),
     Case(
         "scapy.layers.radius:Radius",
-        lambda m: [
-            m.Radius(
+        lambda module: [
+            module.Radius(
                 code=1,
                 id=5,
                 attributes=[
-                    m.RadiusAttr_User_Name(value="bob"),
-                    m.RadiusAttr_NAS_IP_Address(value="10.0.0.3"),
-                    m.RadiusAttr_NAS_Port(value=7),
+                    module.RadiusAttr_User_Name(value="bob"),
+                    module.RadiusAttr_NAS_IP_Address(value="10.0.0.3"),
+                    module.RadiusAttr_NAS_Port(value=7),
                 ],
             )
         ],
-        13,
+        field_count=13,
     ),
     Case(
         "scapy.layers.dhcp6:DHCP6",
-        lambda m: [
-            m.DHCP6_Solicit(trid=5)
-            / m.DHCP6OptClientId(duid=m.DUID_LL(lladdr="02:00:00:00:00:01"))
-            / m.DHCP6OptElapsedTime(elapsedtime=3)
-            / m.DHCP6OptOptReq(reqopts=[23, 24]),
-            m.DHCP6_Reply(trid=5)
-            / m.DHCP6OptServerId(duid=m.DUID_LLT(timeval=9, lladdr="02:00:00:00:00:01"))
-            / m.DHCP6OptIA_NA(iaid=1, ianaopts=[m.DHCP6OptIAAddress(addr="2001:db8::1", preflft=5, validlft=6)])
-            / m.DHCP6OptDNSServers(dnsservers=["2001:db8::53"]),
+        lambda module: [
+            module.DHCP6_Solicit(trid=5)
+            / module.DHCP6OptClientId(duid=module.DUID_LL(lladdr="02:00:00:00:00:01"))
+            / module.DHCP6OptElapsedTime(elapsedtime=3)
+            / module.DHCP6OptOptReq(reqopts=[23, 24]),
+            module.DHCP6_Reply(trid=5)
+            / module.DHCP6OptServerId(duid=module.DUID_LLT(timeval=9, lladdr="02:00:00:00:00:01"))
+            / module.DHCP6OptIA_NA(
+                iaid=1, ianaopts=[module.DHCP6OptIAAddress(addr="2001:db8::1", preflft=5, validlft=6)]
+            )
+            / module.DHCP6OptDNSServers(dnsservers=["2001:db8::53"]),
         ],
-        34,
-        {"dhcp6_opt_opt_req.reqopts": "Wireshark shows each number of the list"},
+        field_count=34,
+        unmatched={"dhcp6_opt_opt_req.reqopts": "Wireshark shows each number in the list separately"},
         ports=Ports([547]),
     ),
     Case(
         "scapy.contrib.mqtt:MQTT",
-        lambda m: [
-            m.MQTT() / m.MQTTConnect(protoname="MQTT", protolevel=4, cleansess=1, klive=60, clientId="abc"),
-            m.MQTT(QOS=0) / m.MQTTPublish(topic="a/b", value=b"hi"),
+        lambda module: [
+            module.MQTT() / module.MQTTConnect(protoname="MQTT", protolevel=4, cleansess=1, klive=60, clientId="abc"),
+            module.MQTT(QOS=0) / module.MQTTPublish(topic="a/b", value=b"hi"),
         ],
-        26,
+        field_count=26,
         tcp=True,
     ),
     Case(
         "scapy.contrib.modbus:ModbusADURequest",
-        lambda m: [m.ModbusADURequest(transId=1) / m.ModbusPDU03ReadHoldingRegistersRequest(startAddr=3, quantity=2)],
-        7,
+        lambda module: [
+            module.ModbusADURequest(transId=1) / module.ModbusPDU03ReadHoldingRegistersRequest(startAddr=3, quantity=2)
+        ],
+        field_count=7,
         tcp=True,
         ports=Ports(tcp=[502]),
     ),
     Case(
         "scapy.contrib.coap:CoAP",
-        lambda m: [m.CoAP(type=0, code=1, msg_id=7, token=b"ab", options=[("Uri-Path", b"sensors")])],
-        7,
+        lambda module: [module.CoAP(type=0, code=1, msg_id=7, token=b"ab", options=[("Uri-Path", b"sensors")])],
+        field_count=7,
     ),
 ]
 
 
 @dataclass(frozen=True)
-class Bytes:
-    """A leaf: its name, its place in the message, its bytes or, for bits, their number, in hexadecimal."""
-
+class ShownField:
     name: str
     start: int
     size: int
-    value: str
+    hex_value: str
+    """The field's bytes or, if it only has some of their bits, its value."""
+
+    def matches(self, other):
+        if (self.start, self.size, self.hex_value) == (other.start, other.size, other.hex_value):
+            return True
+        overlaps = other.start < self.start + self.size and self.start < other.start + other.size
+        fit_in_64_bits = max(len(self.hex_value), len(other.hex_value)) <= 16
+        return overlaps and fit_in_64_bits and int(self.hex_value, 16) == int(other.hex_value, 16)
 
 
-def leaves(pdml: str, header: int) -> Iterator[list[Bytes]]:
-    """What is shown of each message."""
+def fields_by_message(pdml, header_size):
+    """Return the fields of each message in tshark's PDML, with their offsets counted from the start of the message."""
+    messages = []
     for packet in ElementTree.fromstring(pdml).iter("packet"):
-        protocols = [each for each in packet.iter("proto") if each.get("name") not in AROUND]
-        fields = {id(each): each for protocol in protocols for each in protocol.iter("field")}.values()
-        found = [(each, int(each.get("pos", 0)) - header, int(each.get("size", 0))) for each in fields]
-        yield [
-            Bytes(each.get("name", ""), start, size, each.get("value", ""))
-            for each, start, size in found
-            if each.get("value") and size and start >= 0
-        ]
+        protocols = [protocol for protocol in packet.iter("proto") if protocol.get("name") not in OUTER_PROTOCOLS]
+        # Protocols can be nested, in which case we come across their fields twice.
+        elements = dict.fromkeys(element for protocol in protocols for element in protocol.iter("field"))
+        fields = (
+            ShownField(
+                name=element.get("name", ""),
+                start=int(element.get("pos", 0)) - header_size,
+                size=int(element.get("size", 0)),
+                hex_value=element.get("value", ""),
+            )
+            for element in elements
+        )
+        messages.append([shown for shown in fields if shown.hex_value and shown.size and shown.start >= 0])
+    return messages
 
 
-def has_counterpart(ours: Bytes, theirs: list[Bytes]) -> bool:
-    """Whether Wireshark shows the same."""
-    for each in theirs:
-        if (ours.start, ours.size, ours.value) == (each.start, each.size, each.value):
-            return True
-        overlaps = each.start < ours.start + ours.size and ours.start < each.start + each.size
-        if overlaps and max(len(ours.value), len(each.value)) <= 16 and int(ours.value, 16) == int(each.value, 16):
-            return True
-    return False
-
-
-@pytest.mark.long
-@last_tshark
-@pytest.mark.parametrize("case", CASES, ids=lambda case: case.layer.partition(":")[2])
-def test_generated_dissector_shows_the_same_values_as_the_builtin_one(
-    case: Case, tshark: Tshark, tmp_path: Path
-) -> None:
-    layer = find_layer(case.layer)
-    script, nothing = tmp_path / "made.lua", tmp_path / "nothing.lua"
-    script.write_text(dissector_of(layer, "made", case.ports).text)
-    nothing.write_text("")
+def write_capture(path, case, layer):
     ports = case.ports or bound_ports(layer)
-    packets, sent = [], 1
+    packets, sequence_number = [], 1
     for message in case.messages(importlib.import_module(layer.__module__)):
-        udp = UDP(sport=ports.udp[0], dport=ports.udp[0]) if ports.udp else None
-        below = TCP(sport=40000, dport=ports.tcp[0], flags="PA", seq=sent) if case.tcp else udp
-        packets.append(IP(src="10.0.0.1", dst="10.0.0.2") / below / Raw(bytes(message)))
-        sent += len(message)
-    capture = tmp_path / "made.pcap"
-    wrpcap(str(capture), packets)
-    header = 40 if case.tcp else 28
-    shown = leaves(tshark.run(capture, "-T", "pdml", script=script), header)
-    ours = [[leaf for leaf in message if re.match(r"made\.(?!flags\.)", leaf.name)] for message in shown]
-    theirs = list(leaves(tshark.run(capture, "-T", "pdml", script=nothing), header))
-    alone = {
-        leaf.name.removeprefix("made.")
-        for mine, others in zip(ours, theirs, strict=True)
-        for leaf in mine
-        if not has_counterpart(leaf, others)
+        if case.tcp:
+            transport = TCP(sport=40000, dport=ports.tcp[0], flags="PA", seq=sequence_number)
+        else:
+            transport = UDP(sport=ports.udp[0], dport=ports.udp[0])
+        packets.append(IP(src="10.0.0.1", dst="10.0.0.2") / transport / Raw(bytes(message)))
+        sequence_number += len(message)
+    wrpcap(str(path), packets)
+    return path
+
+
+def is_compared(shown):
+    """Return whether a field is ours, and isn't one of the single flags below a FlagsField."""
+    return shown.name.startswith("ours.") and not shown.name.startswith("ours.flags.")
+
+
+def pair_cases_with_tsharks():
+    """Make MQTT, which has both TCP and payload dispatch, a quick test. The others run in the newest tshark."""
+    first, last = all_tsharks()[0], all_tsharks()[-1]
+    for case in CASES:
+        if str(case) == "MQTT":
+            yield pytest.param(*first.values, case, marks=first.marks, id=str(case))
+        else:
+            yield pytest.param(*last.values, case, marks=[*last.marks, pytest.mark.long], id=str(case))
+
+
+@pytest.mark.parametrize(("tshark", "case"), list(pair_cases_with_tsharks()))
+def test_generated_dissector_shows_the_same_values_as_the_builtin_one(tshark, case, tmp_path):
+    layer = find_layer(case.layer)
+    capture = write_capture(tmp_path / "sample.pcap", case, layer)
+    our_script, empty_script = tmp_path / "ours.lua", tmp_path / "empty.lua"
+    our_script.write_text(dissector_of(layer, "ours", case.ports).text, "utf-8")
+    empty_script.touch()
+    header_size = len(IP() / (TCP() if case.tcp else UDP()))
+
+    with_script = fields_by_message(tshark.run(capture, "-T", "pdml", script=our_script), header_size)
+    builtin = fields_by_message(tshark.run(capture, "-T", "pdml", script=empty_script), header_size)
+
+    ours = [list(filter(is_compared, fields)) for fields in with_script]
+    unmatched = {
+        our_field.name.removeprefix("ours.")
+        for our_fields, builtin_fields in zip(ours, builtin, strict=True)
+        for our_field in our_fields
+        if not any(map(our_field.matches, builtin_fields))
     }
-    assert alone == set(case.alone)
-    assert sum(map(len, ours)) == case.leaves
+    assert unmatched == set(case.unmatched)
+    assert sum(map(len, ours)) == case.field_count

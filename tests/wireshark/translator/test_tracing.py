@@ -1,11 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Functions of layers, read as expressions: Lua gives what Python gives, and what cannot be followed is refused."""
+"""Tests the translation of a layer's Python functions, such as ``length_from`` and conditions, into Lua expressions."""
 
-from __future__ import annotations
-
+import itertools
 import subprocess
-from collections.abc import Callable
-from typing import Any
 
 import pytest
 from scapy.fields import BitField, ByteField, ConditionalField, FlagsField, ShortField
@@ -17,12 +14,10 @@ from scapy_chitchat.wireshark.translator.tracing import UnreadableError, as_cond
 from tests.support import ROOT
 from tests.support.programs import skip_unless_installed
 
-READING = ROOT / "scapy_chitchat" / "wireshark" / "translator" / "reading.lua"
+READING_LUA = ROOT / "scapy_chitchat" / "wireshark" / "translator" / "reading.lua"
 
 
 class Sample(Packet):
-    """Some numbers."""
-
     name = "Sample"
     fields_desc = [
         ByteField("a", 0),
@@ -32,91 +27,102 @@ class Sample(Packet):
         ConditionalField(ByteField("maybe", 9), lambda pkt: pkt.a > 100),
     ]
 
-    def words(self) -> Any:
-        """Four bytes each."""
+    def words(self):
         return (self.b + 3) // 4
 
 
-FUNCTIONS: list[Callable[[Any], Any]] = [
-    lambda pkt: pkt.a,
-    lambda pkt: pkt.b * 4 - 20,
-    lambda pkt: -pkt.a % 4,
-    lambda pkt: (pkt.a >> 4) * 4 + (pkt.b & 0xFF0F) + (pkt.a ^ 85) + (pkt.a | 3) + (1 << (pkt.a & 7)),
-    lambda pkt: pkt.b & ~3,
-    lambda pkt: 4 if pkt.a == 1 else 16 if pkt.a in (2, 3) else 0,
-    lambda pkt: (pkt.a and pkt.b) or 7,
-    lambda pkt: max(pkt.a, pkt.b - 4, 0),
-    lambda pkt: 10 < pkt.a <= 200,
-    lambda pkt: not pkt.a or pkt.b != 5,
-    lambda pkt: pkt.flags.S and not pkt.flags.long,
-    lambda pkt: pkt.flags == "S" or pkt.flags & "M",
-    lambda pkt: pkt.words() + pkt.getfieldval("half"),
-    lambda pkt: (pkt.a == 1) + 2 * (pkt.b > 3),
-    lambda pkt: 3 if pkt.maybe == 4 else 5,
-    lambda pkt: pkt.getfieldval("maybe") + 1,
-]
-
-MESSAGES = [bytes((a, *b.to_bytes(2, "big"), flags, a ^ 90, 4)) for a in (0, 1, 2, 3, 60, 101, 255) for b, flags in
-            ((0, 0), (5, 1), (3, 2), (65535, 4), (300, 7))]  # fmt: skip
-
-
-def writer() -> FieldsWriter:
-    made = FieldsWriter(DissectorNames("sample", Sample), Sample, set(), set(), str)
-    made.write_fields(Sample.fields_desc)
-    return made
-
-
-def python_says(function: Callable[[Any], Any], data: bytes) -> int:
-    return int(function(Sample(data)))
-
-
-@pytest.mark.parametrize("lua", ["lua5.2", "lua5.4"])
-def test_as_number_gives_the_same_values_in_lua_as_in_python(lua: str) -> None:
-    skip_unless_installed(lua)
-    fields = writer()
-    source = READING.read_text("utf-8").partition("-- Fields\n")[0].replace("TreeItem.", "nil and TreeItem.")
-    lines = [source, "local function require_value(r, value) return value or error('not there') end", "local r"]
-    for data in MESSAGES:
-        packet = Sample(data)
-        values = {name: int(value) for name, value in packet.fields.items()}
-        lines.append(f"do local v = {{ {', '.join(f'{name} = {value}' for name, value in values.items())} }}")
-        for index, function in enumerate(FUNCTIONS):
-            outcome = fields.result_of(function)
-            if isinstance(function(packet), bool) or index == 11:
-                number = f"({as_condition(outcome)}) and 1 or 0"
-            else:
-                number = as_number(outcome)
-            lines.append(f'io.write(string.format("%.0f ", {number}))')
-        lines.append('print("") end')
-    said = subprocess.run([lua, "-"], input="\n".join(lines), capture_output=True, text=True)
-    assert not said.stderr
-    expected = [[int(bool(function(Sample(data)))) if index == 11 else python_says(function, data)
-                 for index, function in enumerate(FUNCTIONS)] for data in MESSAGES]  # fmt: skip
-    assert [[int(word) for word in line.split()] for line in said.stdout.splitlines()] == expected
-
-
-def helped(packet: Any) -> int:
-    return 1 if packet.maybe is None else 2
-
-
-TABLE = {1: 4, 2: 16}
-
-UNREADABLE: dict[str, Callable[[Any], Any]] = {
-    "looks up a field's value in a table": lambda pkt: TABLE.get(pkt.a, 0),
-    "needs a field's value as a plain Python number": lambda pkt: int(pkt.a),
-    "needs the length of the packet": lambda pkt: len(pkt),
-    "uses the packet's original attribute": lambda pkt: len(pkt.original) - 4,
-    "checks which layer encloses it": lambda pkt: isinstance(pkt.underlayer, Sample),
-    "compares a field of the enclosing packet": lambda pkt: pkt.parent.flags == "S",
-    "checks whether maybe is present": lambda pkt: 1 if pkt.maybe is None else 2,
-    "checks whether maybe is present ": lambda pkt: helped(pkt),
-    "raises AttributeError": lambda pkt: "".nothing,  # type: ignore[attr-defined]
-    "changes a": lambda pkt: setattr(pkt, "a", 1),
-    "does not return a number": lambda pkt: b"",
+NUMBERS = {
+    "field": lambda pkt: pkt.a,
+    "arithmetic": lambda pkt: pkt.b * 4 - 20,
+    "modulo of a negative number": lambda pkt: -pkt.a % 4,
+    "bit operators": lambda pkt: (pkt.a >> 4) * 4 + (pkt.b & 0xFF0F) + (pkt.a ^ 85) + (pkt.a | 3) + (1 << (pkt.a & 7)),
+    "inverted mask": lambda pkt: pkt.b & ~3,
+    "conditional expressions": lambda pkt: 4 if pkt.a == 1 else 16 if pkt.a in (2, 3) else 0,
+    "and/or on numbers": lambda pkt: (pkt.a and pkt.b) or 7,
+    "max": lambda pkt: max(pkt.a, pkt.b - 4, 0),
+    "method and getfieldval": lambda pkt: pkt.words() + pkt.getfieldval("half"),
+    "booleans as numbers": lambda pkt: (pkt.a == 1) + 2 * (pkt.b > 3),
+    "comparison with an optional field": lambda pkt: 3 if pkt.maybe == 4 else 5,
+    "default of an optional field": lambda pkt: pkt.getfieldval("maybe") + 1,
+}
+CONDITIONS = {
+    "chained comparison": lambda pkt: 10 < pkt.a <= 200,
+    "not/or": lambda pkt: not pkt.a or pkt.b != 5,
+    "flag attributes": lambda pkt: pkt.flags.S and not pkt.flags.long,
+    "flag names": lambda pkt: pkt.flags == "S" or pkt.flags & "M",
 }
 
 
-@pytest.mark.parametrize("reason", UNREADABLE)
-def test_untranslatable_function_raises_unreadable_error_with_the_reason(reason: str) -> None:
-    with pytest.raises(UnreadableError, match=reason.strip()):
-        as_number(writer().result_of(UNREADABLE[reason]))
+def sample_packets():
+    """Yield packets with values on both sides of each comparison above."""
+    b_and_flags = ((0, 0), (5, 1), (3, 2), (65535, 4), (300, 7))
+    for a, (b, flags) in itertools.product((0, 1, 2, 3, 60, 101, 255), b_and_flags):
+        yield Sample(bytes(Sample(a=a, b=b, flags=flags, half=a ^ 90, maybe=4)))
+
+
+def trace(function):
+    writer = FieldsWriter(DissectorNames("sample", Sample), Sample, set(), set(), str)
+    writer.write_fields(Sample.fields_desc)
+    return writer.result_of(function)
+
+
+def evaluate_in_lua(lua, expressions, packets):
+    """Return, for each packet, the values of the expressions by name. They find the packet's fields in ``v``."""
+    # The first part of reading.lua has the helpers for bit operators. It has to run without Wireshark.
+    helpers = READING_LUA.read_text("utf-8").partition("-- Fields\n")[0].replace("TreeItem.", "nil and TreeItem.")
+    lines = [helpers, "local function require_value(r, value) return value or error('absent') end", "local r"]
+    for packet in packets:
+        fields = ", ".join(f"{name} = {int(value)}" for name, value in packet.fields.items())
+        numbers = ", ".join(f'string.format("%.0f", {expression})' for expression in expressions.values())
+        lines.append(f"do local v = {{ {fields} }} print({numbers}) end")
+    result = subprocess.run([lua, "-"], input="\n".join(lines), capture_output=True, text=True)
+    assert result.stderr == ""
+    return [dict(zip(expressions, map(int, line.split()), strict=True)) for line in result.stdout.splitlines()]
+
+
+@pytest.fixture(params=["lua5.2", "lua5.4"])
+def lua(request):
+    skip_unless_installed(request.param)
+    return request.param
+
+
+def test_as_number_gives_the_same_values_in_lua_as_in_python(lua):
+    packets = list(sample_packets())
+    expressions = {name: as_number(trace(function)) for name, function in NUMBERS.items()}
+    expected = [{name: function(packet) for name, function in NUMBERS.items()} for packet in packets]
+    assert evaluate_in_lua(lua, expressions, packets) == expected
+
+
+def test_as_condition_gives_the_same_truth_values_in_lua_as_in_python(lua):
+    packets = list(sample_packets())
+    expressions = {name: f"({as_condition(trace(function))}) and 1 or 0" for name, function in CONDITIONS.items()}
+    expected = [{name: 1 if function(packet) else 0 for name, function in CONDITIONS.items()} for packet in packets]
+    assert evaluate_in_lua(lua, expressions, packets) == expected
+
+
+def checks_presence(packet):
+    return 1 if packet.maybe is None else 2
+
+
+SIZES = {1: 4, 2: 16}
+
+
+@pytest.mark.parametrize(
+    ("function", "reason"),
+    [
+        pytest.param(lambda pkt: SIZES.get(pkt.a, 0), "looks up a field's value in a table", id="dict lookup"),
+        pytest.param(lambda pkt: int(pkt.a), "as a plain Python number", id="int()"),
+        pytest.param(lambda pkt: len(pkt), "needs the length of the packet", id="len()"),
+        pytest.param(lambda pkt: len(pkt.original) - 4, "original attribute", id="original"),
+        pytest.param(lambda pkt: isinstance(pkt.underlayer, Sample), "which layer encloses it", id="isinstance()"),
+        pytest.param(lambda pkt: pkt.parent.flags == "S", "a field of the enclosing packet", id="flags of the parent"),
+        pytest.param(lambda pkt: 1 if pkt.maybe is None else 2, "whether maybe is present", id="is None"),
+        pytest.param(lambda pkt: checks_presence(pkt), "whether maybe is present", id="is None in a helper"),
+        pytest.param(lambda pkt: "".nothing, "raises AttributeError", id="exception"),
+        pytest.param(lambda pkt: setattr(pkt, "a", 1), "changes a", id="assignment"),
+        pytest.param(lambda pkt: b"", "does not return a number", id="returns bytes"),
+    ],
+)
+def test_untranslatable_function_raises_unreadable_error_with_the_reason(function, reason):
+    with pytest.raises(UnreadableError, match=reason):
+        as_number(trace(function))

@@ -1,0 +1,120 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests that a real tshark loads the dissector from where ``wireshark install`` puts it."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat.wireshark import dissector, install
+from scapy_chitchat.wireshark.install import FILE_NAME
+from tests.support.captures import FIVE_NODES_PCAP
+from tests.support.commands import output_of
+from tests.support.systems import IS_ROOT, needs_linux
+from tests.support.tsharks import (
+    NOBODY_UID,
+    PERSONAL_PLUGINS,
+    can_run_tshark_as_nobody,
+    every_chroot_tshark,
+    every_tshark,
+    world_readable_folder,
+)
+
+pytestmark = needs_linux("Debian-style plugin folders")
+
+
+@pytest.fixture
+def user_home(tshark, home, monkeypatch):
+    """An empty home, with ``tshark`` on PATH. For root, that runs as another user, or it would ignore the plugins."""
+    if not IS_ROOT:
+        yield home
+        return
+    if not can_run_tshark_as_nobody():
+        pytest.skip("root can't switch to an ordinary user here")
+    folder = Path(tempfile.mkdtemp(dir=world_readable_folder(tshark.root)))
+    shutil.chown(folder, NOBODY_UID)
+    user_home = Path(tshark.inside(folder))
+    monkeypatch.setenv("HOME", str(user_home))
+
+    chroot = f"{shutil.which('chroot')} --userspec={NOBODY_UID}:{NOBODY_UID} {tshark.root}"
+    (folder / "tshark").write_text(f'#!/bin/sh\nexec {chroot} /usr/bin/tshark "$@"\n')
+    (folder / "tshark").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
+
+    if tshark.folder:  # the paths that tshark reports must also work outside its chroot
+        user_home.parent.symlink_to(folder.parent)
+    yield user_home
+    if tshark.folder:
+        user_home.parent.unlink()
+
+
+@every_tshark
+def test_install_confirms_that_tshark_loads_the_dissector(user_home):
+    assert "tshark loaded the dissector" in output_of("wireshark", "install", "--profile")
+
+    assert (user_home / PERSONAL_PLUGINS / FILE_NAME).exists()
+    colouring_rules = (user_home / ".config/wireshark/profiles/chitchat/colorfilters").read_text("utf-8")
+    assert "@ICMP errors@" in colouring_rules  # one of Wireshark's own, from the data folder that tshark reported
+
+
+@pytest.mark.long
+@every_tshark
+def test_tshark_no_longer_loads_the_dissector_after_uninstall(user_home):
+    output_of("wireshark", "install", "--profile")
+    assert f"{user_home / PERSONAL_PLUGINS / FILE_NAME} removed" in output_of("wireshark", "uninstall")
+    assert list(user_home.rglob("chitchat*")) == []
+    assert install.is_loaded() is False
+
+
+@pytest.mark.long
+@every_tshark
+def test_is_loaded_is_true_for_only_one_of_two_copies(user_home):
+    copies = [user_home / PERSONAL_PLUGINS / FILE_NAME, user_home / ".config/wireshark/plugins/gossip.lua"]
+    for copy in copies:
+        install.write(copy, dissector.lua())
+    assert sorted(map(install.is_loaded, copies)) == [False, True]
+
+
+@pytest.mark.long
+@every_tshark
+def test_is_loaded_is_false_if_the_script_fails_halfway(user_home):
+    broken = dissector.lua().replace("PROTOCOL.dissector = ", "error('halfway') PROTOCOL.dissector = ")
+    assert broken != dissector.lua()
+    install.write(user_home / PERSONAL_PLUGINS / FILE_NAME, broken)
+    assert install.is_loaded() is False
+
+
+def lua_plugin_folder(tshark, scope, home):
+    """Return the "Personal" or "Global" plugin folder of a tshark in a chroot, as a path on this machine."""
+    command = [*tshark.command_prefix(), "env", f"HOME={home}", "tshark", "-G", "folders"]
+    output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    folders = dict(line.split(":", 1) for line in output.splitlines() if ":" in line)
+    return tshark.folder / folders[f"{scope} Lua Plugins"].strip().removeprefix("/")
+
+
+@pytest.mark.long
+@every_chroot_tshark
+@pytest.mark.parametrize("uid", [pytest.param(0, id="root"), pytest.param(NOBODY_UID, id="nobody")])
+@pytest.mark.parametrize("scope", ["Personal", "Global"])
+def test_dissector_loads_from_both_plugin_folders_except_the_personal_one_of_root(tshark, uid, scope, tmp_path):
+    home = Path(tempfile.mkdtemp(dir=world_readable_folder(tshark.root)))
+    shutil.chown(home, uid)
+    plugin_folder = lua_plugin_folder(tshark, scope, tshark.inside(home))
+    plugin_folder.mkdir(parents=True, exist_ok=True)
+    (tmp_path / FILE_NAME).write_text(dissector.lua(), "utf-8")
+    (tmp_path / FILE_NAME).chmod(0o644)
+    tmp_path.chmod(0o755)
+    # A private mount keeps the file away from other tests that are running the same tshark.
+    mount = ["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" "$1"; shift; exec "$@"', tmp_path, plugin_folder]
+    chroot = ["chroot", f"--userspec={uid}:{uid}", tshark.folder, "env", f"HOME={tshark.inside(home)}"]
+    read_one_frame = ["tshark", "-r", tshark.path_of(FIVE_NODES_PCAP), "-c", "1"]
+
+    result = subprocess.run([*mount, *chroot, *read_one_frame], capture_output=True, text=True, check=True)
+
+    if uid == 0 and scope == "Personal" and tshark.version() >= (4, 4):  # this is why install suggests --global
+        assert " UDP " in result.stdout
+    else:
+        assert "Syn V1, cluster prod, 1 node" in result.stdout, result.stderr
