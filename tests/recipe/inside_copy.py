@@ -1,0 +1,138 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Functions for ``PatchedProject.call``. Most of them use classes or fields that only exist after some recipe."""
+
+import asyncio
+import contextlib
+import random
+
+from msgspec.structs import replace
+from scapy.packet import fuzz
+
+import scapy_chitchat
+from scapy_chitchat import Chitchat, ChitchatSynAck, DecodeError, decode, encode, findings
+from scapy_chitchat.records import classes as records
+from scapy_chitchat.records.sections import delta_of
+from tests.support.capture_files import pcap_header, pcap_record_at, udp_packet
+
+# --- rewriting a capture so that it uses a new feature ---
+#
+# Each rewriter takes a message and its position in the capture, and returns the payloads to put in its place.
+
+
+def write_rewritten(path, datagrams, rewriter):
+    """Write a capture of (time, source IP, destination IP, message) tuples."""
+    frames = [
+        pcap_record_at(round(time * 10**6), udp_packet(payload, source, destination))
+        for position, (time, source, destination, message) in enumerate(datagrams)
+        for payload in rewriter(message, position)
+    ]
+    path.write_bytes(pcap_header() + b"".join(frames))
+    return path
+
+
+def add_authors(message, position):
+    if not delta_of(message):
+        return [encode(message)]
+    delta = [replace(op, author="me") if isinstance(op, records.KeyValueOp) else op for op in message.delta]
+    data = encode(replace(message, delta=delta))
+    assert [getattr(op, "author", None) for op in Chitchat(data).delta] == [getattr(op, "author", None) for op in delta]
+    return [data]
+
+
+def add_leave_messages(message, position):
+    leave = bytes(Chitchat(version=1) / scapy_chitchat.ChitchatLeave(node_id="node-1"))
+    assert decode(leave).node_id == "node-1"
+    return [encode(message), leave] if position % 10 == 0 else [encode(message)]
+
+
+def add_forget_ops(message, position):
+    if not delta_of(message):
+        return [encode(message)]
+    data = encode(replace(message, version=1, delta=(*message.delta, records.ForgetOp("old"))))
+    assert decode(data).delta[-1].key == Chitchat(data).delta[-1].key == "old"
+    return [data]
+
+
+def revoke_instead_of_delete(message, position):
+    if not delta_of(message):
+        return [encode(message)]
+    delta = [replace(op, status="Revoked") if getattr(op, "status", "") == "Delete" else op for op in message.delta]
+    data = encode(replace(message, delta=delta))
+    assert Chitchat(data).payload.trouble is None
+    return [data]
+
+
+def to_old_version(message, version):
+    packet = Chitchat(encode(message))
+    packet.version = version
+    decoded = str(decode(packet).as_dict())
+    assert [field for field in ("zone", "timestamp", "sender_load") if f"'{field}'" in decoded] == []
+    return bytes(packet)
+
+
+def to_version_1(message, position):
+    return [to_old_version(message, 1)]
+
+
+def to_version_2(message, position):
+    packet = Chitchat(encode(message))
+    packet.version = 2
+    for index, entry in enumerate(getattr(packet, "digest", ())):
+        entry.zone = "eu" * ((position + index) % 3)  # the varying length moves the fields after it
+    for op in getattr(packet, "delta", ()):
+        if op.name == "KeyValueOp":
+            op.timestamp = 2**40 + op.version
+    if isinstance(message, records.SynAck):
+        packet.sender_load = position
+    assert encode(decode(packet)) == bytes(packet)
+    return [bytes(packet)]
+
+
+def mix_versions(message, position):
+    version = (0, 1, 2, 2)[position % 4]
+    return to_version_2(message, position) if version == 2 else [to_old_version(message, version)]
+
+
+# --- observations ---
+
+
+def error_codes(data):
+    """Return the codes with which the fast decoder and the Scapy layers reject a message."""
+    packet = Chitchat(data)
+    return findings(data)[0].code, (packet.trouble or packet.payload.trouble).code
+
+
+def members_in_watch(capture):
+    """Return the node IDs that ``watch`` lists five seconds into a capture."""
+    from tests.support.watching import pause_at, running_watch, table_widget  # Textual is slow to import
+
+    async def read_table():
+        async with running_watch(capture) as pilot:
+            await pause_at(pilot, 5)
+            return [row.plain[0] for row in table_widget(pilot, "members").shown]
+
+    return asyncio.run(read_table())
+
+
+def fuzzed_syn_acks(version, count):
+    """Build messages with Scapy's ``fuzz()``, and return the valid ones as dicts."""
+    random.seed(1)
+    messages = []
+    for _ in range(count):
+        with contextlib.suppress(DecodeError):
+            messages.append(decode(bytes(Chitchat(version=version) / fuzz(ChitchatSynAck()))).as_dict())
+    return messages
+
+
+def fuzz_application_that_hangs_on_a_stale_return():
+    """Fuzz a model application that hangs when a member comes back after its next generation has died."""
+    from tests.support.model_applications import KEYS, Application, Bug, campaign_findings, virtual_time
+
+    class StaleReturn(Bug):
+        def is_triggered(self, before, now, ever, time):
+            dead, joined = ever - now.keys(), now.keys() - before.keys()
+            return any(member._replace(generation_id=member.generation_id + 1) in dead for member in joined)
+
+    with virtual_time() as clock:
+        application = Application((StaleReturn("", "hang"),), KEYS)
+        return [(finding.subject, finding.cause) for finding in campaign_findings(application, clock, 1, 300)]

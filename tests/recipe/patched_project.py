@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A copy of the project with a recipe applied, and a Python process in which to use it.
+
+Starting Python and importing the package takes longer than most checks, so each copy has a single process. It runs this
+module, and calls whatever functions the tests send it.
+"""
+
+import os
+import pickle
+import subprocess
+import sys
+import traceback
+
+import pytest
+
+from tests.support.commands import output_of
+from tests.support.project_copies import copy_environment, copy_project, run_python_in_copy
+from tools.recipe import RECIPES, apply_recipe
+
+ALWAYS_COPIED = ("scapy_chitchat", "tests", "tools", "pcaps", "pyproject.toml", "README.md")
+
+
+def recipe_text(name):
+    return (RECIPES / f"{name}.diff").read_text("utf-8")
+
+
+class PatchedProject:
+    """Use this as a context manager, which stops the process at the end."""
+
+    def __init__(self, folder, recipe, *, also_copy=()):
+        self.folder = copy_project(folder, *ALWAYS_COPIED, *also_copy)
+        apply_recipe(self.folder, recipe)
+        self._process = None
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *exception):
+        if self._process:
+            with self._process:
+                self._process.kill()
+
+    def python(self, *arguments, exit_codes=(0,)):
+        """Run a separate Python process in the copy, and return its standard output."""
+        return run_python_in_copy(self.folder, *arguments, exit_codes=exit_codes)
+
+    def output_of(self, *arguments):
+        """Run a ``scapy-chitchat`` command that must succeed, and return what it prints."""
+        return self.call(output_of, *arguments)
+
+    def call(self, function, *arguments, **keywords):
+        """Call the copy's version of a module-level function. The arguments and the result must be picklable."""
+        if self._process is None:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", __name__],
+                cwd=self.folder,
+                env=copy_environment(self.folder),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+            )
+        pickle.dump((function, arguments, keywords), self._process.stdin)
+        self._process.stdin.flush()
+        result, error = pickle.load(self._process.stdout)
+        if error:
+            pytest.fail(f"{function.__name__}{arguments!r:.200} failed in {self.folder}:\n{error}")
+        return result
+
+
+def serve():
+    replies = os.fdopen(os.dup(sys.stdout.fileno()), "wb")
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # so that stray output can't corrupt the replies
+    while sys.stdin.buffer.peek():
+        function, arguments, keywords = pickle.load(sys.stdin.buffer)
+        try:
+            reply = pickle.dumps((function(*arguments, **keywords), None))
+        except Exception:
+            reply = pickle.dumps((None, traceback.format_exc()))
+        replies.write(reply)
+        replies.flush()
+
+
+if __name__ == "__main__":
+    serve()

@@ -1,0 +1,297 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests the recipes in docs/extending.md that change the wire format.
+
+Each one is applied to a copy of the project. A recorded capture is then rewritten to use the new feature, and every
+command has to cope with it. That takes several seconds, so the quick tests are all in test_recipe_files.py.
+"""
+
+import json
+import re
+from collections import Counter
+from collections.abc import Callable
+from contextlib import ExitStack
+from functools import cache
+from typing import NamedTuple
+
+import pytest
+
+from scapy_chitchat import read_messages
+from scapy_chitchat.records.classes import Syn
+from tests.recipe import inside_copy
+from tests.recipe.patched_project import PatchedProject, recipe_text
+from tests.support import PCAPS
+from tests.support.capture_files import write_datagrams
+from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
+from tests.support.commands import json_output_of, output_of
+from tests.support.dissecting import digest_entry, field_values, info_column, matching_frames
+from tests.support.tsharks import both_dissectors
+
+pytestmark = pytest.mark.long
+
+
+class Feature(NamedTuple):
+    """What a recipe adds to the protocol."""
+
+    rewriter: Callable
+    in_json: str
+    display_filter: str
+
+
+FEATURES = {
+    "field": Feature(inside_copy.add_authors, '"author":"me"', 'chitchat.key_value_op.author == "me"'),
+    "version": Feature(inside_copy.mix_versions, '"zone":"eu"', 'chitchat.node_digest.zone == "eu"'),
+    "message-type": Feature(inside_copy.add_leave_messages, '"Leave"', 'chitchat.type == "Leave"'),
+    "operation": Feature(inside_copy.add_forget_ops, '"Forget"', 'chitchat.forget_op.key == "old"'),
+}
+every_feature = pytest.mark.parametrize("recipe", FEATURES)
+
+
+def datagrams_in(capture):
+    return [
+        (message.time, message.datagram.source, message.datagram.destination, message.message)
+        for message in read_messages(capture)
+    ]
+
+
+def write_rewritten(project, name, datagrams, rewriter):
+    return project.call(inside_copy.write_rewritten, project.folder / name, datagrams, rewriter)
+
+
+@pytest.fixture(scope="module")
+def project_after(tmp_path_factory):
+    """A function that returns the patched project for a recipe. All the tests share one copy per recipe."""
+    with ExitStack() as projects:
+
+        @cache
+        def patch(recipe):
+            project = projects.enter_context(PatchedProject(tmp_path_factory.mktemp(recipe), recipe_text(recipe)))
+            project.python("-m", "tools.regenerate", "codec")
+            return project
+
+        yield patch
+
+
+@pytest.fixture
+def project(project_after, recipe):
+    return project_after(recipe)
+
+
+@pytest.fixture
+def capture(project, recipe):
+    """THREE_NODES_PCAP, rewritten to use the recipe's feature."""
+    path = project.folder / "new.pcap"
+    if not path.exists():
+        write_rewritten(project, path.name, datagrams_in(THREE_NODES_PCAP), FEATURES[recipe].rewriter)
+    return path
+
+
+# --- all the recipes ---
+
+
+@every_feature
+def test_read_shows_the_new_feature(project, capture, recipe):
+    assert FEATURES[recipe].in_json in project.output_of("read", "--json", capture)
+    assert "node-2" in project.output_of("read", "-v", capture)
+
+
+@every_feature
+@pytest.mark.parametrize("command", ["diagnose", "timeline --json", "state --json", "follow * --json"])
+def test_new_feature_does_not_change_the_analysis_of_the_cluster(project, capture, command):
+    def without_counts(output):  # the rewritten capture may have extra messages
+        return re.sub(r'("frame"|"messages"):\d+|\d+ messages', "", output)
+
+    expected = without_counts(output_of(*command.split(), THREE_NODES_PCAP))
+    assert without_counts(project.output_of(*command.split(), capture)) == expected
+
+
+@every_feature
+def test_watch_lists_every_member(project, capture):
+    assert project.call(inside_copy.members_in_watch, capture) == ["node-0", "node-1", "node-2"]
+
+
+@every_feature
+def test_report_lists_the_members(project, capture, tmp_path):
+    project.output_of("report", capture, "-o", tmp_path / "report.html")
+    assert "node-2" in (tmp_path / "report.html").read_text("utf-8")
+
+
+@every_feature
+def test_replay_keeps_the_new_feature_when_it_rewrites_messages(project, capture, recipe, tmp_path):
+    replayed = tmp_path / "replayed.pcapng"
+    project.output_of("replay", "--cluster-id", "other", "--new-generation", "-w", replayed, capture)
+    assert FEATURES[recipe].in_json in project.output_of("read", "--json", replayed)
+
+
+@every_feature
+def test_fuzz_generate_can_mutate_messages_with_the_new_feature(project, capture):
+    assert len(project.call(json_output_of, "fuzz", "generate", "--capture", capture, "-n", "300")) >= 300
+
+
+@every_feature
+def test_export_has_a_row_for_every_message_digest_entry_and_operation(project, capture, tmp_path):
+    def count_exported(table, column):
+        lines = (line for file in (tmp_path / table).rglob("*.jsonl") for line in file.read_text("utf-8").splitlines())
+        return Counter(json.loads(line)[column] for line in lines)
+
+    project.output_of("export", "--jsonl", capture, "-o", tmp_path)
+
+    messages = project.call(json_output_of, "read", capture)
+    entries = [entry for message in messages for entry in message.get("digest", ())]
+    operations = [op for message in messages for op in message.get("delta", ())]
+    assert count_exported("messages", "version") == Counter(message["version"] for message in messages)
+    assert count_exported("messages", "type") == Counter(message["type"] for message in messages)
+    assert count_exported("digest_entries", "max_version") == Counter(entry["max_version"] for entry in entries)
+    assert count_exported("operations", "op") == Counter(op["op"] for op in operations)
+
+
+@every_feature
+@both_dissectors
+def test_display_filter_finds_the_new_feature_and_nothing_is_malformed(project, capture, recipe, tshark):
+    lines = project.output_of("read", "--json", capture).splitlines()
+    with_feature = [frame for frame, line in enumerate(lines, 1) if FEATURES[recipe].in_json in line]
+
+    assert project.call(matching_frames, tshark, capture, FEATURES[recipe].display_filter) == with_feature
+    assert len(project.call(matching_frames, tshark, capture, "chitchat && !_ws.malformed")) == len(lines)
+
+
+@pytest.mark.parametrize("recipe", [*FEATURES, "status"])
+def test_round_trip_and_truncation_tests_pass_with_the_new_feature(project):
+    """Those tests build their messages from the layers, so they include whatever a recipe adds."""
+    project.python("-m", "pytest", "-q", "tests/wire/test_truncation.py")
+
+
+# --- a new message type, operation or status ---
+
+
+@pytest.mark.parametrize(("recipe", "field"), [("message-type", "node_id"), ("version", "sender_load")])
+def test_read_prints_a_new_field_of_a_message_in_its_summary(project, capture, field):
+    values = project.output_of("read", "--fields", field, capture).split()
+    assert re.findall(rf"  {field}=(\S+)", project.output_of("read", capture)) == values != []
+
+
+LEAVE_IN_V0 = b"\x53\xb0\x00\x04" + b"\x01\x00a"
+FORGET_OP_IN_V0 = b"\x53\xb0\x00\x02" + b"\x02\x04\x00" + b"\x03\x01\x00k" + b"\x00"
+
+
+@both_dissectors
+@pytest.mark.parametrize(
+    ("recipe", "data", "code"),
+    [
+        pytest.param("message-type", LEAVE_IN_V0, "bad-type", id="message-type"),
+        pytest.param("operation", FORGET_OP_IN_V0, "bad-tag", id="operation"),
+    ],
+)
+def test_type_or_operation_that_is_new_in_v1_is_rejected_in_v0(project, tshark, data, code, tmp_path):
+    assert project.call(inside_copy.error_codes, data) == (code, code)
+    capture = write_datagrams(tmp_path / "v0.pcap", [data])
+    assert project.call(field_values, tshark, capture, "chitchat.malformed") == [(code,)]
+
+
+def test_new_status_that_means_deleted_is_analysed_like_delete(project_after):
+    project = project_after("status")
+    revoked = write_rewritten(project, "new.pcap", datagrams_in(FIVE_NODES_PCAP), inside_copy.revoke_instead_of_delete)
+
+    assert '"Revoked"' in project.output_of("read", "--json", "--status", "Revoked", revoked)
+    for command in ("timeline", "state"):
+        expected = output_of(command, "--json", FIVE_NODES_PCAP).replace('"Delete"', '"Revoked"')
+        assert project.output_of(command, "--json", revoked) == expected
+
+
+# --- a new protocol version ---
+
+NEW_FIELDS = ["chitchat.node_digest.zone", "chitchat.key_value_op.timestamp", "chitchat.sender_load"]
+
+
+def new_field_values(message):
+    """Return the NEW_FIELDS of a message in JSON, formatted as tshark prints them."""
+    zones = [entry["zone"] for entry in message.get("digest", ())]
+    timestamps = [str(op["timestamp"]) for op in message.get("delta", ()) if op["op"] == "KeyValue"]
+    return ",".join(zones), ",".join(timestamps), str(message.get("sender_load", ""))
+
+
+@pytest.fixture
+def version_2(project_after):
+    return project_after("version")
+
+
+def test_new_version_can_be_applied_by_the_tools_regenerated_and_linted(tmp_path):
+    pytest.importorskip("ruff")
+    project = PatchedProject(tmp_path, recipe="", also_copy=["docs", "dashboards", "lua"])
+
+    assert project.python("-m", "tools.recipe", "version").count(" changed\n") == 3
+    project.python("-m", "tools.regenerate", "codec", "lua", "names", "json.md", "wireshark-fields.md")
+
+    assert "chitchat.sender_load" in (tmp_path / "docs/reference/wireshark-fields.md").read_text("utf-8")
+    packages = ("scapy_chitchat/wire", "scapy_chitchat/records")
+    project.python("-m", "ruff", "check", *packages)
+    project.python("-m", "ruff", "format", "--check", *packages)
+
+
+def test_new_version_passes_the_tests_that_cover_every_version(version_2):
+    version_2.python("-m", "pytest", "-q", "tests/records/test_every_version.py", "tests/wire/test_versions.py")
+
+
+@pytest.fixture(scope="module")
+def v1_and_v2_captures(project_after):
+    """The same gossip in both versions. It has keys, missing responses and a digest with a duplicate entry."""
+    datagrams = datagrams_in(PCAPS / "guide.pcapng.gz") + datagrams_in(PCAPS / "v0-gc-resets.pcap.gz")[:200]
+    time, source, destination, _ = datagrams[-1]
+    datagrams.append((time, source, destination, Syn(cluster_id="c", digest=[digest_entry("twice", "127.0.0.1")] * 2)))
+    project = project_after("version")
+    return (
+        write_rewritten(project, "v1.pcap", datagrams, inside_copy.to_version_1),
+        write_rewritten(project, "v2.pcap", datagrams, inside_copy.to_version_2),
+    )
+
+
+@both_dissectors
+def test_dissector_shows_the_fields_of_a_new_version(version_2, v1_and_v2_captures, tshark):
+    _, v2_capture = v1_and_v2_captures
+    expected = list(map(new_field_values, version_2.call(json_output_of, "read", v2_capture)))
+    assert empty_columns(NEW_FIELDS, expected) == []
+    assert version_2.call(field_values, tshark, v2_capture, *NEW_FIELDS) == expected
+
+
+@both_dissectors
+def test_dissector_finds_the_same_names_links_and_findings_in_a_new_version(version_2, v1_and_v2_captures, tshark):
+    names = ["src_node", "dst_node", "cluster", "response_in", "response_to", "exchange_id", "digest_entries"]
+    fields = [info_column(tshark), "_ws.expert.severity", *(f"chitchat.{name}" for name in names)]
+
+    v1_rows, v2_rows = (
+        version_2.call(field_values, tshark, path, *fields, options=["-2"]) for path in v1_and_v2_captures
+    )
+
+    assert empty_columns(fields, v1_rows) == []
+    assert [(info.replace(" V2", " V1"), *others) for info, *others in v2_rows] == v1_rows
+
+
+def empty_columns(fields, rows):
+    return [field for field, column in zip(fields, zip(*rows, strict=True), strict=True) if not any(column)]
+
+
+def test_new_version_does_not_change_the_fuzz_cases_of_an_existing_seed(version_2):
+    generate = ("fuzz", "generate", "--seed", "3", "-c", "1000", "--json")
+    assert version_2.output_of(*generate).splitlines() == output_of(*generate).splitlines()
+
+
+def assert_new_fields_vary(messages):
+    assert {message["version"] for message in messages} == {2}
+    for field, column in zip(NEW_FIELDS, zip(*map(new_field_values, messages), strict=True), strict=True):
+        values = {value.strip(",0") for value in column}  # lists of defaults all count as one value
+        assert len(values) > 3, field
+
+
+def test_new_versions_strategy_fills_in_the_fields_of_a_new_version(version_2, tmp_path):
+    cases = tmp_path / "cases.pcapng"
+    version_2.output_of("fuzz", "generate", "--strategy", "new-versions", "-c", "200", "-w", cases)
+    assert_new_fields_vary(version_2.call(json_output_of, "read", cases))
+
+
+def test_scapy_fuzz_fills_in_the_fields_of_a_new_version(version_2):
+    assert_new_fields_vary(version_2.call(inside_copy.fuzzed_syn_acks, version=2, count=100))
+
+
+def test_probe_offers_and_tries_a_new_version(version_2):
+    help_text = " ".join(version_2.output_of("probe", "-h").split())
+    assert "auto|0|1|2" in help_text
+    assert "auto tries 2," in help_text
