@@ -22,6 +22,8 @@ from scapy_chitchat import (
     ChitchatSyn,
     ChitchatSynAck,
     KeyValueOp,
+    Member,
+    Membership,
     NodeDigest,
     NodeOp,
     SetMaxVersionOp,
@@ -87,6 +89,13 @@ def test_cluster_can_be_loaded_from_a_json_file(tmp_path):
     path = tmp_path / "cluster.json"
     path.write_text(json.dumps(three_members()), "utf-8")
     assert ChitchatNode_am(cluster=path).cluster == ChitchatNode_am(cluster=three_members()).cluster
+
+
+def test_changes_to_a_membership_show_in_the_next_reply():
+    cluster = Membership("test")
+    machine = ChitchatNode_am(cluster=cluster)
+    cluster.members.append(Member("added later", "127.0.0.1:7280"))
+    assert [entry.node_id for entry in syn_ack_from(machine).digest] == ["added later"]
 
 
 def test_cluster_without_a_cluster_id_raises_value_error():
