@@ -40,7 +40,7 @@ def test_analyze_captures_matches_diagnose_and_state_json(capture):
 @pytest.mark.parametrize(
     ("path", "until"),
     [
-        pytest.param(GUIDE_PCAP, "+0.5", id="too early to judge"),
+        pytest.param(GUIDE_PCAP, "2001-01-01T00:00:00Z", id="before the capture"),
         pytest.param(GUIDE_PCAP, "+9", id="before the fault"),
         pytest.param(GUIDE_PCAP, "+25", id="after the fault"),
         pytest.param(THREE_NODES_PCAP, "+20", id="after the end of the capture"),

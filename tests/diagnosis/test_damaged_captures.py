@@ -16,10 +16,10 @@ from tests.support.captures import DIAGNOSIS_CAPTURES
 PCAP_HEADER_SIZE = 24
 
 
-@pytest.mark.parametrize("damaged_bytes", [20, 60, 200])
-@pytest.mark.parametrize("seed", range(3))
-def test_capture_with_random_bytes_overwritten_is_still_diagnosed(seed, damaged_bytes):
-    rng = random.Random(f"{seed} {damaged_bytes}")
+@pytest.mark.parametrize("seed", range(15))
+def test_capture_with_random_bytes_overwritten_is_still_diagnosed(seed):
+    rng = random.Random(seed)
+    damaged_bytes = rng.choice((20, 60, 200))
     data = bytearray(gzip.decompress((DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz").read_bytes()))
     for _ in range(damaged_bytes):
         data[rng.randrange(PCAP_HEADER_SIZE, len(data))] = rng.randrange(256)

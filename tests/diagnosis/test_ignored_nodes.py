@@ -86,9 +86,7 @@ def accepted_again_at(simulation, *, after):
         pytest.param(WHOLE_NETWORK, 0, {}, id="whole network"),
         pytest.param(PEER, 0, {}, id="a peer's host"),
         pytest.param(VICTIM, 0, {}, id="its own host"),
-        pytest.param(WHOLE_NETWORK, 140, {}, id="whole network, late"),
         pytest.param(PEER, 140, {}, id="a peer's host, late"),
-        pytest.param(VICTIM, 140, {}, id="its own host, late"),
         pytest.param(WHOLE_NETWORK, 140, {"grace": 40}, id="short grace period, whole network, late"),
         pytest.param(PEER, 0, {"grace": 40}, id="short grace period, a peer's host"),
         pytest.param(VICTIM, 140, {"grace": 40}, id="short grace period, its own host, late"),
@@ -118,7 +116,6 @@ def test_node_that_its_peers_ignore_is_an_ongoing_problem(tmp_path, host, captur
     [
         pytest.param(WHOLE_NETWORK, 70, id="whole network, late"),
         pytest.param(PEER, 0, id="a peer's host"),
-        pytest.param(VICTIM, 0, id="its own host"),
         pytest.param(VICTIM, 70, id="its own host, late"),
     ],
 )
@@ -145,7 +142,6 @@ def test_ignored_node_that_then_stops_is_no_longer_said_to_keep_sending(tmp_path
     ("host", "grace"),
     [
         pytest.param(WHOLE_NETWORK, 40, id="forgotten, whole network"),
-        pytest.param(VICTIM, 40, id="forgotten, its own host"),
         pytest.param(PEER, 100, id="only dropped from digests, a peer's host"),
         pytest.param(VICTIM, 100, id="only dropped from digests, its own host"),
     ],

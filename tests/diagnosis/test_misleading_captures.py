@@ -20,6 +20,8 @@ EXPECTED_PHRASES = {
     "seven-tasks-counted-as-one": "and 2 more were gossiping but were NOT_READY for about 27 s to 28 s",
     "tunnel-fails-both-ways": "and then healed: messages between 2 nodes",
 }
+LONG_CASES = {"qw-crash-loops-excuse-each-other", "qw-link-blips"}
+"""These captures take a while, and test_vetoes.py has quick tests for the same rules."""
 
 
 def diagnose(name):
@@ -28,7 +30,9 @@ def diagnose(name):
     return result.returncode, " ".join(result.stdout.split())
 
 
-@pytest.mark.parametrize("name", EXPECTED_PHRASES)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.long) if name in LONG_CASES else name for name in EXPECTED_PHRASES]
+)
 def test_fault_is_reported_with_the_right_nodes_counts_and_direction(name):
     exit_code, output = diagnose(name)
     assert EXPECTED_PHRASES[name] in output

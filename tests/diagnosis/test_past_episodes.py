@@ -15,7 +15,7 @@ from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis
 from tests.support import PCAPS
-from tests.support.captures import DIAGNOSIS_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.diagnosing import METASTORE, GossipingCluster, copy_period, diagnose_capture, diagnose_text
 from tests.support.scripted_messages import A, B, C
 
@@ -52,7 +52,13 @@ def without_notes(problems):
     return [problem for problem in problems if problem.severity != "note"]
 
 
-@pytest.mark.parametrize("name", PAST_OUTAGES)
+LONG_CASES = {"hung-until-liveness-kill-node", "own-vm-unplugged-node", "readiness-flaps"}
+"""These captures take a while, and reach no code that the others don't."""
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.long) if name in LONG_CASES else name for name in PAST_OUTAGES]
+)
 def test_outage_that_is_over_is_one_warning_with_its_start_and_end(name):
     expected = PAST_OUTAGES[name]
     start, problems = diagnose_capture(EPISODES / f"{name}.pcap.xz")
@@ -89,11 +95,11 @@ def test_node_that_all_peers_consider_dead_is_gone_before_ten_slow_rounds_pass(t
     assert exit_code == 3
 
 
-ALL_CAPTURES = sorted(path for folder in (DIAGNOSIS_CAPTURES, PCAPS) for path in folder.rglob("*.pcap*"))
+CAPTURES_TO_POLL = [*sorted(DIAGNOSIS_CAPTURES.rglob("*.pcap*")), *sorted(PCAPS.glob("quickwit-*")), STORY_PCAP]
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("path", ALL_CAPTURES, ids=lambda path: path.name)
+@pytest.mark.parametrize("path", CAPTURES_TO_POLL, ids=lambda path: path.name)
 def test_polling_keeps_30_second_warnings_and_does_not_change_the_result(path):
     """Live commands call ``problems`` while messages are still arriving. This does so every five seconds."""
     cluster = Cluster()

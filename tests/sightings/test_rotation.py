@@ -130,15 +130,13 @@ def check_rotation(capture, setup, seeds, tmp_path):
 
 
 @pytest.mark.parametrize("setup", SETUPS)
-@pytest.mark.parametrize(
-    ("capture", "seeds"),
-    [
-        pytest.param(THREE_NODES_PCAP, [0], id="three nodes"),
-        pytest.param(PCAPS / "v0-bad-cluster.pcap", [0, 1, 2], id="two clusters"),  # this one is much smaller
-    ],
-)
-def test_rotation_changes_neither_messages_nor_diagnosis(capture, seeds, setup, tmp_path):
-    check_rotation(capture, setup, seeds, tmp_path)
+def test_rotation_changes_neither_messages_nor_diagnosis(setup, tmp_path):
+    check_rotation(PCAPS / "v0-bad-cluster.pcap", setup, seeds=range(3), tmp_path=tmp_path)
+
+
+@pytest.mark.parametrize("setup", [three_hosts_with_wrong_clocks, every_frame_three_times])
+def test_rotation_does_not_change_the_all_clear_of_a_healthy_cluster(setup, tmp_path):
+    check_rotation(THREE_NODES_PCAP, setup, seeds=[0], tmp_path=tmp_path)
 
 
 @pytest.mark.long
@@ -155,7 +153,7 @@ def test_rotation_changes_neither_messages_nor_diagnosis(capture, seeds, setup, 
     ids=lambda path: path.name,
 )
 def test_rotation_changes_neither_messages_nor_diagnosis_of_faulty_clusters(capture, setup, tmp_path):
-    check_rotation(capture, setup, [0], tmp_path)
+    check_rotation(capture, setup, seeds=[0], tmp_path=tmp_path)
 
 
 def test_rotation_does_not_change_what_drop_duplicates_drops_in_ipv6(tmp_path):

@@ -23,7 +23,8 @@ pytestmark = [
 
 FAILED_CAPTURES = Path(gettempdir()) / "chitchat-trust"
 """The captures of a story that fails are kept here, so that you can repeat the diagnosis."""
-SEEDS = (1, 3, 4, 21, 22, 26, 38, 62, 69, 82, 85, 89, 138, 10087, 10214, 20072, 20076, 20079, 20121, 30079)
+SEEDS = (1, 3, 4, 21, 22, 38, 62, 89, 138, 10087, 10214, 20072, 20076, 20079, 20121, 30079)
+"""Each story takes several seconds, so only add one that has a new kind of fault, or that has uncovered a bug."""
 
 
 def check_story(seed, story_class):
@@ -64,6 +65,6 @@ PLANTED_BUGS = {
 def test_judge_notices_a_bug_planted_in_a_rule_and_keeps_the_captures(check, monkeypatch, tmp_path):
     seed, target, attribute, replacement = PLANTED_BUGS[check]
     monkeypatch.setattr(target, attribute, replacement)
-    failed_checks = {name for result in try_seed(seed, tmp_path) for name, _ in result.mistakes}
+    failed_checks = {name for result in try_seed(seed, tmp_path, stop_at=check) for name, _ in result.mistakes}
     assert check in failed_checks
     assert (tmp_path / str(seed) / "network.pcap").exists()

@@ -30,7 +30,6 @@ RECORDINGS = {
     # chitchat 0.13: eleven nodes with the faults that pcaps/README.md lists
     "story": (STORY_PCAP, truth_file_of(STORY_PCAP)),
 }
-INCOMPLETE_VARIANTS = [variant for variant in CAPTURE_VARIANTS if variant != "whole"]
 
 
 @cache
@@ -62,7 +61,14 @@ def test_engine_matches_the_real_nodes_on_a_complete_capture(recording):
 
 @pytest.mark.parametrize(
     ("recording", "variant"),
-    [("gc-resets", "30 % missing"), *(long("story", variant) for variant in INCOMPLETE_VARIANTS)],
+    [
+        ("gc-resets", "30 % missing"),
+        long("gc-resets", "from the middle"),
+        long("restart", "5 % missing"),
+        long("story", "30 % missing"),
+        long("story", "from 90 %"),
+        long("story", "one node's"),
+    ],
 )
 def test_values_marked_certain_are_correct_even_if_messages_are_missing(recording, variant):
     score = score_of(recording, variant)

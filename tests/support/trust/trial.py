@@ -47,12 +47,18 @@ class Result(NamedTuple):
         )
 
 
-def try_seed(seed, keep: Path, kind=Story) -> list[Result]:
-    """Judge four diagnoses of a story. If any is wrong, copy the captures to a folder under ``keep``."""
+def try_seed(seed, keep: Path, kind=Story, *, stop_at=None) -> list[Result]:
+    """Judge four diagnoses of a story. If any is wrong, copy the captures to a folder under ``keep``.
+
+    If ``stop_at`` is the name of a check, the remaining diagnoses are skipped once that check has failed.
+    """
     with TemporaryDirectory() as temporary:
         results = []
         try:
-            results += _Trial(kind(seed), Path(temporary)).results()
+            for result in _Trial(kind(seed), Path(temporary)).results():
+                results.append(result)
+                if any(check == stop_at for check, _ in result.mistakes):
+                    break
         except Exception:
             results.append(Result(seed, "the next view", [("exception", traceback.format_exc(-3))], [], []))
         if any(result.mistakes for result in results):
