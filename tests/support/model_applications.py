@@ -502,7 +502,8 @@ class ModelTarget(Target):
             return None
         self.node.heartbeat += 1
         own = SimpleNamespace(heartbeat=self.node.heartbeat)
-        self.prober.view = SimpleNamespace(generations=ChainMap({NODE: own}, self.node.members), keys=self._own_keys)
+        generations = ChainMap({NODE: own}, self.node.members)
+        self.prober.view = SimpleNamespace(generations=generations, keys=self._own_keys, size=len(ANSWER))
         return ANSWER
 
     def _own_keys(self, _):

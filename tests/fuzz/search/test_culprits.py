@@ -45,7 +45,7 @@ def judge(seed, seconds=FULL_RUN_SECONDS):
     return verdicts
 
 
-@pytest.mark.parametrize("seed", [*range(1, 5), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(5, 41))])
+@pytest.mark.parametrize("seed", [*range(1, 7), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(7, 41))])
 def test_campaign_finds_a_planted_bug_and_its_true_cause(seed):
     assert judge(seed) == PERFECT
 

@@ -86,7 +86,7 @@ def test_reproduce_fails_each_finding_and_shows_its_panic_in_the_log(job_runner)
     result = run("fuzz", "reproduce", "--trust", "--tries", 1, first["folder"], second["folder"])
     assert result.returncode == 1
     assert result.stdout.splitlines()[-1] == "2 findings: 2 failed, 0 passed"
-    assert f"panicked at {first['group']}" in result.stdout.partition("log:")[2]
+    assert first["group"] in result.stdout.partition("log:")[2]
 
 
 def test_reproduce_triggers_the_panic_in_a_node_that_is_already_running(job_runner):

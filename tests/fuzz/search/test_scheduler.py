@@ -8,11 +8,22 @@ bugs, run ``python -m tests.fuzz.search.test_scheduler FIRST_SEED LAST_SEED [SEC
 import sys
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
+from contextlib import closing
 from functools import partial
 
 import pytest
 
-from tests.support.model_applications import KEYS, Application, Bug, campaign_findings, reproduce_outcome, virtual_time
+from scapy_chitchat.fuzz import STRATEGIES, Campaign, Plan, Strategy
+from tests.support.model_applications import (
+    KEYS,
+    Application,
+    Bug,
+    ModelTarget,
+    campaign_findings,
+    reproduce_outcome,
+    virtual_time,
+)
+from tests.support.packets import EMPTY_ACK
 
 
 def judge(seed, seconds=60):
@@ -65,6 +76,32 @@ def test_check_that_still_fails_after_the_members_have_died_is_a_finding(clock):
 def test_failure_is_reported_even_if_time_runs_out_during_its_test(clock):
     (finding,) = findings_of(Application((Bug("key", "check"),), KEYS), clock, seconds=2)
     assert finding.kind == "check"
+
+
+@pytest.mark.parametrize(
+    ("application", "share"),
+    [
+        pytest.param(Application((), keys={}), 1 / 5, id="no keys"),
+        pytest.param(Application((), KEYS), 3 / 5, id="healthy"),
+        pytest.param(Application((Bug("key", "panic"),), KEYS, timer=2.5), 9 / 10, id="after a failure"),
+    ],
+)
+def test_keys_strategy_hands_over_to_the_others_after_its_share_of_the_time(
+    clock, tmp_path, monkeypatch, application, share
+):
+    other = Strategy("other", "", share=1, structured=True, make=lambda draw, number: (EMPTY_ACK,))
+    monkeypatch.setitem(STRATEGIES, "other", other)
+    times_of_other = []
+
+    def watch():
+        if campaign.progress.doing == "other":
+            times_of_other.append(campaign.progress.seconds)
+
+    with closing(ModelTarget(application, clock, seed=1)) as target:
+        campaign = Campaign(target, Plan(strategies=("keys", "other"), seconds=40, rate=10), tmp_path, watch)
+        campaign.progress.started = clock.now
+        campaign.run()
+    assert times_of_other[0] == pytest.approx(share * 40, abs=1.5)
 
 
 def main(first, last, seconds=60):
