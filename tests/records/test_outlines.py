@@ -4,11 +4,20 @@
 import pytest
 
 from scapy_chitchat import encode
-from scapy_chitchat.records.classes import Ack, Syn, SynAck
+from scapy_chitchat.records.classes import Ack, BadCluster, Syn, SynAck
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.outlines import count_items, digest_columns, heartbeats, outline, subject
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
-from tests.records.samples import digest, entry, items_bytes, key_op, node_op
+from tests.records.samples import (
+    UNKNOWN,
+    ack_with_blocks,
+    digest,
+    entry,
+    items_bytes,
+    key_op,
+    node_op,
+    uncompressed_block,
+)
 
 ENTRY_A, ENTRY_B = entry("a", heartbeat=5), entry("b", heartbeat=6)
 SECTION_A, SECTION_B = (node_op("a"), key_op("k")), (node_op("b"),)
@@ -20,6 +29,19 @@ def test_outline_has_the_digest_as_columns_and_the_bytes_of_each_section():
     assert (parts.type, parts.end) == ("SynAck", len(data))
     assert heartbeats(parts.digest) == {id_of(ENTRY_A): 5, id_of(ENTRY_B): 6}
     assert parts.delta == [items_bytes(*SECTION_A), items_bytes(*SECTION_B)]
+
+
+def test_outline_of_bad_cluster_has_no_digest_and_no_sections():
+    parts = outline(encode(BadCluster()), STREAM_LIMIT)
+    assert (parts.type, parts.digest, parts.delta) == ("BadCluster", None, ())
+
+
+@pytest.mark.parametrize(
+    ("first_operation", "rest"), [(key_op("k"), b""), (node_op("a"), UNKNOWN)], ids=["no NodeOp", "unknown tag"]
+)
+def test_outline_raises_value_error_if_the_delta_cannot_be_split_into_sections(first_operation, rest):
+    with pytest.raises(ValueError):  # noqa: PT011  (it has no message)
+        outline(ack_with_blocks(uncompressed_block(items_bytes(first_operation) + rest)), STREAM_LIMIT)
 
 
 def test_digest_columns_returns_the_nodes_heartbeats_and_cluster_id():

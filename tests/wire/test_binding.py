@@ -100,6 +100,10 @@ def test_layer_can_be_bound_to_an_unknown_type_or_version(ping_header):
     assert {"version": message.version, "type": message.type} == ping_header
 
 
+def test_bound_layer_is_also_used_for_an_empty_body(ping_header):
+    assert type(redissect(Chitchat(**ping_header)).payload) is Ping
+
+
 def test_binding_a_layer_to_the_header_does_not_affect_other_messages(ping_header):
     other_unknown_type = redissect(Chitchat(type=UNKNOWN - 1) / Raw(b"12345"))
     assert (other_unknown_type.type, type(other_unknown_type.payload)) == (UNKNOWN - 1, Malformed)

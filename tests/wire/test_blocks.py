@@ -88,6 +88,7 @@ def test_emptying_a_list_raises_if_the_blocks_that_were_set_hold_items(make_bloc
     [
         pytest.param(list, id="no blocks"),
         pytest.param(lambda: [end_block()], id="only the end"),
+        pytest.param(lambda: [Block(data=b"")], id="empty"),
         pytest.param(lambda: [corrupt_block()], id="corrupt"),
         pytest.param(lambda: [b"junk"], id="bytes"),
         pytest.param(lambda: RawVal(b"junk"), id="RawVal"),

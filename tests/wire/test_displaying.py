@@ -184,14 +184,10 @@ def test_command_of_unusual_values_builds_the_same_bytes(make_body):
 
 
 def test_absent_fields_are_null_in_json():
-    assert json.loads(Chitchat(b"\x53\xb0").json()).items() >= {"magic": 0xB053, "version": None, "type": None}.items()
+    values = json.loads(Chitchat(b"\x53\xb0").json())
+    assert (values["magic"], values["version"], values["type"]) == (0xB053, None, None)
 
 
 def test_json_shows_a_list_of_values_as_an_array():
-    assert (
-        json.loads(KeyValueOp(key=["a", "b"], version=[1, None]).json()).items()
-        >= {
-            "key": ["a", "b"],
-            "version": [1, None],
-        }.items()
-    )
+    values = json.loads(KeyValueOp(key=["a", "b"], version=[1, None]).json())
+    assert (values["key"], values["version"]) == (["a", "b"], [1, None])

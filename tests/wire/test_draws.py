@@ -28,6 +28,7 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.wire.conditions import versioned_fields
 from scapy_chitchat.wire.draws import draw_items
+from scapy_chitchat.wire.elements import items_bytes
 from scapy_chitchat.wire.fields import StringField
 from tests.support.packets import SYN, redissect
 from tests.wire.samples import ACK, COPY_METHODS, draw, end_block, in_udp
@@ -162,6 +163,10 @@ def test_digest_count_follows_a_random_choice_of_lists():
     assert {len(decode(message).digest) for _ in range(20)} == {0, 2}
 
 
+def test_items_bytes_draws_a_random_element():
+    assert items_bytes([RandChoice(b"only outcome")]) == b"only outcome"
+
+
 def test_random_item_raises_if_the_blocks_were_set():
     message = syn_ack()
     message.delta_blocks = [end_block()]
@@ -260,6 +265,8 @@ def test_displaying_a_packet_does_not_draw_its_random_values():
     frame = IP(bytes(in_udp(syn_ack(1))))
     frame[KeyValueOp].value = Counting(str)
     for expected in ("1", "2", "3"):
-        frame.summary(), frame.show(dump=True), frame[KeyValueOp].summary()
+        frame.summary()
+        frame.show(dump=True)
+        frame[KeyValueOp].summary()
         message = bytes(frame)[28:]  # the IP and UDP lengths are stale
         assert decode(message).delta[1].value == expected

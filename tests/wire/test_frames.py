@@ -141,6 +141,10 @@ def test_wrong_lengths_lists_only_stale_lengths_from_the_inside_out():
     assert [(type(length.layer), length.missing) for length in stale_lengths] == [(UDP, 3), (IP, 3)]
 
 
+def test_wrong_lengths_is_empty_for_a_message_that_is_not_in_the_frame():
+    assert wrong_lengths(captured_syn(ETHER / IPV4), syn(), size=9999) == []
+
+
 @pytest.mark.parametrize(("missing", "is_partial"), [(0, False), (1, True)])
 def test_partial_size_is_none_unless_bytes_are_missing(missing, is_partial):
     data = frame_bytes(ETHER / IPV4, syn())

@@ -9,7 +9,7 @@ import cramjam
 import pytest
 import zstandard
 
-from scapy_chitchat import DecodeError, KeyValueOp, NodeOp, decode
+from scapy_chitchat import Chitchat, DecodeError, KeyValueOp, NodeOp, NotDissected, decode
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, BlockType
 from scapy_chitchat.wire.stream import UnpackerMissing, UnpackError, block_bytes, decompress_block
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
@@ -118,6 +118,11 @@ def test_block_can_copy_from_beyond_the_window(version):
 def test_frame_older_than_0_4_raises_unpacker_missing(version):
     with pytest.raises(UnpackerMissing, match=f"version 0.{version}"):
         decompress_block(frame_of_version(version, b"data"))
+
+
+def test_layers_show_a_frame_older_than_0_4_as_not_dissected():
+    (rest,) = Chitchat(ack_with_frames(frame_of_version(1, b"data"))).delta
+    assert (type(rest), rest.code) == (NotDissected, "stream-limit")
 
 
 def test_frame_is_not_called_invalid_if_cramjam_does_not_support_its_format(monkeypatch):

@@ -165,6 +165,10 @@ def random_message_and_edit(rng, version):
     return bytes(Chitchat(version=version) / body), rng.choice(edits)
 
 
+def display(message):
+    return message.show(dump=True), message.command(), repr(message), message.summary()
+
+
 def random_item_limit(rng):
     return max_items(rng.randint(3, 12))
 
@@ -192,7 +196,7 @@ def test_edit_beyond_a_limit_has_its_usual_effect_or_raises(random_limit, versio
         for message in (partial, complete):
             exec(edit, globals(), {"message": message})
         if rng.random() < 0.5:  # displaying a packet may replace its blocks
-            partial.show(dump=True), partial.command(), repr(partial), partial.summary()
+            display(partial)
         try:
             assert bytes(duplicate(partial)) == bytes(complete), (seed, edit)
             outcomes["sent"] += 1

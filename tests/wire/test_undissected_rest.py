@@ -270,7 +270,12 @@ def partly_dissected_message(reason, rng):
         return truncated_capture(data, size)
     if reason == "sent truncated":
         return Chitchat(data[:size])
-    with max_items(rng.randint(1, 14)) if reason == "too many items" else dissection_limit(rng.choice([47, size // 2])):
+    if reason == "too many items":
+        limit = max_items(rng.randint(1, 14))
+    else:
+        one_digest_entry = len(NodeDigest(node_id="node-0"))
+        limit = dissection_limit(rng.choice([one_digest_entry, size // 2]))
+    with limit:
         return Chitchat(data)
 
 

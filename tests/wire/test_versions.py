@@ -140,6 +140,13 @@ def test_appended_item_is_built_for_the_version_of_its_message():
     assert bytes(message).endswith(bytes(KeyValueOp()) + (7).to_bytes(8, "little"))
 
 
+def test_editing_a_versioned_field_after_setting_the_blocks_raises():
+    message = Chitchat(version=1) / ChitchatAck(delta=[StampedOp()], delta_blocks=[end_block()])
+    message[StampedOp].stamp = 7
+    with pytest.raises(UnbuildableError, match="delta has changed"):
+        bytes(message)
+
+
 def test_fuzz_fills_the_fields_of_a_version_that_is_set_later():
     random.seed(1)
     message = draw(Chitchat(version=1) / fuzz(LoadReport(changes=[StampedOp()])))
