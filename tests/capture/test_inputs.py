@@ -22,8 +22,11 @@ from tests.support.packets import syn_bytes, syn_layers
 from tests.support.replaying import THREE_NODES_CLUSTER_ID, mock_node
 
 
-def syn_packet(cluster_id="c"):
-    return IP(src="10.0.0.1", dst="10.0.0.2") / UDP() / syn_layers(cluster_id)
+def syn_packet(cluster_id="c", *, seconds=None):
+    packet = IP(src="10.0.0.1", dst="10.0.0.2") / UDP() / syn_layers(cluster_id)
+    if seconds is not None:
+        packet.time = seconds
+    return packet
 
 
 def syn_message(cluster_id="c", *, capture=0, cut=0):
@@ -133,6 +136,24 @@ def test_empty_generator_gives_no_messages():
 def test_generator_may_yield_paths_after_its_packets(tmp_path):
     path = write_datagrams(tmp_path / "a.pcap", [syn_bytes("in a file")])
     assert cluster_ids(iter([syn_packet("in memory"), path])) == ["in memory", "in a file"]
+
+
+def test_generator_may_yield_packets_paths_and_lists(tmp_path):
+    path = tmp_path / "a.pcapng"
+    with CaptureWriter(path) as writer:
+        writer.datagram(("10.0.0.1", "10.0.0.2"), syn_bytes("2"), nanoseconds=2 * 10**9)
+    items = [syn_packet("1", seconds=1), path, [syn_packet("3", seconds=3)], syn_packet("4", seconds=4)]
+    assert cluster_ids(iter(items)) == ["1", "2", "3", "4"]
+
+
+def test_generator_may_yield_the_same_packet_with_new_values():
+    def packets():
+        packet = syn_packet()
+        for number in range(3):
+            packet.cluster_id = str(number)
+            yield packet
+
+    assert cluster_ids(packets()) == ["0", "1", "2"]
 
 
 def test_generator_of_paths_is_treated_like_a_list_of_paths():

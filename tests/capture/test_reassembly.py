@@ -188,6 +188,17 @@ def test_has_lone_first_fragment_detects_the_effect_of_a_port_filter(frames, exp
     assert not reader.has_lone_first_fragment(before=10)
 
 
+def test_keep_frames_counts_whole_frames_towards_max_waiting_bytes(monkeypatch):
+    """Each fragment is tiny, but its frame is padded to 60 kB, so there is only room for three of them."""
+    monkeypatch.setattr(reassembly, "MAX_WAITING_BYTES", 200_000)
+    counters = Counters()
+    reader = DatagramReader(counters, keep_frames=True)
+    for ip_id in range(10):
+        data = bytes(IP(src="10.0.0.1", dst="10.0.0.2", id=ip_id, flags="MF") / UDP()) + bytes(60_000)
+        reader.read(Frame(number=ip_id + 1, time=0, decimals=6, linktype=RAW_IP, data=data, length=len(data)))
+    assert (counters.fragments, counters.incomplete) == (10, 7)
+
+
 # --- the Reassembler ---
 
 

@@ -5,8 +5,6 @@ import shlex
 
 import pytest
 
-from scapy_chitchat.cli.options.shared import FileOptions
-from scapy_chitchat.cli.printing.problems import capture_words
 from scapy_chitchat.diagnosis.commands import with_source_addresses
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.commands import run
@@ -44,13 +42,3 @@ def test_command_for_a_stall_behind_nat_prints_only_that_nodes_messages():
 def test_with_source_addresses_matches_whole_node_ids_only():
     command = with_source_addresses("read --from node-10 --to node-1", [("node-1", "172.17.0.2:7280")])
     assert command == "read --from node-10 --to node-1 --to 172.17.0.2:7280"
-
-
-def test_capture_words_repeats_the_reading_options_and_quotes_the_file():
-    words = capture_words(["a b.pcap"], FileOptions(ports=[7281, 7283], dedup=True, skip_bytes=4))
-    # Windows uses double quotes.
-    assert words.replace('"', "'") == "--port 7281 --port 7283 --dedup --skip-bytes 4 'a b.pcap'"
-
-
-def test_capture_words_uses_a_placeholder_for_standard_input():
-    assert capture_words(["-"], FileOptions()) == "FILE"

@@ -8,7 +8,6 @@ from itertools import groupby
 import pytest
 
 from scapy_chitchat.capture import CaptureFile
-from scapy_chitchat.capture.files.rotated import within
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cluster.base.units import SECOND
 from tests.support import PCAPS
@@ -47,40 +46,22 @@ def write_frames(path, frames):
     return path
 
 
-def truncate_last_frame(path):
-    path.write_bytes(path.read_bytes()[:-7])
-
-
 @pytest.fixture(scope="module")
-def frames():
-    with CaptureFile(NINE_MINUTES_PCAP) as capture:
-        return list(capture)
-
-
-@pytest.fixture(scope="module")
-def rotated(frames, tmp_path_factory):
+def rotated(tmp_path_factory):
     """A folder with a file per minute, from gossip0.pcapng on. The last is truncated, as if still being written."""
+    with CaptureFile(NINE_MINUTES_PCAP) as capture:
+        frames = list(capture)
     folder = tmp_path_factory.mktemp("rotated")
     start = frames[0].nanoseconds
     for minute, frames_of_minute in groupby(frames, lambda frame: (frame.nanoseconds - start) // (60 * SECOND)):
         newest = write_frames(folder / f"gossip{minute}.pcapng", frames_of_minute)
-    truncate_last_frame(newest)
+    newest.write_bytes(newest.read_bytes()[:-7])
     return folder
 
 
 @pytest.fixture
 def copy_of_rotated(rotated, tmp_path):
     return shutil.copytree(rotated, tmp_path / "rotated")
-
-
-def test_truncated_newest_file_of_a_rotation_is_not_an_error(rotated):
-    result = run("read", "--stats", rotated)
-    assert result.returncode == 0, result.stderr
-
-
-def test_truncated_older_file_of_a_rotation_exits_1(copy_of_rotated):
-    truncate_last_frame(copy_of_rotated / "gossip3.pcapng")
-    assert run("read", "--stats", copy_of_rotated).returncode == 1
 
 
 def test_diagnose_does_not_read_rotated_files_far_from_the_period(copy_of_rotated):
@@ -99,15 +80,3 @@ def test_suggested_command_for_rotated_files_uses_dates_instead_of_offsets(rotat
     assert "+" not in problem["next"].removesuffix(str(rotated))
     _program, *arguments, _folder = shlex.split(problem["next"])
     assert run(*arguments, rotated).stdout != ""
-
-
-def test_within_keeps_a_long_capture_that_overlaps_files_from_other_hosts(frames, tmp_path):
-    """If these were rotated files, host1 would end where host2 begins, long before the period."""
-    start = frames[0].nanoseconds
-
-    def between(since, until):
-        return [frame for frame in frames if since * SECOND <= frame.nanoseconds - start <= until * SECOND]
-
-    long_capture = str(write_frames(tmp_path / "host1.pcapng", frames))
-    short_captures = [str(write_frames(tmp_path / f"host{host}.pcapng", between(host, 20))) for host in (2, 3)]
-    assert long_capture in within([long_capture, *short_captures], start / SECOND + 300, start / SECOND + 400)

@@ -7,7 +7,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from scapy_chitchat.capture.files.sources import expand
 from scapy_chitchat.export import formats
 from scapy_chitchat.export.distributed import dask
 from tests.support import PCAPS
@@ -51,15 +50,6 @@ def test_force_does_not_treat_the_output_folder_as_a_glob(scheme, tmp_path):
     assert DELETION_WARNING not in result.stderr
     assert not in_output_folder.exists()
     assert in_folder_matching_the_glob.exists()
-
-
-@pytest.mark.parametrize("argument", ["run[1]/*.pcap", "run[1]/"])
-def test_expand_takes_an_existing_folder_literally_and_skips_subfolders(tmp_path, argument):
-    for folder in ("run[1]", "run1", "run[1]/subfolder.pcap"):
-        (tmp_path / folder).mkdir()
-        (tmp_path / folder / "a.pcap").touch()
-    base_url = f"file://{tmp_path.as_posix()}"
-    assert expand([f"{base_url}/{argument}"]) == [f"{base_url}/run[1]/a.pcap"]
 
 
 @with_path_and_url

@@ -40,6 +40,12 @@ HOSTS = [
     ("endpoint", "https://7eleven.example/a", "https://localhost/a"),
     ("endpoint", "grpc+tls://indexer/a", "grpc+tls://localhost/a"),
     ("store", "postgres://me:secret@db/x", "postgres://me:secret@localhost/x"),
+    ("peers", "10.42.3.12:7281,10.42.3.13:7281", "127.66.3.12:7281,127.66.3.13:7281"),
+    ("note", "2001:db8:1:2:3:4:5:6", "::1"),
+    ("note", "64:ff9b::a00:1", "::1"),
+    ("note", "redis:6379", "localhost:6379"),
+    ("note", "peer=alice:4000", "peer=localhost:4000"),
+    ("note", "db-0.prod:5432", "localhost:5432"),
     ("host", "db", "localhost"),
     ("host", "3f4e5a6b7c8d", "localhost"),
     ("host", "00-1a-2b-3c-4d-5e", "localhost"),
@@ -95,6 +101,7 @@ NOT_HOSTS = [
     ("window", "2026-12-30:1200"),
     ("version", "1.2.3:4000"),
     ("shard", "logs:01JX:source:123456789:1,2"),
+    *(("shard:2048", value) for value in ("mail:10,video:20", "1.2.3", "12:30:45", "v1:1024", "a-1:70000", "1::2")),
 ]
 """Keys and values that resemble hosts, but that must be left alone."""
 
@@ -108,6 +115,11 @@ def in_json(name: str, value: str) -> str:
 def test_to_loopback_replaces_a_host(key: str, value: str, replaced: str) -> None:
     assert to_loopback(key, value) == (key, replaced)
     assert to_loopback("meta", in_json(key, value)) == ("meta", in_json(key, replaced))
+
+
+def test_to_loopback_replaces_every_host_in_a_json_value():
+    _, replaced = to_loopback("meta", '{"host":"db","url":"https://example.org/a"}')
+    assert replaced == '{"host":"localhost","url":"https://localhost/a"}'
 
 
 @pytest.mark.parametrize(("key", "value", "replaced"), HOSTS)
@@ -126,6 +138,7 @@ def test_has_other_host_ignores_a_bare_word_but_not_a_name_with_a_port() -> None
 @pytest.mark.parametrize(("key", "value"), NOT_HOSTS)
 def test_value_that_is_not_a_host_is_left_alone(key: str, value: str) -> None:
     assert to_loopback(key, value) == (key, value)
+    assert not has_other_host(key, value)
     assert not has_other_host("meta", in_json(key, value))
 
 

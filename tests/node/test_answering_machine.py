@@ -91,6 +91,19 @@ def test_cluster_can_be_loaded_from_a_json_file(tmp_path):
     assert ChitchatNode_am(cluster=path).cluster == ChitchatNode_am(cluster=three_members()).cluster
 
 
+def test_cluster_can_be_a_string_with_a_path_or_with_json(tmp_path):
+    description = '{"cluster_id": "c", "members": []}'
+    path = tmp_path / "cluster.json"
+    path.write_text(description)
+    assert ChitchatNode_am(cluster=str(path)).cluster.cluster_id == "c"
+    assert ChitchatNode_am(cluster=description).cluster.cluster_id == "c"
+
+
+def test_missing_cluster_file_raises_file_not_found_error():
+    with pytest.raises(FileNotFoundError):
+        ChitchatNode_am(cluster="typo.json")
+
+
 def test_changes_to_a_membership_show_in_the_next_reply():
     cluster = Membership("test")
     machine = ChitchatNode_am(cluster=cluster)

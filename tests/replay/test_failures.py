@@ -129,6 +129,7 @@ def first_exchange(cluster_id):
     [
         pytest.param({}, {}, id="healthy"),
         pytest.param({}, UNCONFIRMED, id="cluster not confirmed"),
+        pytest.param({"answers": Counter(BadCluster=1, SynAck=1)}, UNCONFIRMED, id="only some Syns rejected"),
         pytest.param(NO_ANSWERS | {"sent": Counter(Ack=1)}, UNCONFIRMED, id="nothing needed an answer"),
         pytest.param({"first_syn_ack": b"an answer"}, UNCONFIRMED, id="no cluster ID to check for a restart with"),
     ],
@@ -157,6 +158,12 @@ def test_failures_of_is_empty_without_evidence_against_the_node(failures, tally,
 def test_failures_of_reports_only_the_most_serious_problem(failures, tally, guard, reason):
     (failure,) = failures(tally, guard)
     assert reason in failure
+
+
+def test_missing_answers_are_not_a_failure_unless_replaying_to_a_node():
+    messages = Messages([THREE_NODES_PCAP])
+    messages.tally = Tally(sent=Counter(Syn=2))
+    assert list(summary.failures_of(messages, guard=None)) == []
 
 
 def test_messages_held_back_from_an_interface_are_a_failure():

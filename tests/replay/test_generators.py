@@ -6,7 +6,7 @@ import os
 import time
 import warnings
 from contextlib import suppress
-from itertools import count, islice
+from itertools import count
 
 import pytest
 from scapy.layers.inet import IP, UDP
@@ -117,16 +117,6 @@ def test_generator_blocked_on_an_idle_pipe_stops_at_the_time_limit(replay_idle_p
     assert sent != []
 
 
-def test_generator_may_yield_the_same_packet_with_new_values():
-    def packets(packet):
-        for number in count():
-            packet.cluster_id = str(number)
-            yield packet
-
-    messages = islice(read_messages(packets(syn_packet(""))), 3)
-    assert [captured.message.cluster_id for captured in messages] == ["0", "1", "2"]
-
-
 # --- the same messages as for lists and files ---
 
 
@@ -158,12 +148,6 @@ def test_several_generators_are_merged_by_time(replay, sent, monkeypatch, contai
     outer = (syn_packet(second, seconds=second) for second in (1, 4))
     replay(container([inner, outer]), asap=True)
     assert sent == list(map(syn_bytes, "1234"))
-
-
-def test_generator_may_yield_packets_paths_and_lists(tmp_path):
-    path = write_messages(tmp_path, [syn_bytes("2")])
-    items = [syn_packet(1, seconds=0), path, [syn_packet(3, seconds=3)], syn_packet(4, seconds=4)]
-    assert [captured.data for captured in read_messages(iter(items))] == list(map(syn_bytes, "1234"))
 
 
 def test_loop_repeats_a_folder_that_a_generator_yielded_between_packets(replay, sent, tmp_path):

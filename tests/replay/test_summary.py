@@ -41,6 +41,12 @@ def test_summary_has_a_line_for_each_nonzero_count():
     ]
 
 
+def test_summary_expects_answers_to_both_syns_and_syn_acks():
+    lines = summary(Tally(sent=Counter(Syn=2, SynAck=1)), to_file=False, to_node=True, is_timed=True)
+    (answered,) = (line for line in lines if line.startswith("answered"))
+    assert " 0 of 3 " in answered
+
+
 def test_summary_of_a_file_omits_speed_answers_and_delay():
     tally = Tally(sent=Counter(Ack=1), bytes=5, seconds=1)
     lines = summary(tally, to_file=True, to_node=False, is_timed=True)

@@ -18,6 +18,8 @@ UNUSUAL_CAPTURES = ROOT / "tests" / "capture" / "faults"
 """A folder of files with unusual formats, link types, tunnels and damage."""
 DIAGNOSIS_CAPTURES = ROOT / "tests" / "diagnosis" / "captures"
 """A folder of captures of real clusters with known faults."""
+CRASH_AND_SPLIT_PCAP = DIAGNOSIS_CAPTURES / "one-dead-and-a-split.pcap.xz"
+"""Six Quickwit-like nodes. quickwit-searcher-1 is killed at 10 s, and two others are cut off from 30 s to 60 s."""
 
 QUICK_CAPTURES = {"v0-three-nodes", "v0-bad-cluster", "v0-v1-mixed-fragmented"}
 """These take a second or two to process, and have both versions, all message types and IP fragments."""

@@ -39,6 +39,15 @@ def test_find_program_looks_in_the_wireshark_bundle_only_on_macos(tmp_path, monk
     assert find_program(NAME) is None
 
 
+def test_find_program_looks_in_program_files_on_windows(tmp_path, monkeypatch):
+    search_paths = []
+    monkeypatch.setattr("shutil.which", lambda name, path=None: search_paths.append(path))
+    monkeypatch.setattr(sys, "platform", "win32")
+    monkeypatch.setenv("PROGRAMFILES", str(tmp_path))
+    assert find_program(NAME) is None
+    assert search_paths[-1] == str(tmp_path / "Wireshark")
+
+
 def test_find_program_prefers_path_to_the_usual_folders(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "platform", "darwin")
     install_in(tmp_path / MACOS_BUNDLE)

@@ -11,7 +11,6 @@ from scapy.fields import ByteField
 from scapy.volatile import RandBin
 
 from scapy_chitchat import ABSENT, Block, Chitchat, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
-from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.errors import BreakOff
 from scapy_chitchat.wire.fields import (
@@ -124,18 +123,6 @@ def test_gossip_advertise_addr_without_a_port_raises():
 @pytest.mark.parametrize("field", ["ip", "port"])
 def test_gossip_advertise_addr_is_none_if_ip_or_port_is_absent(field):
     assert NodeOp(**{field: ABSENT}).gossip_advertise_addr is None
-
-
-@pytest.mark.parametrize("text", ["", "host", "1.2.3", "1.2.3.4.5", "01.2.3.4", "::1%lo", ":::", "1.2.3.4:80", 7, None])
-def test_address_bytes_rejects_invalid_addresses(text):
-    with pytest.raises(ValueError, match=r"IPv4|address"):
-        address_bytes(text)
-
-
-@pytest.mark.parametrize("text", ["0.0.0.0", "255.255.255.255", "::", "2001:db8::1", "::ffff:1.2.3.4", "fe80::1"])
-def test_address_text_and_address_bytes_agree_with_ipaddress(text):
-    assert address_bytes(text) == ipaddress.ip_address(text).packed
-    assert address_text(address_bytes(text)) == text
 
 
 # --- ABSENT ---

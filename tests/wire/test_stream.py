@@ -19,6 +19,7 @@ from scapy_chitchat.wire.stream import (
     stream_bytes,
     unpacked_size,
 )
+from tests.support.decompression_bombs import ACK_HEADER
 from tests.support.legacy_zstd import legacy_frame
 
 NOISE = random.Random(1).randbytes(MAX_BLOCK_OUTPUT)
@@ -128,16 +129,6 @@ def test_decompress_block_rejects_what_a_node_rejects(data):
         decompress_block(data)
 
 
-@pytest.mark.parametrize("size", [200, 3000])
-def test_unpacked_size_reads_the_size_from_the_frame_header(size):
-    _, data = compress_block(bytes(size))
-    assert unpacked_size(data) == size
-
-
-def test_unpacked_size_assumes_the_worst_for_a_frame_without_a_size():
-    assert unpacked_size(frame(b"x", write_content_size=False)) == MAX_BLOCK_OUTPUT
-
-
 @pytest.mark.parametrize(("libzstd", "expected"), [((1, 5, 7), True), ((1, 6, 0), False)])
 def test_has_libzstd_of_nodes_is_only_true_for_1_5_7(monkeypatch, libzstd, expected):
     monkeypatch.setattr(stream.zstd, "ZSTD_VERSION", libzstd)
@@ -150,3 +141,30 @@ def test_blocks_can_be_compressed_and_decompressed_in_parallel_threads():
     with ThreadPoolExecutor(8) as pool:
         assert list(pool.map(decompress_block, frames * 10)) == blocks * 10
         assert [data for _, data in pool.map(compress_block, blocks * 10)] == frames * 10
+
+
+# --- estimating the size without decompressing ---
+
+
+@pytest.mark.parametrize("size", [200, 255, 256, 3000, BLOCK_SIZE, 40000])
+def test_unpacked_size_adds_up_the_sizes_in_the_frame_headers(size):
+    assert unpacked_size(ACK_HEADER + stream_bytes(bytes(size))) == size
+
+
+def test_unpacked_size_finds_a_frame_at_the_very_start():
+    assert unpacked_size(frame(bytes(200))) == 200
+
+
+def test_unpacked_size_does_not_count_a_block_that_is_too_small_to_compress():
+    assert unpacked_size(ACK_HEADER + stream_bytes(b"\0")) == 0
+
+
+def test_unpacked_size_reads_the_header_of_a_legacy_frame():
+    assert unpacked_size(legacy_frame(b"five!")) == 5
+
+
+@pytest.mark.parametrize(
+    "data", [frame(b"x", write_content_size=False), frame(b"x")[:5]], ids=["no content size", "truncated header"]
+)
+def test_unpacked_size_assumes_the_maximum_for_a_frame_without_a_size(data):
+    assert unpacked_size(data) == MAX_BLOCK_OUTPUT

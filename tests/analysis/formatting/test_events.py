@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The sentences that describe events name the right nodes. The words in between aren't checked here."""
+"""Tests the sentences that describe events, mainly that they name the right nodes."""
 
 import re
+from typing import get_args
 
 import pytest
 
-from scapy_chitchat.analysis.formatting.events import sentence, together
+from scapy_chitchat.analysis.formatting.events import SENTENCES, sentence, together
 from scapy_chitchat.cluster import Event
+from scapy_chitchat.cluster.base.events import Kind
 from scapy_chitchat.records.identity import ChitchatId
 
 
@@ -27,6 +29,22 @@ def test_sentence_names_only_the_subject_if_there_is_no_observer():
 
 def test_sentence_names_the_subject_and_the_observer():
     assert names_in(sentence(event("dropped", "anna", observer="bert"))) == ["anna", "bert"]
+
+
+def test_every_event_kind_has_a_sentence():
+    assert set(get_args(Kind)) == SENTENCES.keys()
+
+
+def test_bad_cluster_sentence_names_the_other_cluster_if_known():
+    assert sentence(event("bad-cluster", "a", other_cluster="prod")).endswith(": prod")
+    assert not sentence(event("bad-cluster", "a", other_cluster=None)).endswith(":")
+
+
+def test_split_sentence_has_no_duration_if_it_began_before_the_capture():
+    split = {"sides": [["a", "b"], ["c"]], "since": 0, "from_start": True}
+    ongoing, ended = event("split", "", **split), event("split", "", **split, until=1)
+    assert "partitioned since before the capture: messages" in sentence(ongoing)
+    assert "it was partitioned into c and 2 nodes" in sentence(ended)
 
 
 def test_together_with_a_single_event_names_its_subject_and_observer():

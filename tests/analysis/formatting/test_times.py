@@ -49,6 +49,7 @@ def tokyo_time():
         ("2026-11-24 00:01UTC", f"{MIDNIGHT + 60}"),
         ("2026-11-24 09:00", f"{MIDNIGHT}"),
         ("2026-11-24T02:00:00.000000001+02:00", f"{MIDNIGHT}.000000001"),
+        ("2026-11-25T16:30:00+02:00", "2026-11-25T14:30:00Z"),
         ("+10m", "+600"),
         ("+40s", "+40"),
         ("+1.5h", "+5400"),
@@ -57,6 +58,25 @@ def tokyo_time():
 )
 def test_parse_moment_gives_the_same_result_for_equivalent_notations(text, equivalent):
     assert parse_moment(text) == parse_moment(equivalent)
+
+
+def test_parse_moment_keeps_the_fraction_of_a_second():
+    assert parse_moment("2026-11-25T14:30:00.25Z").nanoseconds % SECOND == SECOND // 4
+
+
+@pytest.mark.parametrize(
+    ("time_of_day", "expected"),
+    [("23:59:55", "2026-11-25T23:59:55Z"), ("0:00:05.5", "2026-11-26T00:00:05.5Z"), ("23:59", "2026-11-25T23:59:00Z")],
+)
+def test_time_of_day_resolves_to_the_day_nearest_the_capture_start(time_of_day, expected):
+    capture_start = parse_moment("2026-11-25T23:59:50Z").nanoseconds
+    assert parse_moment(time_of_day).since_epoch(capture_start) == parse_moment(expected).nanoseconds
+
+
+def test_parse_moment_counts_a_negative_time_back_from_the_system_clock():
+    before = time.time_ns()
+    moment = parse_moment("-90").nanoseconds
+    assert before <= moment + 90 * SECOND <= time.time_ns()
 
 
 @pytest.mark.usefixtures("tokyo_time")  # where 0001-01-01 is before the earliest possible date in UTC

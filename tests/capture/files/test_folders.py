@@ -45,6 +45,15 @@ def test_expand_takes_the_name_of_an_existing_file_literally(folder):
     assert expanded_names(folder / "[a].pcap") == ["[a].pcap"]
 
 
+@pytest.mark.parametrize("argument", ["run[1]/*.pcap", "run[1]/"])
+def test_expand_takes_the_folder_in_a_file_url_literally_and_skips_subfolders(tmp_path, argument):
+    for folder in ("run[1]", "run1", "run[1]/subfolder.pcap"):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "a.pcap").touch()
+    base_url = f"file://{tmp_path.as_posix()}"
+    assert expand([f"{base_url}/{argument}"]) == [f"{base_url}/run[1]/a.pcap"]
+
+
 def test_expand_keeps_a_dash_for_standard_input_even_if_a_folder_has_that_name(folder, monkeypatch):
     monkeypatch.chdir(folder)
     Path("-").mkdir()

@@ -8,11 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureFile, CaptureSet
 from scapy_chitchat.capture.files import pipes, sources
 from scapy_chitchat.capture.files.pipes import PipeReader
 from scapy_chitchat.capture.files.sources import TimeIsUp, is_pipe, pipe_deadline
 from tests.support.capture_files import pcap_bytes
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.systems import needs_unix
 from tests.support.waiting import TIMEOUT
 
@@ -167,3 +169,12 @@ def test_named_pipe_counts_as_a_pipe_and_has_no_size_or_position(fifo):
     with CaptureFile(fifo) as file:
         assert file.size is None
         assert file.position() == 0
+
+
+# --- read_messages ---
+
+
+def test_read_messages_yields_a_message_while_the_writer_is_still_open(pipe):
+    pipe.write_end.write(THREE_NODES_PCAP.read_bytes()[:600])
+    with pipe_deadline(time.perf_counter() + TIMEOUT):
+        assert next(read_messages(pipe.read_end)).frame == 1

@@ -84,6 +84,13 @@ def test_within_keeps_numbered_files_that_overlap_like_those_of_different_hosts(
     assert files_within(files, start=50) == files
 
 
+def test_within_keeps_a_long_capture_that_overlaps_short_ones_from_other_hosts():
+    """If these were rotated files, host1 would end where host2 begins, long before the period."""
+    long_capture = capture("host1.pcap", times=[0, 500])
+    short_captures = [capture("host2.pcap", times=[2, 20]), capture("host3.pcap", times=[3, 20])]
+    assert files_within([long_capture, *short_captures], start=300, end=400) == [long_capture]
+
+
 def test_within_keeps_an_unreadable_file_so_that_its_error_is_reported():
     files = [capture("a.pcap", times=[0, 100]), "missing.pcap"]
     assert files_within(files, start=50) == files
@@ -160,4 +167,13 @@ def test_read_accepts_a_cut_off_file_only_if_it_follows_the_others(older_end, ex
     older = capture("g.pcap", times=[0, older_end])
     newer = cut_off(capture("g.pcap1", times=[10, 19]))
     result = run("read", older, newer)
+    assert result.returncode == exit_code, result.stderr
+
+
+@pytest.mark.parametrize(("cut_off_file", "exit_code"), [("g.pcap1", 0), ("g.pcap0", 1)], ids=["newest", "older"])
+def test_read_accepts_a_cut_off_file_in_a_folder_only_if_it_is_the_newest(tmp_path, cut_off_file, exit_code):
+    capture("g.pcap0", times=[0, 9])
+    capture("g.pcap1", times=[10, 19])
+    cut_off(cut_off_file)
+    result = run("read", tmp_path)
     assert result.returncode == exit_code, result.stderr

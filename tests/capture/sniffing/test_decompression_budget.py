@@ -14,11 +14,9 @@ from scapy_chitchat.capture.sniffing import decompression_budget
 from scapy_chitchat.capture.sniffing.decompression_budget import BURST_SECONDS, FREE_GROWTH, RATES, without_oversized
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT
-from scapy_chitchat.wire.stream import block_bytes, stream_bytes, unpacked_size
 from tests.support import PCAPS
 from tests.support.captures import STORY_PCAP
-from tests.support.decompression_bombs import ACK_HEADER, dense_ack
-from tests.support.legacy_zstd import legacy_frame
+from tests.support.decompression_bombs import dense_ack
 from tests.support.packets import EMPTY_ACK
 
 SOCKET_RATE, HOST_RATE, TOTAL_RATE = RATES
@@ -136,23 +134,3 @@ def test_senders_are_forgotten_when_there_are_too_many_buckets(monkeypatch, max_
     monkeypatch.setattr(decompression_budget, "_MAX_BUCKETS", max_buckets)
     bomb = datagram(dense_ack(1, blocks=8))  # more than half of a socket's burst
     assert len(read([bomb, bomb])) == messages_read
-
-
-# --- estimating the size without decompressing ---
-
-
-@pytest.mark.parametrize("size", [255, 256, 16384, 40000])
-def test_unpacked_size_is_read_from_the_zstd_headers(size):
-    assert unpacked_size(ACK_HEADER + stream_bytes(bytes(size))) == size
-
-
-def test_unpacked_size_does_not_count_a_block_that_is_too_small_to_compress():
-    assert unpacked_size(ACK_HEADER + stream_bytes(b"\0")) == 0
-
-
-def test_unpacked_size_reads_the_header_of_a_legacy_frame():
-    assert unpacked_size(legacy_frame(b"five!")) == 5
-
-
-def test_unpacked_size_assumes_the_maximum_if_a_frame_does_not_state_it():
-    assert unpacked_size(block_bytes(1, b"\x28\xb5\x2f\xfd\x00")) == MAX_BLOCK_OUTPUT

@@ -20,7 +20,6 @@ from scapy_chitchat.capture.sniffing import dumpcap_tcpdump
 from scapy_chitchat.capture.sniffing.bpf import udp_expression
 from scapy_chitchat.capture.sniffing.dumpcap_tcpdump import PROGRAMS, CapturingProgram, commands
 from scapy_chitchat.capture.writing import name_option
-from scapy_chitchat.util.programs import find_program
 from tests.support.capture_files import RAW_IP, pcap_bytes
 from tests.support.systems import IS_WINDOWS, NOT_ON_THIS_SYSTEM
 from tests.support.waiting import wait_until_equal
@@ -68,19 +67,6 @@ def test_promiscuous_mode_is_turned_off_on_request_and_on_any(command_lines, int
 def test_dumpcap_on_any_tries_linux_sll2_first_on_linux(command_lines, monkeypatch, platform, endings):
     monkeypatch.setattr(sys, "platform", platform)
     assert [line.partition("-i any")[2] for line in command_lines("dumpcap", ["any"])] == endings
-
-
-@pytest.mark.parametrize(
-    ("platform", "folder"), [("darwin", "Applications/Wireshark.app/Contents/MacOS"), ("win32", "Wireshark")]
-)
-def test_find_program_looks_for_dumpcap_in_wiresharks_folder(platform, folder, tmp_path, monkeypatch):
-    search_paths = []
-    monkeypatch.setattr("shutil.which", lambda name, path=None: search_paths.append(path))
-    monkeypatch.setattr(sys, "platform", platform)
-    for variable in ("HOME", "USERPROFILE", "PROGRAMFILES"):
-        monkeypatch.setenv(variable, str(tmp_path))
-    assert find_program("dumpcap") is None
-    assert tmp_path / folder in [Path(entry) for entry in search_paths[-1].split(os.pathsep)]
 
 
 # --- running a program ---

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests live captures that come from the real dumpcap or tcpdump, through ``--capture-with`` or a pipe."""
+"""Tests live captures that come from the real dumpcap or tcpdump, through ``--capture-with``."""
 
 import os
 import re
@@ -10,8 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.captures import THREE_NODES_PCAP
-from tests.support.commands import COMMAND
 from tests.support.encapsulations import ETHERNET_TUNNELS
 from tests.support.packets import syn_bytes
 from tests.support.programs import needs_programs
@@ -25,15 +23,6 @@ def pid_of(lab, program):
     names = {Path(f"/proc/{pid}/comm").read_text("utf-8").strip(): pid for pid in lab.processes()}
     assert program in names
     return names[program]
-
-
-def test_read_prints_messages_while_its_input_pipe_is_still_open():
-    """This is what ``tcpdump -w - | scapy-chitchat read -`` depends on."""
-    with subprocess.Popen([*COMMAND, "read", "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        process.stdin.write(THREE_NODES_PCAP.read_bytes()[:600])
-        process.stdin.flush()
-        assert b"Syn" in process.stdout.readline()
-        process.kill()
 
 
 @pytest.mark.long

@@ -6,13 +6,12 @@ These two commands keep reading outside the period, so that they can tell when e
 
 import json
 import shlex
-import time
 
 import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.formatting import times
-from scapy_chitchat.analysis.formatting.times import SECOND, parse_moment
+from scapy_chitchat.analysis.formatting.times import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import output_of, run
@@ -86,30 +85,7 @@ def test_report_until_during_a_pause_shows_that_pause_in_full_but_not_the_next()
     assert "stalled for 16.9 s" not in page
 
 
-# --- ways to write a time ---
-
-
-def test_dates_with_different_utc_offsets_give_the_same_moment():
-    assert parse_moment("2026-11-25T16:30:00+02:00") == parse_moment("2026-11-25T14:30:00Z")
-
-
-def test_date_keeps_its_fraction_of_a_second():
-    assert parse_moment("2026-11-25T14:30:00.25Z").nanoseconds % SECOND == SECOND // 4
-
-
-@pytest.mark.parametrize(
-    ("time_of_day", "expected"),
-    [("23:59:55", "2026-11-25T23:59:55Z"), ("0:00:05.5", "2026-11-26T00:00:05.5Z"), ("23:59", "2026-11-25T23:59:00Z")],
-)
-def test_time_of_day_resolves_to_the_day_nearest_the_capture_start(time_of_day, expected):
-    capture_start = parse_moment("2026-11-25T23:59:50Z").nanoseconds
-    assert parse_moment(time_of_day).since_epoch(capture_start) == parse_moment(expected).nanoseconds
-
-
-def test_negative_time_counts_back_from_the_system_clock():
-    before = time.time_ns()
-    moment = parse_moment("-90").nanoseconds
-    assert before <= moment + 90 * SECOND <= time.time_ns()
+# --- times that count back from now ---
 
 
 def set_clock(monkeypatch, capture, *, seconds_after_start):

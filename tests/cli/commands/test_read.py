@@ -225,7 +225,16 @@ def test_read_json_reports_missing_fragments_on_stderr():
     assert "2 datagrams whose later fragments are not in the capture" in result.stderr
 
 
-# --- Ctrl-C ---
+# --- live input ---
+
+
+def test_read_prints_messages_while_its_input_pipe_is_still_open():
+    """This is what ``tcpdump -w - | scapy-chitchat read -`` depends on."""
+    with subprocess.Popen([*COMMAND, "read", "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdin.write(THREE_NODES_PCAP.read_bytes()[:600])
+        process.stdin.flush()
+        assert b"Syn" in process.stdout.readline()
+        process.kill()
 
 
 @needs_unix("SIGINT for one process; tests/windows/walk.py presses Ctrl-C")

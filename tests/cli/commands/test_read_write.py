@@ -7,7 +7,7 @@ from scapy.layers.l2 import Ether
 from scapy.layers.vxlan import VXLAN
 from scapy.packet import Raw
 
-from scapy_chitchat.capture import CaptureFile, Counters, DatagramReader, Frame
+from scapy_chitchat.capture import CaptureFile, Frame
 from tests.support.capture_files import ETHERNET, RAW_IP, pcap_bytes, pcap_header, pcap_record, udp_packet
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run
@@ -77,15 +77,3 @@ def test_write_saves_every_fragment_of_a_selected_message_and_nothing_else(outpu
     assert written == [(7 + 1000 * interleaved.index(frame), 9, frame) for frame in selected]
     (message,) = json_output_of("read", "--port", 7280, output)
     assert message["tunnel"] == ["vxlan 5 192.168.1.10 > 192.168.1.11"]
-
-
-def test_frames_kept_for_writing_count_towards_the_fragment_memory_limit():
-    """Each fragment is tiny, but its frame is padded to 60 kB. Keeping them all would take 180 MB."""
-    counters = Counters()
-    reader = DatagramReader(counters, keep_frames=True)
-    first_fragment = bytes(IP(src="10.0.0.1", dst="10.0.0.2", flags="MF") / UDP() / Raw(bytes(8)))
-    for ip_id in range(1, 3001):
-        data = first_fragment[:4] + ip_id.to_bytes(2, "big") + first_fragment[6:] + bytes(60_000)
-        reader.read(Frame(number=ip_id, time=0, decimals=6, linktype=RAW_IP, data=data, length=len(data)))
-    assert counters.fragments == 3000
-    assert counters.incomplete > 1000

@@ -13,7 +13,7 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
 from tests.support.capture_files import write_payloads
-from tests.support.captures import THREE_NODES_PCAP
+from tests.support.captures import CRASH_AND_SPLIT_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run
 from tests.support.rotated import split_capture
 from tests.support.scripted_messages import Entry, ScriptedNode, digest_records
@@ -92,6 +92,36 @@ def test_state_at_after_the_last_message_warns_that_nodes_are_silent(short_captu
     assert result.returncode == 0
     assert "Cluster prod at +1000.000: 90 messages" in result.stdout
     assert re.fullmatch(r".* no messages after \+\d+\.\d+, .* silent .*\n", result.stderr)
+
+
+# --- problems ---
+
+
+def state_lines(*arguments):
+    return run("state", *arguments).stdout.splitlines()
+
+
+def test_state_key_marks_the_values_of_dead_nodes():
+    rows = [line for line in state_lines("--key", "readiness", CRASH_AND_SPLIT_PCAP) if "READY" in line]
+    first_cells = [re.split(r"\s{2,}", row.strip())[0] for row in rows]
+    assert len(rows) == 6
+    assert [cell for cell in first_cells if "(dead)" in cell] == ["quickwit-searcher-1 (dead)"]
+
+
+def test_state_begins_with_the_worst_ongoing_problem():
+    first, second, *_ = state_lines(CRASH_AND_SPLIT_PCAP)
+    assert first.startswith("warning: quickwit-searcher-1 (10.244.1.13:7280) has been gone")
+    assert second.startswith("Cluster quickwit-prod")
+
+
+def test_state_refers_to_diagnose_if_several_problems_are_ongoing():
+    first, *_ = state_lines("--at", "+50", CRASH_AND_SPLIT_PCAP)
+    assert "(1 more: scapy-chitchat diagnose" in first
+
+
+def test_state_of_a_healthy_cluster_has_no_problem_line():
+    first, *_ = state_lines(THREE_NODES_PCAP)
+    assert first.startswith("Cluster")
 
 
 # --- different kinds of capture ---

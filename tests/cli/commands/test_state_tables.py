@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests for the rows, columns and notes that ``state`` prints, using small scripted clusters.
+"""Tests for the rows, columns and footnotes that ``state`` prints, using small scripted clusters.
 
 The scripted nodes A, B and C have the node IDs n1, n2 and n3.
 """
@@ -7,10 +7,9 @@ The scripted nodes A, B and C have the node IDs n1, n2 and n3.
 import pytest
 from msgspec.structs import replace
 
-from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, gaps, lacks
+from scapy_chitchat.analysis.formatting.nodes import ViewsInWords
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowed
-from scapy_chitchat.cluster import Coverage
 from tests.support.scripted_messages import A, B, C, Entry, ScriptedNode, Section, engine_after_handshake, kv
 
 
@@ -166,56 +165,3 @@ def test_state_differences_has_no_rows_if_all_observers_agree(render, two_nodes)
     output = render(two_nodes, differences=True)
     assert node_rows(output) == []
     assert "agree" in output
-
-
-# --- notes ---
-
-
-def test_gaps_has_no_note_for_complete_nodes_or_earlier_generations(two_nodes):
-    node = two_nodes.nodes[0]
-    assert list(gaps([replace(node, complete=True), replace(node, complete=False, run="earlier")])) == []
-
-
-def test_gaps_suggests_probe_for_a_node_whose_keys_were_not_sent(two_nodes):
-    (note,) = gaps([replace(two_nodes.nodes[0], complete=False)])
-    assert "only send changes" in note
-    assert "probe" in note
-
-
-def test_gaps_does_not_blame_the_capture_for_a_stuck_node(two_nodes):
-    (note,) = gaps([replace(two_nodes.nodes[0], complete=False, stuck=True)])
-    assert "too large" in note
-    assert "capture" not in note
-
-
-def test_gaps_names_each_node_in_the_note_for_its_own_reason(two_nodes):
-    n1, n2 = two_nodes.nodes
-    stuck_note, unsent_note = gaps([replace(n1, complete=False), replace(n2, complete=False, stuck=True)])
-    assert " from n2 " in stuck_note
-    assert " of n1 " in unsent_note
-
-
-def test_gaps_names_at_most_three_nodes(two_nodes):
-    nodes = [replace(two_nodes.nodes[0], node_id=name, complete=False) for name in "abcd"]
-    assert " a, b and c " in next(gaps(nodes[:3]))
-    assert " a, b, c and 1 more " in next(gaps(nodes))
-
-
-def coverage_notes(**text_by_cluster):
-    return [
-        Coverage(cluster_id=cluster_id, nodes=[], captured=[], share=None, pairs=[], text=text)
-        for cluster_id, text in text_by_cluster.items()
-    ]
-
-
-def test_lacks_merges_clusters_with_the_same_coverage_note():
-    coverages = coverage_notes(a="Half.", b="", c="Half.", d="Nothing.")
-    assert list(lacks(coverages)) == ["a and c: Half.", "d: Nothing."]
-
-
-def test_lacks_leaves_out_the_cluster_id_if_only_one_cluster_is_selected():
-    assert list(lacks(coverage_notes(a="Half.", c="Nothing."), "c")) == ["Nothing."]
-
-
-def test_lacks_has_no_note_for_a_fully_captured_cluster():
-    assert list(lacks(coverage_notes(a=""))) == []

@@ -1,16 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests for the ``timeline`` command: its filters, times, summary and event sentences."""
+"""Tests for the ``timeline`` command: its filters, repeated events, partitions, times and summary."""
 
 import time
 
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.analysis.formatting.events import SENTENCES, sentence
 from scapy_chitchat.cli.commands import timeline
 from scapy_chitchat.cluster import Event
 from tests.support import PCAPS
-from tests.support.captures import THREE_NODES_PCAP
+from tests.support.captures import CRASH_AND_SPLIT_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run
 from tests.support.systems import needs_unix
 
@@ -20,8 +19,13 @@ def all_events():
     return json_output_of("timeline", THREE_NODES_PCAP)
 
 
-def make_event(kind, node_id="", **fields):
-    return Event(time=0, decimals=9, frame=1, event=kind, cluster_id="c", node_id=node_id, **fields)
+@pytest.fixture(scope="module")
+def crash_and_split_events():
+    return json_output_of("timeline", CRASH_AND_SPLIT_PCAP)
+
+
+def make_event(kind, node_id):
+    return Event(time=0, decimals=9, frame=1, event=kind, cluster_id="c", node_id=node_id)
 
 
 # --- filters ---
@@ -46,6 +50,12 @@ def test_timeline_filters_keep_only_matching_events(all_events, options, is_expe
     assert json_output_of("timeline", *options.split(), THREE_NODES_PCAP) == expected
 
 
+def test_timeline_not_key_drops_only_the_events_about_matching_keys(crash_and_split_events):
+    remaining = json_output_of("timeline", "--not-key", "*plan*", CRASH_AND_SPLIT_PCAP)
+    assert remaining == [event for event in crash_and_split_events if "plan" not in event.get("key", "")]
+    assert len(remaining) < len(crash_and_split_events)
+
+
 def test_timeline_since_and_until_keep_only_events_in_the_period(all_events):
     def without_verdicts(events):
         """The engine settles its pending verdicts when reading stops, so these depend on --until."""
@@ -58,12 +68,49 @@ def test_timeline_since_and_until_keep_only_events_in_the_period(all_events):
     assert without_verdicts(events) == expected
 
 
-def test_timeline_shows_only_the_first_three_and_the_last_repeat_unless_all_is_given():
-    arguments = ["timeline", "--kind", "bad-cluster", PCAPS / "v0-bad-cluster.pcap"]
-    every_line = run(*arguments, "--all").stdout.splitlines()
-    *first_lines, last_line = run(*arguments).stdout.splitlines()
-    assert first_lines == every_line[:3]
-    assert last_line.startswith(f"{every_line[-1]} ({len(every_line) - 4} similar events hidden")
+# --- repeated events ---
+
+BAD_CLUSTER_PCAP = PCAPS / "v0-bad-cluster.pcap"
+BAD_CLUSTER_EVENTS = 21
+
+
+def output_lines(*arguments):
+    return run(*arguments).stdout.splitlines()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "event_count"),
+    [
+        pytest.param(["--kind", "changed", "--key", "indexing_plan.revision", CRASH_AND_SPLIT_PCAP], 38, id="changed"),
+        pytest.param(["--kind", "bad-cluster", BAD_CLUSTER_PCAP], BAD_CLUSTER_EVENTS, id="bad-cluster"),
+    ],
+)
+def test_timeline_shows_the_first_three_and_the_last_of_repeated_events(arguments, event_count):
+    all_lines = output_lines("timeline", "--all", *arguments)
+    assert len(all_lines) == event_count
+    last_line = f"{all_lines[-1]} ({event_count - 4} similar events hidden; use --all to see them)"
+    assert output_lines("timeline", *arguments) == [*all_lines[:3], last_line]
+
+
+def test_timeline_json_does_not_hide_repeated_events():
+    events = json_output_of("timeline", "--kind", "bad-cluster", BAD_CLUSTER_PCAP)
+    assert len(events) == BAD_CLUSTER_EVENTS
+
+
+# --- partitions ---
+
+
+def test_timeline_has_a_line_for_the_start_and_the_end_of_a_split():
+    began, ended = output_lines("timeline", "--kind", "split", CRASH_AND_SPLIT_PCAP)
+    assert "the cluster has been partitioned for 11." in began
+    assert "messages between 2 nodes (quickwit-indexer-0 and " in began
+    assert "has reconnected after 30." in ended
+
+
+def test_timeline_json_has_until_only_in_the_event_that_ends_a_split(crash_and_split_events):
+    began, ended = [event for event in crash_and_split_events if event["event"] == "split"]
+    assert "until" not in began
+    assert began["since"] == ended["since"] < ended["until"]
 
 
 # --- times ---
@@ -110,22 +157,3 @@ def test_timeline_summary_sorts_by_kind_and_then_by_frequency(capsys):
     _, _, table_body = capsys.readouterr().out.rpartition("─")
     rows = [line.split() for line in table_body.strip().splitlines()]
     assert rows == [["joined", "c", "3"], ["joined", "a", "1"], ["joined", "b", "1"], ["dead", "a", "1"]]
-
-
-# --- sentences ---
-
-
-def test_every_event_kind_has_a_sentence():
-    assert set(timeline.KINDS) == SENTENCES.keys()
-
-
-def test_bad_cluster_sentence_names_the_other_cluster_if_known():
-    assert sentence(make_event("bad-cluster", "a", other_cluster="prod")).endswith(": prod")
-    assert not sentence(make_event("bad-cluster", "a", other_cluster=None)).endswith(":")
-
-
-def test_split_sentence_has_no_duration_if_it_began_before_the_capture():
-    split = {"sides": [["a", "b"], ["c"]], "since": 0, "from_start": True}
-    ongoing, ended = make_event("split", **split), make_event("split", **split, until=1)
-    assert "partitioned since before the capture: messages" in sentence(ongoing)
-    assert "it was partitioned into c and 2 nodes" in sentence(ended)

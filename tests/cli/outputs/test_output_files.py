@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from scapy_chitchat.capture.writing import CaptureWriter
 from tests.cli.outputs.output_options import DEFAULT_ARGUMENTS, INPUTS, OUTPUT_FILES, OUTPUT_FOLDERS, same_command_pairs
 from tests.support.folders import file_size_limit, folder_contents
 from tests.support.systems import IS_ROOT, needs_linux, needs_unix
@@ -108,14 +107,6 @@ def test_command_with_nothing_to_write_leaves_the_existing_output_unchanged(run_
 def test_usage_error_creates_no_output(run_in_folder, command_line):
     assert run_in_folder(*command_line.split(), "new", "--no-such-option").returncode == 2
     assert not Path("new").exists()
-
-
-def test_capture_writer_keeps_the_old_file_until_the_first_packet(tmp_path):
-    path = tmp_path / "out"
-    path.write_bytes(OLD_CONTENT)
-    with CaptureWriter(path) as writer:
-        writer.flush()
-    assert path.read_bytes() == OLD_CONTENT
 
 
 # --- replacing a file ---

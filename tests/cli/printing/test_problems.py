@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests for how a diagnosed problem is printed, along with the command that is suggested below it."""
+"""Tests for how diagnosed problems are printed and counted, and for the command that is suggested below each one."""
+
+import re
 
 import pytest
 
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.cli.options.shared import FileOptions
-from scapy_chitchat.cli.printing.problems import capture_words, problem_lines
+from scapy_chitchat.cli.printing.problems import capture_words, count_by_severity, print_worst, problem_lines
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util import shell
 
@@ -48,3 +50,37 @@ def test_problem_is_followed_by_its_suggested_command():
 
 def test_capture_words_quotes_paths_and_replaces_stdin_with_a_placeholder():
     assert capture_words(["a b.pcap", "-"], FileOptions()) == f"{shell.quote('a b.pcap')} FILE"
+
+
+def test_capture_words_repeats_the_reading_options():
+    words = capture_words(["a.pcap"], FileOptions(ports=[7281, 7283], dedup=True, skip_bytes=4))
+    assert words == "--port 7281 --port 7283 --dedup --skip-bytes 4 a.pcap"
+
+
+# --- summing up several problems ---
+
+
+def dead_node(node_id, severity, *, until=None):
+    return Problem(
+        kind="dead", severity=severity, nodes=[node_id], since=1, until=until, text=node_id, evidence=[], next=""
+    )
+
+
+PAST_PROBLEM = dead_node("dora", "problem", until=5)
+PROBLEMS = [PAST_PROBLEM, dead_node("anna", "problem"), dead_node("bert", "warning")]
+
+
+def test_print_worst_prints_the_worst_ongoing_problem_and_counts_the_others(capsys):
+    print_worst("", PROBLEMS, "a.pcap")
+    output = capsys.readouterr().out
+    assert re.findall("anna|bert|dora", output) == ["anna"]
+    assert "1 more" in output
+
+
+def test_print_worst_prints_nothing_if_all_problems_are_over(capsys):
+    print_worst("", [PAST_PROBLEM], "a.pcap")
+    assert capsys.readouterr().out == ""
+
+
+def test_count_by_severity_counts_problems_and_warnings_separately():
+    assert count_by_severity(PROBLEMS) == "2 problems, 1 warning"

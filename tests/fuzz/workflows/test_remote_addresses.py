@@ -15,15 +15,11 @@ from scapy_chitchat import DecodeError, decode, encode, read_messages
 from scapy_chitchat.fuzz import STRATEGIES, Plan, case
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
-from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
-from scapy_chitchat.fuzz.strategies.messages import ack, entry, section, syn_ack
+from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.fuzz.strategies.variation import with_captured
-from scapy_chitchat.net.hosts import has_other_host, to_loopback
-from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import digest_of
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
-from scapy_chitchat.replay.rewrite import canonical_address
 from tests.support import PCAPS
 from tests.support.fuzzing import CONTEXT, UNLIMITED_RATE, StubTarget, run_plan
 from tests.support.peers import Oracle
@@ -87,83 +83,6 @@ def test_corpus_case_with_a_remote_address_counts_as_kept_back(tmp_path):
     campaign = run_plan(target, plan, tmp_path, explorer=Explorer(target, no_coverage, corpus))
     assert campaign.progress.kept_back == 1
     assert with_remote_member(sent) == []
-
-
-# --- the addresses of members ---
-
-NOT_LOOPBACK = {
-    "unicast": ["10.0.0.1:1", "8.8.8.8:1", "[2001:db8::1]:1"],
-    "IPv4 inside IPv6": ["[::ffff:8.8.8.8]:1", "[::10.0.0.1]:1", "[64:ff9b::a00:1]:1"],
-    "link-local": ["169.254.1.1:1", "[fe80::1]:1"],
-    "unspecified": ["0.0.0.0:0", "0.0.0.0:7280", "[::]:7280", "[::ffff:0.0.0.0]:7280"],
-    "broadcast": ["255.255.255.255:1"],
-    "IPv4 multicast": ["224.0.0.1:1", "224.0.1.1:1", "224.1.0.1:1", "239.1.1.1:1"],
-    "IPv6 multicast": ["[ff01::1]:1", "[ff02::1]:1", "[ff03::1]:1", "[ff05::2]:1", "[ff0e::1]:1", "[ff15::1]:1"],
-}
-
-
-def in_digest_and_in_delta(address):
-    member = ChitchatId("n", 1, canonical_address(address))
-    return encode(syn_ack([entry(member)], ())), encode(ack(section(member, [])))
-
-
-@pytest.mark.parametrize("kind", NOT_LOOPBACK)
-def test_names_elsewhere_flags_every_address_except_loopback(kind):
-    for address in NOT_LOOPBACK[kind]:
-        in_digest, in_delta = in_digest_and_in_delta(address)
-        assert names_elsewhere(in_digest), address
-        assert names_elsewhere(in_delta), address
-
-
-@pytest.mark.parametrize("address", ["127.3.2.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1"])
-def test_names_elsewhere_allows_loopback_addresses(address):
-    in_digest, in_delta = in_digest_and_in_delta(address)
-    assert not names_elsewhere(in_digest)
-    assert not names_elsewhere(in_delta)
-
-
-# --- hosts in values ---
-
-
-@pytest.mark.parametrize(
-    ("value", "on_loopback"),
-    [
-        ("10.42.3.12:7281,10.42.3.13:7281", "127.66.3.12:7281,127.66.3.13:7281"),
-        ("[2001:db8::7]:80", "[::1]:80"),
-        ("2001:db8:1:2:3:4:5:6", "::1"),
-        ("64:ff9b::a00:1", "::1"),
-        ("redis:6379", "localhost:6379"),
-        ("peer=alice:4000", "peer=localhost:4000"),
-        ("db-0.prod:5432", "localhost:5432"),
-        ("postgres://me:secret@db/x", "postgres://me:secret@localhost/x"),
-        ('{"host":"db","url":"https://example.org/a"}', '{"host":"localhost","url":"https://localhost/a"}'),
-    ],
-)
-def test_remote_host_in_a_value_is_flagged_until_it_is_moved_to_loopback(value, on_loopback):
-    def section_with(text):
-        return section(FAKE_NODES[0], [KeyValueOp("k", text, 1, "Set")])
-
-    assert names_elsewhere(encode(ack(section_with(value))))
-    assert names_elsewhere(encode(ack(section_with(value) * 2)))  # our decoder rejects the duplicate section
-    assert to_loopback("k", value) == ("k", on_loopback)
-    assert not names_elsewhere(encode(ack(section_with(on_loopback))))
-
-
-@pytest.mark.parametrize(
-    "value",
-    [
-        "mail:10,video:20",
-        "1.2.3",
-        "12:30:45",
-        "cpu:4000,mem:8192",
-        "v1:1024",
-        "a-1:70000",
-        "1::2",
-        "logs:01JX:source:123456789:1,2",
-    ],
-)
-def test_has_other_host_ignores_values_that_only_resemble_addresses(value):
-    assert not has_other_host("shard:2048", value)
 
 
 # --- generated cases, as real nodes decode them ---
