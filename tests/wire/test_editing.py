@@ -15,10 +15,11 @@ from scapy_chitchat import (
     NodeDigest,
     NodeOp,
     SetMaxVersionOp,
+    UnbuildableError,
 )
 from scapy_chitchat.wire.protocol import MessageType
 from tests.support.packets import EVAL_NAMESPACE, both_versions, built_syn_ack, dissected_syn_ack, redissect
-from tests.wire.samples import COPY_METHODS, in_udp, unpickled
+from tests.wire.samples import COPY_METHODS, end_block, in_udp, unpickled
 
 # --- items ---
 
@@ -165,3 +166,35 @@ def test_type_is_kept_if_the_body_is_replaced_by_raw_bytes(copy_method):
 
     message.payload = ChitchatBadCluster()
     assert message.type == MessageType.BadCluster
+
+
+# --- keywords that are passed along with bytes ---
+
+
+def test_keyword_with_bytes_replaces_the_dissected_value():
+    data = bytes(ChitchatSyn(cluster_id="c"))
+    assert bytes(ChitchatSyn(data, cluster_id="longer")) == bytes(ChitchatSyn(cluster_id="longer"))
+
+
+def test_keyword_with_bytes_raises_if_its_field_is_not_sent_in_this_version():
+    syn = ChitchatSyn(bytes(ChitchatSyn()), digest_blocks=[end_block()])
+    with pytest.raises(UnbuildableError, match="digest_blocks"):
+        bytes(syn)
+
+
+def test_editing_items_raises_after_blocks_were_passed_with_bytes():
+    ack = ChitchatAck(bytes(ChitchatAck()), delta_blocks=[end_block()])
+    ack.delta.append(NodeOp())
+    with pytest.raises(UnbuildableError, match="delta_blocks"):
+        bytes(ack)
+
+
+def test_blocks_are_sent_if_both_items_and_blocks_are_passed_with_bytes():
+    """That is also what happens without bytes."""
+    ack = ChitchatAck(bytes(ChitchatAck()), delta_blocks=[end_block()], delta=[NodeOp()])
+    assert bytes(ack) == bytes(end_block())
+
+
+def test_blocks_of_none_passed_with_truncated_bytes_keep_the_undissected_rest():
+    truncated = bytes(ChitchatAck(delta=[NodeOp()]))[:9]
+    assert bytes(ChitchatAck(truncated, delta_blocks=None)) == truncated
