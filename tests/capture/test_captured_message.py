@@ -54,6 +54,13 @@ def test_time_text_before_1970_is_written_like_tsharks_time_epoch():
     assert captured(time=-1_250_000, decimals=6).time_text == "-2.750000"
 
 
+@pytest.mark.parametrize(
+    ("time", "decimals", "expected"), [(-1_250_000, 6, "-1.250000"), (-1, 6, "-0.000001"), (-3, 0, "-3.0")]
+)
+def test_time_before_1970_is_the_exact_negative_number_of_seconds(time, decimals, expected):
+    assert str(captured(time=time, decimals=decimals).time) == expected
+
+
 def test_as_json_has_the_addresses_values_and_findings():
     as_json = json.loads(captured().as_json())
     assert (as_json["source"], as_json["destination"]) == ("10.0.0.1:7280", "[fd00::2]:7281")
