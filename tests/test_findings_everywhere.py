@@ -28,7 +28,7 @@ WIRESHARK_CODES = [code for code in ALL_CODES if code not in UNSEEN]
 FRAMES_BY_CODE = {code: (3 * index + 2, 3 * index + 3) for index, code in enumerate(ALL_CODES)}
 """Each code has three frames in the capture: the clean message, and then the example twice."""
 
-WIRESHARK_HINT = "did you run tools.regenerate? Does wireshark/lua/shortcut.lua skip the check?"
+WIRESHARK_HINT = "does wireshark/lua/shortcut.lua skip the check?"
 
 
 def clean_message_like(example):

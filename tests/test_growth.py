@@ -21,7 +21,7 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support.commands import run
 from tests.support.large_messages import SHAPES, write_exchanges
-from tests.support.tsharks import LUA_DISSECTOR, last_tshark
+from tests.support.tsharks import current_lua_dissector, last_tshark
 
 PACKAGE = Path(scapy_chitchat.__file__).parent
 
@@ -175,7 +175,7 @@ end
 def test_work_of_the_lua_dissector_grows_linearly_with_message_size(tshark, shape, tmp_path):
     script = tmp_path / "counting.lua"
     on_one_line = " ".join(LUA_LINE_COUNTER.split())  # so that the dissector keeps its line numbers
-    script.write_text(f"do {on_one_line} end {LUA_DISSECTOR.read_text('utf-8')}", "utf-8")
+    script.write_text(f"do {on_one_line} end {current_lua_dissector().read_text('utf-8')}", "utf-8")
 
     def count_lua_lines(capture):
         output = tshark.run(capture, "-n", "-V", script=script)

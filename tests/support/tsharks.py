@@ -55,8 +55,8 @@ NOBODY_UID = 65534
 DISSECT_ALL_DATAGRAMS = ("-o", "chitchat.ports:7280")
 """Options that make tshark dissect everything that ``write_datagrams`` writes, even without a valid magic number."""
 
-NAME_TABLES = {"manuf", "enterprises.tsv", "services", "wka"}
-"""The files with the names of vendors and ports."""
+UNUSED_DATA = {"manuf", "enterprises.tsv", "services", "wka", "diameter", "dtds", "tpncp", "wimaxasncp"}
+"""Wireshark's lists of vendors and ports, and its dictionaries for protocols that no test uses."""
 
 GUARDS = ("-fsanitize=address,undefined", "-fno-sanitize-recover=undefined", "-g")
 """Compiler options that abort the program on an invalid memory access or on undefined behaviour."""
@@ -144,15 +144,15 @@ class Tshark:
         return command
 
     def quick_command(self, program: str = "tshark") -> list[str]:
-        """Like ``command``, but without the NAME_TABLES, which take Wireshark 4.0 a third of its start-up time."""
+        """Like ``command``, but without UNUSED_DATA, which is over a third of Wireshark 4.0's start-up time."""
         data_folder = self.root / "usr/share/wireshark"
-        if not (data_folder / "manuf").exists():  # newer versions have the tables built in
+        if not (data_folder / "manuf").exists():  # newer versions have the largest lists built in
             return self.command(program)
         trimmed = world_readable_folder(self.root) / "data"
         if not trimmed.exists():
             trimmed.mkdir()
             for path in data_folder.iterdir():
-                if path.name not in NAME_TABLES:
+                if path.name not in UNUSED_DATA:
                     (trimmed / path.name).symlink_to(self.inside(path))
         return self.command(program, WIRESHARK_DATA_DIR=self.inside(trimmed))
 
