@@ -62,7 +62,7 @@ def run(
             stack.enter_context(append_to.open("ab")) if append_to else files[1],
             files[2],
         ]
-        stack.enter_context(_restoring_process_state())
+        stack.enter_context(restoring_process_state())
         stack.enter_context(patch.object(workers, "get_context", lambda _: worker_context()))
         if env is not None:
             stack.enter_context(patch.dict(os.environ, env, clear=True))
@@ -113,8 +113,8 @@ def _contents(file: IO[bytes]) -> str:
 
 
 @contextmanager
-def _restoring_process_state() -> Iterator[None]:
-    """Restore the process-wide settings that commands change."""
+def restoring_process_state() -> Iterator[None]:
+    """Restore the process-wide settings that commands change. Use this to call one without ``run``."""
     handlers = {number: signal.getsignal(number) for number in _SIGNALS}
     thresholds, interval, level = gc.get_threshold(), sys.getswitchinterval(), logging.getLogger("scapy").level
     try:

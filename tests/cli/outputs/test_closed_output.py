@@ -14,7 +14,7 @@ import pytest
 
 from scapy_chitchat.cli import main
 from tests.support.captures import THREE_NODES_PCAP
-from tests.support.commands import COMMAND, _restoring_process_state
+from tests.support.commands import COMMAND, restoring_process_state
 from tests.support.folders import file_size_limit
 from tests.support.systems import needs_linux, needs_unix
 from tests.support.waiting import TIMEOUT
@@ -47,7 +47,7 @@ def exit_code_with(short_capture, monkeypatch):
         monkeypatch.setattr(sys, "argv", ["scapy-chitchat", *arguments])
         monkeypatch.setattr(sys, "stdout", stdout)
         try:
-            with _restoring_process_state():
+            with restoring_process_state():
                 main()
         except SystemExit as system_exit:
             return system_exit.code or 0

@@ -35,6 +35,6 @@ def printed_by(function, columns, *, encoding="utf-8", term="xterm", no_color="1
 
 def printed_by_command(*arguments, columns, **terminal):
     """Return what a command prints, except for its notes on standard error."""
-    with commands._restoring_process_state():
+    with commands.restoring_process_state():
         output = printed_by(lambda: run([str(argument) for argument in arguments]), columns, **terminal)
     return "".join(line for line in output.splitlines(keepends=True) if not line.startswith("scapy-chitchat: "))
