@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What the cluster engine shows of captures of real nodes, judged by what the nodes said of themselves.
+"""Compares what the cluster engine makes of a capture with what the real nodes in it reported about themselves.
 
     python -m tools.cluster_truth [FOLDER…] [--capture NAME] [--variant NAME] [--examples]
 
-Takes every capture with a truth beside it: those in pcaps/, those of the folder ``shared`` beside the repository where
-there is one, and those of the folders given, which ``sudo python -m tools.record judged FOLDER`` fills. Each is read
-whole and in variants: messages left out (always the same ones), begun late, one node's traffic only. A row for each,
-and below the table how often what differed for which reason. Liveness: samples of live and dead lists that are equal.
-Ends with 1 where a key-value shown as certain is false, or the engine sees a contradiction.
+This checks every capture in pcaps/ and in the given folders that has a truth file next to it. To record more of them,
+run ``sudo python -m tools.record judged FOLDER``. Each capture is read in full, and then in several variants: with some
+messages missing (always the same ones), starting late, and with only one node's traffic.
+
+The first table has a row per capture and variant. Its liveness column counts the samples in which the engine has the
+same live and dead peers as the node. The second table counts the differences by their reason. The exit code is 1 if a
+key-value that the engine marks as certain is false, or if the engine reports a contradiction.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Hostile messages, made from real ones: a seeded generator, and a command that runs many of them.
+"""Checks the fast codec and the Scapy layers against real messages that have been damaged at random.
 
     python -m tools.mutations --count 1000000 --seed 1
 
-Each input goes through decode, findings and the Scapy layers. Nothing but a DecodeError may be raised, nothing may take
-a second or 200 MB, and wherever decode gives values the layers must show the same ones.
+Each input goes through ``decode``, ``findings`` and the layers. The check fails if any of them raises something other
+than a DecodeError, or if the layers disagree with ``decode``. It also fails if one input takes ten seconds of CPU time,
+or if memory use grows by 200 MB over the whole run.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 """Compares the fields that Scapy reads from a message with those that a generated dissector shows, offsets included.
 
 Scapy doesn't record where a field was. So we give it bytes that remember their offset when they are sliced
-(``Placed``), and temporarily wrap every ``getfield`` method to note what it consumed (``watched``).
+(``BytesWithOffset``), and temporarily wrap every ``getfield`` method to note what it consumed (``recording_readings``).
 """
 
 from __future__ import annotations
@@ -25,30 +25,30 @@ from scapy_chitchat.wireshark.translator.names import plain
 # --- what Scapy reads ---
 
 
-class Placed(bytes):
+class BytesWithOffset(bytes):
     """A part of a message that knows its offset in that message."""
 
     offset = 0
 
     @classmethod
-    def at(cls, offset: int, data: bytes) -> Placed:
-        placed = cls(data)
-        placed.offset = offset
-        return placed
+    def at(cls, offset: int, data: bytes) -> BytesWithOffset:
+        part = cls(data)
+        part.offset = offset
+        return part
 
     def __getitem__(self, index: Any) -> Any:
         if not isinstance(index, slice):
             return super().__getitem__(index)
         start = 0 if index.step else range(len(self))[index].start
-        return Placed.at(self.offset + start, super().__getitem__(index))
+        return BytesWithOffset.at(self.offset + start, super().__getitem__(index))
 
-    def __add__(self, other: Any) -> Placed:
-        return Placed.at(self.offset if self else getattr(other, "offset", 0), super().__add__(other))
+    def __add__(self, other: Any) -> BytesWithOffset:
+        return BytesWithOffset.at(self.offset if self else getattr(other, "offset", 0), super().__add__(other))
 
-    def __radd__(self, other: Any) -> Placed:  # Scapy puts the unread part of a list back in front of the rest
-        return Placed.at(self.offset - len(other), bytes.__add__(other, self))
+    def __radd__(self, other: Any) -> BytesWithOffset:  # Scapy puts the unread part of a list back in front of the rest
+        return BytesWithOffset.at(self.offset - len(other), bytes.__add__(other, self))
 
-    def __bytes__(self) -> Placed:  # so that bytes() doesn't lose the offset
+    def __bytes__(self) -> BytesWithOffset:  # so that bytes() doesn't lose the offset
         return self
 
 
@@ -75,8 +75,8 @@ def _subclasses(cls: type) -> Iterator[type]:
 
 
 @contextmanager
-def watched() -> Iterator[list[Reading]]:
-    """Collect a reading for every field that Scapy reads from ``Placed`` bytes inside the ``with`` block."""
+def recording_readings() -> Iterator[list[Reading]]:
+    """Collect a reading for every field that Scapy reads from ``BytesWithOffset`` bytes inside the ``with`` block."""
     readings: list[Reading] = []
     open_fields: list[Any] = []  # those whose getfield is running, outermost first
     original_dissect = Packet.dissect
@@ -105,7 +105,7 @@ def watched() -> Iterator[list[Reading]]:
             original_dissect(self, s)
         except BaseException:
             del readings[reading_count:], open_fields[depth:]
-            if isinstance(s, Placed):
+            if isinstance(s, BytesWithOffset):
                 readings.append(Reading(type(self).__name__, GIVEN_UP, s.offset, s.offset + len(s), None))
             raise
 
@@ -121,7 +121,7 @@ def _readings(field: Any, layer: str, name: str, before: Any, after: Any, value:
     """Yield what one call of ``getfield`` read. In the middle of a byte, Scapy passes (bytes, bit offset) pairs."""
     data, bit = before if isinstance(before, tuple) else (before, 0)
     rest, _ = after if isinstance(after, tuple) else (after, 0)
-    if not isinstance(data, Placed):
+    if not isinstance(data, BytesWithOffset):
         return
     if isinstance(field, _BitField):
         yield Reading(layer, name, data.offset, data.offset + (bit + field.size + 7) // 8, value, is_bits=True)
@@ -136,9 +136,9 @@ def _readings(field: Any, layer: str, name: str, before: Any, after: Any, value:
 
 def scapy_fields(layer: type[Packet], data: bytes) -> list[Reading] | None:
     """Return the fields that Scapy reads from a message, or None if it raises an exception."""
-    with watched() as readings:
+    with recording_readings() as readings:
         try:
-            layer(Placed(data))
+            layer(BytesWithOffset(data))
         except Exception:
             return None
     return [reading for reading in readings if reading.layer not in ("Raw", "Padding")]

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""How the dissector links requests and responses when frames are missing, judged by the whole capture."""
+"""Scores how well the dissector links responses to requests when frames are missing from a capture.
+
+The links that it finds in the complete capture are taken to be the true ones.
+"""
 
 from __future__ import annotations
 
@@ -14,48 +17,66 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.wireshark.shared_constants import LIMITS
 from tests.support.tsharks import Tshark
 
+Links = dict[int, int]
+"""Maps the frame number of each response to that of its request."""
 
-def response_links(tshark: Tshark, capture: Path, options: Sequence[str] = ("-2",)) -> dict[int, int]:
-    """Return the frame of each response's request."""
+
+def response_links(tshark: Tshark, capture: Path, options: Sequence[str] = ("-2",)) -> Links:
+    """Return the links that tshark finds in a capture."""
     fields = ("-T", "fields", "-e", "frame.number", "-e", "chitchat.response_to")
     rows = (line.split("\t") for line in tshark.run(capture, *options, *fields).splitlines())
-    return {int(frame): int(request) for frame, request in rows if request}
+    return {int(response): int(request) for response, request in rows if request}
 
 
-def drop_tenth_of_frames(capture: Path, path: Path, seed: int) -> list[int]:
-    """Write a pcap file without a random tenth of its frames. Return 0, and the numbers that the others had."""
-    kept, draw = [0], random.Random(seed)
+def drop_tenth_of_frames(capture: Path, destination: Path, seed: int) -> list[int]:
+    """Copy a pcap file without a random tenth of its frames.
+
+    Return the original number of each remaining frame, indexed by its new number. Item 0 is unused.
+    """
+    original_numbers = [0]
+    rng = random.Random(seed)
     reader = RawPcapReader(str(capture))
-    with reader, RawPcapWriter(str(path), linktype=reader.linktype, nano=reader.nano) as writer:
+    with reader, RawPcapWriter(str(destination), linktype=reader.linktype, nano=reader.nano) as writer:
         writer.write_header(None)
-        for number, (data, at) in enumerate(reader, 1):
-            if draw.random() >= 0.1:
-                kept.append(number)
-                writer.write_packet(data, sec=at.sec, usec=at.usec, wirelen=at.wirelen)
-    return kept
+        for number, (data, header) in enumerate(reader, 1):
+            if rng.random() >= 0.1:
+                original_numbers.append(number)
+                writer.write_packet(data, sec=header.sec, usec=header.usec, wirelen=header.wirelen)
+    return original_numbers
 
 
 def first_duplicates(capture: Path) -> dict[int, int]:
-    """Return for each frame the first with the same addresses and bytes, if that is so close that it may be a copy."""
-    found, firsts = {}, {}
+    """Map each frame number to that of the frame which it may be a copy of, or else to itself.
+
+    A copy has the same addresses and bytes as its original, and follows it closely.
+    """
+    original_frames = {}
+    originals = {}
     for message in read_messages(capture):
-        sent = message.datagram
-        key = sent.source, sent.source_port, sent.destination, sent.destination_port, message.data
-        if key not in firsts or message.time - firsts[key].time > LIMITS["COPIED_WITHIN"]:
-            firsts[key] = message
-        found[message.frame] = firsts[key].frame
-    return found
+        key = message.source, message.destination, message.data
+        if key not in originals or message.time - originals[key].time > LIMITS["COPIED_WITHIN"]:
+            originals[key] = message
+        original_frames[message.frame] = originals[key].frame
+    return original_frames
 
 
 def score_links(
-    whole: dict[int, int], found: dict[int, int], kept: Sequence[int], alike: dict[int, int]
+    true_links: Links, lossy_links: Links, original_numbers: Sequence[int], duplicates: dict[int, int]
 ) -> Counter[str]:
-    """Count the links ``found`` in what was ``kept``, the wrong ones, and the pairs of the ``whole`` that are left.
+    """Compare the links in a lossy capture with the true ones.
 
-    A link is not wrong if it only mistakes a frame for one that is ``alike``.
+    ``original_numbers`` comes from ``drop_tenth_of_frames``, and ``duplicates`` from ``first_duplicates``. The result
+    counts the "links" that were found, those that are "right" and "wrong", and the true links that are still "possible"
+    because both of their frames remain. A link that only mistakes a frame for its duplicate is neither right nor wrong.
     """
-    pairs, left = {(kept[frame], kept[request]) for frame, request in found.items()}, set(kept)
-    possible = {pair for pair in whole.items() if left.issuperset(pair)}
-    true = {(alike.get(frame), alike.get(request)) for frame, request in whole.items()}
-    wrong = [frame for frame, request in pairs - possible if (alike.get(frame), alike.get(request)) not in true]
+
+    def without_duplicates(pair: tuple[int, int]) -> tuple[int | None, int | None]:
+        response, request = pair
+        return duplicates.get(response), duplicates.get(request)
+
+    remaining_frames = set(original_numbers)
+    pairs = {(original_numbers[response], original_numbers[request]) for response, request in lossy_links.items()}
+    possible = {pair for pair in true_links.items() if remaining_frames.issuperset(pair)}
+    acceptable = set(map(without_duplicates, true_links.items()))
+    wrong = [pair for pair in pairs - possible if without_duplicates(pair) not in acceptable]
     return Counter(links=len(pairs), wrong=len(wrong), right=len(pairs & possible), possible=len(possible))
