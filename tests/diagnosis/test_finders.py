@@ -12,7 +12,7 @@ from tests.support.histories import lifetime
 
 
 @pytest.mark.parametrize(("changes_per_second", "blamed"), [(99, []), (100, [["busy"]])])
-def test_behind_reports_a_node_with_100_key_changes_per_second(changes_per_second, blamed):
+def test_behind_finder_blames_a_node_once_it_changes_100_keys_per_second(changes_per_second, blamed):
     facts = cluster_facts(changes={"busy": changes_per_second, "quiet": 1})
     assert [episode.nodes for episode in behind(facts)] == blamed
 

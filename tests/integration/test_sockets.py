@@ -120,7 +120,7 @@ def test_receive_only_loopback_socket_is_made_to_skip_outgoing_packets():
         pytest.param(ETHERNET_HARDWARE, None, id="Ethernet"),
     ],
 )
-def test_other_sockets_keep_their_outs_attribute(hardware, outs):
+def test_session_leaves_outs_unchanged_on_ethernet_and_sending_loopback_sockets(hardware, outs):
     sock = MockSocket(frame_with(), hardware=hardware)
     sock.outs = outs
     list(ChitchatSession().recv(sock))

@@ -109,7 +109,7 @@ def test_export_force_removes_partitions_that_it_has_emptied(run_in_folder):
     assert not partition.parent.exists()
 
 
-def test_distributed_export_deletes_only_its_own_tables(old_partition):
+def test_store_clear_deletes_only_the_exported_tables(old_partition):
     from scapy_chitchat.export.distributed.store import Store
 
     Store("out").clear()

@@ -160,7 +160,7 @@ def test_node_that_resets_on_a_section_above_0_is_identified_as_0_9():
     assert engine.keys(B, A) == {"l": HeldValue("v", version=2, certain=True)}
 
 
-def test_applied_set_max_version_is_predicted_but_identifies_no_version():
+def test_applied_set_max_version_does_not_reveal_the_chitchat_release():
     section = Section(A, from_version=1, set_max_version=4)
     engine = engine_after_b_reads(section, owner=Entry(heartbeat=4, max_version=4))
     engine.syn(B, A, {A: Entry(heartbeat=4, max_version=4), B: Entry(heartbeat=7)})

@@ -42,7 +42,7 @@ def test_with_other_lengths_keeps_the_encoding_valid(value, decode):
 
 
 @pytest.mark.parametrize("value", ["", "ready", "searcher-pool-a", "abcdef1", "a=", "Ready", "===="])
-def test_with_other_lengths_ignores_ordinary_words(value):
+def test_value_that_is_not_hex_or_base64_gets_no_resized_variants(value):
     assert list(with_other_lengths(value)) == []
 
 
