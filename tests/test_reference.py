@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Checks that the generated pages in docs/reference are up to date, and document everything that the program offers.
 
-What it offers is taken from tests/surface/released.json, which is collected by running the commands.
+What it offers is its *surface* (see tests/surface), which is collected by running the commands.
 """
 
 import json
@@ -15,14 +15,12 @@ from scapy_chitchat.metrics.tally import Tally
 from tests.support import ROOT
 from tools import reference
 from tools.reference import exit_codes, json_keys, json_samples, metrics, options
-from tools.surface.released import load
-
-RELEASED = load()
+from tools.surface.collect import current_surface
 
 
-def released_names(prefix):
+def offered_names(prefix):
     """Return the entries of one kind, such as "finding ", without that prefix."""
-    return {entry.removeprefix(prefix) for entry in RELEASED if entry.startswith(prefix)}
+    return {entry.removeprefix(prefix) for entry in current_surface() if entry.startswith(prefix)}
 
 
 def read_page(name):
@@ -60,14 +58,14 @@ def documented_keys(command):
 @pytest.mark.parametrize("command", [*json_keys.COMMANDS, "replay"])
 def test_every_printed_json_key_is_documented(command):
     # These suffixes stand for the items of a list and the values of a map, which aren't documented separately.
-    printed_keys = {key for key in released_names(f"json {command} ") if not key.endswith(("[]", "*"))}
+    printed_keys = {key for key in offered_names(f"json {command} ") if not key.endswith(("[]", "*"))}
     assert printed_keys <= documented_keys(command)
 
 
 @pytest.mark.parametrize("command", ["probe", "follow", "fuzz generate"])
 def test_documented_keys_of_handwritten_json_are_really_printed(command):
     """The keys of the other commands come from their classes, so they can't be out of date."""
-    assert documented_keys(command) <= released_names(f"json {command} ")
+    assert documented_keys(command) <= offered_names(f"json {command} ")
 
 
 def test_recorded_probe_sample_has_the_current_keys():
@@ -111,12 +109,12 @@ def test_shared_option_is_only_listed_once():
 
 @pytest.mark.parametrize(("prefix", "page"), [("finding ", "findings.md"), ("event ", "json.md")])
 def test_every_finding_code_and_event_kind_is_documented(prefix, page):
-    assert released_names(prefix)
-    assert released_names(prefix) <= first_column(read_page(page))
+    assert offered_names(prefix)
+    assert offered_names(prefix) <= first_column(read_page(page))
 
 
 def test_every_dissector_field_and_preference_is_documented():
-    names = released_names("wireshark chitchat.") | released_names("wireshark preference ")
+    names = offered_names("wireshark chitchat.") | offered_names("wireshark preference ")
     documented = {
         cell for cell in first_column(read_page("wireshark-fields.md")) if re.fullmatch(r"chitchat\.\S+", cell)
     }
@@ -125,7 +123,7 @@ def test_every_dissector_field_and_preference_is_documented():
 
 def test_every_exit_code_is_documented():
     documented = {str(code) for codes in (exit_codes.COMMON, *exit_codes.OWN.values()) for code in codes}
-    assert documented == {code for entry, code in RELEASED.items() if entry.startswith("exit code ")}
+    assert documented == {code for entry, code in current_surface().items() if entry.startswith("exit code ")}
 
 
 def test_every_reason_label_of_the_metrics_is_documented():

@@ -219,7 +219,7 @@ def test_new_version_can_be_applied_by_the_tools_regenerated_and_linted(tmp_path
     project = PatchedProject(tmp_path, recipe="", also_copy=["docs", "dashboards", "lua"])
 
     assert project.python("-m", "tools.recipe", "version").count(" changed\n") == 3
-    project.python("-m", "tools.regenerate", "codec", "lua", "names", "json.md", "wireshark-fields.md")
+    project.python("-m", "tools.regenerate", "codec", "lua", "json.md", "wireshark-fields.md")
 
     assert "chitchat.sender_load" in (tmp_path / "docs/reference/wireshark-fields.md").read_text("utf-8")
     packages = ("scapy_chitchat/wire", "scapy_chitchat/records")

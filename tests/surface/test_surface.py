@@ -10,10 +10,11 @@ import pkgutil
 import pytest
 
 import scapy_chitchat
-from tools.surface.collect import promised, surface
+from tools.freeze import freeze
+from tools.surface.collect import current_surface, promised
 from tools.surface.declared import NAMES
 from tools.surface.python_names import imported_by_pages, python_names
-from tools.surface.released import broken, load
+from tools.surface.released import add, broken, load
 
 
 @pytest.fixture(scope="module")
@@ -22,20 +23,47 @@ def released():
 
 
 @pytest.fixture(scope="module")
-def current(released):
-    return surface(released)
+def current():
+    return current_surface()
 
 
 def test_every_released_name_still_exists_unchanged(released, current):
     assert list(broken(released, current)) == []
 
 
-def test_every_name_in_all_or_imported_by_the_manual_is_declared(released):
+def test_every_name_in_all_or_imported_by_the_manual_is_declared():
     declared_objects = [name.thing for name in NAMES]
     public_names = {f"scapy_chitchat.{name}" for name in scapy_chitchat.__all__} | imported_by_pages()
     advice = "add these to tools/surface/declared.py, and run python -m tools.regenerate"
     assert {name for name in public_names if pkgutil.resolve_name(name) not in declared_objects} == set(), advice
-    assert {name for name in public_names if f"python {name}" not in released} == set(), advice
+    declared_entries = {name.entry for name in NAMES}
+    assert {name for name in public_names if f"python {name}" not in declared_entries | load().keys()} == set(), advice
+
+
+# --- freezing ---
+
+
+@pytest.fixture
+def frozen_after(tmp_path, monkeypatch):
+    """A function that runs tools.freeze with these released and current entries. It returns the exit code and file."""
+    monkeypatch.setattr("tools.surface.released.FILE", tmp_path / "released.json")
+
+    def run(released, current):
+        add({}, released)
+        monkeypatch.setattr("tools.freeze.surface", lambda _released: current)
+        return freeze(), load()
+
+    return run
+
+
+def test_freeze_adds_a_new_option_and_keeps_the_released_ones(frozen_after):
+    current = {"command read -a": "flag", "command read -b": "flag"}
+    assert frozen_after({"command read -a": "flag"}, current) == (0, current)
+
+
+def test_freeze_exits_1_and_writes_nothing_if_a_released_option_is_gone(frozen_after):
+    released = {"command read -a": "flag"}
+    assert frozen_after(released, {"command read -b": "flag"}) == (1, released)
 
 
 # --- what the surface contains ---

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping
+from functools import cache
 from itertools import chain
 from typing import Any, get_args
 
@@ -19,6 +20,7 @@ from scapy_chitchat.records.checks import CODES
 from tests.support import ROOT
 from tools.surface.commands import exit_codes, json_keys
 from tools.surface.python_names import declared_names, default, python_names
+from tools.surface.released import load
 
 
 def surface(released: Collection[str] = ()) -> dict[str, str]:
@@ -42,6 +44,12 @@ def surface(released: Collection[str] = ()) -> dict[str, str]:
     read |= {entry.removeprefix("column ") for entry in released if entry.startswith("column ")}
     found.update((f"column {name}", "") for name in read if _is_column(name))
     return found
+
+
+@cache
+def current_surface() -> dict[str, str]:
+    """Return the surface of the working tree. Collecting it takes several seconds, so the tests share the result."""
+    return surface(load())
 
 
 def promised(now: Mapping[str, str]) -> dict[str, str]:

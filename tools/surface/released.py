@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The released surface, and what has become of it.
+"""Reads and extends the list of what has been released, and finds the entries that the working tree breaks.
 
-``released.json`` has an entry for each thing that users can write down. It starts with commit fddbe97, and entries are
-only added. To break with one on purpose, delete its line by hand and say why in the commit.
+``released.json`` has an entry for each option, key, field and Python name that users can rely on. ``tools.freeze`` adds
+the new ones at each release. To break one on purpose, delete its line by hand, which calls for a new major version.
 """
 
 from __future__ import annotations
 
 import json
 import re
-import subprocess
 from collections.abc import Iterator, Mapping
 
 from tests.support import ROOT
@@ -24,18 +23,6 @@ def load() -> dict[str, str]:
     """The released entries, each with what is to stay the same."""
     entries: dict[str, str] = json.loads(FILE.read_text("utf-8"))
     return entries
-
-
-def committed() -> dict[str, str]:
-    """The released entries without those that were added since the last commit, which may still be renamed."""
-    try:
-        before = subprocess.check_output(
-            ["git", "show", f"HEAD:./{FILE.name}"], cwd=FILE.parent, stderr=subprocess.PIPE
-        )
-    except (OSError, subprocess.CalledProcessError):
-        return load()
-    names = json.loads(before)
-    return {name: value for name, value in load().items() if name in names}
 
 
 def add(released: Mapping[str, str], now: Mapping[str, str]) -> None:
