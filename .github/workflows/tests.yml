@@ -1,32 +1,60 @@
-# Lint, types and the README's tests on the three systems. .ci/run does much more, but only on Debian.
+# The checks for each push and pull request. On Linux they are the stages of .ci/run, which you can also run yourself.
 name: Tests
 
-on: [push, pull_request]
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+  workflow_call: # release.yml runs these checks on a tag
 
 permissions:
   contents: read
 
+defaults:
+  run:
+    shell: bash
+
 jobs:
-  tests:
+  linux:
+    name: ${{ matrix.stage }}
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-latest, macos-latest, windows-latest]
-        python: ["3.12"]
         include:
-          - { os: ubuntu-latest, python: "3.x" } # the newest release
+          - { stage: lint, image: "python:3.11-bookworm" }
+          - { stage: package, image: "python:3.11-bookworm" }
+          - { stage: oldest, image: "python:3.10-bookworm" }
+          - { stage: quick, image: "rust:1-bookworm" }
+          - { stage: long, image: "rust:1-bookworm" }
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: ${{ matrix.image }}
+      # The tests make network namespaces, and --init reaps the nodes that they kill.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v7
+      - if: startsWith(matrix.image, 'rust')
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv npm
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run ${{ matrix.stage }}
+
+  other-systems:
+    name: ${{ matrix.os }}, Python ${{ matrix.python }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: macos-latest, python: "3.12" }
+          - { os: windows-latest, python: "3.12" }
+          - { os: ubuntu-latest, python: "3.x" } # the newest Python, and a user who isn't root
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
-    defaults:
-      run:
-        shell: bash
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
           python-version: ${{ matrix.python }}
-      - run: python -m pip install -q -e '.[dev]'
-      - run: ruff check . && ruff format --check .
-      - run: mypy
+      - run: python -m pip install -q -e '.[test]'
       # With CI set, the tests would fail instead of skipping what needs Wireshark, root or a real node.
-      - run: env -u CI python -m pytest -n auto --dist worksteal
+      - run: env -u CI python -m pytest -n auto

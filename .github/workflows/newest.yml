@@ -1,0 +1,24 @@
+# Finds out whether a new release of Scapy, chitchat or another dependency has broken us, before a user does.
+name: Newest dependencies
+
+on:
+  schedule:
+    - cron: "17 5 * * 1" # Mondays
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  newest:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      image: rust:1-bookworm
+      # The tests make network namespaces, and --init reaps the nodes that they kill.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v7
+      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run newest
