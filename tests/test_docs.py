@@ -43,7 +43,7 @@ def anchors_of(page):
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@for_each_page(ALL_PAGES)
+@for_each_page([*ALL_PAGES, ROOT / "CHANGELOG.md"])
 def test_relative_links_and_anchors_exist(page):
     prose = re.sub(r"```.*?```", "", page.read_text("utf-8"), flags=re.DOTALL)
     relative_links = [link for link in re.findall(r"\]\(([^)\s]+)\)", prose) if "://" not in link]

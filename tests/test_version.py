@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The package, the command, both dissectors and the changelog agree on the version."""
+
+import re
+
+from scapy_chitchat import __version__
+from scapy_chitchat.wireshark import dissector
+from tests.support import ROOT
+from tests.support.commands import output_of
+
+
+def released_versions():
+    """Return the versions that have an entry in the changelog, from top to bottom."""
+    headings = re.findall(r"(?m)^## (.+)$", (ROOT / "CHANGELOG.md").read_text("utf-8"))
+    return headings[1:] if headings[0] == "Unreleased" else headings
+
+
+def test_newest_changelog_entry_is_the_current_version():
+    assert released_versions()[0] == __version__
+
+
+def test_changelog_lists_semantic_versions_newest_first():
+    versions = [tuple(map(int, version.split("."))) for version in released_versions()]
+    assert {len(version) for version in versions} == {3}
+    assert versions == sorted(set(versions), reverse=True)
+
+
+def test_version_option_prints_the_current_version():
+    assert output_of("--version").split() == ["scapy-chitchat", __version__]
+
+
+def test_committed_lua_dissector_has_the_current_version():
+    source = (ROOT / "lua" / "chitchat.lua").read_text("utf-8")
+    assert re.findall(r'(?m)^  VERSION = "(.*)",$', source) == [__version__], "run python -m tools.regenerate"
+
+
+def test_c_dissector_has_the_current_version():
+    assert re.findall(r'#define PROGRAM_VERSION "(.*)"', dissector.c()) == [__version__]
