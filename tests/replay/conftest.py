@@ -13,9 +13,15 @@ from tests.support.replaying import FreshNode, mock_node, write_captured, write_
 
 
 @pytest.fixture(params=["0.10", "0.13"])
-def node(peer, private_network, request):
+def node_release(request):
+    """The chitchat release that ``node`` runs. To choose it, parametrize a test with this name."""
+    return request.param
+
+
+@pytest.fixture
+def node(peer, private_network, node_release):
     """A real node. It gossips with the members that a replay tells it about, so it needs a private network."""
-    node = FreshNode(peer, request.param)
+    node = FreshNode(peer, node_release)
     yield node
     node.close()
 

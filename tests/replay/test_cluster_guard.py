@@ -114,14 +114,13 @@ def test_node_that_stops_answering_fails_the_replay(short_capture, types):
 
 
 @pytest.mark.parametrize(
-    ("node", "options"),
+    ("node_release", "options"),
     [
         pytest.param("0.10", [], id="whole capture"),
         pytest.param("0.13", ["--cluster-id", "typo"], id="wrong cluster ID"),
         pytest.param("0.13", ["--type", "SynAck,Ack"], id="no Syns"),
         pytest.param("0.10", ["--since", "+1"], id="late start"),
     ],
-    indirect=["node"],
 )
 def test_real_node_stores_nothing_from_another_cluster(node, options):
     result = run("replay", "--to", node.address, "--asap", *options, THREE_NODES_PCAP)

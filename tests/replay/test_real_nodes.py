@@ -27,7 +27,7 @@ from tests.support.waiting import wait_until_equal
 
 pytestmark = pytest.mark.usefixtures("peer", "private_network")
 
-newest_release_only = pytest.mark.parametrize("node", ["0.13"], indirect=True)
+newest_release_only = pytest.mark.parametrize("node_release", ["0.13"])
 
 
 def replay_to(node, capture, **options):
@@ -46,7 +46,7 @@ def late_capture(tmp_path_factory):
 
 
 @pytest.mark.parametrize(
-    ("node", "name"),
+    ("node_release", "name"),
     [
         ("0.10", "v0-three-nodes.pcap"),
         ("0.10", "v1-five-nodes.pcap"),
@@ -54,7 +54,6 @@ def late_capture(tmp_path_factory):
         pytest.param("0.10", "v0-large-fragmented.pcap.gz", marks=pytest.mark.long),
         pytest.param("0.13", "v0-large-fragmented.pcap.gz", marks=pytest.mark.long),
     ],
-    indirect=["node"],
 )
 def test_fresh_node_stores_all_keys_of_a_capture(node, name):
     protocol = 0 if node.version == "0.10" else None
@@ -74,14 +73,13 @@ def test_node_stores_renamed_members_under_their_new_names(node, short_capture):
 
 
 @pytest.mark.parametrize(
-    ("node", "name"),
+    ("node_release", "name"),
     [
         ("0.10", "v0-gc-resets.pcap.gz"),
         ("0.13", "v0-gc-resets.pcap.gz"),
         ("0.10", "v0-bad-cluster.pcap"),
         ("0.13", "v0-v1-mixed-fragmented.pcap.gz"),
     ],
-    indirect=["node"],
 )
 def test_unedited_capture_is_verified_without_warnings(node, name):
     result = replay_to(node, PCAPS / name, to_loopback=True)
@@ -140,7 +138,7 @@ def test_replay_verify_lists_the_keys_that_the_node_is_missing(node, late_captur
 
 
 @pytest.mark.parametrize(
-    ("node", "options"), [("0.10", []), ("0.13", ["--allow-remote"])], ids=["guarded", "unguarded"], indirect=["node"]
+    ("node_release", "options"), [("0.10", []), ("0.13", ["--allow-remote"])], ids=["guarded", "unguarded"]
 )
 def test_ignored_deltas_are_reported_until_the_node_has_their_versions(node, options, tmp_path):
     capture = write_messages(tmp_path, [member_syn(max_version=6), ack_with_keys(6, after=5)])
@@ -194,10 +192,9 @@ def test_real_node_gets_late_keys_from_a_pipe_only_for_a_renamed_member(
 
 
 @pytest.mark.parametrize(
-    ("node", "expected_warnings"),
+    ("node_release", "expected_warnings"),
     [("0.10", ["a (127.0.0.9:7280, 1) has heartbeat 5, but 9 was sent"]), ("0.13", [])],
     ids=["0.10", "0.13"],
-    indirect=["node"],
 )
 def test_v1_heartbeat_that_an_old_node_ignores_causes_a_warning(node, tmp_path, expected_warnings):
     v0_syn, v1_syn = member_syn(heartbeat=5), structs.replace(member_syn(heartbeat=9), version=1)
