@@ -64,7 +64,7 @@ def analyze_captures(
     you captured on several hosts, pass all the captures in one call. ``until``: a string in the format of ``--until``
     (such as "+30"), a datetime, or nanoseconds since 1970 (such as an event's time). You get the states at that time,
     and the problems that had started by then. Later messages are still used to find out when those problems ended.
-    ``cluster_id``: only analyse this cluster. ``settings``: node settings that can't be seen in the messages.
+    ``cluster_id``: only analyze this cluster. ``settings``: node settings that can't be seen in the messages.
     ``ports``, ``unwrap``, ``skip_bytes``: see ``read_messages``.
 
     Raises TypeError or ValueError for an invalid argument, and CaptureError if a capture can't be opened.

@@ -16,8 +16,11 @@ class Counters:
     """Counts of what was read from captures, and of what was lost or skipped."""
 
     frames: int = 0
+    """Frames that were read, whatever their protocol."""
     bytes: int = 0
+    """The total captured size of those frames."""
     fragments: int = 0
+    """IP fragments that were collected for reassembly."""
     reassembled: int = 0
     """Datagrams that were reassembled from fragments."""
     incomplete: int = 0
@@ -25,6 +28,7 @@ class Counters:
     first_only: int = 0
     """Datagrams with only their first fragment captured, as happens with a port filter. Included in ``incomplete``."""
     datagrams: int = 0
+    """UDP datagrams that were found, chitchat or not. Excludes ``duplicates``."""
     duplicates: int = 0
     """Duplicate messages that were skipped."""
     other: int = 0
@@ -44,7 +48,7 @@ class Counters:
     unreadable_links: set[int] = field(default_factory=set)
     """The unsupported link types that were seen."""
     tunnels: int = 0
-    """Tunnelled packets, including those that couldn't be decapsulated."""
+    """Tunneled packets, including those that couldn't be decapsulated."""
     unknown_inside: dict[str, int] = field(default_factory=dict)
     """The number of packets that couldn't be decapsulated, for each kind of tunnel."""
     too_deep: int = 0

@@ -47,20 +47,26 @@ class Datagram(NamedTuple):
     frame: int
     """The number of the frame that completed the datagram."""
     time: int
-    """The capture time since 1970, in units of 10 to the power of ``-decimals`` seconds."""
+    """The capture time since 1970, in units of ``10**-decimals`` seconds."""
     decimals: int
+    """The precision of ``time``: 6 for microseconds, or 9 for nanoseconds."""
     source: str
+    """The sender's IP address."""
     source_port: int
+    """The sender's UDP port."""
     destination: str
+    """The receiver's IP address."""
     destination_port: int
+    """The receiver's UDP port."""
     data: bytes
+    """The UDP payload, or as much of it as was captured."""
     # A truncated IPv6 jumbogram also has 0 here, because its headers don't state its size.
     cut: int
     """The number of bytes truncated from the end of the data: 0 if none were, or True if the number is unknown."""
     tunnel: tuple[str, ...] = ()
     """The tunnels around the datagram, outermost first, such as "vxlan 5001 10.0.0.1 > 10.0.0.2"."""
     frames: tuple[Frame, ...] = ()
-    """The frames that carried the datagram, ordered by fragment offset. Empty unless the reader keeps frames."""
+    """The frames that carried the datagram, ordered by fragment offset. ``read_messages`` leaves this empty."""
     capture: int = 0
     """The index of the capture that the datagram came from, when several are read together."""
     interface: int = 0

@@ -109,8 +109,8 @@ class CaptureWriter:
     ``path``: a file name, an open file (which is left open), or ``-`` for standard output. With ``-``, anything that
     you print afterwards goes to standard error. ``linktype``: the link type of the packets.
 
-    An existing file isn't replaced until you write the first packet or call ``begin``. A failed write raises
-    WriteError, or BrokenPipeError if the other end of a pipe has been closed.
+    An existing file isn't replaced until you write the first packet or call ``begin``. A failed write raises OSError,
+    or BrokenPipeError if the other end of a pipe has been closed.
     """
 
     def __init__(self, path: FilePath | BinaryIO, linktype: int = RAW_IP) -> None:
@@ -270,8 +270,8 @@ class CaptureWriter:
     def datagram(self, ends: Endpoints | tuple[str, str], data: bytes, nanoseconds: int, comment: str = "") -> None:
         """Write a datagram as an IP packet.
 
-        ``ends``: the sender and receiver, as an ``Endpoints`` or a pair of IP:PORT strings. ``nanoseconds``: the
-        packet's timestamp, in nanoseconds since 1970.
+        ``ends``: the sender and receiver, as an ``Endpoints`` or a pair of IP:PORT strings. ``data``: the UDP payload.
+        ``nanoseconds``: the packet's timestamp. ``comment``: a packet comment, which Wireshark displays.
         """
         if len(ends) == 2:
             ends = Endpoints(*split_target(ends[0], UDP_PORTS[0]), *split_target(ends[1], UDP_PORTS[0]))

@@ -81,7 +81,7 @@ class Diagnosis(ProblemsInFigures):
     """
 
     def __init__(self, cluster: Cluster, capture: str = "FILE") -> None:
-        """``cluster`` is the ``Cluster`` to diagnose. ``capture`` is the file name to use in suggested commands."""
+        """``capture``: the file name to use in suggested commands."""
         self._cluster = cluster
         self._capture = capture
         self._events: defaultdict[str | None, KeptEvents] = defaultdict(KeptEvents)

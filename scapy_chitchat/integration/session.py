@@ -82,7 +82,7 @@ def _register_links() -> None:
 class ChitchatSession(DefaultSession):
     """A session for Scapy's ``sniff()`` that reassembles IP fragments and returns one packet per chitchat message.
 
-    It finds messages on any UDP port, even inside tunnels, and drops all other packets. A tunnelled message is returned
+    It finds messages on any UDP port, even inside tunnels, and drops all other packets. A tunneled message is returned
     from its inner IP header onwards, with the tunnels listed in the packet's ``comments``.
 
     ``ports``: only read datagrams to or from these UDP ports. ``skip_bytes``: the number of bytes to skip before each

@@ -54,8 +54,8 @@ _REQUEST_TYPES = (MessageType.Syn.name, MessageType.SynAck.name)
 def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_node: bool = False) -> list[Family]:
     """Return all metrics as of ``now``, in nanoseconds since 1970. Set ``per_node`` to add per-node metrics.
 
-    ``tally`` holds the message and event counts, and ``counters`` holds the counts of frames and datagrams that could
-    not be read. ``dropped`` is the number of frames that the kernel dropped.
+    ``tally``: the ``metrics.tally.Tally`` that has seen the messages. ``counters``: the counts from reading them.
+    ``dropped``: the number of frames that the kernel dropped.
     """
     label_of = tally.labels.of
     clusters = [(label_of(cluster.cluster_id), cluster) for cluster in tally.cluster.figures(now)]

@@ -19,9 +19,13 @@ class Endpoints(NamedTuple):
     """The sender and receiver of a datagram. Both addresses must use the same IP version."""
 
     source: str
+    """The sender's IP address."""
     source_port: int
+    """The sender's UDP port."""
     destination: str
+    """The receiver's IP address."""
     destination_port: int
+    """The receiver's UDP port."""
 
 
 def checksum(data: bytes) -> int:

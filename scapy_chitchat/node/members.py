@@ -40,16 +40,20 @@ FORMAT = Format("scapy-chitchat.cluster", 1)
 
 
 class KeyValue(msgspec.Struct):
-    """One of a member's keys, with its value, version and status. Leave the version at 0 to use the next free one."""
+    """One of a member's keys."""
 
     key: str
+    """The key's name."""
     value: str
+    """The key's value."""
     version: int = 0
+    """The version of the key's last change. If you leave it at 0, ``Member`` assigns the next one."""
     status: str = "Set"
+    """Set, Delete or DeleteAfterTtl."""
 
 
 class Member(msgspec.Struct, MemberIdentity):
-    """A cluster member and its keys. If ``max_version`` is lower than its newest key's version, it is raised to match.
+    """A cluster member and its keys.
 
     Raises ValueError if a value cannot be encoded in a message, or if two keys have the same version.
     """
@@ -58,9 +62,13 @@ class Member(msgspec.Struct, MemberIdentity):
     gossip_advertise_addr: str
     generation_id: int = 1
     heartbeat: int = 1
+    """A counter that keeps increasing while the member is alive."""
     last_gc_version: int = 0
+    """The member's deleted keys up to this version have been garbage-collected."""
     max_version: int = 0
+    """The version of the member's latest change. It is raised to match the newest key if necessary."""
     key_values: list[KeyValue] | dict[str, str] = msgspec.field(default_factory=list)
+    """The member's keys. If you pass a dict of names and values, it is converted to a list."""
 
     def __post_init__(self) -> None:
         if isinstance(self.key_values, dict):
@@ -78,7 +86,7 @@ class Member(msgspec.Struct, MemberIdentity):
 
     @property
     def keys(self) -> list[KeyValue]:
-        """The member's key-values as a list, even if they were given as a dict."""
+        """The same list as ``key_values``."""
         return cast("list[KeyValue]", self.key_values)
 
     @property
@@ -92,14 +100,16 @@ class Member(msgspec.Struct, MemberIdentity):
 
 
 class Membership(msgspec.Struct):
-    """One node's view of a cluster: the cluster ID and the members."""
+    """One node's view of a cluster."""
 
     cluster_id: str
+    """The cluster's name. A Syn with any other name is rejected."""
     members: list[Member] = msgspec.field(default_factory=list)
+    """The nodes in the cluster."""
 
     @classmethod
     def from_json(cls, text: str | bytes) -> Membership:
-        """Parse a cluster from a JSON string.
+        """Parse a cluster from a string in the format that ``probe --json`` prints.
 
         Raises ValueError if the JSON is invalid, giving the position of the error.
         """

@@ -69,6 +69,7 @@ class Answer(AnswerUntold):  # the base class only adds a deprecated attribute
     """What a probed node knows about its cluster, along with statistics about the probe."""
 
     address: str
+    """The IP address and port of the probed node."""
     version: int
     """The protocol version of the first answer."""
     seconds: float
@@ -115,7 +116,7 @@ def probe(
     again after this many seconds, to see which members are alive. With 0, the probe skips this step.
     ``allow_remote``: allow a node on another machine.
 
-    Raises ProbeError if the node doesn't answer as expected, and TargetError if the address is invalid or not allowed.
+    Raises ProbeError if the node doesn't answer as expected, and ValueError if the address is invalid or not allowed.
     """
     check_type("target", target, str, 'a string such as "127.0.0.1:7280"')
     versions = VERSIONS[::-1] if version is None else (ProtocolVersion(version),)

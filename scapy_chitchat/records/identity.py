@@ -10,8 +10,11 @@ class ChitchatId(NamedTuple):
     """A node's identity. It changes on every restart, so other nodes treat a restarted node as a new one."""
 
     node_id: str
+    """The node's name, which stays the same across restarts."""
     generation_id: int
+    """Identifies one run of the node. It's normally higher after each restart."""
     gossip_advertise_addr: str
+    """The IP address and UDP port at which other nodes reach it, such as 10.0.0.1:7280."""
 
 
 class Identified(Protocol):

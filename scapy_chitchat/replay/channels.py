@@ -58,7 +58,7 @@ def _socket_address(address: Address | str) -> Address:
 class ToNode:
     """Sends messages to a node from one socket, and counts its answers in ``tally``.
 
-    ``address``: HOST:PORT, or a tuple. The node can be on any machine.
+    ``address``: HOST:PORT, or a tuple. The node can be on any machine. ``on_answer``: called with each answer.
     ``window``: only send a message when there is room for it in the node's receive buffer. For a node on this machine,
     the kernel reports how full the buffer is. Otherwise, the buffer is assumed to be empty once the node has answered
     every message or has gone quiet for a moment.
@@ -235,7 +235,7 @@ MAX_REMEMBERED = 100_000
 class ToInterface:
     """Injects whole packets into a network interface, fragmenting any that are too large for its MTU.
 
-    On Ethernet, a packet keeps its captured header if it is addressed to a known neighbour of this machine. Otherwise
+    On Ethernet, a packet keeps its captured header if it is addressed to a known neighbor of this machine. Otherwise
     it is broadcast, since the original recipient may not exist here. On the loopback interface, IPv4 packets are sent
     through a raw IP socket, because Linux would otherwise treat them as coming from another machine and drop those
     addressed to 127.0.0.0/8 (see ``route_localnet``).

@@ -8,11 +8,14 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Pace:
-    """How fast to replay: ``speed`` times the original, ``rate`` messages per second, or with no delay (``asap``)."""
+    """How fast to replay."""
 
     speed: float = 1.0
+    """A multiple of the original speed, so 2 is twice as fast."""
     rate: float | None = None
+    """Send this many messages per second, ignoring ``speed`` and the captured times."""
     asap: bool = False
+    """Send without any delay. This overrides the other fields."""
     max_gap: float | None = None
     """Longer pauses in the capture are shortened to this many seconds."""
 

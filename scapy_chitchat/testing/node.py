@@ -123,8 +123,8 @@ class NodeUnderTest:
 
         ``cases``: the result of ``read_finding``, the ``CASE`` from a case.py, a list of cases, or the number of cases
         to generate from ``seed`` and ``strategies``. A case consists of messages (bytes or layers) and pauses (in
-        seconds). ``known``: a list of patterns for findings that shouldn't fail the test (see ``Known``). Use
-        ``["crate"]`` to allow chitchat's own known bugs. ``state``: also check the node's state and resource usage.
+        seconds). ``known``: a pattern or a list of patterns for findings that shouldn't fail the test (see ``Known``).
+        Use ``"crate"`` to allow chitchat's own known bugs. ``state``: also check the node's state and resource usage.
         ``capture``: a capture file whose keys and messages are used to generate cases.
 
         Raises TypeError or ValueError for an invalid argument. You also get a ValueError if there are no cases, if they

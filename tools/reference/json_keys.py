@@ -171,7 +171,7 @@ def state() -> Keys:
             first_seen="When a message first mentioned the node.",
             last_seen="When a message last mentioned the node or came from it.",
             last_spoke="When the node last sent a message, or null if it never did.",
-            rules="""The oldest chitchat release that matches the node's behaviour: `0.9`, `0.10.0`, `0.10.1` or
+            rules="""The oldest chitchat release that matches the node's behavior: `0.9`, `0.10.0`, `0.10.1` or
                 `0.11.2`. Null if nothing that the node did tells the releases apart.""",
         ),
         **described(KeyValueState, "nodes[].key_values.*.", **key_values),

@@ -94,11 +94,11 @@ class Result(msgspec.Struct, frozen=True, gc=False):
     """The base class of the engine's results: each can be written as JSON."""
 
     def as_dict(self) -> dict[str, Json]:
-        """Return the result as the object that ``--json`` prints. Times are decimal numbers of seconds."""
+        """Return the keys and values that ``--json`` prints. Times are in seconds, as Decimals."""
         return cast("dict[str, Json]", _plain(self, getattr(self, "decimals", 0)))
 
     def as_json(self) -> bytes:
-        """Return the result as one line of JSON, as ``--json`` prints it."""
+        """Return the line that ``--json`` prints."""
         return encode_json(self.as_dict())
 
 

@@ -42,21 +42,28 @@ class Rung(msgspec.Struct, gc=False):
     """When a version reached one observer, or why it didn't."""
 
     observer: ChitchatId
+    """The node that should receive the version."""
     time: int | None
     """When the observer received the version, in nanoseconds since 1970, or None if it doesn't have it."""
     why: Why | None = None
-    """Why the observer doesn't have the version, or None if it does."""
+    """Why the observer doesn't have the version (see ``follow`` in docs/reference/json.md), or None if it does."""
 
 
 class Step(Result, frozen=True, kw_only=True, gc=False):
     """One version of a followed key, and when it reached each observer."""
 
     cluster_id: str | None
+    """The cluster's name, or None if it is unknown."""
     subject: ChitchatId
+    """The node that owns the key."""
     key: str
+    """The key's name."""
     value: str
+    """The key's value at this version."""
     version: int
+    """The version of this change."""
     status: str
+    """Set, Delete or DeleteAfterTtl."""
     owner_time: int
     """When the owner first announced this version or a later one."""
     first_time: int

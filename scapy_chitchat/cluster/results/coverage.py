@@ -45,6 +45,7 @@ class Coverage(Result, frozen=True, kw_only=True, gc=False):
     """How much of a cluster's traffic was captured, per node and per pair of nodes."""
 
     cluster_id: str
+    """The cluster's name."""
     nodes: list[str]
     """The node_ids that were alive during the capture."""
     captured: list[str]

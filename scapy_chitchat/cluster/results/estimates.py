@@ -14,16 +14,19 @@ if TYPE_CHECKING:
 
 
 class Estimate(msgspec.Struct, frozen=True, gc=False):
-    """An estimated setting in seconds, and the number of samples that it is based on."""
+    """A node setting, as estimated from the traffic."""
 
     seconds: float
+    """The estimated value."""
     samples: int
+    """The number of measurements that it is based on."""
 
 
 class Estimates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The estimated settings of one cluster, and how well the engine explains its messages."""
 
     cluster_id: str | None
+    """The cluster's name, or None if it is unknown."""
     gossip_interval: Estimate | None
     """The median time between rounds."""
     tombstone_grace: Estimate | None

@@ -33,8 +33,11 @@ class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     """One generation of a node, from its start to its last sign of life."""
 
     node_id: str
+    """The node's name."""
     generation_id: int = 0
+    """Identifies this run of the node."""
     address: str = ""
+    """The gossip address that it advertises."""
     started: int = 0
     """When it started, or first appeared during the capture; 0 if that is unknown."""
     first: int = 0

@@ -86,6 +86,7 @@ class Reach(NamedTuple):
     """The facts that a diagnosis is based on: which nodes are gone, can't reach each other, or are missing changes."""
 
     cluster_id: str = ""
+    """The cluster's name."""
     interval: int = 0
     """The gossip interval in nanoseconds; 0 if it is unknown."""
     share: float | None = None
@@ -95,13 +96,18 @@ class Reach(NamedTuple):
     ended: int = 0
     """The time of the last message."""
     silence: int = 0
-    """How long a node must show no sign of life before it counts as gone."""
+    """How many nanoseconds a node must show no sign of life before it counts as gone."""
     splits: Sequence[Split] = ()
+    """The network partitions: periods in which groups of running nodes didn't hear each other."""
     past: Past = Past()
+    """The cluster's history. ``past.members`` has a ``Lifetime`` for each generation."""
     links: Sequence[Link] = ()
-    """The links for which at least one end's traffic was captured. Empty if no request was lost or answered late."""
+    """The requests between each pair of live nodes, if one end's traffic was captured. Empty if no request was lost or
+    answered late."""
     isolated: Sequence[Isolated] = ()
+    """The live nodes that know few or no other nodes, because their seeds never answer."""
     misaddressed: Sequence[Misaddressed] = ()
+    """The nodes that nobody can reach, because they advertise a different address than they send from."""
     starved: frozenset[str] = frozenset()
     """The nodes that are still missing keys long after other nodes received them. This is only known for nodes that
     send over a link with problems."""
@@ -110,6 +116,7 @@ class Reach(NamedTuple):
     changes: dict[str, int] = {}
     """How many versions per second each active node has written, measured over at least the last ten seconds."""
     living: Sequence[ChitchatId] = ()
+    """The live nodes, meaning those whose heartbeat has increased recently."""
     stuck: dict[str, int] = {}
     """The nodes with a key-value too large to fit in a datagram, and how many versions other nodes are missing."""
     is_near_limit: bool = False

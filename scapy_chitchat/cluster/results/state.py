@@ -39,10 +39,12 @@ dead node seems to keep learning. If it is too low, a node whose digests we rare
 
 
 class KeyValueState(msgspec.Struct, frozen=True, gc=False):
-    """The value of one of a node's keys. Deleted keys are kept until they are garbage-collected."""
+    """One of a node's keys. Deleted keys are kept until they are garbage-collected."""
 
     value: str
+    """The key's value."""
     version: int
+    """The version of the key's last change."""
     status: str
     """``Set``, ``Delete`` or ``DeleteAfterTtl``."""
     since: int | None
@@ -58,8 +60,11 @@ class ReplicaState(msgspec.Struct, frozen=True, gc=False):
     generation_id: int
     gossip_advertise_addr: str
     heartbeat: int
+    """The latest heartbeat that the observer has seen from the node."""
     last_gc_version: int
+    """In this copy, deleted keys up to this version have been garbage-collected."""
     max_version: int
+    """The latest version of the node's keys that the observer has."""
     alive: bool | None
     """Whether the observer last considered the subject alive, or None if that is unknown."""
     phi: float | None
@@ -67,6 +72,7 @@ class ReplicaState(msgspec.Struct, frozen=True, gc=False):
     in_digest: bool
     """Whether the observer still lists the subject in its digests."""
     key_values: dict[str, KeyValueState]
+    """The keys in this copy, by name."""
     unknown_versions: list[tuple[int, int]]
     """Version ranges that the replica may hold but that weren't captured. Each excludes its start and includes its
     end."""
@@ -76,12 +82,13 @@ class ReplicaState(msgspec.Struct, frozen=True, gc=False):
 
 
 class ObserverState(msgspec.Struct, frozen=True, gc=False):
-    """A node that sent messages, along with its copy of each node's state, including its own."""
+    """A node that sent messages, and what it knows."""
 
     node_id: str
     generation_id: int
     gossip_advertise_addr: str
     replicas: list[ReplicaState]
+    """The observer's copy of each node's state, including its own."""
 
 
 class NodeState(msgspec.Struct, frozen=True, gc=False):
@@ -93,12 +100,17 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
     run: Literal["current", "earlier"]
     """Whether this is the node's current generation."""
     heartbeat: int
+    """A counter that keeps increasing while the node is alive."""
     last_gc_version: int
+    """The node's deleted keys up to this version have been garbage-collected."""
     max_version: int
+    """The version of the node's latest change."""
     complete: bool
     """Whether all its key-values are known."""
     key_values: dict[str, KeyValueState]
+    """The node's keys, by name."""
     first_seen: int
+    """When a message first mentioned the node."""
     last_seen: int
     """When it last sent a message or was mentioned in one, in nanoseconds since 1970."""
     last_spoke: int | None
@@ -109,18 +121,20 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
     stuck: bool
     """Whether its next value is too large to fit in a datagram, which stops other nodes from receiving its changes."""
     rules: str | None
-    """The oldest chitchat version that matches the node's behaviour, or None if its behaviour doesn't reveal the
-    version."""
+    """The oldest chitchat release that behaves like this node, or None if the capture doesn't show that."""
 
 
 class ClusterState(Result, frozen=True, gc=False):
     """A snapshot of one cluster: its nodes, and what each of them knows about the others."""
 
     cluster_id: str | None
+    """The cluster's name, or None if it is unknown."""
     time: int
+    """The moment that this state describes."""
     decimals: int
     """The number of decimal places in the capture's timestamps."""
     messages: int
+    """The number of messages from which the state was inferred."""
     predicted: float | None
     """The fraction of the digest entries that were predicted correctly, or None if there were none to predict."""
     nodes: list[NodeState]

@@ -24,6 +24,7 @@ class NodeFigures(NamedTuple):
     """How the other nodes see a member: whether they consider it alive, and how far behind they are."""
 
     node_id: str
+    """The member's name."""
     alive: int
     """The number of other nodes that consider it alive."""
     dead: int
@@ -42,6 +43,7 @@ class ClusterFigures(NamedTuple):
     """Summary statistics for one cluster, such as its members and digest size, for metrics and live views."""
 
     cluster_id: str
+    """The cluster's name."""
     observers: int
     """The number of members that send messages."""
     digest_bytes: int
@@ -115,9 +117,10 @@ def node_figures(tracker: Tracker, generation: int, speaking: Collection[Observe
 
 
 class Judged(NamedTuple):
-    """Whether an observer considers a subject alive, and its phi for that subject."""
+    """An observer's verdict on one node."""
 
     subject: ChitchatId
+    """The node that the verdict is about."""
     alive: bool | None
     """Whether the observer last considered the subject alive, or None if that is unknown."""
     phi: float | None
@@ -125,10 +128,12 @@ class Judged(NamedTuple):
 
 
 class Glance(NamedTuple):
-    """Which of the other generations one observer considers alive or dead."""
+    """Which nodes one observer considers alive or dead."""
 
     observer: ChitchatId
+    """The node whose view this is."""
     judged: list[Judged]
+    """Its verdict on each of the other nodes in its digests."""
 
 
 def glances(tracker: Tracker, time: int) -> list[Glance]:

@@ -68,6 +68,8 @@ class CampaignFinding(msgspec.Struct):
     """One way in which a target fails, and the smallest known case that makes it fail."""
 
     group: str
+    """The source location of a panic, or otherwise the symptom. Failures in the same group share a finding, unless
+    their causes differ."""
     symptom: str
     strategy: str
     """The strategy of the batch that made the target fail. ``first_case`` is the number of that batch's first case."""
@@ -85,6 +87,7 @@ class CampaignFinding(msgspec.Struct):
     nodes: int = 1
     """Number of nodes that ran, including the target."""
     messages: CaseMessages = ()
+    """The smallest known case that triggers the failure."""
     reproduced: int = 0
     """In how many of the ``tries`` the case made a fresh node fail."""
     tries: int = 0
@@ -96,7 +99,9 @@ class CampaignFinding(msgspec.Struct):
     """When the fuzzer first saw the failure, in seconds after its start."""
     stderr: str = ""
     folder: str = ""
+    """The folder in which the finding is saved."""
     kind: Kind = "silence"
+    """The kind of failure, such as "panic", "exit" or "silence" (see docs/reference/fuzzing.md)."""
     by_design: bool = False
     """True if the protocol allows this to anybody, because it has no authentication."""
     known: bool = False

@@ -38,7 +38,7 @@ def watched_target(
     *,
     allow_remote: bool = False,
 ) -> Target:
-    """Return a Target with all failure checks enabled, plus ``nodes - 1`` neighbours that run the same command.
+    """Return a Target with all failure checks enabled, plus ``nodes - 1`` neighbors that run the same command.
 
     See Target for the other arguments.
     """

@@ -82,7 +82,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     path: str = ""
     """The source file of a panic, as it appears in the node's log."""
     subject: str = ""
-    """The key or member behaviour involved, which tells apart findings that share a group."""
+    """The key or member behavior involved, which tells apart findings that share a group."""
     heartbeats: int = 0
     """The number of additional messages that only carry the heartbeats of simulated members; absent if there are none.
     They don't count towards ``messages`` and ``bytes``."""
@@ -179,11 +179,17 @@ class Report(msgspec.Struct):
     version: str
     """The version of scapy-chitchat."""
     to: str
+    """The address of the node under test."""
     spawn: str
+    """The command that starts the node, or empty if it was already running."""
     seed: int
+    """The seed of the run."""
     cases: int
+    """The number of cases that were sent."""
     messages: int
+    """The number of messages that were sent."""
     seconds: float
+    """The duration of the run."""
     narrowing: float
     """The part of ``seconds`` that was spent starting nodes and minimizing cases, rather than sending cases."""
     by_strategy: dict[str, int]
@@ -191,6 +197,7 @@ class Report(msgspec.Struct):
     kept_back: int
     """The number of cases that weren't sent because they have addresses that are remote or can't be checked."""
     findings: list[ReportedFinding]
+    """The ways in which the node failed. Their attributes are the ``findings[]`` keys in docs/reference/json.md."""
     suspicions: dict[str, int]
     """State check failures that couldn't be reproduced on a fresh node, as a count per group."""
     unmet: list[str]

@@ -20,6 +20,7 @@ class Plan:
     """The options of a campaign: which cases it sends, how many, how fast and for how long."""
 
     seed: int = 1
+    """The random seed. Change it to get different cases."""
     strategies: tuple[str, ...] = ()
     """Strategy names, as printed by ``fuzz list``. If empty, all strategies are used."""
     cases: int | None = None
@@ -33,7 +34,8 @@ class Plan:
     narrow_seconds: float = 60.0
     """The maximum time to spend minimizing one case."""
     known: Known = field(default_factory=Known)
-    """Known findings. These are counted, but they aren't minimized and don't stop the campaign."""
+    """Known findings, such as ``Known("crate")``. They are counted, but aren't minimized and don't stop the
+    campaign."""
 
     def __post_init__(self) -> None:
         """Raise TypeError or ValueError for an invalid argument."""
@@ -59,12 +61,15 @@ class CampaignProgress:
     """What a campaign has sent and found so far."""
 
     cases: int = 0
+    """The number of cases that were sent."""
     messages: int = 0
+    """The number of messages in those cases."""
     kept_back: int = 0
     """The number of cases that weren't sent because they have addresses that are remote or can't be checked."""
     failures: int = 0
     by_strategy: Counter[str] = field(default_factory=Counter)
     findings: list[CampaignFinding] = field(default_factory=list)
+    """The distinct failures, including known ones."""
     suspicions: Counter[str] = field(default_factory=Counter)
     """State check failures that couldn't be reproduced on a fresh node, as a count per group."""
     doing: str = ""

@@ -35,7 +35,9 @@ class Context:
     """What the strategies need to know about the node under test."""
 
     cluster_id: str = "default"
+    """The node's cluster ID, which it requires in a Syn."""
     receiver: ChitchatId = DEFAULT_RECEIVER
+    """The node's own identity, so that cases can impersonate it."""
     captured: tuple[bytes, ...] = ()
     """Captured messages, for the strategies that mutate real traffic."""
     members: tuple[ChitchatId, ...] = ()

@@ -92,7 +92,9 @@ class Case(NamedTuple):
     """A test case, along with everything needed to generate it again."""
 
     strategy: str
+    """The name of the strategy that generated the case."""
     seed: int
+    """The random seed that it used."""
     number: int
     """The index of the case within its strategy, starting at 0."""
     messages: CaseMessages
@@ -116,7 +118,7 @@ def case(strategy: str, seed: int, number: int, context: Context) -> Case:
 
 
 def cases(seed: int, strategies: Sequence[str] = (), context: Context = ANY_NODE, first: int = 0) -> Iterator[Case]:
-    """Yield an endless stream of test cases.
+    """Yield an endless stream of test cases for the node in ``context``. The same ``seed`` gives the same cases.
 
     ``strategies``: strategy names, as printed by ``fuzz list``. By default, all are used except ``new-versions``, and
     ``keys`` is only used if the context has ``captured`` messages. ``first``: the number of cases to skip.

@@ -87,6 +87,7 @@ class Campaign:
         self.plan = plan
         self.folder = Path(folder)
         self.progress: CampaignProgress = CampaignProgress()
+        """The counts and findings so far."""
         self.keys: KeySearch | None = None
         """The search of the strategy ``keys``, once it has begun."""
         self.is_patient = False
