@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import codecs
 import re
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 from typing import TypeAlias
@@ -82,24 +83,53 @@ def without_middle(text: str, max_length: int) -> str:
 
 
 _DOMAIN = re.compile(r"\.\S*")
+_HASH = re.compile(r"(?<=-)([0-9b-df-hj-np-tv-xz]{6,10}-|[0-9a-f-]{8,40})(?=[0-9a-z]{5}…?$)")
+"""The generated part of a name, except for its last five characters: a Kubernetes hash, or a hexadecimal ID."""
+_FIRST_WORD = re.compile(r"[^-]+-(?=[A-Za-z])")
 
 
 def short_names(names: Iterable[str], max_length: int) -> dict[str, str]:
     """Shorten each name to at most ``max_length`` characters, keeping the names distinct if possible.
 
-    We first drop domains such as ``.quickwit-headless.default``, then a first word that the long names share.
+    The parts that say least about a node's role go first: a domain such as ``.quickwit-headless.default``, then the
+    hash in ``metastore-5d8f7c9b6-x2k4p``, and then leading words that most names share, such as ``quickwit-``.
     """
     short = {name: name for name in names}
-    hosts = {name: _DOMAIN.sub("…", name, count=1) for name in short if len(name) > max_length}
-    first_words = {host[: host.find("-") + 1] for host in hosts.values()}
-    share_first_word = len(hosts) > 1 and len(first_words) == 1
-    if share_first_word and max(map(len, hosts.values())) > max_length:
-        start = len(first_words.pop())
-        hosts = {name: host[start:] for name, host in hosts.items()}
-    short.update({name: without_middle(host, max_length) for name, host in hosts.items()})
+    for pattern in (_DOMAIN, _HASH):
+        short |= {name: pattern.sub("…", text, count=1) for name, text in short.items() if len(text) > max_length}
+    while word := _word_to_drop(list(short.values()), max_length):
+        short = {name: text.removeprefix(word) for name, text in short.items()}
+    short = {name: _truncated_name(text, max_length) for name, text in short.items()}
     if len(set(short.values())) < len(short):  # we have removed what told them apart, so start from the full names
-        short.update({name: without_middle(name, max_length) for name in hosts})
+        return {name: without_middle(name, max_length) for name in short}
     return short
+
+
+def _word_to_drop(names: list[str], max_length: int) -> str:
+    """Return the first word of a name that is too long, if most of the names start with it. Otherwise return ""."""
+    first_words = {name: match[0] for name in names if (match := _FIRST_WORD.match(name))}
+    counts = Counter(first_words.values())
+    majority = max(len(names) // 2 + 1, 2)
+    droppable = (word for name, word in first_words.items() if len(name) > max_length and counts[word] >= majority)
+    return next(droppable, "")
+
+
+def _truncated_name(name: str, max_length: int) -> str:
+    """Shorten a name to ``max_length`` characters. If its hash was dropped, widen that gap instead of adding one."""
+    role, gap, suffix = name.partition("-…")
+    room_for_role = max_length - len(suffix) - 1
+    if len(name) > max_length and gap and room_for_role > 0:
+        return f"{role[:room_for_role]}…{suffix}"
+    return without_middle(name, max_length)
+
+
+_DIGITS = re.compile(r"([0-9]{1,30})")
+
+
+def natural_order(text: str) -> tuple[str | int, ...]:
+    """Return a sort key that compares the numbers in a string by value, so that node-2 comes before node-10."""
+    parts = _DIGITS.split(text)  # the numbers end up at the odd positions
+    return tuple(int(part) if position % 2 else part for position, part in enumerate(parts))
 
 
 def literal(pattern: str) -> str:
