@@ -5,5 +5,6 @@ Read api.py first. reader.py takes messages from a source (source.py), asks wind
 them to feed.py, which every command uses to feed the engine. verdict.py then judges the requested period.
 
 start_probe.py tells the engine what a node knew before a live capture started, and event_log.py merges similar events.
-message_filters.py selects messages for ``read`` and ``sniff``. formatting/ turns results into text.
+message_filters.py selects messages for ``read`` and ``sniff``. formatting/ turns results into text, and
+conditions/ tells ``report``, ``watch`` and ``state`` what condition each member was in.
 """

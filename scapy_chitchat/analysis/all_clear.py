@@ -22,9 +22,6 @@ from scapy_chitchat.diagnosis import caveats
 from scapy_chitchat.diagnosis.problem import duration, names
 from scapy_chitchat.util.text import counted, either
 
-_MESSAGES_PER_UNDECODABLE = 10
-"""There is no all-clear if at least one in this many messages can't be decoded."""
-
 
 def is_selected(cluster_id: str | None, cluster_ids: Sequence[str]) -> bool:
     """Return True if the user asked about this cluster. An empty list selects all clusters."""
@@ -52,7 +49,7 @@ class Evidence:
             return reader.why_no_messages()
         if not reader.last_time:
             return "the packets have no timestamps, so there is no way to tell which nodes are alive"
-        if reader.cluster.refused * _MESSAGES_PER_UNDECODABLE >= self.feed.messages:
+        if self.feed.has_many_undecodable:
             return reader.undecoded()
         if why := reader.why_no_digests():
             return why

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 Poll = Callable[[Cluster], list[Event]]
 """A function that tells the engine what a probe has learned, if anything, and returns the events that follow."""
+_MESSAGES_PER_UNDECODABLE = 10
+"""There is no all-clear if at least one in this many messages can't be decoded."""
 
 
 class EngineFeed:
@@ -34,6 +36,11 @@ class EngineFeed:
         """The number of messages passed to the engine so far."""
         self.first_time = 0
         """When the first message was sent, in nanoseconds since 1970."""
+
+    @property
+    def has_many_undecodable(self) -> bool:
+        """Whether so many messages were invalid that the rest can't prove that the cluster is healthy."""
+        return self.cluster.refused * _MESSAGES_PER_UNDECODABLE >= self.messages
 
     def take(self, message: CapturedMessage) -> list[Event]:
         """Pass the next message to the engine, and return the events that it reveals."""

@@ -45,6 +45,7 @@ from math import inf
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
+from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
 from scapy_chitchat.diagnosis.commands import cluster_option, time_option, with_source_addresses
 from scapy_chitchat.diagnosis.episode import Episode, Period
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
@@ -129,6 +130,18 @@ class Diagnosis(ProblemsInFigures):
 
         All times are in nanoseconds since 1970.
         """
+        return self.assess(now, origin=origin, period=period, dates=dates, with_dropped=with_dropped).problems
+
+    def assess(
+        self,
+        now: int | None = None,
+        *,
+        origin: int | None = None,
+        period: Period = (-inf, inf),
+        dates: bool = False,
+        with_dropped: bool = True,
+    ) -> Assessment:
+        """Return the result of ``problems`` along with the steps that led to it. This isn't part of the public API."""
         all_facts = list(self._facts(max(now or 0, self._time), with_past=True))
         if dates:
             origin = None
@@ -141,11 +154,13 @@ class Diagnosis(ProblemsInFigures):
         shared_names = _shared_names(all_facts)
 
         problems = []
+        clusters = []
         for facts, outages in zip(all_facts, all_outages, strict=True):
             episodes = self._episodes(facts, outages, moves)
-            for incident in self._judge(episodes, facts, period, with_dropped=with_dropped):
-                problems.append(self._problem(incident, facts, origin, period, shared_names))
-        return sorted(problems, key=sort_key)
+            incidents = self._judge(episodes, facts, period, with_dropped=with_dropped)
+            problems += [self._problem(incident, facts, origin, period, shared_names) for incident in incidents]
+            clusters.append(ClusterAssessment(facts, outages.history.outages, episodes, incidents))
+        return Assessment(sorted(problems, key=sort_key), clusters)
 
     def forget(self, before: int) -> None:
         """Forget problems that ended before this time (in nanoseconds), and those about forgotten generations.

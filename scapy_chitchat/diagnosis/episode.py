@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
 from math import inf
-from typing import Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -14,6 +14,9 @@ from msgspec import UNSET, UnsetType
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
+
+if TYPE_CHECKING:
+    from scapy_chitchat.diagnosis.history import Outage
 
 MIN_REPEATS = 3
 """How often something has to happen to count as a pattern. Fewer would turn coincidences into warnings."""
@@ -77,6 +80,8 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """When a rule last found the episode."""
     ending: Literal["recovered", "restarted", "gone", "unknown"] = "recovered"
     """What had become of the nodes when the rule stopped finding the episode."""
+    parts: Sequence[Episode] = ()
+    """The episodes that were merged into this one, if any. They still have each node's own times."""
 
     # Who else was involved.
     subjects: Sequence[str] = ()
@@ -94,6 +99,8 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """Whether requests still fail, but too rarely for the rule, so that the figures in ``words`` are out of date."""
 
     # Only for outages.
+    outages: Sequence[Outage] = ()
+    """The outages that the rule has claimed."""
     loses_metastore: bool = False
     """Whether the nodes include the last metastore."""
     is_dropped: bool = False

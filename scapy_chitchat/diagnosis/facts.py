@@ -57,6 +57,15 @@ class Rejection(NamedTuple):
     """The cluster at that address, if we know it."""
 
 
+class Startup(NamedTuple):
+    """What the first captured values of a generation's ``readiness`` key say about its start."""
+
+    was_not_ready: bool
+    """Whether the first value was NOT_READY."""
+    ready_at: int | None
+    """When it was first seen to be READY, or None if it hasn't been."""
+
+
 class KeptEvents:
     """The latest series of events for each node in one cluster, for each kind of event that the rules need."""
 
@@ -67,11 +76,17 @@ class KeptEvents:
         """The events by kind, then by node_id."""
         self.rejections: dict[Rejection, None] = {}
         """Who has been rejected by whom, as an ordered set. A series of events only has the first and the last."""
+        self.startups: dict[Generation, Startup] = {}
+        """An entry for each generation whose ``readiness`` key has been captured."""
 
     def see(self, event: Event) -> bool:
         """Record an event if the rules need it. Return whether the finders should run right away."""
         self.decimals = event.decimals
-        if event.node_id is None or event.generation_id is None or event.event not in self.by_kind:
+        if event.node_id is None or event.generation_id is None:
+            return False
+        if event.key == "readiness" and event.event == "changed":
+            self._add_readiness((event.node_id, event.generation_id), event)
+        if event.event not in self.by_kind:
             return False
         if event.event == "bad-cluster":
             if event.why:
@@ -89,6 +104,12 @@ class KeptEvents:
             del by_node[next(iter(by_node))]
         return event.event not in ("dead", "restarted")
 
+    def _add_readiness(self, generation: Generation, event: Event) -> None:
+        is_ready = str(event.value).lower() != "not_ready"
+        startup = self.startups.setdefault(generation, Startup(was_not_ready=not is_ready, ready_at=None))
+        if is_ready and startup.ready_at is None:
+            self.startups[generation] = startup._replace(ready_at=event.time)
+
     def _add_rejection(self, asker: Generation, event: Event) -> None:
         refuser = (event.observer.node_id, event.observer.generation_id) if event.observer else None
         self.rejections[Rejection(asker, event.to or "", refuser, event.other_cluster or None)] = None
@@ -98,6 +119,7 @@ class KeptEvents:
     def forget(self, generations: Set[Generation]) -> None:
         """Forget all events except those about these ``generations``."""
         self.rejections = {rejection: None for rejection in self.rejections if rejection.asker in generations}
+        self.startups = {generation: self.startups[generation] for generation in self.startups.keys() & generations}
         for by_node in self.by_kind.values():
             for node_id, series in list(by_node.items()):
                 if series.generation not in generations:

@@ -60,6 +60,8 @@ class Outage(NamedTuple):
     """Whether it began before the capture."""
     successor: Lifetime | None = None
     """The node's next generation, or else the new node that turnover.py has matched with this one."""
+    is_drain: bool = False
+    """Whether the node was in fact still gossiping, but out of service because it had announced its shutdown."""
 
     @property
     def has_bad_id(self) -> bool:

@@ -59,6 +59,7 @@ class OutagePool:
             until=None if is_ongoing else max(began, last_end),
             last_found=self._facts.now,
             from_start=outages[0].from_start,
+            outages=outages,
             loses_metastore=loses_metastore,
             is_dropped=is_dropped,
             words=words,

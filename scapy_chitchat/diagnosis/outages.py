@@ -270,7 +270,8 @@ class OutageRules:
         since = member.announced
         end = member.last if member.is_gone else self._now
         outcome: OutageEnd = "shut-down" if member.is_gone else "gone"
-        return Outage(member, outcome, since, end, length=end - since, from_start=since <= self._reach.began)
+        from_start = since <= self._reach.began
+        return Outage(member, outcome, since, end, length=end - since, from_start=from_start, is_drain=True)
 
     def _gone_before_capture(self) -> Iterator[Episode]:
         """Report nodes that ended before the capture, in a role with younger nodes that may have replaced them."""

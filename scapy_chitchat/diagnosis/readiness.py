@@ -26,7 +26,7 @@ from scapy_chitchat.diagnosis.incidents import OUTAGES
 from scapy_chitchat.diagnosis.problem import Severity
 from scapy_chitchat.diagnosis.roles import Roles
 
-_SLOW_START = 20 * SECOND
+SLOW_START = 20 * SECOND
 """How long a starting node may be NOT_READY without a note. Quickwit needs 2 to 5 s, so this leaves a wide margin."""
 _LONG_NOT_READY = 30 * SECOND
 """How long a node has to be NOT_READY to be a problem. Less would alert on slow starts, and more would delay alerts."""
@@ -47,7 +47,7 @@ def not_ready(facts: ClusterFacts) -> Iterator[Episode]:
         yield replace(episode, words=wording.ingester_failed)
 
     latest = max(reach.not_ready.values(), default=0)
-    is_none_ready = len(reach.not_ready) == len(reach.living) and facts.now - latest >= _SLOW_START
+    is_none_ready = len(reach.not_ready) == len(reach.living) and facts.now - latest >= SLOW_START
     for node_id, since in reach.not_ready.items():
         if node_id in reach.failed:
             continue
@@ -63,7 +63,7 @@ def turned_ready(facts: ClusterFacts) -> Iterator[Episode]:
     Nodes only gossip changes, so this is how we learn of a NOT_READY that was set before the capture.
     """
     for member in facts.reach.past.members:
-        if member.turned_ready - member.first >= _SLOW_START:
+        if member.turned_ready - member.first >= SLOW_START:
             episode = _episode(member.node_id, member.first, "note", facts)
             yield replace(episode, until=member.turned_ready, may_be_older=True)
 
@@ -80,7 +80,7 @@ def _severity(node_id: str, facts: ClusterFacts, *, is_none_ready: bool) -> Seve
     was_found_by_probe = reach.is_probed and since <= reach.began
     if was_found_by_probe and length >= reach.silence:
         return "warning"  # It may have been NOT_READY for much longer than we have been watching.
-    if node_id in reach.starting and length < _SLOW_START:
+    if node_id in reach.starting and length < SLOW_START:
         return None
     return "note"
 
@@ -174,7 +174,7 @@ def _is_caused_by(unready: Episode, outage: Episode) -> bool:
 def _absorb(outage: Episode, consequences: Sequence[Episode]) -> Episode:
     """Add its consequences to an outage. It is a problem while it lasts, and only ends when they have ended too."""
     nodes = {node_id for episode in consequences for node_id in episode.nodes}
-    outage = replace(outage, not_ready=sorted(nodes))
+    outage = replace(outage, not_ready=sorted(nodes), parts=[outage, *consequences])
     if outage.until is None:
         return replace(outage, severity="problem")
     if outage.until == 0:
@@ -236,6 +236,7 @@ def _merged(group: Sequence[Episode]) -> Episode:
         absent_control_planes=sorted({name for episode in group for name in episode.absent_control_planes}),
         severity=worst(episode.severity for episode in group),
         nodes=sorted(lengths),
+        parts=group,
         # Another episode is a repeat of this one if it begins with the same node, or has mostly the same nodes.
         subjects=first.nodes,
         others=sorted(lengths),

@@ -20,6 +20,8 @@ from operator import attrgetter
 from statistics import median_low, mode
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 import scapy_chitchat.diagnosis.veto_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
@@ -213,7 +215,15 @@ def _warning(veto: _Veto, by_node: Mapping[str, list[Occurrence]], facts: Cluste
         may_be_older=since - reach.began <= reach.interval,
         words=partial(veto.words, amounts),
     )
+    if not others:
+        episode = replace(episode, parts=[_part(episode, node_id, by_node[node_id]) for node_id in nodes])
     return Incident(episode, [episode], spans, "warning", episode.until)
+
+
+def _part(episode: Episode, node_id: str, occurrences: Iterable[Occurrence]) -> Episode:
+    """Narrow a warning down to one of its nodes."""
+    spans = union((occurrence.since, occurrence.until) for occurrence in occurrences)
+    return replace(episode, nodes=[node_id], spans=spans)
 
 
 # --- what is counted ---
