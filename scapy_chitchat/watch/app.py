@@ -1,26 +1,26 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The application: it shows the latest snapshot of the engine on the top screen, and handles keys."""
+"""The application: it shows the latest snapshot of the engine on the top screen, and controls the playback."""
 
 from __future__ import annotations
 
 import asyncio
+import os
 import time
-from pathlib import Path
-from typing import cast
+from math import inf
 
 from rich.text import Text
 from textual import work
 from textual.app import App
 from textual.binding import Binding
+from textual.timer import Timer
 
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock, Zone
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cluster import ClusterState
-from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.util.text import counted, one_line, printable, without_middle
-from scapy_chitchat.watch.rows import EventRows
-from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerScreen, Problems, TableScreen
-from scapy_chitchat.watch.snapshot import Snapshot
+from scapy_chitchat.util.text import counted, one_line, parse_duration
+from scapy_chitchat.watch import colors, status
+from scapy_chitchat.watch.screens import Help, OneNode, Overview, Problems, TableScreen
+from scapy_chitchat.watch.screens.node import NodeScreen
+from scapy_chitchat.watch.snapshot import ClusterView, Snapshot
 from scapy_chitchat.watch.watcher import Watcher
 
 EVERY = 0.25
@@ -31,31 +31,27 @@ PAUSE_FACTOR = 3
 """After drawing, pause for this many times as long as the drawing took, to leave CPU time for the engine."""
 LONGEST_PAUSE = 0.4
 """The longest such pause in seconds, so that events appear promptly even on a large screen or a busy machine."""
+MESSAGE_SECONDS = 4.0
+"""How long the response to a key stays in the status line."""
+STALLED_AFTER = 5.0
+"""If the engine hasn't answered for this many seconds, it is waiting for a pipe, and the screen is out of date."""
+
+_END_OF_TIME = 2**63
 
 
 class WatchApp(App[None]):
     """The terminal application of ``scapy-chitchat watch``."""
 
     ENABLE_COMMAND_PALETTE = False
-    CSS = """
-    #title { background: $primary; color: $text; height: 1; text-style: bold; text-wrap: nowrap; }
-    #problems { height: auto; padding: 0; }
-    #status { background: $surface; height: 1; text-wrap: nowrap; }
-    RowView { height: 1fr; scrollbar-size: 0 1; }
-    #members, #keys { height: auto; max-height: 50%; }
-    #line { height: 3; }
-    .hidden { display: none; }
-    #help { padding: 1 1; }
+    CSS = f"""
+    Screen {{ background: {colors.BACKGROUND}; color: {colors.TEXT}; overflow: hidden; }}
+    #title {{ background: {colors.BAR}; }}
     """
     BINDINGS = [
-        Binding("q", "leave(True)", "back"),
-        Binding("escape", "leave(False)", "back", priority=True),
-        Binding("question_mark", "help", "help"),
-        Binding("space", "pause", "pause"),
-        Binding("c", "cluster", "next cluster"),
-        Binding("p", "problems", "problems"),
-        Binding("l", "peers", "messages"),
-        Binding("e", "end", "to the end"),
+        Binding("q", "back_or_quit"),
+        Binding("escape", "back_out", priority=True),
+        Binding("ctrl+c", "quit", priority=True),
+        Binding("question_mark", "help"),
     ]
 
     def __init__(self, watcher: Watcher, zone: Zone, source: str, *, live: bool) -> None:
@@ -64,17 +60,21 @@ class WatchApp(App[None]):
         ``zone``: "start" shows times as seconds from the first message, "utc" and "local" as dates.
         """
         super().__init__()
+        self.animation_level = "none"
         self.watcher = watcher
         self.zone = zone
         self.source = source
         self.live = live
-        self.event_rows = EventRows()
         self.snapshot = Snapshot()
         self.cluster_id: str | None = None
         self.paused = False
+        self.is_input_stalled = False
         self.message = ""
-        """The response to the last key press, shown in the status line."""
+        """The response to the last key press, which replaces the status line for a few seconds."""
+        self._message_timer: Timer | None = None
         self._next_drawing = 0.0
+        self._unanswered_since = inf
+        """When we first asked for a snapshot that hasn't arrived yet, by the monotonic clock."""
 
     def on_mount(self) -> None:
         """Start the engine, the first screen and the timer for snapshots."""
@@ -94,18 +94,32 @@ class WatchApp(App[None]):
         """Stop the engine."""
         self.watcher.stop()
 
+    # --- showing snapshots ---
+
+    @property
+    def is_frozen(self) -> bool:
+        """Whether the user has paused a live view. The engine keeps running, but its snapshots aren't shown."""
+        return self.paused and self.live
+
     def _request_snapshot(self) -> None:
-        """Ask for a snapshot and show it when it is ready, unless a live view is paused."""
-        if (self.paused and self.live) or time.monotonic() < self._next_drawing:
+        """Ask for a snapshot, and show it when it is ready."""
+        if self.is_frozen or time.monotonic() < self._next_drawing:
             return
+        self._unanswered_since = min(self._unanswered_since, time.monotonic())
         self.watcher.ask(with_steps=isinstance(self.screen, OneNode))
         self.set_timer(SNAPSHOT_DELAY, self._show_latest)
 
     def _show_latest(self) -> None:
-        """Show the latest snapshot, unless it is on the screen already."""
-        if (self.paused and self.live) or self.watcher.latest is self.snapshot:
+        """Show the latest snapshot, unless it is the same as the one on the screen."""
+        if self.is_frozen:
             return
-        self.snapshot = self.watcher.latest
+        before = self.snapshot, self.is_input_stalled
+        if self.watcher.latest is not self.snapshot:
+            self.snapshot = self.watcher.latest
+            self._unanswered_since = inf
+        self.is_input_stalled = time.monotonic() - self._unanswered_since > STALLED_AFTER
+        if (self.snapshot, self.is_input_stalled) == before:
+            return
         started = time.thread_time()
         self.show()
         self.call_after_refresh(self._pause_drawing, started)
@@ -125,132 +139,140 @@ class WatchApp(App[None]):
 
     @property
     def clock(self) -> Clock:
-        """Return a Clock, which turns times of the capture into text."""
+        """Turns times in the capture into text."""
         return Clock(self.zone, self.snapshot.first)
 
     @property
-    def state(self) -> ClusterState | None:
-        """Return the state of the cluster on the screen; None if no cluster is known yet."""
-        states = self.snapshot.states
-        chosen = next((state for state in states if state.cluster_id == self.cluster_id), None)
-        if chosen is None and states:
-            chosen = max(states, key=lambda state: state.messages)
-            self.cluster_id = chosen.cluster_id
+    def cluster(self) -> ClusterView | None:
+        """The cluster on the screen, which is the busiest one until the user picks another. None if there is none."""
+        clusters = self.snapshot.clusters
+        chosen = next((cluster for cluster in clusters if cluster.state.cluster_id == self.cluster_id), None)
+        if chosen is None and clusters:
+            chosen = max(clusters, key=lambda cluster: cluster.state.messages)
+            self.cluster_id = chosen.state.cluster_id
         return chosen
 
-    def status(self) -> Text:
-        """Return the status line: source, time, answer to the last key, errors, state of the playback, lost traffic."""
-        snapshot = self.snapshot
-        parts = [
-            without_middle(printable(self.source), 30),
-            self.clock.text(snapshot.now) if snapshot.first else "waiting for messages",
-            self.message,
-            printable(snapshot.failure),
-            self._playback(),
-            f"the kernel dropped {counted(snapshot.dropped, 'frame')}" if snapshot.dropped else "",
-            *snapshot.losses,
-            "? for help",
-        ]
-        style = "bold yellow" if snapshot.dropped or snapshot.losses or snapshot.failure else ""
-        return Text(" | ".join(filter(None, parts)), style, no_wrap=True)
-
-    def _playback(self) -> str:
-        if self.snapshot.seeking:
-            return "seeking"
-        if self.snapshot.ended:
-            return "end of the capture"
-        if self.paused:
-            return "paused: space to resume"
-        return "live" if self.live else f"{self.watcher.speed:g}x"
+    def status_line(self, width: int) -> Text:
+        """Return the response to the last key press if there is one, or else the state of the playback."""
+        if self.message:
+            return Text(self.message, f"bold {colors.ACCENT}")
+        playback = status.playback_state(self.snapshot, self.watcher.speed, is_paused=self.paused)
+        return status.status_line(self.snapshot, playback, self.clock, self.source, width)
 
     def say(self, message: str) -> None:
-        """Show a message in the status line. An empty string clears the last message."""
+        """Show a message in the status line for a few seconds. An empty string removes the last one."""
+        if self._message_timer:
+            self._message_timer.stop()
+        self._message_timer = self.set_timer(MESSAGE_SECONDS, self._remove_message) if message else None
         self.message = message
         self.show()
 
-    # --- keys ---
+    def _remove_message(self) -> None:
+        self.message = ""
+        self.show()
 
-    def action_leave(self, quits: bool) -> None:
-        """Close the input line if it is open, or else the screen.
+    # --- moving between screens ---
 
-        The first screen cannot be closed: there, end the application if ``quits`` is True, or else remove the filter.
-        """
+    @property
+    def is_on_first_screen(self) -> bool:
+        """Whether there is no screen to go back to."""
+        return isinstance(self.screen, Overview)
+
+    def action_back_out(self) -> None:
+        """Close the prompt, clear the filter and the search, or close the screen: whichever applies first."""
         screen = self.screen
-        if isinstance(screen, TableScreen) and screen.question:
-            screen.close_line()
-        elif len(self.screen_stack) > 2:  # the bottom two are Textual's default screen and the overview
+        has_backed_out = isinstance(screen, TableScreen) and screen.back_out()
+        if not has_backed_out and not self.is_on_first_screen:
             self.pop_screen()
-        elif quits:
+        self.say("")
+
+    def action_back_or_quit(self) -> None:
+        """Close the screen, or quit if it is the first one."""
+        if self.is_on_first_screen:
             self.exit()
-        elif isinstance(screen, TableScreen) and screen.active.filter:
-            screen.filter_rows("")
+        else:
+            self.pop_screen()
 
     def action_help(self) -> None:
-        """Show the help page."""
-        if not isinstance(self.screen, Help):
+        """Open the help, or close it again."""
+        if isinstance(self.screen, Help):
+            self.pop_screen()
+        else:
             self.push_screen(Help())
-
-    def action_pause(self) -> None:
-        """Pause the view, or continue if it is paused."""
-        self.paused = not self.paused
-        if not self.live:
-            self.watcher.play(not self.paused)
-        self.say("")
-
-    def action_cluster(self) -> None:
-        """Show the next cluster of the capture."""
-        clusters = [state.cluster_id for state in self.snapshot.states]
-        if len(clusters) < 2 or not isinstance(self.screen, Overview):
-            self.say("this is the only cluster" if clusters else "no cluster yet")
-            return
-        self.cluster_id = clusters[(clusters.index(self.cluster_id) + 1) % len(clusters)]
-        self.say("")
 
     def action_problems(self) -> None:
         """Show all problems, including past ones."""
         if not isinstance(self.screen, Problems):
             self.push_screen(Problems())
 
-    def action_peers(self) -> None:
-        """Show which nodes exchange messages with the node on the screen, or with the member under the cursor."""
-        if isinstance(self.screen, OneNode):
-            self.push_screen(PeerScreen(self.screen.generation))
-        elif isinstance(self.screen, Overview) and (current := self.screen.tables["members"].current):
-            self.push_screen(PeerScreen(cast(ChitchatId, current.key)))
+    def action_cluster(self) -> None:
+        """Show the next cluster, and close the screens about a node in this one."""
+        cluster_ids = [state.cluster_id for state in self.snapshot.states]
+        if len(cluster_ids) < 2:
+            self.say("No other cluster has been seen.")
+            return
+        self.cluster_id = cluster_ids[(cluster_ids.index(self.cluster_id) + 1) % len(cluster_ids)]
+        while any(isinstance(screen, NodeScreen) for screen in self.screen_stack):
+            self.pop_screen()
+        self.say("")
+
+    # --- the playback ---
+
+    def action_pause(self) -> None:
+        """Pause the view, or resume it."""
+        self.paused = not self.paused
+        self._unanswered_since = inf
+        if not self.live:
+            self.watcher.play(not self.paused)
+        self.say("")
 
     def action_skip(self, seconds: int) -> None:
         """Go forward in the capture by a number of seconds, or back if the number is negative."""
-        self._seek(self.snapshot.now + seconds * SECOND)
+        self._seek(self.watcher.destination + seconds * SECOND)
 
     def action_end(self) -> None:
         """Go to the end of the files."""
-        self._seek(2**63)
-
-    def _seek(self, nanoseconds: int) -> None:
-        if self.live:
-            self.say("live traffic cannot be rewound: save it with w, and watch the file")
-        else:
-            is_refused = nanoseconds < self.snapshot.now and not self.watcher.can_rewind
-            self.watcher.seek(nanoseconds)
-            self.say("a pipe cannot be rewound: save it with w, and watch the file" if is_refused else "")
+        self._seek(_END_OF_TIME)
 
     def go_to(self, text: str) -> None:
-        """Go to a time of the capture: ``text`` has the seconds from the first message."""
+        """Go to a time in the capture. ``text`` is the time since the first message, such as "12.5" or "10m"."""
+        if not text:
+            return
         try:
-            self._seek(self.snapshot.first + int(float(text) * SECOND))
+            offset = int(parse_duration(text) * SECOND)
         except (ValueError, OverflowError):
-            self.say(f"not a number of seconds: {printable(text)}")
+            self.say(f"Enter a time from the start, such as 12.5 or 10m, instead of {one_line(text)}")
+        else:
+            self._seek(self.snapshot.first + offset)
+
+    def check_seekable(self) -> bool:
+        """Return whether the view can jump to another time. If it can't, tell the user why."""
+        if self.live:
+            self.say("Live traffic cannot be rewound or skipped: save it with w, and watch the file.")
+        return not self.live
+
+    def _seek(self, nanoseconds: int) -> None:
+        if not self.check_seekable():
+            return
+        if nanoseconds < self.snapshot.now and not self.watcher.can_rewind:
+            self.say("A pipe cannot be rewound: save it with w, and watch the file.")
+            return
+        self.watcher.seek(nanoseconds)
+        self.say("")
 
     @work(thread=True)
-    def save(self, path: str) -> None:
+    def save(self, name: str) -> None:
         """Write the latest frames to a file, unless it exists."""
+        if not name:
+            return
+        path = os.path.expanduser(name)
         try:
-            if Path(path).exists():
-                raise FileExistsError(0, "the file already exists: choose another name")
+            if os.path.lexists(path):
+                raise FileExistsError(0, "The file already exists, so choose another name")
             with CaptureWriter(path) as writer:
                 for frame in self.watcher.frames():
                     writer.frame(frame)
-                message = f"{counted(writer.packets, 'frame')} written to {one_line(path)}"
+                message = f"{counted(writer.packets, 'frame')} written to {one_line(name)}"
         except OSError as error:
-            message = f"{one_line(path)}: {error.strerror}"
+            message = f"{error.strerror}: {one_line(name)}"
         self.call_from_thread(self.say, message)

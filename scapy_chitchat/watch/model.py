@@ -8,14 +8,15 @@ from collections.abc import Iterable, Sequence
 from math import inf
 from typing import Generic, TypeVar
 
-from scapy_chitchat.analysis.event_log import Log
+from scapy_chitchat.analysis.conditions import members_by_cluster
 from scapy_chitchat.analysis.feed import EngineFeed, Poll
 from scapy_chitchat.capture import CapturedMessage, Frame
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.diagnosis import Diagnosis
-from scapy_chitchat.diagnosis.caveats import unknown_readiness
 from scapy_chitchat.sightings import Sightings
-from scapy_chitchat.watch.snapshot import Snapshot
+from scapy_chitchat.watch.recent_events import RecentEvents
+from scapy_chitchat.watch.snapshot import ClusterView, Snapshot
+from scapy_chitchat.watch.verdict import verdict_on
 
 RECENT_MESSAGES = 5000
 """The maximum number of recent messages in a snapshot."""
@@ -62,9 +63,12 @@ class WatchModel:
         cluster = Cluster(settings)
         self._diagnosis = Diagnosis(cluster)
         self._feed = EngineFeed(cluster, self._diagnosis, poll)
-        self._log = Log()
+        self._log = RecentEvents()
         self._recent: RingBuffer[CapturedMessage] = RingBuffer(RECENT_BYTES, RECENT_MESSAGES)
         self._frames: RingBuffer[tuple[Frame, ...]] = RingBuffer(KEPT_BYTES)
+        self._snapshot = Snapshot()
+        self._snapshot_made_for: tuple[object, ...] = ()
+        """What that snapshot depends on. It can be reused while the playback is paused or has ended."""
 
     @property
     def messages(self) -> int:
@@ -86,6 +90,7 @@ class WatchModel:
         self._pass_on(self._sightings.finish())
         for event in self._feed.finish():
             self._log.add(event)
+        self._snapshot_made_for = ()
 
     def _pass_on(self, messages: Iterable[CapturedMessage]) -> None:
         for message in messages:
@@ -106,15 +111,31 @@ class WatchModel:
 
         ``states_at``: the time at which the nodes are judged; by default that of the engine's last message.
         """
-        cluster = self._feed.cluster
+        made_for = (self.messages, now, states_at, with_steps)
+        if made_for != self._snapshot_made_for:
+            self._snapshot = self._new_snapshot(now, states_at, with_steps)
+            self._snapshot_made_for = made_for
+        return self._snapshot
+
+    def _new_snapshot(self, now: int, states_at: int | None, with_steps: bool) -> Snapshot:
+        engine = self._feed.cluster
+        states = engine.states(states_at)
+        assessment = self._diagnosis.assess(now)
+        members = members_by_cluster(assessment, self._feed)
+        missing_traffic = {coverage.cluster_id: coverage.text for coverage in engine.coverage()}
+
+        clusters = []
+        for state, assessed in zip(states, assessment.clusters, strict=True):
+            reach = assessed.facts.reach
+            problems = [problem for problem in assessment.problems if problem.cluster_id == reach.cluster_id]
+            verdict = verdict_on(reach, problems, self._feed, now, missing_traffic.get(reach.cluster_id, ""))
+            clusters.append(ClusterView(state, members[reach.cluster_id], problems, verdict, reach.interval))
         return Snapshot(
-            states=tuple(cluster.states(states_at)),
-            problems=tuple(self._diagnosis.problems(now)),
-            lacking={coverage.cluster_id: coverage.text for coverage in cluster.coverage()},
-            caveats={name: unknown_readiness([reach]) for name, reach in cluster.facts().items()},
+            clusters=tuple(clusters),
+            problems=tuple(assessment.problems),
             events=self._log.entries(),
             recent=self._recent.items(),
-            steps=tuple(cluster.followed()) if with_steps else (),
+            steps=tuple(engine.followed()) if with_steps else None,
             messages=self.messages,
             now=now,
             losses=tuple(self._sightings.corrections()),

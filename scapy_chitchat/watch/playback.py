@@ -29,11 +29,18 @@ class Playback:
         """True if the files have to be read again from the start."""
         self._goal: int | None = None
         self._anchor: _Anchor | None = None
+        self._has_ended = False
 
     @property
     def is_seeking(self) -> bool:
         """True until the time that the user chose is reached."""
         return self._goal is not None
+
+    @property
+    def destination(self) -> int:
+        """The position once any seek is done. Counting from here lets the user skip several times in a row."""
+        goal = self._goal
+        return self.position if goal is None else goal
 
     # --- called by the view's thread ---
 
@@ -46,8 +53,11 @@ class Playback:
         """Jump to a time, or as close to it as the source allows."""
         earliest = self.first if self._can_rewind else self.position
         goal = max(time, earliest)
+        is_backwards = goal < self.position
+        if self._has_ended and not is_backwards and not self.must_rewind:
+            return  # no frame is left to end the seek
         self._goal = goal
-        if goal < self.position:
+        if is_backwards:
             self.must_rewind = True
 
     # --- called by the engine's thread ---
@@ -80,10 +90,13 @@ class Playback:
 
     def capture_ended(self) -> None:
         """Abandon any seek to a time beyond the end."""
-        self._goal = None
+        self._has_ended = True
+        if not self.must_rewind:
+            self._goal = None
 
     def rewound(self) -> None:
         """Restart from the beginning of the files. A seek in progress continues from there."""
         self.first = self.position = 0
         self._anchor = None
+        self._has_ended = False
         self.must_rewind = False

@@ -7,36 +7,51 @@ Snapshots take about a tenth of that thread's time. A larger cluster gets fewer,
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
-from types import MappingProxyType
+from collections.abc import Sequence
 from typing import NamedTuple
 
+from scapy_chitchat.analysis.conditions import Condition, Members, Status
 from scapy_chitchat.analysis.event_log import Entry
 from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.cluster import ClusterState, Step
+from scapy_chitchat.cluster import ClusterState, NodeState, Step
 from scapy_chitchat.diagnosis import Problem
+from scapy_chitchat.watch.verdict import Verdict
 
 PAUSE_FACTOR = 9
 """After making a snapshot, pause for this many times as long as it took."""
 LONGEST_PAUSE = 1.0
 """The longest such pause, in seconds."""
 
+_EARLIER_GENERATION = Status(Condition.RETIRED, "earlier generation", "the node has restarted since")
+
+
+class ClusterView(NamedTuple):
+    """Everything that the screens show about one cluster."""
+
+    state: ClusterState
+    members: Members
+    problems: Sequence[Problem]
+    """Its problems, including past ones, worst first."""
+    verdict: Verdict
+    interval: int
+    """Its gossip interval in nanoseconds, or 0 if that is unknown."""
+
+    def status_of(self, node: NodeState) -> Status:
+        """Return the status to show for a generation. That of a member only applies to its current one."""
+        return self.members.status_of(node.node_id) if node.run == "current" else _EARLIER_GENERATION
+
 
 class Snapshot(NamedTuple):
     """The state of all clusters at one moment. Times are nanoseconds since 1970."""
 
-    states: tuple[ClusterState, ...] = ()
+    clusters: tuple[ClusterView, ...] = ()
     problems: tuple[Problem, ...] = ()
     """All problems, including past ones, worst first."""
-    lacking: Mapping[str | None, str] = MappingProxyType({})
-    """A sentence about the traffic that is missing from the capture, by cluster_id."""
-    caveats: Mapping[str | None, str] = MappingProxyType({})
-    """What an all-clear doesn't cover, by cluster_id."""
     events: tuple[Entry, ...] = ()
     """The most recent events, oldest first."""
     recent: tuple[CapturedMessage, ...] = ()
     """The latest messages, the oldest first."""
-    steps: tuple[Step, ...] = ()
+    steps: tuple[Step, ...] | None = None
     """The latest versions of keys, each with the times at which observers received it, if the view asked for that."""
     messages: int = 0
     first: int = 0
@@ -54,6 +69,11 @@ class Snapshot(NamedTuple):
     """True at the end of the files."""
     failure: str = ""
     """The errors of captures that could not be read to their end, if any."""
+
+    @property
+    def states(self) -> list[ClusterState]:
+        """The engine's state of each cluster."""
+        return [cluster.state for cluster in self.clusters]
 
 
 class SnapshotRequests:

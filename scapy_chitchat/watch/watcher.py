@@ -73,6 +73,11 @@ class Watcher:
         """Whether a playback could go back in time, which pipes rule out. This means nothing for live traffic."""
         return not self._source.has_pipes
 
+    @property
+    def destination(self) -> int:
+        """The time that the playback has reached or is seeking to, in nanoseconds since 1970."""
+        return self._playback.destination
+
     # --- for the view: none of these methods waits, except join ---
 
     def start(self) -> None:
@@ -148,7 +153,7 @@ class Watcher:
 
     def _paced_frames(self) -> Iterator[Frame]:
         """Yield frames: from files when it is time to play them, from an interface at once."""
-        for frame in self._source.frames(self.counters, self.failures.append):
+        for frame in self._source.frames(self.counters, self._add_failure):
             if frame is None:  # the interface is quiet, but time must still pass for nodes to be declared dead
                 self._idle(time.time_ns() - self._source.delay)
             else:
@@ -156,6 +161,10 @@ class Watcher:
                 yield frame
             if self._is_cancelled():
                 return
+
+    def _add_failure(self, failure: str) -> None:
+        if failure not in self.failures:  # going back in time runs into the same errors again
+            self.failures.append(failure)
 
     def _wait_until(self, frame_time: int) -> None:
         while not self._is_cancelled():

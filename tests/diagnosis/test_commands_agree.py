@@ -14,13 +14,14 @@ from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables
 from scapy_chitchat.diagnosis.problem import side
 from scapy_chitchat.report.texts import member_rows
-from scapy_chitchat.watch import rows
+from scapy_chitchat.watch import header
+from scapy_chitchat.watch.names import Names
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PCAP
 from tests.support.commands import run
 from tests.support.diagnosing import diagnose_json
 from tests.support.engine_runs import cached_engine_run
-from tests.support.watching import last_watch_snapshot
+from tests.support.watching import last_watch_snapshot, member_table
 
 SPLIT_PCAP = DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"
 
@@ -106,26 +107,19 @@ def test_watch_headline_has_the_ongoing_problems_in_the_words_of_diagnose(path):
             if problem["cluster_id"] == state.cluster_id and problem["until"] is None
         ]
         # The screen is large enough that nothing gets wrapped or left out.
-        headline = rows.first_lines("", ongoing_problems(snapshot, state), 1000, 100, {})
-        assert headline.plain.splitlines() == expected
-
-
-def is_flagged(member_row):
-    """Return whether the status column of a row in ``watch`` shows a problem."""
-    statuses = set(member_row.plain[3].split(", "))
-    return bool(statuses - {"", "earlier generation", "not captured"})
+        headline = header.problem_lines(ongoing_problems(snapshot, state), Names(), width=1000, max_lines=100)
+        assert [line.plain for line in headline] == expected
 
 
 @each_capture
-def test_watch_flags_the_members_with_problems_and_lists_them_first(path):
+def test_watch_lists_the_members_with_problems_first(path):
     snapshot = watch_snapshot(path)
-    for state in snapshot.states:
-        problems = ongoing_problems(snapshot, state)
-        members = rows.members(state, problems, {})
-        names = [member.plain[0] for member in members]
-        flagged = [member.plain[0] for member in members if is_flagged(member)]
+    for cluster in snapshot.clusters:
+        problems = [problem for problem in ongoing_problems(snapshot, cluster.state) if problem.severity != "note"]
         affected = {name for problem in problems for name in problem.affected}
-        assert set(flagged) == affected & set(names)
+        names = [member["node"] for member in member_table(cluster)]
+        flagged = [node_id for node_id in dict.fromkeys(names) if cluster.members.status_of(node_id).is_trouble]
+        assert affected & set(names) <= set(flagged)
         assert flagged == names[: len(flagged)]
 
 
@@ -146,10 +140,9 @@ def test_state_watch_and_report_show_the_same_figures_for_each_node(unsteady_sta
         row = tables._node_row(node)
         in_state.append((node.node_id, row["considered alive by"], row["versions behind"], row["phi"], key_count(node)))
 
-    in_watch = []
-    for row in rows.members(unsteady_state, [], {}):
-        _, alive_for, behind, _, phi, _, keys, *_ = row.plain
-        in_watch.append((row.name, alive_for, behind, phi, keys))
+    (cluster,) = watch_snapshot(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz").clusters
+    headings = "node", "seen alive by", "behind", "phi", "keys"
+    in_watch = [tuple(member[heading] for heading in headings) for member in member_table(cluster)]
 
     in_report = [(node_id, alive_for, *figures) for node_id, alive_for, _, _, *figures in member_rows(unsteady_state)]
     assert sorted(in_watch) == sorted(in_state)

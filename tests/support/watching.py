@@ -9,19 +9,25 @@ import html
 import re
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
+from math import inf
 from pathlib import Path
 from typing import Any
 
 from textual.pilot import Pilot
 
+from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.cli.commands.watch import WatchOptions, settings_of
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.app import WatchApp
+from scapy_chitchat.watch.model import WatchModel
+from scapy_chitchat.watch.names import Names
 from scapy_chitchat.watch.screens import TableScreen
+from scapy_chitchat.watch.snapshot import ClusterView
 from scapy_chitchat.watch.sources import WatchedFiles
-from scapy_chitchat.watch.table_widget import RowView
 from scapy_chitchat.watch.watcher import Snapshot, Watcher
+from scapy_chitchat.watch.widgets.table import RowView
 from tests.support.waiting import wait_until
 
 OPTIONS = WatchOptions()
@@ -54,6 +60,30 @@ def last_watch_snapshot(path: Path) -> Snapshot:
     return watcher.latest
 
 
+@functools.cache
+def watch_snapshot_at(path: Path, seconds: float = inf) -> Snapshot:
+    """Return what ``watch`` knows this many seconds into a capture, without starting a thread. The result is cached."""
+    model = WatchModel(settings_of(OPTIONS), [path.name])
+    first = now = 0
+    for message in read_messages(path):
+        first = first or message.nanoseconds
+        if message.nanoseconds - first > seconds * SECOND:
+            break
+        now = message.nanoseconds
+        model.message_captured(message)
+    model.capture_ended()
+    return model.snapshot(now)._replace(first=first)
+
+
+def cells_by_heading(table: rows.Table, row: rows.Row) -> dict[str, str]:
+    return {column.heading: text for column, text in zip(table.columns, row.plain, strict=True)}
+
+
+def member_table(cluster: ClusterView) -> list[dict[str, str]]:
+    """Return the rows of the members table, with unshortened names. Each maps the headings to the cells."""
+    return [cells_by_heading(rows.MEMBERS, row) for row in rows.members(cluster, Names())]
+
+
 @asynccontextmanager
 async def running_watch(path: Path, size: tuple[int, int] = (110, 36)) -> AsyncIterator[Pilot[None]]:
     """Start playing a capture on a virtual terminal. ``size`` is its number of columns and lines."""
@@ -63,6 +93,21 @@ async def running_watch(path: Path, size: tuple[int, int] = (110, 36)) -> AsyncI
     app.watcher.join()
 
 
+@asynccontextmanager
+async def paused_watch(path: Path, at_second: float, size: tuple[int, int] = (110, 36)) -> AsyncIterator[Pilot[None]]:
+    """Like ``running_watch``, but paused this many seconds after the start of the capture."""
+    async with running_watch(path, size) as pilot:
+        await pause_at(pilot, at_second)
+        yield pilot
+
+
+async def answer_prompt(pilot: Pilot[None], key: str, text: str) -> None:
+    """Press a key that opens the prompt, and enter some text there."""
+    await pilot.press(key)
+    pilot.app.focused.value = text  # much faster than pressing each key
+    await pilot.press("enter")
+
+
 async def wait_in_app(pilot: Pilot[None], holds: Callable[[], object]) -> None:
     """Let the app run until a condition holds. If it never does, fail with the contents of the screen."""
     for _ in range(1000):
@@ -70,6 +115,10 @@ async def wait_in_app(pilot: Pilot[None], holds: Callable[[], object]) -> None:
         if holds():
             return
     raise AssertionError(f"the condition never became true, and the screen shows:\n{screen_text(pilot)}")
+
+
+async def wait_for_rows(pilot: Pilot[None], table: str, count: int) -> None:
+    await wait_in_app(pilot, lambda: len(table_widget(pilot, table).shown) == count)
 
 
 async def pause_at(pilot: Pilot[None], seconds: float) -> None:
@@ -89,15 +138,21 @@ def app_of(pilot: Pilot[None]) -> WatchApp:
 
 
 def table_widget(pilot: Pilot[None], name: str) -> RowView:
-    """Return a table on the current screen. ``COLUMNS`` in watch/rows.py has the names of the tables."""
+    """Return a table on the current screen. The modules in watch/rows have the names of the tables."""
     screen = pilot.app.screen
     assert isinstance(screen, TableScreen)
     return screen.tables[name]
 
 
+def column(pilot: Pilot[None], table: str, heading: str) -> list[str]:
+    """Return the cells in one column of a table on the current screen."""
+    widget = table_widget(pilot, table)
+    return [cells_by_heading(widget.table, row)[heading] for row in widget.shown]
+
+
 def screen_text(pilot: Pilot[None]) -> str:
-    """Return the text on the screen, with a line break wherever the style changes."""
-    return "\n".join(_text_elements(pilot.app.export_screenshot())).replace("\xa0", " ")
+    """Return the lines on the screen."""
+    return "\n".join(strip.text.rstrip() for strip in pilot.app.screen._compositor.render_strips())
 
 
 def screenshot_text(svg: str) -> str:

@@ -68,14 +68,33 @@ def watch():
         watch.close_terminal()
 
 
+def modes_left_on(output):
+    return [
+        mode
+        for mode, sequence in TERMINAL_MODES.items()
+        if not 0 <= output.rfind(sequence + b"h") < output.rfind(sequence + b"l")
+    ]
+
+
+@pytest.mark.parametrize(
+    "keys_before", [pytest.param(b"", id="overview"), pytest.param(b"/", id="prompt", marks=pytest.mark.long)]
+)
+def test_ctrl_c_restores_the_terminal_and_exits_0(watch, keys_before):
+    if keys_before:
+        os.write(watch.terminal, keys_before)
+        watch.read_until(b"Search")
+    os.write(watch.terminal, b"\x03")
+    watch.read_to_end()
+    assert watch.process.wait(TIMEOUT) == 0
+    assert modes_left_on(watch.output) == []
+
+
 @pytest.mark.parametrize("signal_name", ["SIGTERM", "SIGHUP"])
 def test_watch_restores_the_terminal_when_a_signal_stops_it(watch, signal_name):
     watch.process.send_signal(signal.Signals[signal_name])
     watch.read_to_end()
     watch.process.wait(TIMEOUT)
-    for mode, sequence in TERMINAL_MODES.items():
-        last_turned_on, last_turned_off = watch.output.rfind(sequence + b"h"), watch.output.rfind(sequence + b"l")
-        assert 0 <= last_turned_on < last_turned_off, mode
+    assert modes_left_on(watch.output) == []
 
 
 def test_watch_exits_when_its_terminal_is_closed(watch):

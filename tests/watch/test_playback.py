@@ -50,3 +50,17 @@ def test_seeking_back_in_a_pipe_does_not_rewind():
     playback = playback_at_14_seconds(can_rewind=False)
     playback.seek(12 * SECOND)
     assert not playback.must_rewind
+
+
+def test_seeking_forward_at_the_end_does_not_start_an_endless_seek():
+    playback = playback_at_14_seconds()
+    playback.capture_ended()
+    playback.seek(19 * SECOND)
+    assert not playback.is_seeking
+
+
+def test_destination_is_the_goal_of_an_unfinished_seek():
+    playback = playback_at_14_seconds()
+    playback.seek(12 * SECOND)
+    playback.rewound()
+    assert playback.destination == 12 * SECOND

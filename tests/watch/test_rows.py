@@ -1,50 +1,79 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests how ``watch`` lays out problems, both above the tables and on the problems screen."""
+"""Tests the contents and the order of the rows in the tables, without drawing them."""
 
 import msgspec
 
+from scapy_chitchat.analysis.event_log import MAX_ENTRIES
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.watch import rows
-
-TWO_LINE_PROBLEM = Problem(
-    kind="split",
-    severity="problem",
-    nodes=["indexer-0"],
-    since=0,
-    text="The cluster is partitioned, and this description of that is too long to fit on a line of 80 columns.",
-    evidence=[],
-    next="",
+from scapy_chitchat.watch.names import Names
+from scapy_chitchat.watch.recent_events import RecentEvents
+from scapy_chitchat.watch.rows.base import number_cell
+from tests.support.synthetic_cluster import SyntheticCluster, write_synthetic_capture
+from tests.support.watching import (
+    cells_by_heading,
+    member_table,
+    watch_snapshot_at,
+)
+from tests.watch.captures import (
+    METASTORE_KILLED_PCAP,
+    ROLLOUT_PCAP,
+    SPLIT_PCAP,
 )
 
 
-def lines_above_tables(problems, max_lines, caveats=""):
-    return rows.first_lines(caveats, problems, width=80, max_lines=max_lines, names={}).plain.splitlines()
+def final_members(capture):
+    (cluster,) = watch_snapshot_at(capture).clusters
+    return member_table(cluster)
 
 
-def test_first_lines_wraps_a_problem_to_the_width_of_the_terminal():
-    lines = lines_above_tables([TWO_LINE_PROBLEM], max_lines=4)
-    assert " ".join(lines).split() == ["problem", *TWO_LINE_PROBLEM.text.split()]
-    assert max(map(len, lines)) <= 80
+def test_members_that_are_not_ready_say_so_below_the_one_that_is_gone():
+    assert [member["state"] for member in final_members(METASTORE_KILLED_PCAP)] == ["gone"] + ["NOT_READY"] * 6
 
 
-def test_first_lines_counts_the_problems_that_do_not_fit():
-    lines = lines_above_tables([TWO_LINE_PROBLEM] * 5, max_lines=4, caveats="Some traffic is missing.")
-    first_problem = lines_above_tables([TWO_LINE_PROBLEM], max_lines=4)
-    assert lines == ["Some traffic is missing.", *first_problem, "4 more: press p to see all problems"]
+def test_dead_member_has_no_heartbeat_rate():
+    metastore, *others = final_members(METASTORE_KILLED_PCAP)
+    assert metastore["avg beats/s"] == "-"
+    assert min(float(member["avg beats/s"]) for member in others) > 1
 
 
-def test_first_lines_shows_every_problem_if_they_fit_exactly():
-    one_problem = lines_above_tables([TWO_LINE_PROBLEM], max_lines=4)
-    assert lines_above_tables([TWO_LINE_PROBLEM] * 2, max_lines=4) == one_problem * 2
+def test_former_members_are_labelled_and_listed_last():
+    states = [member["state"] for member in final_members(ROLLOUT_PCAP)]
+    former = {"replaced", "earlier generation"}
+    assert set(states[:7]) & former == set()
+    assert set(states[7:]) == former
 
 
-def test_first_lines_is_empty_without_problems():
-    assert lines_above_tables([], max_lines=4) == []
+def test_members_of_a_partition_show_their_side():
+    states = {member["state"] for member in final_members(SPLIT_PCAP)}
+    assert sorted(state.partition("(")[2] for state in states) == ["side A)", "side B)"]
+
+
+def test_members_are_in_natural_order(tmp_path):
+    capture = tmp_path / "twelve.pcap"
+    write_synthetic_capture(capture, SyntheticCluster(12).rounds(1))
+    assert [member["node"] for member in final_members(capture)] == [f"indexer-{number}" for number in range(12)]
+
+
+def test_number_cells_sort_by_value_with_unknown_ones_first():
+    cells = [number_cell(number) for number in (1200, 9, None, 10)]
+    assert [cell.text for cell in sorted(cells, key=lambda cell: cell.sort_key)] == ["-", "9", "10", "1,200"]
 
 
 def test_problem_older_than_the_capture_is_shown_without_a_start_time():
-    problem = msgspec.structs.replace(TWO_LINE_PROBLEM, from_start=True)
-    (row,) = rows.problems([problem], Clock("start", 0), names={})
-    cells = dict(zip(rows.COLUMNS["all-problems"], row.plain, strict=True))
-    assert cells["when"] == "since before the capture"
+    problem = Problem(
+        kind="split", severity="problem", nodes=[], since=0, text="", evidence=[], next="", from_start=True
+    )
+    (row,) = rows.problems([problem], Clock("start", 0), Names())
+    assert cells_by_heading(rows.PROBLEMS, row)["when"] == "since before the capture"
+
+
+def test_routine_key_changes_do_not_push_a_readiness_change_out_of_the_log():
+    events = [event for entry in watch_snapshot_at(METASTORE_KILLED_PCAP).events for event in entry.events]
+    readiness_change = next(event for event in events if event.key == "readiness")
+    log = RecentEvents()
+    log.add(readiness_change)
+    for number in range(MAX_ENTRIES + 1):
+        log.add(msgspec.structs.replace(readiness_change, key=f"task-{number}", time=readiness_change.time + 1))
+    assert log.entries()[0].events == (readiness_change,)

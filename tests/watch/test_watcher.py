@@ -82,6 +82,15 @@ def test_snapshot_at_the_end_of_a_capture_includes_every_message():
     assert snapshot.events
 
 
+def test_snapshot_is_reused_until_something_changes():
+    first, second, *_ = read_messages(THREE_NODES_PCAP)
+    model = WatchModel(Settings(), capture_names=["capture"])
+    model.message_captured(first)
+    snapshot = model.snapshot(now=first.nanoseconds)
+    assert model.snapshot(now=first.nanoseconds) is snapshot
+    assert model.snapshot(now=second.nanoseconds) is not snapshot
+
+
 def test_engine_reads_to_the_end_even_if_the_view_hangs():
     watcher = watcher_of(THREE_NODES_PCAP, speed=1e9)
     assert watcher.ask().messages == 0  # the view asks for one snapshot, and never comes back for it
@@ -141,4 +150,25 @@ async def test_pausing_a_live_view_freezes_the_screen_but_not_the_engine():
 
         await pilot.press("space")
         await wait_in_app(pilot, lambda: app.snapshot.messages == 40)
+    app.watcher.join()
+
+
+@async_test
+async def test_title_says_when_the_source_has_stopped_delivering(monkeypatch):
+    monkeypatch.setattr("scapy_chitchat.watch.app.STALLED_AFTER", 0.1)
+    block, unblock = threading.Event(), threading.Event()
+
+    def frames():
+        """Behave like a pipe, which blocks while nothing is written to it."""
+        yield from frames_of(THREE_NODES_PCAP)[:20]
+        yield from itertools.takewhile(lambda _: not block.is_set(), silence())
+        unblock.wait()
+
+    app = live_app(FakeInterface(frames()))
+    async with app.run_test() as pilot:
+        await wait_in_app(pilot, lambda: app.snapshot.messages == 20)
+        block.set()
+        await wait_in_app(pilot, lambda: "NO NEW DATA" in screen_text(pilot))
+        unblock.set()
+        await wait_in_app(pilot, lambda: "NO NEW DATA" not in screen_text(pilot))
     app.watcher.join()

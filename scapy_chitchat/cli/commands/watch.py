@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from pathlib import Path
 from typing import ClassVar
 
 from scapy_chitchat.capture import notes
@@ -77,7 +78,8 @@ def watch(
         else:
             captures = WatchedFiles(sources, options.reading_settings)
             watcher = Watcher(captures, settings_of(options), speed=options.speed)
-        app = WatchApp(watcher, options.zone, source.title if source else ", ".join(files), live=not files)
+        title = source.title if source else ", ".join(Path(file).name or file for file in files)
+        app = WatchApp(watcher, options.zone, title, live=not files)
         set_deadline()  # so that a signal still ends us if Textual's writer thread has died and it waits forever
         with on_ctrl_c(app.interrupt), _ending_with_terminal():
             app.run()
@@ -136,8 +138,9 @@ def settings_of(options: DetectorOptions) -> Settings:
 COMMAND = Command(
     watch,
     more="""
-Current problems appear at the top of the screen, followed by the nodes and the events. Select a node to see its keys,
-how they spread, and the messages it exchanged with each peer. Press ? for a list of keyboard shortcuts.
+The verdict and any ongoing problems appear at the top of the screen, followed by the nodes and the events. Select a
+node to see its keys, how they spread, and the messages it exchanged with each peer. Press ? for a list of keyboard
+shortcuts, and q or Ctrl-C to quit.
 
 Capture files are played back in real time unless you set --speed, and you can rewind them.
 

@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The colours of the view, as Rich styles. All are in the 256-colour palette, so that most terminals can show them."""
+
+from __future__ import annotations
+
+from scapy_chitchat.analysis.conditions import Condition, Status
+from scapy_chitchat.diagnosis import Severity
+
+BACKGROUND = "#121212"
+BAR = "#303030"
+"""The background of the title and the key bar."""
+TEXT = "#dadada"
+DIM = "#8a8a8a"
+RED = "#ff5f5f"
+AMBER = "#ffaf00"
+GREEN = "#5fd787"
+BLUE = "#87afd7"
+ACCENT = "#5fd7ff"
+"""For what has the focus, and for the names of keys."""
+
+BY_SEVERITY: dict[Severity, str] = {"problem": RED, "warning": AMBER, "note": DIM}
+BY_NAME = {"red": RED, "yellow": AMBER, "green": GREEN, "dim": DIM}
+"""Our shade for each colour that ``timeline`` gives to events."""
+
+_HARMLESS = {Condition.HEALTHY: GREEN, Condition.UNKNOWN: DIM, Condition.RETIRED: DIM}
+_OUT_OF_CONTACT = (Condition.GONE, Condition.STALLED, Condition.CUT_OFF)
+
+
+def of_status(status: Status) -> str:
+    """Return the colour of a member's status. Red is for members that are out of contact, as they are often the cause.
+
+    Any other trouble is amber, and harmless transitions such as a restart are blue.
+    """
+    if not status.is_trouble:
+        return _HARMLESS.get(status.condition, BLUE)
+    return RED if status.condition in _OUT_OF_CONTACT and not status.is_majority else AMBER
+
+
+def badge(color: str) -> str:
+    """Return the style for dark text on a colour. Reverse video also shows on a terminal without colours."""
+    return f"bold reverse {color} on {BACKGROUND}"

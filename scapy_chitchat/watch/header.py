@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The text at the top of the screen: a title with the verdict, and a summary of the ongoing problems."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from rich.text import Text
+
+from scapy_chitchat.analysis.conditions import Condition, Members, Status
+from scapy_chitchat.diagnosis import Problem
+from scapy_chitchat.util.text import counted, printable, without_middle
+from scapy_chitchat.watch import colors
+from scapy_chitchat.watch.names import Names
+from scapy_chitchat.watch.snapshot import ClusterView
+from scapy_chitchat.watch.verdict import Level
+from scapy_chitchat.watch.widgets.lines import left_and_right, wrapped
+
+LEVEL_COLORS = {
+    Level.PROBLEM: colors.RED,
+    Level.WARNING: colors.AMBER,
+    Level.NO_VERDICT: colors.TEXT,
+    Level.RECOVERED: colors.BLUE,
+    Level.CLEAR: colors.GREEN,
+}
+_SEVERITY_WIDTH = len("problem  ")
+
+
+def title(cluster: ClusterView, others: Sequence[ClusterView], width: int) -> Text:
+    """Return the first line: the verdict, the members by condition, and how the capture's other clusters are doing."""
+    level = cluster.verdict.level
+    text = Text.assemble(
+        (f" {level.value} ", colors.badge(LEVEL_COLORS[level])),
+        (f" {_name(cluster, width // 4)}  ", "bold"),
+        _member_counts(cluster.members),
+    )
+    return left_and_right(text, _other_clusters(others, width // 6), width)
+
+
+def title_without_verdict(badge: str, reason: str, width: int) -> Text:
+    """Return the first line for when there is no cluster, or the tables are out of date."""
+    return left_and_right(Text.assemble((f" {badge} ", colors.badge(colors.TEXT)), f" {reason}"), Text(), width)
+
+
+def _name(cluster: ClusterView, max_length: int) -> str:
+    return without_middle(printable(cluster.state.cluster_id) or "(no name)", max(max_length, 10))
+
+
+def _member_counts(members: Members) -> Text:
+    """Return a text such as ``7 members: 1 gone, 6 NOT_READY``, with the worst condition first."""
+    statuses = sorted((member.status() for member in members.current()), key=lambda status: status.rank)
+    counts: Counter[str] = Counter()
+    color_of: dict[str, str] = {}
+    for status in statuses:
+        word = _group_of(status)
+        counts[word] += 1
+        color_of.setdefault(word, colors.of_status(status))
+    parts = [Text(f"{count:,} {word}", color_of[word]) for word, count in counts.items()]
+    return Text.assemble(counted(len(statuses), "member"), ": " if parts else "", Text(", ").join(parts))
+
+
+def _group_of(status: Status) -> str:
+    if status.is_majority:
+        return "in the majority"
+    if status.condition is Condition.HEALTHY:
+        return status.label  # which is only "live" if the member's readiness is unknown
+    return status.condition.value
+
+
+def _other_clusters(others: Sequence[ClusterView], max_name_length: int) -> Text:
+    if not others:
+        return Text()
+    worst = min((other.verdict.level for other in others), key=list(Level).index)
+    subject = _name(others[0], max_name_length) if len(others) == 1 else f"worst of {len(others):,} others"
+    return Text.assemble((f"│ {subject}: ", colors.DIM), (worst.value, LEVEL_COLORS[worst]), " ")
+
+
+def summary(cluster: ClusterView, names: Names, width: int, max_lines: int) -> list[Text]:
+    """Return at most ``max_lines`` lines about the ongoing problems. The caveats get any lines that are left."""
+    verdict = cluster.verdict
+    ongoing = [problem for problem in cluster.problems if problem.until is None]
+    lines = wrapped(verdict.explanation, LEVEL_COLORS[verdict.level], width, max_lines=2)
+    lines += problem_lines(ongoing, names, width, max_lines - len(lines))
+    room = max_lines - len(lines)
+    if verdict.level in (Level.PROBLEM, Level.WARNING):
+        room = min(room, 1)  # the tables need the space more
+    return lines + _caveat_lines(names.within(verdict.caveats), width, room)
+
+
+def _caveat_lines(caveats: str, width: int, max_lines: int) -> list[Text]:
+    """Wrap as many whole sentences as fit. The problems screen has all of them."""
+    lines = wrapped(caveats, colors.DIM, width, max_lines)
+    visible = " ".join(line.plain for line in lines)
+    whole_sentences, _, _ = visible.rpartition(". ")
+    if visible.endswith(" …") and whole_sentences:
+        return wrapped(f"{whole_sentences}. …", colors.DIM, width, max_lines)
+    return lines
+
+
+def problem_lines(problems: Sequence[Problem], names: Names, width: int, max_lines: int) -> list[Text]:
+    """Describe some problems in ``max_lines`` lines. Each one gets a line before the worst ones get more."""
+    if max_lines <= 0:
+        return []
+    shown = problems if len(problems) <= max_lines else problems[: max(max_lines - 1, 1)]
+    left_out = []
+    if len(shown) < min(len(problems), max_lines):
+        left_out = [Text(f"{'':{_SEVERITY_WIDTH}}and {len(problems) - len(shown):,} more: press p to see them all")]
+
+    lines: list[Text] = []
+    for position, problem in enumerate(shown, start=1):
+        reserved = len(shown) - position + len(left_out)
+        lines += _problem_lines(problem, names, width, max_lines - len(lines) - reserved)
+    return lines + left_out
+
+
+def _problem_lines(problem: Problem, names: Names, width: int, max_lines: int) -> list[Text]:
+    color = colors.BY_SEVERITY[problem.severity]
+    first, *rest = wrapped(names.within(problem.text), color, width - _SEVERITY_WIDTH, max_lines)
+    severity = (problem.severity.ljust(_SEVERITY_WIDTH), f"bold {color}")
+    return [Text.assemble(severity, first), *(Text.assemble(" " * _SEVERITY_WIDTH, line) for line in rest)]

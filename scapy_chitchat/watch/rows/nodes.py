@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The table of members. Their conditions come from analysis/conditions, and their figures from the engine's state."""
+
+from __future__ import annotations
+
+from itertools import takewhile
+
+from scapy_chitchat.analysis.conditions import Condition, Member, Status
+from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count, start_text
+from scapy_chitchat.cluster import NodeState
+from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
+from scapy_chitchat.diagnosis.problem import duration
+from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.util.text import natural_order, printable
+from scapy_chitchat.watch import colors
+from scapy_chitchat.watch.names import Names
+from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, number_cell, row
+from scapy_chitchat.watch.snapshot import ClusterView
+
+MEMBERS = Table(
+    "members",
+    (
+        Column("node"),
+        Column("state"),
+        Column("for", is_number=True),
+        Column("seen alive by"),
+        Column("restarts", is_number=True),
+        Column("behind", is_number=True),
+        Column("phi", is_number=True),
+        Column("keys", is_number=True),
+        Column("version", is_number=True),
+        Column("avg beats/s", is_number=True),
+        Column("address"),
+        Column("generation"),
+        Column("details"),
+    ),
+    when_empty="No nodes have been seen yet.",
+)
+
+_GOSSIPING = (Condition.HEALTHY, Condition.STARTING, Condition.DEGRADED, Condition.NOT_READY, Condition.STOPPING)
+
+
+def members(cluster: ClusterView, names: Names) -> list[Row]:
+    """Return a row per generation: trouble first, then the other members, then retired ones and earlier generations."""
+    views = ViewsInWords(cluster.state)
+
+    def position(node: NodeState) -> tuple[object, ...]:
+        return node.run == "earlier", cluster.status_of(node).rank, natural_order(node.node_id)
+
+    nodes = sorted(cluster.state.nodes, key=position)
+    return [_member_row(node, index, cluster, views, names) for index, node in enumerate(nodes)]
+
+
+def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsInWords, names: Names) -> Row:
+    """Return a generation's row. ``index`` is its place in the default order, which is also that of the states."""
+    status = cluster.status_of(node)
+    member = cluster.members.by_name.get(node.node_id) if node.run == "current" else None
+    color = colors.of_status(status)
+    alive_by, dead_by = views.alive(node)
+    alive_votes, _ = views.verdicts(node)
+    _, who_is_behind = views.lag(node)
+    keys = key_count(node)
+    details = (
+        status.detail,
+        f"seen dead by {dead_by}" if dead_by and alive_votes else "",
+        f"furthest behind: {who_is_behind}" if who_is_behind else "",
+        "none of its own messages were captured" if node.last_spoke is None else "",
+    )
+    return row(
+        id_of(node),
+        names.of(node.node_id),
+        Cell(status.reason, index, color),
+        _time_in_condition(member, cluster.state.time),
+        Cell(alive_by, alive_votes),
+        number_cell(len(member.restarts) if member else None),
+        number_cell(views.max_versions_behind(node)),
+        number_cell(views.largest_phi(node), ".2f"),
+        Cell(keys, int(keys.rstrip("+").replace(",", ""))),
+        number_cell(node.max_version),
+        number_cell(node.heartbeat_rate if _is_beating(node, status, cluster) else None, ".1f"),
+        printable(node.gossip_advertise_addr),
+        Cell(start_text(node.generation_id), node.generation_id),
+        names.within("; ".join(filter(None, details))),
+        style=color if status.is_trouble or status.condition is Condition.RETIRED else "",
+        unshortened=printable(node.node_id),
+    )
+
+
+def _time_in_condition(member: Member | None, now: int) -> Cell:
+    """Return how long a member has been in its present condition. That is only of interest if it isn't healthy."""
+    if member is None or member.status().condition is Condition.HEALTHY:
+        return Cell("", -1)
+    condition = member.status().condition
+    *_, first_span = takewhile(lambda span: span.status.condition is condition, reversed(member.history))
+    length = max(now - first_span.since, 0)
+    return Cell(duration(length), length)
+
+
+def _is_beating(node: NodeState, status: Status, cluster: ClusterView) -> bool:
+    """Return whether a node still gossips. Otherwise its average heartbeat rate would look like a sign of life."""
+    if status.condition in _GOSSIPING:
+        return True
+    return node.last_spoke is not None and counts_in_state(node.last_spoke, cluster.state.time, cluster.interval)

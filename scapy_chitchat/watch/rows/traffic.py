@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The tables of a node's recent messages: the totals for each peer, and the messages exchanged with one of them."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+
+from scapy_chitchat.analysis.formatting.times import Clock
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.records.classes import Ack, Syn, SynAck
+from scapy_chitchat.util.text import counted, natural_order, printable
+from scapy_chitchat.watch import colors
+from scapy_chitchat.watch.names import Names
+from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, frame_cell, number_cell, row, time_cell
+from scapy_chitchat.wire.protocol import MessageType
+
+_COUNTS = ("messages", *MessageType.__members__, "bytes")
+_NO_MESSAGES = "There are no recent messages."
+
+PEERS = Table(
+    "peers",
+    (Column("node"), *(Column(heading, is_number=True) for heading in (*_COUNTS, "last"))),
+    when_empty=_NO_MESSAGES,
+)
+MESSAGES = Table(
+    "messages",
+    (Column("time", is_number=True), Column("message"), Column("content"), Column("frame", is_number=True)),
+    when_empty=_NO_MESSAGES,
+    grows_downwards=True,
+)
+
+_ARROW_LENGTH = 18
+_MESSAGE_STYLES = {"Syn": "bold", "BadCluster": colors.RED, "refused": colors.RED}  # a Syn starts a handshake
+
+
+def peers(recent: Iterable[CapturedMessage], address: str, clock: Clock, names: Names) -> list[Row]:
+    """Return a row for each peer that recently exchanged messages with the node at ``address``."""
+    counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    last: dict[str, int] = {}
+    for message in recent:
+        if address in (message.source, message.destination):
+            peer = message.destination if message.source == address else message.source
+            count = counts[peer]
+            count["messages"] += 1
+            count["bytes"] += message.wire_length
+            count[message._kind] += 1
+            last[peer] = message.datagram.nanoseconds
+    rows = []
+    for peer in sorted(counts, key=lambda peer: natural_order(names.at(peer))):
+        numbers = (number_cell(counts[peer][heading]) for heading in _COUNTS)
+        full_name = printable(f"{names.by_address.get(peer, '')} {peer}")
+        rows.append(row((peer,), names.at(peer), *numbers, time_cell(last[peer], clock), unshortened=full_name))
+    return rows
+
+
+def messages(recent: Iterable[CapturedMessage], left: str, right: str, clock: Clock) -> list[Row]:
+    """Return a row with an arrow for each recent message between the addresses ``left`` and ``right``."""
+    rows = []
+    for message in recent:
+        if {message.source, message.destination} != {left, right}:
+            continue
+        kind = message._kind
+        line = f" {kind} ".center(_ARROW_LENGTH - 2, "─")
+        arrow = f"{line}─▶" if message.source == left else f"◀─{line}"
+        time = time_cell(message.datagram.nanoseconds, clock)
+        cells = time, arrow, Cell(_contents(message), message.wire_length), frame_cell(message.frame)
+        rows.append(row((message.frame, message.datagram.time, kind), *cells, style=_MESSAGE_STYLES.get(kind, "")))
+    return rows
+
+
+def _contents(message: CapturedMessage) -> str:
+    """Return a summary of a message, such as ``900 B, digest of 3 nodes, empty delta`` or ``12 B, bad-tag``."""
+    parts = [f"{message.wire_length:,} B"]
+    record = message.message
+    if isinstance(record, Syn | SynAck):
+        parts.append(f"digest of {counted(len(record.digest), 'node')}")
+    if isinstance(record, SynAck | Ack):
+        parts.append(f"delta of {counted(len(record.delta), 'operation')}" if record.delta else "empty delta")
+    if message.error:
+        parts.append(message.error.code)
+    elif record is None:
+        parts.append(message.findings[0].code)
+    return ", ".join(parts)

@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The tables of a node's keys, and of how the versions of one key spread."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from math import inf
+
+from scapy_chitchat.analysis.formatting.times import SECOND, Clock
+from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
+from scapy_chitchat.cluster import NodeState, Step
+from scapy_chitchat.util.text import natural_order, printable
+from scapy_chitchat.watch import colors
+from scapy_chitchat.watch.names import Names
+from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, number_cell, row, time_cell
+from scapy_chitchat.wire.protocol import DeletionStatus
+
+KEYS = Table(
+    "keys",
+    (
+        Column("key"),
+        Column("version", is_number=True),
+        Column("since", is_number=True),
+        Column("status"),
+        Column("value"),
+    ),
+    when_empty="None of its keys were captured, because nodes only send changes.",
+    has_selection=True,
+)
+PROPAGATION = Table(
+    "propagation",
+    (
+        Column("version", is_number=True),
+        Column("node"),
+        Column("after", is_number=True),
+        Column("delay"),
+        Column("value"),
+    ),
+    when_empty="No recent change to this key was captured.",
+)
+
+_LONGEST_BAR = 20
+
+
+def keys(node: NodeState, clock: Clock) -> list[Row]:
+    """Return a row per key of a node. A "?" after the version means that the capture may have missed a newer value."""
+    rows = []
+    for key in sorted(node.key_values, key=natural_order):
+        value = node.key_values[key]
+        version = Cell(f"{value.version:,}{'' if value.certain else '?'}", value.version)
+        cells = printable(key), version, time_cell(value.since, clock), value.status, printable(value.value)
+        rows.append(row((key,), *cells, style=colors.DIM if DeletionStatus[value.status].is_collectable else ""))
+    return rows
+
+
+def propagation(versions: Iterable[Step], clock: Clock, names: Names) -> list[Row]:
+    """Return rows that show when each observer received these versions of a key, the latest version first."""
+    return [row for step in reversed(list(versions)) for row in _version_rows(step, clock, names)]
+
+
+def _version_rows(step: Step, clock: Clock, names: Names) -> Iterator[Row]:
+    version = number_cell(step.version)
+    changed = Cell(f"changed it at {clock.text(step.owner_time)}", -inf)
+    owner = names.of(step.subject.node_id)
+    yield row((step.version,), version, owner, Cell("", -inf), changed, printable(step.value), style="bold")
+
+    version = version._replace(style=colors.DIM)
+    longest = max([1, *(rung.time - step.owner_time for rung in step.rungs if rung.time is not None)])
+    for rung in step.rungs:
+        key = (step.version, *rung.observer)
+        name, full_name = names.of(rung.observer.node_id), printable(rung.observer.node_id)
+        if rung.time is None:
+            cells, style = (Cell("behind", inf), Cell(WHY_BEHIND[rung.why], inf)), colors.AMBER
+        else:
+            delay = rung.time - step.owner_time
+            bar = "─" * (delay * _LONGEST_BAR // longest) + "●"
+            cells, style = (Cell(f"{delay / SECOND:.3f} s", delay), Cell(bar, delay, colors.BLUE)), ""
+        yield row(key, version, name, *cells, "", style=style, unshortened=full_name)

@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The verdict on one cluster so far, for the header. Like ``diagnose``, it needs evidence to say that all is well."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import Enum
+from typing import NamedTuple
+
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
+from scapy_chitchat.cluster.results.reachability import Reach
+from scapy_chitchat.diagnosis import Problem, caveats
+from scapy_chitchat.diagnosis.problem import duration
+from scapy_chitchat.util.text import counted
+
+
+class Level(Enum):
+    """How a cluster is doing, worst first."""
+
+    PROBLEM = "PROBLEM"
+    WARNING = "WARNING"
+    NO_VERDICT = "NO VERDICT"
+    RECOVERED = "RECOVERED"
+    """All its problems and warnings are over."""
+    CLEAR = "NO PROBLEMS"
+
+
+class Verdict(NamedTuple):
+    """A level, with the sentences that qualify it."""
+
+    level: Level
+    explanation: str = ""
+    """Why there is no verdict, or what the cluster has recovered from."""
+    caveats: str = ""
+    """What the capture doesn't show."""
+
+
+def verdict_on(reach: Reach, problems: Sequence[Problem], feed: EngineFeed, now: int, missing_traffic: str) -> Verdict:
+    """Judge a cluster, given all its ``problems`` so far. ``missing_traffic`` describes what the capture leaves out."""
+    reported = [problem for problem in problems if problem.severity != "note"]
+    ongoing = {problem.severity for problem in reported if problem.until is None}
+    if ongoing:
+        level = Level.PROBLEM if "problem" in ongoing else Level.WARNING
+        return Verdict(level, _silence(reach, now), missing_traffic)
+    if why_not := _silence(reach, now) or _why_not_judged(reach, feed):
+        return Verdict(Level.NO_VERDICT, why_not, missing_traffic)
+
+    limits = [missing_traffic, caveats.unknown_readiness([reach])]
+    if reported:
+        explanation = f"No problems now, but there {_was_or_were(len(reported))} earlier: press p for the details."
+        return Verdict(Level.RECOVERED, explanation, _joined(limits))
+    # For diagnose, "the end" is that of the capture. Here, it is simply the present.
+    doubts = [doubt.removeprefix("At the end, ") for doubt in caveats.doubts(reach, feed.messages)]
+    return Verdict(Level.CLEAR, caveats=_joined([*doubts, *limits]))
+
+
+def _silence(reach: Reach, now: int) -> str:
+    """Return a sentence if the cluster's messages have stopped, which makes all that we know about it out of date."""
+    length = now - reach.ended
+    longest_normal = pause_threshold(reach.interval) if reach.interval else reach.silence
+    if length > longest_normal:
+        return f"No messages from this cluster have been captured for {duration(length)}."
+    return ""
+
+
+def _why_not_judged(reach: Reach, feed: EngineFeed) -> str:
+    """Apply the conditions that analysis/all_clear.py sets for an all-clear. Return "" if they are met."""
+    if feed.has_many_undecodable:
+        undecodable = f"{feed.cluster.refused:,} of {counted(feed.messages, 'message')} could not be decoded"
+        return f"{undecodable}: save them with w, and run read --findings to see why."
+    if not caveats.is_judged(reach):
+        return f"{duration(reach.ended - reach.began)} of traffic is not enough to tell which nodes are alive."
+    return ""
+
+
+def _was_or_were(count: int) -> str:
+    return "was one" if count == 1 else f"were {count:,}"
+
+
+def _joined(sentences: list[str]) -> str:
+    return " ".join(filter(None, sentences))
