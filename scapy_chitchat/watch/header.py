@@ -77,14 +77,13 @@ def _other_clusters(others: Sequence[ClusterView], max_name_length: int) -> Text
 
 
 def summary(cluster: ClusterView, names: Names, width: int, max_lines: int) -> list[Text]:
-    """Return at most ``max_lines`` lines about the ongoing problems. The caveats get any lines that are left."""
+    """Return at most ``max_lines`` lines about the ongoing problems. The caveats get some of the lines left."""
     verdict = cluster.verdict
     ongoing = [problem for problem in cluster.problems if problem.until is None]
     lines = wrapped(verdict.explanation, LEVEL_COLORS[verdict.level], width, max_lines=2)
     lines += problem_lines(ongoing, names, width, max_lines - len(lines))
-    room = max_lines - len(lines)
-    if verdict.level in (Level.PROBLEM, Level.WARNING):
-        room = min(room, 1)  # the tables need the space more
+    caveat_share = 4 if verdict.level in (Level.PROBLEM, Level.WARNING) else 2  # the tables need the space more
+    room = min(max_lines - len(lines), max(max_lines // caveat_share, 1))
     return lines + _caveat_lines(names.within(verdict.caveats), width, room)
 
 

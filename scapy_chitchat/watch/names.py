@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from scapy_chitchat.cluster import NodeState
+from scapy_chitchat.cluster import ClusterState
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.util.text import printable, short_names
 
@@ -39,12 +39,14 @@ class Names(NamedTuple):
         return sentence
 
 
-def names_for(nodes: Sequence[NodeState], width: int) -> Names:
-    """Return the names of a cluster's nodes on a terminal with ``width`` columns."""
+def names_for(state: ClusterState, all_states: Sequence[ClusterState], width: int) -> Names:
+    """Return the names for one cluster on a terminal with ``width`` columns. Its nodes may contact other clusters."""
     max_length = max(_NARROWEST, min(width // 4, _WIDEST))
-    shortened = _shortened(frozenset(node.node_id for node in nodes), max_length)
-    current_last = sorted(nodes, key=lambda node: node.run == "current")  # so that it wins if an address was reused
-    return Names(shortened, {as_in_packets(node.gossip_advertise_addr): node.node_id for node in current_last})
+    shortened = _shortened(frozenset(node.node_id for node in state.nodes), max_length)
+    # If an address has been reused, the last node with it wins.
+    nodes = [node for other in all_states if other is not state for node in other.nodes]
+    nodes += sorted(state.nodes, key=lambda node: node.run == "current")
+    return Names(shortened, {as_in_packets(node.gossip_advertise_addr): node.node_id for node in nodes})
 
 
 @lru_cache(maxsize=1)

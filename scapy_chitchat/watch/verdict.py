@@ -46,7 +46,7 @@ def verdict_on(reach: Reach, problems: Sequence[Problem], feed: EngineFeed, now:
     if why_not := _silence(reach, now) or _why_not_judged(reach, feed):
         return Verdict(Level.NO_VERDICT, why_not, missing_traffic)
 
-    limits = [missing_traffic, caveats.unknown_readiness([reach])]
+    limits = [caveats.unknown_readiness([reach]), missing_traffic]
     if reported:
         explanation = f"No problems now, but there {_was_or_were(len(reported))} earlier: press p for the details."
         return Verdict(Level.RECOVERED, explanation, _joined(limits))

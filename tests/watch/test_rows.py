@@ -77,3 +77,12 @@ def test_routine_key_changes_do_not_push_a_readiness_change_out_of_the_log():
     for number in range(MAX_ENTRIES + 1):
         log.add(msgspec.structs.replace(readiness_change, key=f"task-{number}", time=readiness_change.time + 1))
     assert log.entries()[0].events == (readiness_change,)
+
+
+def test_death_of_an_earlier_generation_is_not_blamed_on_the_running_one():
+    snapshot = watch_snapshot_at(ROLLOUT_PCAP)
+    (state,) = snapshot.states
+    deaths = [entry for entry in snapshot.events if entry.events[0].event == "dead"]
+    death = next(entry for entry in deaths if entry.events[0].node_id == "quickwit-searcher-1")
+    (row,) = rows.EventRows().rows([death], state, Clock("start", 0), width=80, names=Names())
+    assert "quickwit-searcher-1 (earlier)" in cells_by_heading(rows.EVENTS, row)["what happened"]

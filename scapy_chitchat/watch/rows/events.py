@@ -4,25 +4,40 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from scapy_chitchat.analysis.event_log import Entry
 from scapy_chitchat.analysis.formatting.events import STYLES, together
+from scapy_chitchat.analysis.formatting.nodes import EARLIER
 from scapy_chitchat.analysis.formatting.times import Clock
-from scapy_chitchat.cluster import Event
+from scapy_chitchat.cluster import ClusterState, Event
 from scapy_chitchat.util.text import one_line, printable, without_middle
 from scapy_chitchat.watch import colors
 from scapy_chitchat.watch.names import Names
 from scapy_chitchat.watch.recent_events import is_readiness_change, is_routine
-from scapy_chitchat.watch.rows.base import Column, Row, Table, frame_cell, row, time_cell
+from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, frame_cell, row, time_cell
 
 EVENTS = Table(
     "events",
-    (Column("time", is_number=True), Column("what happened"), Column("frame", is_number=True), Column("event")),
+    (Column("time", is_number=True), Column("event"), Column("what happened"), Column("frame", is_number=True)),
     when_empty="Nothing has happened yet.",
 )
 
 _LONGEST_KEY = 24
 """The maximum length of a key on an 80-column terminal. A wider terminal gives all its extra columns to the key."""
+_AFTERMATH = ("dead", "silent", "dropped", "forgotten")
+"""The kinds of event that follow whenever a generation exits, even if its node is running again."""
+
+
+class _Context(NamedTuple):
+    """Everything besides its entry that a row depends on."""
+
+    width: int
+    names: Names
+    earlier: frozenset[tuple[str, int]]
+    """The node_id and generation_id of each generation whose node has restarted since."""
 
 
 class EventRows:
@@ -31,48 +46,50 @@ class EventRows:
     def __init__(self) -> None:
         self._rows: dict[int, tuple[Entry, Row]] = {}
         """The rows from the last call, by the entry's ``id()``. Keeping the entry stops its id from being reused."""
-        self._made_for: tuple[int, Names] | None = None
+        self._context: _Context | None = None
 
-    def rows(self, entries: Sequence[Entry], clock: Clock, width: int, names: Names) -> list[Row]:
+    def rows(self, entries: Sequence[Entry], state: ClusterState, clock: Clock, width: int, names: Names) -> list[Row]:
         """Return a row per entry, the latest first, for a terminal with ``width`` columns."""
-        previous = self._rows if self._made_for == (width, names) else {}
-        self._made_for = width, names
+        earlier = frozenset((node.node_id, node.generation_id) for node in state.nodes if node.run == "earlier")
+        context = _Context(width, names, earlier)
+        previous = self._rows if context == self._context else {}
+        self._context = context
         self._rows = {
-            id(entry): previous.get(id(entry)) or (entry, _event_row(entry, clock, width, names))
+            id(entry): previous.get(id(entry)) or (entry, _event_row(entry, clock, context))
             for entry in reversed(entries)
         }
         return [row for _, row in self._rows.values()]
 
 
-def _event_row(entry: Entry, clock: Clock, width: int, names: Names) -> Row:
+def _event_row(entry: Entry, clock: Clock, context: _Context) -> Row:
     event = entry.events[-1]
-    sentence = together(entry.events)
+    sentence = together([_with_generation_marked(event, context) for event in entry.events])
     text = sentence
     if event.event in ("unanswered", "not-read"):  # these identify the other node by its address
-        text = _with_node_names(text, entry, names)
-    text = names.within(text)
+        text = _with_node_names(text, entry, context.names)
+    text = context.names.within(text)
     if isinstance(event.key, str):
         key = printable(event.key)
-        text = text.replace(key, without_middle(key, _LONGEST_KEY + max(0, width - 80)))
+        text = text.replace(key, without_middle(key, _LONGEST_KEY + max(0, context.width - 80)))
     if entry.times > len(entry.events):
         text = f"{entry.times:,} times: {text} (until {clock.text(entry.until)})"
-    return row(
-        (is_routine(event), entry.number),  # each log numbers its own entries
-        time_cell(event.time, clock),
-        text,
-        frame_cell(event.frame),
-        event.event,
-        style=_style(event),
-        unshortened=one_line(sentence),
-    )
 
-
-def _style(event: Event) -> str:
     if is_readiness_change(event):
-        return colors.GREEN if str(event.value).lower() == "ready" else colors.AMBER
-    if is_routine(event):
-        return colors.DIM
-    return colors.BY_NAME.get(STYLES.get(event.event, ""), "")
+        kind = Cell("readiness")
+        style = colors.GREEN if str(event.value).lower() == "ready" else colors.AMBER
+    else:
+        kind = Cell(event.event, style=colors.BY_NAME.get(STYLES.get(event.event, ""), ""))
+        style = colors.DIM if is_routine(event) else ""
+    row_key = is_routine(event), entry.number  # each log numbers its own entries
+    cells = time_cell(event.time, clock), kind, text, frame_cell(event.frame)
+    return row(row_key, *cells, style=style, unshortened=one_line(sentence))
+
+
+def _with_generation_marked(event: Event, context: _Context) -> Event:
+    """Add "(earlier)" to the name in an event that would otherwise make a restarted node look dead."""
+    if event.event in _AFTERMATH and (event.node_id, event.generation_id) in context.earlier:
+        return replace(event, node_id=f"{event.node_id}{EARLIER}")
+    return event
 
 
 def _with_node_names(text: str, entry: Entry, names: Names) -> str:

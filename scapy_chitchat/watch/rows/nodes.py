@@ -31,8 +31,8 @@ MEMBERS = Table(
         Column("version", is_number=True),
         Column("avg beats/s", is_number=True),
         Column("address"),
-        Column("generation"),
         Column("details"),
+        Column("generation"),
     ),
     when_empty="No nodes have been seen yet.",
 )
@@ -45,7 +45,8 @@ def members(cluster: ClusterView, names: Names) -> list[Row]:
     views = ViewsInWords(cluster.state)
 
     def position(node: NodeState) -> tuple[object, ...]:
-        return node.run == "earlier", cluster.status_of(node).rank, natural_order(node.node_id)
+        status = cluster.status_of(node)
+        return node.run == "earlier", status.rank, status.side or 0, natural_order(node.node_id)
 
     nodes = sorted(cluster.state.nodes, key=position)
     return [_member_row(node, index, cluster, views, names) for index, node in enumerate(nodes)]
@@ -79,11 +80,16 @@ def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsI
         number_cell(node.max_version),
         number_cell(node.heartbeat_rate if _is_beating(node, status, cluster) else None, ".1f"),
         printable(node.gossip_advertise_addr),
-        Cell(start_text(node.generation_id), node.generation_id),
         names.within("; ".join(filter(None, details))),
-        style=color if status.is_trouble or status.condition is Condition.RETIRED else "",
+        Cell(start_text(node.generation_id), node.generation_id),
+        style=color if _colors_whole_row(status) else "",
         unshortened=printable(node.node_id),
     )
+
+
+def _colors_whole_row(status: Status) -> bool:
+    """Trouble stands out and former members fade. The larger side of a partition is rarely the one to look at."""
+    return status.condition is Condition.RETIRED or (status.is_trouble and not status.is_majority)
 
 
 def _time_in_condition(member: Member | None, now: int) -> Cell:

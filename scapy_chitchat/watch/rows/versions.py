@@ -9,7 +9,7 @@ from math import inf
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.cluster import NodeState, Step
-from scapy_chitchat.util.text import natural_order, printable
+from scapy_chitchat.util.text import natural_order, printable, without_middle
 from scapy_chitchat.watch import colors
 from scapy_chitchat.watch.names import Names
 from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, number_cell, row, time_cell
@@ -20,9 +20,9 @@ KEYS = Table(
     (
         Column("key"),
         Column("version", is_number=True),
-        Column("since", is_number=True),
-        Column("status"),
         Column("value"),
+        Column("status"),
+        Column("since", is_number=True),
     ),
     when_empty="None of its keys were captured, because nodes only send changes.",
     has_selection=True,
@@ -42,14 +42,21 @@ PROPAGATION = Table(
 _LONGEST_BAR = 20
 
 
-def keys(node: NodeState, clock: Clock) -> list[Row]:
+def keys(node: NodeState, clock: Clock, max_key_length: int) -> list[Row]:
     """Return a row per key of a node. A "?" after the version means that the capture may have missed a newer value."""
     rows = []
     for key in sorted(node.key_values, key=natural_order):
-        value = node.key_values[key]
-        version = Cell(f"{value.version:,}{'' if value.certain else '?'}", value.version)
-        cells = printable(key), version, time_cell(value.since, clock), value.status, printable(value.value)
-        rows.append(row((key,), *cells, style=colors.DIM if DeletionStatus[value.status].is_collectable else ""))
+        entry = node.key_values[key]
+        status = DeletionStatus[entry.status]
+        name = printable(key)
+        cells = (
+            without_middle(name, max_key_length),
+            Cell(f"{entry.version:,}{'' if entry.certain else '?'}", entry.version),
+            "(deleted)" if status.is_deleted else printable(entry.value),
+            entry.status,
+            time_cell(entry.since, clock),
+        )
+        rows.append(row((key,), *cells, style=colors.DIM if status.is_collectable else "", unshortened=name))
     return rows
 
 

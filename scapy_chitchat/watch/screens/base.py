@@ -117,7 +117,7 @@ class TableScreen(KeyBarScreen):
         if cluster is None:
             self.clear_contents()
         else:
-            self.names = names_for(cluster.state.nodes, width)
+            self.names = names_for(cluster.state, app.snapshot.states, width)
             self.show_contents(cluster)
         self.show_hints(self._all_hints())
 

@@ -63,7 +63,8 @@ class OneNode(NodeScreen):
             table.show([], "Keys")
         else:
             note = f"version {node.max_version:,}" + ("" if node.complete else ", some keys weren't captured")
-            table.show(rows.keys(node, self.watch_app.clock), f"Keys ({key_count(node)})", note)
+            keys = rows.keys(node, self.watch_app.clock, max_key_length=self.size.width * 2 // 5)
+            table.show(keys, f"Keys ({key_count(node)})", note)
         table.styles.height = max(min(HEADER_HEIGHT + len(table.rows), self.body_height // 2), HEADER_HEIGHT + 1)
         self._show_propagation(cluster)
 
@@ -76,7 +77,7 @@ class OneNode(NodeScreen):
         (key,) = selected.key
         subject = (cluster.state.cluster_id, self.generation, key)
         versions = [step for step in app.snapshot.steps or () if (step.cluster_id, step.subject, step.key) == subject]
-        title = f"Propagation of {without_middle(printable(key), self.size.width // 2)}"
+        title = f"Propagation of {without_middle(printable(key), self.size.width * 3 // 4)}"
         note = "resume to load it" if app.snapshot.steps is None and app.is_frozen else ""
         table.show(rows.propagation(versions, app.clock, self.names), title, note)
 
@@ -130,12 +131,16 @@ class PeerMessages(NodeScreen):
 
     def show_contents(self, cluster: ClusterView) -> None:
         """Update the list of messages."""
-        ends = (self.names.of(self.generation.node_id), self.address), (self.names.at(self.peer), self.peer)
-        left, right = (Text.assemble((name, "bold"), (f" {printable(address)}", colors.DIM)) for name, address in ends)
-        self.summary.show([Text.assemble(left, " ◀─▶ ", right)])
+        left = _endpoint(self.names.of(self.generation.node_id), self.address)
+        self.summary.show([Text.assemble(left, " ◀─▶ ", _endpoint(self.names.at(self.peer), self.peer))])
         messages = rows.messages(self.watch_app.snapshot.recent, self.address, self.peer, self.watch_app.clock)
         self.active.show(messages, f"Messages ({len(messages):,})", self.period_covered())
 
     def action_peers(self) -> None:
         """Go back to the peers."""
         self.app.pop_screen()
+
+
+def _endpoint(name: str, address: str) -> Text:
+    """Return a node's name and address. If the node is unknown, its name is the address."""
+    return Text.assemble((name, "bold"), ("" if name == address else f" {printable(address)}", colors.DIM))

@@ -54,7 +54,7 @@ class Overview(TableScreen):
         wants_all = self._shows_all_events or table.filter or table.search
         shown = entries if wants_all else _without_older_routine(entries, room)
         hidden = len(entries) - len(shown)
-        event_rows = self._event_rows.rows(shown, app.clock, self.size.width, self.names)
+        event_rows = self._event_rows.rows(shown, cluster.state, app.clock, self.size.width, self.names)
         table.show(event_rows, f"Events ({len(shown):,})", f"{hidden:,} routine hidden" if hidden else "")
 
     def hints(self) -> list[Hint]:

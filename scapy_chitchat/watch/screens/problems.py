@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from textwrap import wrap
 
 from rich.text import Text
 from textual.app import ComposeResult
@@ -44,7 +45,7 @@ class Problems(TableScreen):
 
         selected_key = table.current.key if table.current else None
         selected = [problem for problem in cluster.problems if rows.key_of(problem) == selected_key]
-        paragraphs = [paragraph for problem in selected for paragraph in _describe(problem, clock)]
+        paragraphs = [paragraph for problem in selected for paragraph in _describe(problem, clock, self.size.width)]
         self.details.show(Text("\n\n").join([*paragraphs, *self._about_the_capture(cluster)]))
 
     def clear_contents(self) -> None:
@@ -76,13 +77,18 @@ class Problems(TableScreen):
         self.details.focus()
 
 
-def _describe(problem: Problem, clock: Clock) -> Iterator[Text]:
+def _describe(problem: Problem, clock: Clock, width: int) -> Iterator[Text]:
     description = (one_line(problem.text), colors.BY_SEVERITY[problem.severity] if problem.severity != "note" else "")
     yield Text.assemble(description, (f" ({when(problem, clock)})", colors.DIM))
     if problem.check:
         yield _section("What to do", [problem.check])
     if problem.evidence:
-        yield _section("Evidence", [f"• {line}" for line in problem.evidence])
+        yield _section("Evidence", [line for item in problem.evidence for line in _bullet(item, width)])
+
+
+def _bullet(text: str, width: int) -> list[str]:
+    room = max(width - 1, 20)  # the scroll bar takes one column
+    return wrap(text, room, initial_indent="• ", subsequent_indent="  ", break_on_hyphens=False)
 
 
 def _section(heading: str, lines: list[str], style: str = "") -> Text:

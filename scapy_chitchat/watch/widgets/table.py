@@ -220,7 +220,7 @@ class RowView(Widget, can_focus=True):
         line = table_lines.row_line(row, self.table.columns, page)
         if index == self.cursor and self.has_focus:
             line = table_lines.as_bar(line, colors.badge(row.style or colors.BLUE), self.size.width)
-        elif index == self.cursor and self.table.has_selection:
+        elif index == self.cursor and (self.table.has_selection or self.search):
             line = table_lines.as_bar(line, f"{row.style} on {colors.BAR}", self.size.width)
         return table_lines.with_matches(line, _pattern(self.search)) if self.search else line
 

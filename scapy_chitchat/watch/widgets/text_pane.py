@@ -36,7 +36,7 @@ class TextPane(VerticalScroll, inherit_bindings=False):
 
     def __init__(self, caption: str) -> None:
         super().__init__()
-        self.border_title = caption
+        self.border_title = Text(f" {caption} ")
         self.text = Text()
         self._body = Static()
 
