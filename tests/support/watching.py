@@ -21,12 +21,12 @@ from scapy_chitchat.cli.commands.watch import WatchOptions, settings_of
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.app import WatchApp
-from scapy_chitchat.watch.model import WatchModel
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.screens import TableScreen
-from scapy_chitchat.watch.snapshot import ClusterView
-from scapy_chitchat.watch.sources import WatchedFiles
-from scapy_chitchat.watch.watcher import Snapshot, Watcher
+from scapy_chitchat.watch.backend.model import WatchModel
+from scapy_chitchat.watch.backend.snapshot import ClusterView
+from scapy_chitchat.watch.backend.sources import WatchedFiles
+from scapy_chitchat.watch.backend.watcher import Snapshot, Watcher
+from scapy_chitchat.watch.screens.base import TableScreen
+from scapy_chitchat.watch.style.names import NodeNames
 from scapy_chitchat.watch.widgets.table import RowView
 from tests.support.waiting import wait_until
 
@@ -75,13 +75,13 @@ def watch_snapshot_at(path: Path, seconds: float = inf) -> Snapshot:
     return model.snapshot(now)._replace(first=first)
 
 
-def cells_by_heading(table: rows.Table, row: rows.Row) -> dict[str, str]:
+def cells_by_heading(table: rows.Table, row: rows.TableRow) -> dict[str, str]:
     return {column.heading: text for column, text in zip(table.columns, row.plain, strict=True)}
 
 
 def member_table(cluster: ClusterView) -> list[dict[str, str]]:
     """Return the rows of the members table, with unshortened names. Each maps the headings to the cells."""
-    return [cells_by_heading(rows.MEMBERS, row) for row in rows.members(cluster, Names())]
+    return [cells_by_heading(rows.MEMBERS, row) for row in rows.members(cluster, NodeNames())]
 
 
 @asynccontextmanager

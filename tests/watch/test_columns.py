@@ -4,13 +4,13 @@
 import pytest
 from rich.cells import cell_len
 
-from scapy_chitchat.watch.rows.base import Column, row
+from scapy_chitchat.watch.rows.base import TableColumn, row
 from scapy_chitchat.watch.widgets.columns import pages
 from scapy_chitchat.watch.widgets.table_lines import row_line
 
 
 def lines_on_each_page(*texts, width=80):
-    columns = [Column("")] * len(texts)
+    columns = [TableColumn("")] * len(texts)
     all_pages = pages([cell_len(text) for text in texts], width)
     return ["".join(text for text, _ in row_line(row((), *texts), columns, page)).rstrip() for page in all_pages]
 

@@ -11,9 +11,10 @@ from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.watch import header, model
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.verdict import Level, verdict_on
+from scapy_chitchat.watch.backend import model
+from scapy_chitchat.watch.backend.verdict import Level, verdict_on
+from scapy_chitchat.watch.screens import header
+from scapy_chitchat.watch.style.names import NodeNames
 from tests.support.capture_files import write_payloads
 from tests.support.commands import run
 from tests.support.diagnosing import copy_period
@@ -39,7 +40,7 @@ TWO_LINE_PROBLEM = Problem(
 
 
 def problem_lines(count, max_lines):
-    return [line.plain for line in header.problem_lines([TWO_LINE_PROBLEM] * count, Names(), 80, max_lines)]
+    return [line.plain for line in header.problem_lines([TWO_LINE_PROBLEM] * count, NodeNames(), 80, max_lines)]
 
 
 def test_problem_is_wrapped_to_the_width_of_the_terminal():

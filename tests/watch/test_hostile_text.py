@@ -6,7 +6,7 @@ from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.watch import rows
-from scapy_chitchat.watch.names import Names
+from scapy_chitchat.watch.style.names import NodeNames
 from tests.support.capture_files import write_payloads
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.watching import (
@@ -78,7 +78,7 @@ def test_problems_table_escapes_names_only_once():
     problem = Problem(
         kind="dead", severity="problem", nodes=[HOSTILE_TEXT], since=0, text=ESCAPED_TEXT, evidence=[], next=""
     )
-    (row,) = rows.problems([problem], Clock("start", 0), Names())
+    (row,) = rows.problems([problem], Clock("start", 0), NodeNames())
     assert cells_by_heading(rows.PROBLEMS, row)["what is wrong"] == ESCAPED_TEXT
 
 

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests the screens about one node: its keys, its peers, and its messages with one of them."""
 
-from scapy_chitchat.watch import model
-from scapy_chitchat.watch.screens import OneNode, Overview, PeerMessages, PeerScreen
+from scapy_chitchat.watch.backend import model
+from scapy_chitchat.watch.screens.node import OneNode, PeerMessages, PeerScreen
+from scapy_chitchat.watch.screens.overview import Overview
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.watching import (
     async_test,

@@ -5,7 +5,7 @@ It reads no clock, so the tests pass one in. ``advance_towards(frame_time, clock
 """
 
 from scapy_chitchat.analysis.formatting.times import SECOND
-from scapy_chitchat.watch.playback import Playback
+from scapy_chitchat.watch.backend.playback import Playback
 
 
 def playback_at_14_seconds(can_rewind=True):

@@ -7,7 +7,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.formatting.times import SECOND
-from scapy_chitchat.watch import app as app_module
+from scapy_chitchat.watch.screens import host
 from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.watching import (
     answer_prompt,
@@ -98,7 +98,7 @@ async def test_w_saves_the_frames_played_so_far_but_never_overwrites_a_file(tmp_
 
 @async_test
 async def test_status_message_goes_away(monkeypatch):
-    monkeypatch.setattr(app_module, "MESSAGE_SECONDS", 0.01)
+    monkeypatch.setattr(host, "MESSAGE_SECONDS", 0.01)
     async with paused_watch(THREE_NODES_PCAP, at_second=1) as pilot:
         app_of(pilot).say("a message")
         assert "a message" in app_of(pilot).status_line(width=80).plain
@@ -119,6 +119,7 @@ async def test_title_withdraws_the_verdict_while_the_tables_are_out_of_date():
     async with paused_watch(THREE_NODES_PCAP, at_second=1) as pilot:
         app = app_of(pilot)
         app.snapshot = app.snapshot._replace(seeking=True)
-        title = app.screen._title_text(app.cluster).plain
+        app.show()
+        title = app.screen.query_one("#title").lines[0].plain
         assert "SEEKING" in title
         assert app.clock.text(app.cluster.state.time) in title

@@ -7,9 +7,9 @@ from scapy_chitchat.analysis.event_log import MAX_ENTRIES
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.watch import rows
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.recent_events import RecentEvents
+from scapy_chitchat.watch.backend.recent_events import RecentEvents
 from scapy_chitchat.watch.rows.base import number_cell
+from scapy_chitchat.watch.style.names import NodeNames
 from tests.support.synthetic_cluster import SyntheticCluster, write_synthetic_capture
 from tests.support.watching import (
     cells_by_heading,
@@ -30,6 +30,11 @@ def final_members(capture):
 
 def test_members_that_are_not_ready_say_so_below_the_one_that_is_gone():
     assert [member["state"] for member in final_members(METASTORE_KILLED_PCAP)] == ["gone"] + ["NOT_READY"] * 6
+
+
+def test_member_in_trouble_shows_how_long_that_has_lasted():
+    metastore, *_ = final_members(METASTORE_KILLED_PCAP)
+    assert metastore["for"] == "59s"  # diagnose says 58.5 s
 
 
 def test_dead_member_has_no_heartbeat_rate():
@@ -65,7 +70,7 @@ def test_problem_older_than_the_capture_is_shown_without_a_start_time():
     problem = Problem(
         kind="split", severity="problem", nodes=[], since=0, text="", evidence=[], next="", from_start=True
     )
-    (row,) = rows.problems([problem], Clock("start", 0), Names())
+    (row,) = rows.problems([problem], Clock("start", 0), NodeNames())
     assert cells_by_heading(rows.PROBLEMS, row)["when"] == "since before the capture"
 
 
@@ -83,6 +88,6 @@ def test_death_of_an_earlier_generation_is_not_blamed_on_the_running_one():
     snapshot = watch_snapshot_at(ROLLOUT_PCAP)
     (state,) = snapshot.states
     deaths = [entry for entry in snapshot.events if entry.events[0].event == "dead"]
-    death = next(entry for entry in deaths if entry.events[0].node_id == "quickwit-searcher-1")
-    (row,) = rows.EventRows().rows([death], state, Clock("start", 0), width=80, names=Names())
-    assert "quickwit-searcher-1 (earlier)" in cells_by_heading(rows.EVENTS, row)["what happened"]
+    table = rows.EventRows().rows(deaths, state, Clock("start", 0), width=80, names=NodeNames())
+    sentences = " ".join(cells_by_heading(rows.EVENTS, row)["what happened"] for row in table)
+    assert "quickwit-searcher-1 (earlier)" in sentences

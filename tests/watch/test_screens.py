@@ -6,8 +6,10 @@ import re
 import pytest
 
 from scapy_chitchat import Cluster
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.screens import Help, Overview, Problems
+from scapy_chitchat.watch.screens.help import Help
+from scapy_chitchat.watch.screens.overview import Overview
+from scapy_chitchat.watch.screens.problems import Problems
+from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.table import HEADER_HEIGHT
 from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.watching import (
@@ -44,7 +46,7 @@ async def test_members_table_shows_the_versions_that_the_engine_knows():
 async def test_overview_shows_an_outage_and_its_consequences_within_80_by_24():
     async with paused_watch(METASTORE_KILLED_PCAP, at_second=60, size=(80, 24)) as pilot:
         title, *lines, footer = screen_text(pilot).splitlines()
-        assert title.split() == ["PROBLEM", "logs-quickwit", "7", "members:", "1", "gone,", "6", "NOT_READY"]
+        assert title.strip() == "PROBLEM  cluster logs-quickwit  7 members: 1 gone, 6 NOT_READY"
         members = [line.split()[:2] for line in lines if re.search(r" \d of \d ", line) and "capture" not in line]
         assert members[0] == ["metastore-…x2k4p", "gone"]
         assert [state for _, state in members[1:]] == ["NOT_READY"] * 6

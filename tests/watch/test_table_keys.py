@@ -60,7 +60,7 @@ async def test_narrow_table_shows_that_it_continues_and_keeps_the_names_when_scr
 @async_test
 async def test_sorting_by_a_hidden_column_scrolls_to_it():
     async with paused_watch(THREE_NODES_PCAP, at_second=1, size=(80, 24)) as pilot:
-        table_widget(pilot, "members").sort(rows.MEMBERS.columns.index(rows.Column("address")))
+        table_widget(pilot, "members").sort(rows.MEMBERS.columns.index(rows.TableColumn("address")))
         await wait_in_app(pilot, lambda: "ADDRESS▲" in screen_text(pilot))
 
 

@@ -11,10 +11,10 @@ from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.cli.commands.watch import settings_of
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.watch.app import WatchApp
-from scapy_chitchat.watch.model import RingBuffer, WatchModel
-from scapy_chitchat.watch.snapshot import SnapshotRequests
-from scapy_chitchat.watch.sources import WatchedSource
-from scapy_chitchat.watch.watcher import Watcher
+from scapy_chitchat.watch.backend.model import RingBuffer, WatchModel
+from scapy_chitchat.watch.backend.snapshot import SnapshotRequests
+from scapy_chitchat.watch.backend.sources import WatchedSource
+from scapy_chitchat.watch.backend.watcher import Watcher
 from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.trust.frames import delayed
@@ -27,16 +27,20 @@ THREE_NODES_MESSAGES = 564
 class FakeInterface(WatchedSource):
     """A live source that yields the given frames. Like a real one, it can yield None while nothing arrives."""
 
-    def __init__(self, frames, dropped=0):
+    def __init__(self, frames, dropped=0, news=""):
         super().__init__(OPTIONS.reading_settings)
         self._frames = frames
         self._dropped = dropped
+        self._news = news
 
     def frames(self, counters, report):
         return self._frames
 
     def dropped(self):
         return self._dropped
+
+    def news(self):
+        return self._news
 
 
 def frames_of(capture):
@@ -119,6 +123,18 @@ def silence():
         yield None
 
 
+def test_news_from_a_live_source_expires_once_messages_arrive(monkeypatch):
+    monkeypatch.setattr("scapy_chitchat.watch.backend.watcher.NEWS_SECONDS", 0)
+    has_traffic = threading.Event()
+    quiet_at_first = itertools.takewhile(lambda _: not has_traffic.is_set(), silence())
+    frames = itertools.chain(quiet_at_first, frames_of(THREE_NODES_PCAP)[:10], silence())
+    watcher = Watcher(FakeInterface(frames, news="eth0 is up again"), settings_of(OPTIONS))
+    with running(watcher):
+        wait_until_equal(lambda: watcher.ask().losses, ("eth0 is up again",))
+        has_traffic.set()
+        wait_until_equal(lambda: watcher.ask().losses, ())
+
+
 def live_app(source):
     return WatchApp(Watcher(source, settings_of(OPTIONS)), OPTIONS.zone, "eth0", live=True)
 
@@ -155,7 +171,7 @@ async def test_pausing_a_live_view_freezes_the_screen_but_not_the_engine():
 
 @async_test
 async def test_title_says_when_the_source_has_stopped_delivering(monkeypatch):
-    monkeypatch.setattr("scapy_chitchat.watch.app.STALLED_AFTER", 0.1)
+    monkeypatch.setattr("scapy_chitchat.watch.screens.host.STALLED_AFTER", 0.1)
     block, unblock = threading.Event(), threading.Event()
 
     def frames():

@@ -26,8 +26,8 @@ from scapy_chitchat.cli.reading.captures import Sources
 from scapy_chitchat.cli.reading.live_input import closing_lines
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.util.signals import on_ctrl_c, set_deadline
-from scapy_chitchat.watch.sources import WatchedFiles, WatchedInterfaces
-from scapy_chitchat.watch.watcher import FOLLOWED_VERSIONS, Watcher
+from scapy_chitchat.watch.backend.sources import WatchedFiles, WatchedInterfaces
+from scapy_chitchat.watch.backend.watcher import FOLLOWED_VERSIONS, Watcher
 
 _MAX_NOTICES = 10
 _TERMINAL_CHECK_SECONDS = 0.5

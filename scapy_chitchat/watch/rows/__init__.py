@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Builds the rows of each table from a snapshot. Each module also defines the columns of its tables.
 
-The most important columns come first, because a narrow terminal only shows the others after scrolling.
+Read base.py first. The most important columns are on the left, because a narrow terminal has to scroll to the others.
 
 Anybody can put text into a message, so whatever comes from the capture has to go through ``printable`` exactly once.
-Sentences from the diagnosis and the event log, and the results of ``Names``, already have. Cells are never markup.
+Sentences from the diagnosis and the event log, and the results of ``NodeNames``, already have. Cells are never markup.
 """
 
-from scapy_chitchat.watch.rows.base import Column, Row, Table
+from scapy_chitchat.watch.rows.base import Table, TableColumn, TableRow
 from scapy_chitchat.watch.rows.diagnosis import PROBLEMS, key_of, problems
 from scapy_chitchat.watch.rows.events import EVENTS, EventRows
 from scapy_chitchat.watch.rows.nodes import MEMBERS, members
@@ -22,10 +22,10 @@ __all__ = [
     "PEERS",
     "PROBLEMS",
     "PROPAGATION",
-    "Column",
     "EventRows",
-    "Row",
     "Table",
+    "TableColumn",
+    "TableRow",
     "key_of",
     "keys",
     "members",

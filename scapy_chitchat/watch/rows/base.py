@@ -10,7 +10,7 @@ from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.util.text import natural_order, one_line
 
 
-class Column(NamedTuple):
+class TableColumn(NamedTuple):
     """A column of a table. Numbers are aligned to the right."""
 
     heading: str
@@ -21,7 +21,7 @@ class Table(NamedTuple):
     """The parts of a table that never change."""
 
     name: str
-    columns: tuple[Column, ...]
+    columns: tuple[TableColumn, ...]
     when_empty: str
     """What to show instead of rows."""
     has_selection: bool = False
@@ -45,7 +45,7 @@ class Cell(NamedTuple):
         return self.value, natural_order(self.text)
 
 
-class Row(NamedTuple):
+class TableRow(NamedTuple):
     """A row of a table."""
 
     key: tuple[object, ...]
@@ -66,26 +66,26 @@ class Row(NamedTuple):
         return "  ".join((*self.plain, self.unshortened))
 
 
-def row(key: tuple[object, ...], *cells: Cell | str, style: str = "", unshortened: str = "") -> Row:
+def row(key: tuple[object, ...], *cells: Cell | str, style: str = "", unshortened: str = "") -> TableRow:
     """Return a row. Any control characters that are left in its strings are escaped."""
-    return Row(
+    return TableRow(
         key, tuple(Cell(one_line(cell)) if isinstance(cell, str) else cell for cell in cells), style, unshortened
     )
 
 
-UNKNOWN = Cell("-", -inf)
+_UNKNOWN = Cell("-", -inf)
 
 
 def number_cell(number: float | None, number_format: str = ",") -> Cell:
     """Return the cell for a number, which is None if it is unknown."""
-    return UNKNOWN if number is None else Cell(format(number, number_format), number)
+    return _UNKNOWN if number is None else Cell(format(number, number_format), number)
 
 
 def time_cell(nanoseconds: int | None, clock: Clock) -> Cell:
     """Return the cell for a time, which is None if it is unknown."""
-    return UNKNOWN if nanoseconds is None else Cell(clock.text(nanoseconds), nanoseconds)
+    return _UNKNOWN if nanoseconds is None else Cell(clock.text(nanoseconds), nanoseconds)
 
 
 def frame_cell(frame: int | None) -> Cell:
     """Return the cell for the number of a frame, if there is one."""
-    return UNKNOWN if frame is None else Cell(f"#{frame}", frame)
+    return _UNKNOWN if frame is None else Cell(f"#{frame}", frame)

@@ -9,16 +9,23 @@ from scapy_chitchat.analysis.formatting.events import when
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.diagnosis import SEVERITIES, Problem
 from scapy_chitchat.util.text import one_line
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, row
+from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, row
+from scapy_chitchat.watch.style import colors
+from scapy_chitchat.watch.style.names import NodeNames
 
 PROBLEMS = Table(
     "problems",
-    (Column("severity"), Column("status"), Column("what is wrong"), Column("when"), Column("kind")),
+    (
+        TableColumn("severity"),
+        TableColumn("status"),
+        TableColumn("what is wrong"),
+        TableColumn("when"),
+        TableColumn("kind"),
+    ),
     when_empty="Nothing has been reported so far.",
     has_selection=True,
 )
+"""The list on the problems screen."""
 
 
 def key_of(problem: Problem) -> tuple[object, ...]:
@@ -26,7 +33,7 @@ def key_of(problem: Problem) -> tuple[object, ...]:
     return problem.cluster_id, problem.kind, problem.since, *problem.nodes
 
 
-def problems(reported: Iterable[Problem], clock: Clock, names: Names) -> list[Row]:
+def problems(reported: Iterable[Problem], clock: Clock, names: NodeNames) -> list[TableRow]:
     """Return a row per problem."""
     return [
         row(

@@ -14,16 +14,22 @@ from scapy_chitchat.analysis.formatting.nodes import EARLIER
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cluster import ClusterState, Event
 from scapy_chitchat.util.text import one_line, printable, without_middle
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.recent_events import is_readiness_change, is_routine
-from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, frame_cell, row, time_cell
+from scapy_chitchat.watch.backend.recent_events import is_readiness_change, is_routine
+from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, frame_cell, row, time_cell
+from scapy_chitchat.watch.style import colors
+from scapy_chitchat.watch.style.names import NodeNames
 
 EVENTS = Table(
     "events",
-    (Column("time", is_number=True), Column("event"), Column("what happened"), Column("frame", is_number=True)),
+    (
+        TableColumn("time", is_number=True),
+        TableColumn("event"),
+        TableColumn("what happened"),
+        TableColumn("frame", is_number=True),
+    ),
     when_empty="Nothing has happened yet.",
 )
+"""The lower table of the overview."""
 
 _LONGEST_KEY = 24
 """The maximum length of a key on an 80-column terminal. A wider terminal gives all its extra columns to the key."""
@@ -35,7 +41,7 @@ class _Context(NamedTuple):
     """Everything besides its entry that a row depends on."""
 
     width: int
-    names: Names
+    names: NodeNames
     earlier: frozenset[tuple[str, int]]
     """The node_id and generation_id of each generation whose node has restarted since."""
 
@@ -44,11 +50,13 @@ class EventRows:
     """Makes rows from entries of the event log. A row is reused for as long as its entry is shown."""
 
     def __init__(self) -> None:
-        self._rows: dict[int, tuple[Entry, Row]] = {}
+        self._rows: dict[int, tuple[Entry, TableRow]] = {}
         """The rows from the last call, by the entry's ``id()``. Keeping the entry stops its id from being reused."""
         self._context: _Context | None = None
 
-    def rows(self, entries: Sequence[Entry], state: ClusterState, clock: Clock, width: int, names: Names) -> list[Row]:
+    def rows(
+        self, entries: Sequence[Entry], state: ClusterState, clock: Clock, width: int, names: NodeNames
+    ) -> list[TableRow]:
         """Return a row per entry, the latest first, for a terminal with ``width`` columns."""
         earlier = frozenset((node.node_id, node.generation_id) for node in state.nodes if node.run == "earlier")
         context = _Context(width, names, earlier)
@@ -61,7 +69,7 @@ class EventRows:
         return [row for _, row in self._rows.values()]
 
 
-def _event_row(entry: Entry, clock: Clock, context: _Context) -> Row:
+def _event_row(entry: Entry, clock: Clock, context: _Context) -> TableRow:
     event = entry.events[-1]
     sentence = together([_with_generation_marked(event, context) for event in entry.events])
     text = sentence
@@ -92,7 +100,7 @@ def _with_generation_marked(event: Event, context: _Context) -> Event:
     return event
 
 
-def _with_node_names(text: str, entry: Entry, names: Names) -> str:
+def _with_node_names(text: str, entry: Entry, names: NodeNames) -> str:
     addresses = {end for event in entry.events for end in (event.to, event.source) if isinstance(end, str)}
     for address in sorted(addresses, key=len, reverse=True):  # one address may contain another
         text = text.replace(printable(address), names.at(address))

@@ -7,40 +7,41 @@ from itertools import takewhile
 
 from scapy_chitchat.analysis.conditions import Condition, Member, Status
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count, start_text
+from scapy_chitchat.analysis.formatting.times import SECOND
 from scapy_chitchat.cluster import NodeState
 from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
-from scapy_chitchat.diagnosis.problem import duration
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.util.text import natural_order, printable
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, number_cell, row
-from scapy_chitchat.watch.snapshot import ClusterView
+from scapy_chitchat.watch.backend.snapshot import ClusterView
+from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, number_cell, row
+from scapy_chitchat.watch.style import colors
+from scapy_chitchat.watch.style.names import NodeNames
 
 MEMBERS = Table(
     "members",
     (
-        Column("node"),
-        Column("state"),
-        Column("for", is_number=True),
-        Column("seen alive by"),
-        Column("restarts", is_number=True),
-        Column("behind", is_number=True),
-        Column("phi", is_number=True),
-        Column("keys", is_number=True),
-        Column("version", is_number=True),
-        Column("avg beats/s", is_number=True),
-        Column("address"),
-        Column("details"),
-        Column("generation"),
+        TableColumn("node"),
+        TableColumn("state"),
+        TableColumn("for", is_number=True),
+        TableColumn("seen alive by"),
+        TableColumn("restarts", is_number=True),
+        TableColumn("behind", is_number=True),
+        TableColumn("phi", is_number=True),
+        TableColumn("keys", is_number=True),
+        TableColumn("version", is_number=True),
+        TableColumn("avg beats/s", is_number=True),
+        TableColumn("address"),
+        TableColumn("details"),
+        TableColumn("generation"),
     ),
     when_empty="No nodes have been seen yet.",
 )
+"""The upper table of the overview."""
 
 _GOSSIPING = (Condition.HEALTHY, Condition.STARTING, Condition.DEGRADED, Condition.NOT_READY, Condition.STOPPING)
 
 
-def members(cluster: ClusterView, names: Names) -> list[Row]:
+def members(cluster: ClusterView, names: NodeNames) -> list[TableRow]:
     """Return a row per generation: trouble first, then the other members, then retired ones and earlier generations."""
     views = ViewsInWords(cluster.state)
 
@@ -52,7 +53,7 @@ def members(cluster: ClusterView, names: Names) -> list[Row]:
     return [_member_row(node, index, cluster, views, names) for index, node in enumerate(nodes)]
 
 
-def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsInWords, names: Names) -> Row:
+def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsInWords, names: NodeNames) -> TableRow:
     """Return a generation's row. ``index`` is its place in the default order, which is also that of the states."""
     status = cluster.status_of(node)
     member = cluster.members.by_name.get(node.node_id) if node.run == "current" else None
@@ -71,7 +72,7 @@ def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsI
         id_of(node),
         names.of(node.node_id),
         Cell(status.reason, index, color),
-        _time_in_condition(member, cluster.state.time),
+        _time_in_condition(member, cluster.now),
         Cell(alive_by, alive_votes),
         number_cell(len(member.restarts) if member else None),
         number_cell(views.max_versions_behind(node)),
@@ -98,8 +99,17 @@ def _time_in_condition(member: Member | None, now: int) -> Cell:
         return Cell("", -1)
     condition = member.status().condition
     *_, first_span = takewhile(lambda span: span.status.condition is condition, reversed(member.history))
-    length = max(now - first_span.since, 0)
-    return Cell(duration(length), length)
+    seconds = round(max(now - first_span.since, 0) / SECOND)
+    return Cell(_age(seconds), seconds)
+
+
+def _age(seconds: int) -> str:
+    """Format a length of time the way kubectl does: ``58s``, ``2m10s`` or ``3h05m``."""
+    minutes, seconds = divmod(seconds, 60)
+    hours, minutes = divmod(minutes, 60)
+    if hours:
+        return f"{hours}h{minutes:02}m"
+    return f"{minutes}m{seconds:02}s" if minutes else f"{seconds}s"
 
 
 def _is_beating(node: NodeState, status: Status, cluster: ClusterView) -> bool:

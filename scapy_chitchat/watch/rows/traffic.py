@@ -10,9 +10,9 @@ from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.util.text import counted, natural_order, printable
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, frame_cell, number_cell, row, time_cell
+from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, frame_cell, number_cell, row, time_cell
+from scapy_chitchat.watch.style import colors
+from scapy_chitchat.watch.style.names import NodeNames
 from scapy_chitchat.wire.protocol import MessageType
 
 _COUNTS = ("messages", *MessageType.__members__, "bytes")
@@ -20,21 +20,28 @@ _NO_MESSAGES = "There are no recent messages."
 
 PEERS = Table(
     "peers",
-    (Column("node"), *(Column(heading, is_number=True) for heading in (*_COUNTS, "last"))),
+    (TableColumn("node"), *(TableColumn(heading, is_number=True) for heading in (*_COUNTS, "last"))),
     when_empty=_NO_MESSAGES,
 )
+"""A node's recent messages, counted by peer."""
 MESSAGES = Table(
     "messages",
-    (Column("time", is_number=True), Column("message"), Column("content"), Column("frame", is_number=True)),
+    (
+        TableColumn("time", is_number=True),
+        TableColumn("message"),
+        TableColumn("content"),
+        TableColumn("frame", is_number=True),
+    ),
     when_empty=_NO_MESSAGES,
     grows_downwards=True,
 )
+"""The recent messages between two nodes."""
 
 _ARROW_LENGTH = 18
 _MESSAGE_STYLES = {"Syn": "bold", "BadCluster": colors.RED, "refused": colors.RED}  # a Syn starts a handshake
 
 
-def peers(recent: Iterable[CapturedMessage], address: str, clock: Clock, names: Names) -> list[Row]:
+def peers(recent: Iterable[CapturedMessage], address: str, clock: Clock, names: NodeNames) -> list[TableRow]:
     """Return a row for each peer that recently exchanged messages with the node at ``address``."""
     counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
     last: dict[str, int] = {}
@@ -54,7 +61,7 @@ def peers(recent: Iterable[CapturedMessage], address: str, clock: Clock, names: 
     return rows
 
 
-def messages(recent: Iterable[CapturedMessage], left: str, right: str, clock: Clock) -> list[Row]:
+def messages(recent: Iterable[CapturedMessage], left: str, right: str, clock: Clock) -> list[TableRow]:
     """Return a row with an arrow for each recent message between the addresses ``left`` and ``right``."""
     rows = []
     for message in recent:

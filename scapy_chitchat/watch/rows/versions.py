@@ -10,39 +10,41 @@ from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.cluster import NodeState, Step
 from scapy_chitchat.util.text import natural_order, printable, without_middle
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.rows.base import Cell, Column, Row, Table, number_cell, row, time_cell
+from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, number_cell, row, time_cell
+from scapy_chitchat.watch.style import colors
+from scapy_chitchat.watch.style.names import NodeNames
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 KEYS = Table(
     "keys",
     (
-        Column("key"),
-        Column("version", is_number=True),
-        Column("value"),
-        Column("status"),
-        Column("since", is_number=True),
+        TableColumn("key"),
+        TableColumn("version", is_number=True),
+        TableColumn("value"),
+        TableColumn("status"),
+        TableColumn("since", is_number=True),
     ),
     when_empty="None of its keys were captured, because nodes only send changes.",
     has_selection=True,
 )
+"""A node's key-values."""
 PROPAGATION = Table(
     "propagation",
     (
-        Column("version", is_number=True),
-        Column("node"),
-        Column("after", is_number=True),
-        Column("delay"),
-        Column("value"),
+        TableColumn("version", is_number=True),
+        TableColumn("node"),
+        TableColumn("after", is_number=True),
+        TableColumn("delay"),
+        TableColumn("value"),
     ),
     when_empty="No recent change to this key was captured.",
 )
+"""When each version of the selected key reached the other nodes."""
 
 _LONGEST_BAR = 20
 
 
-def keys(node: NodeState, clock: Clock, max_key_length: int) -> list[Row]:
+def keys(node: NodeState, clock: Clock, max_key_length: int) -> list[TableRow]:
     """Return a row per key of a node. A "?" after the version means that the capture may have missed a newer value."""
     rows = []
     for key in sorted(node.key_values, key=natural_order):
@@ -60,12 +62,12 @@ def keys(node: NodeState, clock: Clock, max_key_length: int) -> list[Row]:
     return rows
 
 
-def propagation(versions: Iterable[Step], clock: Clock, names: Names) -> list[Row]:
+def propagation(versions: Iterable[Step], clock: Clock, names: NodeNames) -> list[TableRow]:
     """Return rows that show when each observer received these versions of a key, the latest version first."""
     return [row for step in reversed(list(versions)) for row in _version_rows(step, clock, names)]
 
 
-def _version_rows(step: Step, clock: Clock, names: Names) -> Iterator[Row]:
+def _version_rows(step: Step, clock: Clock, names: NodeNames) -> Iterator[TableRow]:
     version = number_cell(step.version)
     changed = Cell(f"changed it at {clock.text(step.owner_time)}", -inf)
     owner = names.of(step.subject.node_id)

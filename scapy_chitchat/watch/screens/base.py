@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from rich.text import Text
 from textual.app import ComposeResult
@@ -12,17 +12,16 @@ from textual.events import DescendantFocus
 from textual.widgets import Footer
 
 from scapy_chitchat.util.text import one_line
-from scapy_chitchat.watch import colors, header, status
-from scapy_chitchat.watch.names import Names, names_for
+from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.rows import Table
+from scapy_chitchat.watch.screens import header, status
+from scapy_chitchat.watch.screens.host import ScreenHost
 from scapy_chitchat.watch.screens.key_bar import Hint, KeyBarScreen
-from scapy_chitchat.watch.snapshot import ClusterView
-from scapy_chitchat.watch.widgets.lines import Lines, wrapped
+from scapy_chitchat.watch.style import colors
+from scapy_chitchat.watch.style.names import NodeNames, names_for
+from scapy_chitchat.watch.widgets.lines import TextLines, wrapped
 from scapy_chitchat.watch.widgets.prompt import Prompt, Question
 from scapy_chitchat.watch.widgets.table import RowView
-
-if TYPE_CHECKING:
-    from scapy_chitchat.watch.app import WatchApp
 
 _MAX_NOTICE_LINES = 2
 _BARS_HEIGHT = 3
@@ -33,6 +32,8 @@ class TableScreen(KeyBarScreen):
     """From top to bottom: a title, a summary, tables, notices about the capture, a status line and the main keys."""
 
     TABLES: tuple[Table, ...] = ()
+    IS_FIRST = False
+    """Whether q quits here, because there is no screen to go back to."""
     BINDINGS = [
         Binding("enter", "open"),
         Binding("slash", "search"),
@@ -59,11 +60,11 @@ class TableScreen(KeyBarScreen):
         self.tables = {table.name: RowView(table) for table in self.TABLES}
         self.active = next(iter(self.tables.values()))
         """The table that has the focus, or had it last."""
-        self.names = Names()
-        self.summary = Lines("summary")
-        self._title = Lines("title")
-        self._notices = Lines("notices")
-        self._status = Lines("status")
+        self.names = NodeNames()
+        self.summary = TextLines("summary")
+        self._title = TextLines("title")
+        self._notices = TextLines("notices")
+        self._status = TextLines("status")
         self._prompt = Prompt()
 
     def compose(self) -> ComposeResult:
@@ -74,16 +75,16 @@ class TableScreen(KeyBarScreen):
         yield self._notices
         yield self._status
         yield self._prompt
-        yield Footer(compact=True)
+        yield Footer()
 
     def compose_body(self) -> ComposeResult:
         """Yield the widgets between the summary and the notices."""
         yield from self.tables.values()
 
     @property
-    def watch_app(self) -> WatchApp:
+    def watch_app(self) -> ScreenHost:
         """The application, with a type that has our attributes."""
-        return cast("WatchApp", self.app)
+        return cast(ScreenHost, self.app)
 
     @property
     def body_height(self) -> int:
@@ -167,7 +168,7 @@ class TableScreen(KeyBarScreen):
                 Hint("t", "go to", priority=8),
             ]
         hints.append(Hint("w", "save", priority=7))
-        return [*hints, Hint("q", "quit")] if app.is_on_first_screen else hints
+        return [*hints, Hint("q", "quit")] if self.IS_FIRST else hints
 
     # --- keys ---
 
@@ -224,11 +225,12 @@ class TableScreen(KeyBarScreen):
 
     def action_search(self) -> None:
         """Ask for a text, and move to the active table's next row that contains it."""
-        table, start = self.active, self.active.cursor
+        table, start_row = self.active, self.active.current
 
         def preview(text: str) -> bool:
             table.search = text
             self.refresh_rows()  # a search also reveals hidden events
+            start = table.index_of(start_row)
             table.move(start)
             return not text or table.find(start, step=1)
 

@@ -7,8 +7,8 @@ from rich.text import Text
 from textual.app import ComposeResult
 from textual.widgets import Footer
 
-from scapy_chitchat.watch import colors
 from scapy_chitchat.watch.screens.key_bar import Hint, KeyBarScreen
+from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.text_pane import TextPane
 
 _Entries = dict[str, str]
@@ -72,7 +72,7 @@ class Help(KeyBarScreen):
         pane = TextPane("Help")
         pane.show(_help_text())
         yield pane
-        yield Footer(compact=True)
+        yield Footer()
 
     def on_resize(self) -> None:
         """Fill the footer, now that its width is known."""

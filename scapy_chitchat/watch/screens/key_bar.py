@@ -9,7 +9,7 @@ from typing import NamedTuple
 from textual.binding import ActiveBinding
 from textual.screen import Screen
 
-from scapy_chitchat.watch import colors
+from scapy_chitchat.watch.style import colors
 
 _KEY_NAMES = {"slash": "/", "escape": "esc", "left": "←", "right": "→"}
 """How to show the keys that Textual has other names for."""
@@ -30,10 +30,11 @@ class Hint(NamedTuple):
 class KeyBarScreen(Screen[None]):
     """The base of all screens."""
 
+    # Footer(compact=True) looks much the same, but restyles each key after mounting it, which doubles its CPU time.
     DEFAULT_CSS = f"""
     KeyBarScreen Footer {{ background: {colors.BAR}; }}
-    KeyBarScreen Footer.-compact FooterKey {{ margin-right: {_MARGIN}; }}
-    KeyBarScreen Footer FooterKey .footer-key--key {{ color: {colors.ACCENT}; }}
+    KeyBarScreen Footer FooterKey .footer-key--key {{ color: {colors.ACCENT}; padding: 0; }}
+    KeyBarScreen Footer FooterKey .footer-key--description {{ padding: 0 {_MARGIN} 0 1; }}
     """
 
     def __init__(self) -> None:

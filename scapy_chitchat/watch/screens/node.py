@@ -10,10 +10,11 @@ from scapy_chitchat.cluster import NodeState
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.util.text import counted, printable, without_middle
-from scapy_chitchat.watch import colors, rows
+from scapy_chitchat.watch import rows
+from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.screens.base import TableScreen
 from scapy_chitchat.watch.screens.key_bar import Hint
-from scapy_chitchat.watch.snapshot import ClusterView
+from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.table import HEADER_HEIGHT
 
 
@@ -72,14 +73,16 @@ class OneNode(NodeScreen):
         app, table = self.watch_app, self.tables["propagation"]
         selected = self.tables["keys"].current
         if selected is None:
-            table.show([], "Propagation")
+            table.show([], "Propagation", when_empty="No key is selected.")
             return
         (key,) = selected.key
         subject = (cluster.state.cluster_id, self.generation, key)
         versions = [step for step in app.snapshot.steps or () if (step.cluster_id, step.subject, step.key) == subject]
         title = f"Propagation of {without_middle(printable(key), self.size.width * 3 // 4)}"
-        note = "resume to load it" if app.snapshot.steps is None and app.is_frozen else ""
-        table.show(rows.propagation(versions, app.clock, self.names), title, note)
+        when_empty = ""
+        if app.snapshot.steps is None:  # they are only collected while this screen is open
+            when_empty = "Press Space to resume and load this table." if app.is_frozen else "Loading…"
+        table.show(rows.propagation(versions, app.clock, self.names), title, when_empty=when_empty)
 
     def hints(self) -> list[Hint]:
         """Return the hints for the other table and for the peers."""

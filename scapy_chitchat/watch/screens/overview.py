@@ -8,12 +8,13 @@ from typing import cast
 
 from scapy_chitchat.analysis.event_log import Entry
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.watch import header, rows
-from scapy_chitchat.watch.recent_events import is_routine
+from scapy_chitchat.watch import rows
+from scapy_chitchat.watch.backend.recent_events import is_routine
+from scapy_chitchat.watch.backend.snapshot import ClusterView
+from scapy_chitchat.watch.screens import header
 from scapy_chitchat.watch.screens.base import TableScreen
 from scapy_chitchat.watch.screens.key_bar import Hint
 from scapy_chitchat.watch.screens.node import OneNode, PeerScreen
-from scapy_chitchat.watch.snapshot import ClusterView
 from scapy_chitchat.watch.widgets.table import HEADER_HEIGHT
 
 
@@ -21,6 +22,7 @@ class Overview(TableScreen):
     """Shows what is wrong right now, and who is affected."""
 
     TABLES = (rows.MEMBERS, rows.EVENTS)
+    IS_FIRST = True
 
     def __init__(self) -> None:
         super().__init__()

@@ -13,11 +13,13 @@ from scapy_chitchat.analysis.formatting.events import when
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util.text import one_line
-from scapy_chitchat.watch import colors, rows, status
+from scapy_chitchat.watch import rows
+from scapy_chitchat.watch.backend.snapshot import ClusterView
+from scapy_chitchat.watch.backend.verdict import Level
+from scapy_chitchat.watch.screens import status
 from scapy_chitchat.watch.screens.base import TableScreen
 from scapy_chitchat.watch.screens.key_bar import Hint
-from scapy_chitchat.watch.snapshot import ClusterView
-from scapy_chitchat.watch.verdict import Level
+from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.table import HEADER_HEIGHT
 from scapy_chitchat.watch.widgets.text_pane import TextPane
 

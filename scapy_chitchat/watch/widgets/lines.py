@@ -12,10 +12,10 @@ from textual.widgets import Static
 _MIN_WIDTH = 10
 
 
-class Lines(Static):
+class TextLines(Static):
     """Shows some lines without wrapping them. It is hidden while there are none, and only redrawn if they change."""
 
-    DEFAULT_CSS = "Lines { height: auto; text-wrap: nowrap; text-overflow: ellipsis; }"
+    DEFAULT_CSS = "TextLines { height: auto; text-wrap: nowrap; text-overflow: ellipsis; }"
 
     def __init__(self, id: str) -> None:
         super().__init__(id=id)

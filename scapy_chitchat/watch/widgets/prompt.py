@@ -11,7 +11,7 @@ from textual.containers import Horizontal
 from textual.widget import Widget
 from textual.widgets import Input, Static
 
-from scapy_chitchat.watch import colors
+from scapy_chitchat.watch.style import colors
 
 
 class Question(NamedTuple):

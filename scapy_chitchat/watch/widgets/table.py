@@ -23,8 +23,8 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from scapy_chitchat.util.text import counted, one_line
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.rows import Row, Table
+from scapy_chitchat.watch.rows import Table, TableRow
+from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets import table_lines
 from scapy_chitchat.watch.widgets.columns import GAP, Page, pages
 from scapy_chitchat.watch.widgets.table_lines import Line
@@ -65,8 +65,8 @@ class RowView(Widget, can_focus=True):
         self.filter = ""
         """Only rows that contain this text are shown."""
         self.search = ""
-        self.rows: Sequence[Row] = []
-        self.shown: list[Row] = []
+        self.rows: Sequence[TableRow] = []
+        self.shown: list[TableRow] = []
         """The rows that pass the filter, sorted."""
         self.cursor = 0
         """The index of the row under the cursor."""
@@ -74,6 +74,7 @@ class RowView(Widget, can_focus=True):
         """How many lines have been redrawn because they changed."""
         self._title = table.name.capitalize()
         self._note = ""
+        self._when_empty = table.when_empty
         self._top = 0
         """The index of the first visible row."""
         self._widths = self._measure()
@@ -82,9 +83,10 @@ class RowView(Widget, can_focus=True):
 
     # --- rows ---
 
-    def show(self, rows: Sequence[Row], title: str = "", note: str = "") -> None:
+    def show(self, rows: Sequence[TableRow], title: str, note: str = "", when_empty: str = "") -> None:
         """Replace the rows. ``title`` and ``note`` go into the caption, and have to be printable."""
-        self._title, self._note = title or self._title, note
+        self._title, self._note = title, note
+        self._when_empty = when_empty or self.table.when_empty
         if rows == self.rows:
             self._redraw()
         else:
@@ -92,7 +94,7 @@ class RowView(Widget, can_focus=True):
             self._arrange()
 
     @property
-    def current(self) -> Row | None:
+    def current(self) -> TableRow | None:
         """The row under the cursor, or None if no row is shown."""
         return self.shown[self.cursor] if self.shown else None
 
@@ -116,8 +118,12 @@ class RowView(Widget, can_focus=True):
         elif old_row is None or (self.cursor == 0 and not self.table.grows_downwards):
             cursor = 0
         else:
-            cursor = next((index for index, row in enumerate(self.shown) if row.key == old_row.key), self.cursor)
+            cursor = self.index_of(old_row)
         self._place_cursor(cursor, old_row)
+
+    def index_of(self, wanted: TableRow | None) -> int:
+        """Return where a row is now. If it is no longer shown, return where the cursor is."""
+        return next((index for index, row in enumerate(self.shown) if wanted and row.key == wanted.key), self.cursor)
 
     def _measure(self) -> list[int]:
         widths = [len(column.heading) for column in self.table.columns]
@@ -129,7 +135,7 @@ class RowView(Widget, can_focus=True):
         """Move the cursor to the row with this index, or to the nearest one."""
         self._place_cursor(index, self.current)
 
-    def _place_cursor(self, index: int, old_row: Row | None) -> None:
+    def _place_cursor(self, index: int, old_row: TableRow | None) -> None:
         self.cursor = clamp(index, 0, max(len(self.shown) - 1, 0))
         self._redraw()
         if (self.current and self.current.key) != (old_row and old_row.key):
@@ -190,7 +196,7 @@ class RowView(Widget, can_focus=True):
         for index in range(self._top, min(self._top + self.visible_rows, len(self.shown))):
             lines.append(self._row_line(index, page))
         if not self.shown:
-            text = "Nothing matches the filter. Press Esc to clear it." if self.rows else self.table.when_empty
+            text = "Nothing matches the filter. Press Esc to clear it." if self.rows else self._when_empty
             lines.append([(text, colors.DIM)])
         return lines
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 
 from rich.cells import cell_len, set_cell_size
 
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.rows import Column, Row
+from scapy_chitchat.watch.rows import TableColumn, TableRow
+from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.columns import GAP, Page, Slot
 
 Line = list[tuple[str, str]]
@@ -29,7 +29,7 @@ def caption(title: str, notes: Sequence[str], position: str, width: int, *, has_
     return [("─ ", rule), (title, f"bold {rule}"), (remarks, colors.TEXT), (f" {filler}{right}", rule)]
 
 
-def headings(columns: Sequence[Column], page: Page, sorted_by: int | None, *, is_descending: bool) -> Line:
+def headings(columns: Sequence[TableColumn], page: Page, sorted_by: int | None, *, is_descending: bool) -> Line:
     """Return the line with the names of the columns. The one that the table is sorted by has an arrow."""
     line = []
     for slot in page:
@@ -44,7 +44,7 @@ def headings(columns: Sequence[Column], page: Page, sorted_by: int | None, *, is
     return line
 
 
-def row_line(row: Row, columns: Sequence[Column], page: Page) -> Line:
+def row_line(row: TableRow, columns: Sequence[TableColumn], page: Page) -> Line:
     """Return the cells of a row that are on a page."""
     line = []
     for slot in page:

@@ -9,7 +9,7 @@ from textual.binding import Binding
 from textual.containers import VerticalScroll
 from textual.widgets import Static
 
-from scapy_chitchat.watch import colors
+from scapy_chitchat.watch.style import colors
 
 
 class TextPane(VerticalScroll, inherit_bindings=False):

@@ -14,9 +14,9 @@ from scapy_chitchat.capture import CapturedMessage, Frame
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.sightings import Sightings
-from scapy_chitchat.watch.recent_events import RecentEvents
-from scapy_chitchat.watch.snapshot import ClusterView, Snapshot
-from scapy_chitchat.watch.verdict import verdict_on
+from scapy_chitchat.watch.backend.recent_events import RecentEvents
+from scapy_chitchat.watch.backend.snapshot import ClusterView, Snapshot
+from scapy_chitchat.watch.backend.verdict import verdict_on
 
 RECENT_MESSAGES = 5000
 """The maximum number of recent messages in a snapshot."""
@@ -129,7 +129,7 @@ class WatchModel:
             reach = assessed.facts.reach
             problems = [problem for problem in assessment.problems if problem.cluster_id == reach.cluster_id]
             verdict = verdict_on(reach, problems, self._feed, now, missing_traffic.get(reach.cluster_id, ""))
-            clusters.append(ClusterView(state, members[reach.cluster_id], problems, verdict, reach.interval))
+            clusters.append(ClusterView(state, members[reach.cluster_id], problems, verdict, reach.interval, now))
         return Snapshot(
             clusters=tuple(clusters),
             problems=tuple(assessment.problems),

@@ -15,7 +15,7 @@ _NARROWEST, _WIDEST = 20, 40
 """The limits for the length of a name. Between them, it may take up a quarter of the terminal's width."""
 
 
-class Names(NamedTuple):
+class NodeNames(NamedTuple):
     """Turns node_ids and addresses into printable names that are short enough for the terminal."""
 
     shortened: Mapping[str, str] = {}
@@ -39,14 +39,14 @@ class Names(NamedTuple):
         return sentence
 
 
-def names_for(state: ClusterState, all_states: Sequence[ClusterState], width: int) -> Names:
+def names_for(state: ClusterState, all_states: Sequence[ClusterState], width: int) -> NodeNames:
     """Return the names for one cluster on a terminal with ``width`` columns. Its nodes may contact other clusters."""
     max_length = max(_NARROWEST, min(width // 4, _WIDEST))
     shortened = _shortened(frozenset(node.node_id for node in state.nodes), max_length)
     # If an address has been reused, the last node with it wins.
     nodes = [node for other in all_states if other is not state for node in other.nodes]
     nodes += sorted(state.nodes, key=lambda node: node.run == "current")
-    return Names(shortened, {as_in_packets(node.gossip_advertise_addr): node.node_id for node in nodes})
+    return NodeNames(shortened, {as_in_packets(node.gossip_advertise_addr): node.node_id for node in nodes})
 
 
 @lru_cache(maxsize=1)

@@ -11,19 +11,21 @@ from rich.text import Text
 from scapy_chitchat.analysis.conditions import Condition, Members, Status
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util.text import counted, printable, without_middle
-from scapy_chitchat.watch import colors
-from scapy_chitchat.watch.names import Names
-from scapy_chitchat.watch.snapshot import ClusterView
-from scapy_chitchat.watch.verdict import Level
+from scapy_chitchat.watch.backend.snapshot import ClusterView
+from scapy_chitchat.watch.backend.verdict import Level
+from scapy_chitchat.watch.style import colors
+from scapy_chitchat.watch.style.names import NodeNames
 from scapy_chitchat.watch.widgets.lines import left_and_right, wrapped
 
-LEVEL_COLORS = {
+_LEVEL_COLORS = {
     Level.PROBLEM: colors.RED,
     Level.WARNING: colors.AMBER,
     Level.NO_VERDICT: colors.TEXT,
     Level.RECOVERED: colors.BLUE,
     Level.CLEAR: colors.GREEN,
 }
+_ROOMY = 100
+"""On a narrower terminal, the title has no space to waste if it also mentions other clusters."""
 _SEVERITY_WIDTH = len("problem  ")
 
 
@@ -31,11 +33,13 @@ def title(cluster: ClusterView, others: Sequence[ClusterView], width: int) -> Te
     """Return the first line: the verdict, the members by condition, and how the capture's other clusters are doing."""
     level = cluster.verdict.level
     text = Text.assemble(
-        (f" {level.value} ", colors.badge(LEVEL_COLORS[level])),
-        (f" {_name(cluster, width // 4)}  ", "bold"),
-        _member_counts(cluster.members),
+        (f" {level.value} ", colors.badge(_LEVEL_COLORS[level])),
+        (" " if others and width < _ROOMY else " cluster ", colors.DIM),
+        (f"{_name(cluster, width // 4)}  ", "bold"),
     )
-    return left_and_right(text, _other_clusters(others, width // 6), width)
+    right = _other_clusters(others, max_name_length=width // 6)
+    text += _member_counts(cluster.members, room=width - text.cell_len - right.cell_len - 1)
+    return left_and_right(text, right, width)
 
 
 def title_without_verdict(badge: str, reason: str, width: int) -> Text:
@@ -47,8 +51,8 @@ def _name(cluster: ClusterView, max_length: int) -> str:
     return without_middle(printable(cluster.state.cluster_id) or "(no name)", max(max_length, 10))
 
 
-def _member_counts(members: Members) -> Text:
-    """Return a text such as ``7 members: 1 gone, 6 NOT_READY``, with the worst condition first."""
+def _member_counts(members: Members, room: int) -> Text:
+    """Return a text such as ``7 members: 1 gone, 6 NOT_READY``, with as many conditions as fit, worst first."""
     statuses = sorted((member.status() for member in members.current()), key=lambda status: status.rank)
     counts: Counter[str] = Counter()
     color_of: dict[str, str] = {}
@@ -56,8 +60,13 @@ def _member_counts(members: Members) -> Text:
         word = _group_of(status)
         counts[word] += 1
         color_of.setdefault(word, colors.of_status(status))
+    total = counted(len(statuses), "member")
     parts = [Text(f"{count:,} {word}", color_of[word]) for word, count in counts.items()]
-    return Text.assemble(counted(len(statuses), "member"), ": " if parts else "", Text(", ").join(parts))
+    for shown in range(len(parts), 0, -1):
+        text = Text.assemble(f"{total}: ", Text(", ").join(parts[:shown]), ", …" if shown < len(parts) else "")
+        if text.cell_len <= room:
+            return text
+    return Text(total)
 
 
 def _group_of(status: Status) -> str:
@@ -65,7 +74,7 @@ def _group_of(status: Status) -> str:
         return "in the majority"
     if status.condition is Condition.HEALTHY:
         return status.label  # which is only "live" if the member's readiness is unknown
-    return status.condition.value
+    return str(status.condition.value)
 
 
 def _other_clusters(others: Sequence[ClusterView], max_name_length: int) -> Text:
@@ -73,14 +82,14 @@ def _other_clusters(others: Sequence[ClusterView], max_name_length: int) -> Text
         return Text()
     worst = min((other.verdict.level for other in others), key=list(Level).index)
     subject = _name(others[0], max_name_length) if len(others) == 1 else f"worst of {len(others):,} others"
-    return Text.assemble((f"│ {subject}: ", colors.DIM), (worst.value, LEVEL_COLORS[worst]), " ")
+    return Text.assemble((f"│ {subject}: ", colors.DIM), (worst.value, _LEVEL_COLORS[worst]), " ")
 
 
-def summary(cluster: ClusterView, names: Names, width: int, max_lines: int) -> list[Text]:
+def summary(cluster: ClusterView, names: NodeNames, width: int, max_lines: int) -> list[Text]:
     """Return at most ``max_lines`` lines about the ongoing problems. The caveats get some of the lines left."""
     verdict = cluster.verdict
     ongoing = [problem for problem in cluster.problems if problem.until is None]
-    lines = wrapped(verdict.explanation, LEVEL_COLORS[verdict.level], width, max_lines=2)
+    lines = wrapped(verdict.explanation, _LEVEL_COLORS[verdict.level], width, max_lines=2)
     lines += problem_lines(ongoing, names, width, max_lines - len(lines))
     caveat_share = 4 if verdict.level in (Level.PROBLEM, Level.WARNING) else 2  # the tables need the space more
     room = min(max_lines - len(lines), max(max_lines // caveat_share, 1))
@@ -97,7 +106,7 @@ def _caveat_lines(caveats: str, width: int, max_lines: int) -> list[Text]:
     return lines
 
 
-def problem_lines(problems: Sequence[Problem], names: Names, width: int, max_lines: int) -> list[Text]:
+def problem_lines(problems: Sequence[Problem], names: NodeNames, width: int, max_lines: int) -> list[Text]:
     """Describe some problems in ``max_lines`` lines. Each one gets a line before the worst ones get more."""
     if max_lines <= 0:
         return []
@@ -113,7 +122,7 @@ def problem_lines(problems: Sequence[Problem], names: Names, width: int, max_lin
     return lines + left_out
 
 
-def _problem_lines(problem: Problem, names: Names, width: int, max_lines: int) -> list[Text]:
+def _problem_lines(problem: Problem, names: NodeNames, width: int, max_lines: int) -> list[Text]:
     color = colors.BY_SEVERITY[problem.severity]
     first, *rest = wrapped(names.within(problem.text), color, width - _SEVERITY_WIDTH, max_lines)
     severity = (problem.severity.ljust(_SEVERITY_WIDTH), f"bold {color}")

@@ -41,6 +41,10 @@ class WatchedSource(ABC):
         """Return the latest line for the user, such as that a link is down; empty if there is none."""
         return ""
 
+    def failure(self) -> str:
+        """Return why a live capture has failed; empty if it hasn't."""
+        return ""
+
 
 class WatchedFiles(WatchedSource):
     """Capture files or pipes."""
@@ -78,5 +82,9 @@ class WatchedInterfaces(WatchedSource):
         return self._live.dropped()
 
     def news(self) -> str:
-        """Return why the capture has failed, or else the latest line."""
-        return self._live.failure or self._last_said()
+        """Return the latest line from the capture or from a probe."""
+        return self._last_said()
+
+    def failure(self) -> str:
+        """Return why the capture has failed; empty if it hasn't."""
+        return self._live.failure

@@ -7,18 +7,26 @@ from scapy_chitchat.analysis.conditions import Condition, Status
 from scapy_chitchat.diagnosis import Severity
 
 BACKGROUND = "#121212"
+"""Behind everything except the bars."""
 BAR = "#303030"
-"""The background of the title and the key bar."""
+"""Behind the title and the footer."""
 TEXT = "#dadada"
+"""Ordinary text."""
 DIM = "#8a8a8a"
+"""For what is routine, unknown or no longer relevant."""
 RED = "#ff5f5f"
+"""For problems."""
 AMBER = "#ffaf00"
+"""For warnings, and for trouble in a node that is still gossiping."""
 GREEN = "#5fd787"
+"""For what is known to be healthy."""
 BLUE = "#87afd7"
+"""For what is harmless, and for the cursor on a row without a colour."""
 ACCENT = "#5fd7ff"
 """For what has the focus, and for the names of keys."""
 
 BY_SEVERITY: dict[Severity, str] = {"problem": RED, "warning": AMBER, "note": DIM}
+"""The colour of each entry in the diagnosis."""
 BY_NAME = {"red": RED, "yellow": AMBER, "green": GREEN, "dim": DIM}
 """Our shade for each colour that ``timeline`` gives to events."""
 

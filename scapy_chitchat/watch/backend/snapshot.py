@@ -15,7 +15,7 @@ from scapy_chitchat.analysis.event_log import Entry
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import ClusterState, NodeState, Step
 from scapy_chitchat.diagnosis import Problem
-from scapy_chitchat.watch.verdict import Verdict
+from scapy_chitchat.watch.backend.verdict import Verdict
 
 PAUSE_FACTOR = 9
 """After making a snapshot, pause for this many times as long as it took."""
@@ -35,6 +35,8 @@ class ClusterView(NamedTuple):
     verdict: Verdict
     interval: int
     """Its gossip interval in nanoseconds, or 0 if that is unknown."""
+    now: int
+    """The time of the diagnosis. The state may be slightly older, as the engine gets each message a little late."""
 
     def status_of(self, node: NodeState) -> Status:
         """Return the status to show for a generation. That of a member only applies to its current one."""

@@ -15,14 +15,15 @@ import threading
 import time
 from collections.abc import Iterator
 from functools import partial
+from typing import NamedTuple
 
 from scapy_chitchat.analysis.feed import Poll
 from scapy_chitchat.capture import CaptureError, Counters, Frame, notes
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.watch.model import WatchModel
-from scapy_chitchat.watch.playback import Playback
-from scapy_chitchat.watch.snapshot import Snapshot, SnapshotRequests
-from scapy_chitchat.watch.sources import WatchedSource
+from scapy_chitchat.watch.backend.model import WatchModel
+from scapy_chitchat.watch.backend.playback import Playback
+from scapy_chitchat.watch.backend.snapshot import Snapshot, SnapshotRequests
+from scapy_chitchat.watch.backend.sources import WatchedSource
 
 FOLLOWED_VERSIONS = 2000
 """How many recent key versions to track the propagation of."""
@@ -34,6 +35,16 @@ IDLE_SLEEP = 0.05
 """How many seconds the idle thread sleeps before checking for new requests."""
 PIPE_PATIENCE = 1.0
 """How many seconds ``join`` waits for a thread that may be blocked on a pipe."""
+NEWS_SECONDS = 10.0
+"""How long a line from a live capture or a probe stays on the screen."""
+
+
+class _News(NamedTuple):
+    """The latest line from the source, with the monotonic clock and the message count from when we first saw it."""
+
+    text: str = ""
+    clock: float = 0.0
+    messages: int = 0
 
 
 class Watcher:
@@ -59,6 +70,7 @@ class Watcher:
         """The errors of captures that could not be read to their end."""
         self.at_end = False
         """True at the end of the files, until the user goes back in time."""
+        self._news = _News()
         self._stopped = False
         self._wake = threading.Event()
         self._thread = threading.Thread(target=self._run, name="engine", daemon=True)
@@ -210,13 +222,21 @@ class Watcher:
             self._model.forget(playback.position - FORGOTTEN_AFTER)
         shown_time = max(idle_time or 0, playback.position)
         snapshot = self._model.snapshot(shown_time, states_at=idle_time, with_steps=self._requests.with_steps)
-        notices = (self._source.news(), *notes(self.counters), *snapshot.losses)
+        notices = (self._fresh_news(), *notes(self.counters), *snapshot.losses)
         self.latest = snapshot._replace(
             first=playback.first,
             losses=tuple(filter(None, notices)),
             dropped=self._source.dropped(),
             playing=playback.is_playing,
             ended=self.at_end,
-            failure="; ".join(self.failures),
+            failure="; ".join(filter(None, (self._source.failure(), *self.failures))),
         )
         self._requests.served(time.thread_time() - started)
+
+    def _fresh_news(self) -> str:
+        """Return the source's latest line for a while. If no message has come since, it may say why, so it stays."""
+        text, messages = self._source.news(), self._model.messages
+        if text != self._news.text:
+            self._news = _News(text, time.monotonic(), messages)
+        is_recent = time.monotonic() - self._news.clock < NEWS_SECONDS
+        return text if is_recent or messages == self._news.messages else ""
