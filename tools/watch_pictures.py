@@ -1,44 +1,55 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The pictures of ``watch`` in docs/pictures: made of the story's capture at one moment, by Textual as SVG.
+"""Takes the screenshots of ``watch`` in docs/pictures, using Textual's SVG export.
 
     python -m tools.watch_pictures
 
-A test makes the same screens again, and compares what stands on them with the text in the pictures.
+A test takes them again, and compares their text with that of the files.
 """
 
 from __future__ import annotations
 
 import asyncio
 
-from tests.support import ROOT
+from textual.pilot import Pilot
+
+from tests.support import PCAPS, ROOT
 from tests.support.captures import STORY_PCAP
-from tests.support.watching import pause_at, running_watch, table_widget, wait_in_app
+from tests.support.watching import paused_watch, screen_text, table_widget, wait_in_app
 
 PICTURES = ROOT / "docs" / "pictures"
-SIZE = (110, 32)
+SIZE = (110, 28)
+
+
+async def _screenshot(pilot: Pilot[None], table: str) -> str:
+    """Take a screenshot once a table has rows, and the footer has caught up with the pause."""
+    await wait_in_app(pilot, lambda: table_widget(pilot, table).shown and "resume" in screen_text(pilot))
+    return pilot.app.export_screenshot(title="scapy-chitchat watch")
+
+
+def _select(pilot: Pilot[None], table: str, text: str) -> None:
+    widget = table_widget(pilot, table)
+    widget.move(next(index for index, row in enumerate(widget.shown) if text in row.text))
 
 
 async def _screens() -> dict[str, str]:
-    made = {}
-    async with running_watch(STORY_PCAP, SIZE) as pilot:
-        await pause_at(pilot, 50)
-        made["watch-members"] = pilot.app.export_screenshot(title="scapy-chitchat watch")
-        await pilot.press("j", "j", "j", "enter")
-        await wait_in_app(pilot, lambda: len(table_widget(pilot, "keys").shown) > 0)
-        table_widget(pilot, "keys").move(7)
-        await wait_in_app(pilot, lambda: len(table_widget(pilot, "propagation").shown) > 9)
-        made["watch-keys"] = pilot.app.export_screenshot(title="scapy-chitchat watch")
-        await pilot.press("escape", "l")
-        await wait_in_app(pilot, lambda: len(table_widget(pilot, "peers").shown) > 9)
-        table_widget(pilot, "peers").move(3)
+    pictures = {}
+    async with paused_watch(PCAPS / "quickwit-metastore-killed.pcap.gz", at_second=60, size=SIZE) as pilot:
+        pictures["watch-members"] = await _screenshot(pilot, "members")
+
+    async with paused_watch(STORY_PCAP, at_second=50, size=SIZE) as pilot:
+        _select(pilot, "members", "127.0.0.1:7280")
         await pilot.press("enter")
-        await wait_in_app(pilot, lambda: len(table_widget(pilot, "messages").shown) > 9)
-        made["watch-ladder"] = pilot.app.export_screenshot(title="scapy-chitchat watch")
-    return made
+        _select(pilot, "keys", "ingester.capacity_score")
+        pictures["watch-keys"] = await _screenshot(pilot, "propagation")
+        await pilot.press("l")
+        _select(pilot, "peers", "indexer-2")
+        await pilot.press("enter")
+        pictures["watch-ladder"] = await _screenshot(pilot, "messages")
+    return pictures
 
 
 def screens() -> dict[str, str]:
-    """Name and SVG of each picture, made anew."""
+    """Take the screenshots, and return the SVG of each by name."""
     return asyncio.run(_screens())
 
 
@@ -46,8 +57,9 @@ def main() -> None:
     """Write the pictures."""
     PICTURES.mkdir(exist_ok=True)
     for name, svg in screens().items():
-        (PICTURES / f"{name}.svg").write_text(svg)
-        print(PICTURES / f"{name}.svg")
+        path = PICTURES / f"{name}.svg"
+        path.write_text(svg, "utf-8")
+        print(path)
 
 
 if __name__ == "__main__":
