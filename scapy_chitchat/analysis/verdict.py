@@ -34,6 +34,7 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis, Problem
+from scapy_chitchat.diagnosis.assessment import Assessment
 
 NEAR = 120 * SECOND
 """Rotated files are read if they have messages within this time of the part."""
@@ -56,6 +57,12 @@ class PartVerdict(NamedTuple):
     all_clear: str = ""
     caveats: Sequence[str] = ()
     """What the all-clear doesn't cover."""
+
+    def for_incomplete_read(self) -> PartVerdict:
+        """Return this verdict without its all-clear, for when a capture couldn't be read to its end."""
+        if not self.all_clear:
+            return self
+        return self._replace(all_clear="", why_not_judged="a capture could not be read completely")
 
 
 def _is_one_named_file(source: MessageSource) -> bool:
@@ -98,10 +105,10 @@ class Part:
         self._next_check = 0
         """The capture time at which the read-ahead next checks whether the problems have ended."""
         self._diagnosis = Diagnosis(cluster, capture_words)
-        self._feed = EngineFeed(cluster, self._diagnosis, poll)
+        self.feed = EngineFeed(cluster, self._diagnosis, poll)
         origin = source.skip_far_files(period, NEAR)
         window = WindowWithContext(period, self._on_later_message)
-        self.reader = EngineReader(source, self._feed, window, origin=origin, on_message=on_message)
+        self.reader = EngineReader(source, self.feed, window, origin=origin, on_message=on_message)
 
     def events(self) -> Iterator[Event]:
         """Read the captures, and yield the events of the part. Raises KeyboardInterrupt on Ctrl-C."""
@@ -141,13 +148,15 @@ class Part:
 
     def problems(self) -> list[Problem]:
         """Return the problems that overlap the part, worst first."""
+        return self.assess().problems
+
+    def assess(self) -> Assessment:
+        """Return those problems, along with the steps that led to them."""
         reader = self.reader
         period = (self.period.start, self.period.end)
         if not reader.messages:
-            return []
-        return self._diagnosis.problems(
-            reader.last_time, origin=reader.origin, period=period, dates=self._suggests_dates
-        )
+            return Assessment(problems=[], clusters=[])
+        return self._diagnosis.assess(reader.last_time, origin=reader.origin, period=period, dates=self._suggests_dates)
 
     def clock(self, zone: Zone) -> Clock:
         """Return the clock for times. Seconds become dates if the period ``is_dated``, or if the captures span days."""
@@ -163,10 +172,10 @@ class Part:
         if any(problem.severity != "note" for problem in selected):
             return PartVerdict(selected)
         self._record_end()  # normally done by now, but Ctrl-C may have interrupted it
-        evidence = Evidence(self.reader, self._feed, self.period, self._reach_at_end, cluster_ids)
+        evidence = Evidence(self.reader, self.feed, self.period, self._reach_at_end, cluster_ids)
         if why := evidence.why_not_judged():
             return PartVerdict(selected, why_not_judged=why)
-        skipped_earlier_files = self._feed.first_time - self.reader.origin > NEAR
+        skipped_earlier_files = self.feed.first_time - self.reader.origin > NEAR
         all_clear, caveats = evidence.all_clear(
             self._span(zone), has_notes=bool(selected), skipped_earlier_files=skipped_earlier_files
         )

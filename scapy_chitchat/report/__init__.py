@@ -2,6 +2,7 @@
 """Writes an HTML report on the clusters in a capture, with the diagnosed problems and charts of what the engine saw.
 
 Read collector.py first. It sees each message before the engine does, and keeps statistics in bounded memory (bins.py,
-liveness.py, traffic.py, propagation.py). At the end, charts.py and texts.py combine them with the problems and the
-engine's final state, and page.py writes the page: a single file that includes the plotting library and fetches nothing.
+phi.py, traffic.py, propagation.py). At the end, summary.py and timeline.py present the diagnosis, and charts.py and
+texts.py present those statistics and the engine's final state. page.py writes the page: a single file that includes
+the plotting library and fetches nothing.
 """

@@ -10,44 +10,36 @@ The page's size is bounded: bins.py limits the points on a curve, and the consta
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 import msgspec
 
-from scapy_chitchat.analysis.formatting.events import when
 from scapy_chitchat.analysis.formatting.times import Clock, Place
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND, Views
-from scapy_chitchat.cluster import ClusterState, NodeState, Step
-from scapy_chitchat.diagnosis import Problem, ProblemKind
+from scapy_chitchat.cluster import ClusterState, Step
 from scapy_chitchat.diagnosis.problem import short
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.report.bins import Bins
 from scapy_chitchat.report.collector import Collected
-from scapy_chitchat.report.liveness import Liveness, Sample, SubjectLiveness
-from scapy_chitchat.report.propagation import EDGES, ChangeTimes
+from scapy_chitchat.report.phi import PhiSamples, Sample
+from scapy_chitchat.report.propagation import EDGES, ChangeTimes, Spread
 from scapy_chitchat.report.texts import SHORT_NAME, Names
+from scapy_chitchat.report.timeline import Timeline
 from scapy_chitchat.report.traffic import TYPES, DigestSize
-from scapy_chitchat.util.text import short_names
+from scapy_chitchat.util.text import natural_order, short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 MAX_SIDE = 300
 """The maximum number of observers, and of subjects, in the matrix. It also limits the phi chart's subjects."""
 
-MAX_ROWS = 80
-"""The maximum number of rows in the members chart. ``_generations_to_draw`` decides which are left out."""
-
 MAX_LADDERS = 80
 """The maximum number of versions that get their own propagation chart (a *ladder*, with one *rung* per observer)."""
 
-_MAX_MARKS = 400  # problem markers in the members chart
 _MAX_RUNGS = 30_000  # in all ladders together
 _MAX_ADDRESSES = 100  # senders, and receivers, in the chart of unanswered messages
 _MAX_PREFIXES = 20  # bars in the chart of bytes by key prefix
-
-ALIVE_FOR_ALL, ALIVE_FOR_SOME, ALIVE_FOR_NONE, NOT_JUDGED = range(4)
-"""The combined verdict of all the observers that judged a generation."""
 
 
 class Axis(msgspec.Struct):
@@ -55,18 +47,6 @@ class Axis(msgspec.Struct):
 
     at: list[Place]
     width: float
-
-
-class MembersChart(msgspec.Struct):
-    """The chart of members: a row for each generation, which shows over time how many observers considered it alive."""
-
-    rows: list[int]
-    segments: list[tuple[int, Place, Place, float, int, int, int]]
-    """One bar per Stretch: row, start, end, length in seconds, verdict, alive, judged."""
-    marks: list[tuple[int, Place, Place, ProblemKind, str]]
-    """One marker per problem: row, start, end, kind, and its time as text."""
-    left_out: int
-    marks_left_out: int
 
 
 class PhiChart(msgspec.Struct):
@@ -96,8 +76,10 @@ class LadderChart(msgspec.Struct):
     """The chart of how one version of a key spread."""
 
     title: str
-    there: list[tuple[int, int]]
-    """The observers that have the version, and after how many milliseconds they received it."""
+    there: list[tuple[int, float]]
+    """The observers that have the version, and after how many seconds they received it."""
+    late: list[tuple[int, float]]
+    """The same for observers that the histogram didn't wait for, because they were considered dead."""
     lacking: list[tuple[int, str]]
     """The observers that don't have the version, each with the reason."""
 
@@ -143,7 +125,7 @@ class Charts(msgspec.Struct):
     """The name of each generation. The other charts refer to generations by their index in this list."""
     short: dict[str, str]
     """Short forms of names and keys, for narrow charts."""
-    members: MembersChart
+    members: Timeline
     phi: PhiChart
     matrix: MatrixChart
     spread: SpreadingChart
@@ -152,12 +134,12 @@ class Charts(msgspec.Struct):
 
 
 def charts(
-    state: ClusterState, collected: Collected, steps: list[Step], problems: list[Problem], names: Names, clock: Clock
+    state: ClusterState, collected: Collected, steps: list[Step], members: Timeline, names: Names, clock: Clock
 ) -> Charts:
     """Return the data for all of one cluster's charts.
 
     ``state`` is the cluster at the end of the capture, and ``collected`` has its statistics over time. ``steps`` are
-    key versions, with the time when each observer received them. ``problems`` are marked in the members chart.
+    key versions, with the time when each observer received them.
     """
     traffic = _traffic(collected, names, clock)
     short_forms = {
@@ -165,8 +147,7 @@ def charts(
         **short_names([prefix for prefix, _, _ in traffic.prefixes], SHORT_NAME),
         **names.short_labels(),
     }
-    members = _members(state, collected.liveness.samples, problems, names, clock)
-    phi = _phi(collected.liveness, names, clock)
+    phi = _phi(collected.phi, names, clock)
     matrix = _matrix(Views(state), names)
     spreading = _spreading(collected.spreading, steps, names)
     digest = _digest(collected.traffic.digests, clock)
@@ -186,144 +167,24 @@ def _axis(bins: Bins[Sample] | Bins[list[int]] | Bins[DigestSize], clock: Clock)
     return Axis([clock.place(start) for start in bins.starts()], bins.width / 1e9)
 
 
-# --- members ---
-
-
-class Stretch(NamedTuple):
-    """A period in which the observers' verdict on a generation stays the same."""
-
-    first: int
-    """The number of the bin in which the period begins."""
-    end: int
-    """The number of the first bin after the period."""
-    verdict: int
-    """ALIVE_FOR_ALL, ALIVE_FOR_SOME, ALIVE_FOR_NONE or NOT_JUDGED."""
-    alive: int
-    """The smallest number of observers that considered the generation alive."""
-    judged: int
-    """The largest number of observers that judged it."""
-
-
-def _members(
-    state: ClusterState, samples: Bins[Sample], problems: list[Problem], names: Names, clock: Clock
-) -> MembersChart:
-    stretches = _stretches(samples)
-    affected = _affected_generations(state, problems)
-    generations = [id_of(node) for node in state.nodes]
-    with_problems = {generation for generation, _ in affected}
-    drawn = _generations_to_draw(generations, with_problems, stretches)
-
-    edges = [clock.place(samples.start + number * samples.width) for number in range(len(samples) + 1)]
-    segments = []
-    for row, generation in enumerate(drawn):
-        for first, end, verdict, alive, judged in stretches[generation]:
-            length = (end - first) * samples.width / 1e9
-            segments.append((row, edges[first], edges[end], length, verdict, alive, judged))
-    marks = []
-    for generation, problem in affected:
-        if generation in drawn:
-            since = clock.place(problem.since)
-            until = clock.place(problem.until or state.time)
-            marks.append((drawn.index(generation), since, until, problem.kind, when(problem, clock)))
-    return MembersChart(
-        rows=[names.number(generation) for generation in drawn],
-        segments=segments,
-        marks=marks[:_MAX_MARKS],
-        left_out=len(generations) - len(drawn),
-        marks_left_out=max(0, len(marks) - _MAX_MARKS),
-    )
-
-
-def _generations_to_draw(
-    generations: list[ChitchatId], with_problems: set[ChitchatId], stretches: defaultdict[ChitchatId, list[Stretch]]
-) -> list[ChitchatId]:
-    """Choose the rows: the first MAX_ROWS generations that have a problem or are otherwise notable.
-
-    If that leaves N spare rows, the first N generations are added. Some of those may have been chosen already, so the
-    chart can have fewer than MAX_ROWS rows even when generations are left out.
-    """
-    notable = [subject for subject in generations if subject in with_problems or _is_notable(stretches[subject])]
-    spare_rows = max(0, MAX_ROWS - len(notable))
-    return sorted({*notable[:MAX_ROWS], *generations[:spare_rows]})
-
-
-def _stretches(samples: Bins[Sample]) -> defaultdict[ChitchatId, list[Stretch]]:
-    """Split each generation's history into periods with the same verdict, in chronological order."""
-    stretches: defaultdict[ChitchatId, list[Stretch]] = defaultdict(list)
-    latest = Sample()
-    for number, sample in enumerate(samples.all()):
-        latest = sample or latest  # without messages, no observer changed its verdict
-        for subject, liveness in latest.subjects.items():
-            verdict = _verdict(liveness)
-            history = stretches[subject]
-            stretch = Stretch(number, number + 1, verdict, liveness.alive, liveness.judged)
-            if history and history[-1].end == number and history[-1].verdict == verdict:
-                previous = history.pop()
-                stretch = stretch._replace(
-                    first=previous.first,
-                    alive=min(previous.alive, stretch.alive),
-                    judged=max(previous.judged, stretch.judged),
-                )
-            history.append(stretch)
-    return stretches
-
-
-def _verdict(liveness: SubjectLiveness) -> int:
-    if liveness.judged == 0:
-        return NOT_JUDGED
-    if liveness.alive == 0:
-        return ALIVE_FOR_NONE
-    if liveness.alive == liveness.judged:
-        return ALIVE_FOR_ALL
-    return ALIVE_FOR_SOME
-
-
-def _is_notable(stretches: list[Stretch]) -> bool:
-    """Return False for a healthy generation: one that becomes alive for all observers, and stays so until the end."""
-    verdicts = [stretch.verdict for stretch in stretches if stretch.verdict != NOT_JUDGED]
-    is_healthy = verdicts.count(ALIVE_FOR_ALL) == 1 and verdicts[-1] == ALIVE_FOR_ALL
-    return not is_healthy
-
-
-def _affected_generations(state: ClusterState, problems: list[Problem]) -> list[tuple[ChitchatId, Problem]]:
-    """Return pairs of a generation and a problem that affects it.
-
-    A problem only names nodes, so we pick the node's last generation to appear before the problem ended. If there is
-    none, we pick its first.
-    """
-    generations: defaultdict[str, list[NodeState]] = defaultdict(list)
-    for node in sorted(state.nodes, key=lambda node: node.first_seen):
-        generations[node.node_id].append(node)
-    affected = []
-    for problem in problems:
-        end = problem.until or state.time
-        for node_id in problem.affected:
-            known = generations.get(node_id)
-            if not known:
-                continue
-            started = [node for node in known if node.first_seen <= end]
-            chosen = started[-1] if started else known[0]
-            affected.append((id_of(chosen), problem))
-    return affected
-
-
 # --- phi ---
 
 
-def _phi(liveness: Liveness, names: Names, clock: Clock) -> PhiChart:
-    samples = [sample or Sample() for sample in liveness.samples.all()]
-    subjects = sorted({subject for sample in samples for subject in sample.subjects})[:MAX_SIDE]
-    not_judged = SubjectLiveness()
+def _phi(phi: PhiSamples, names: Names, clock: Clock) -> PhiChart:
+    samples = [sample or Sample() for sample in phi.samples.all()]
+    peaks: dict[ChitchatId, float] = {}
+    for sample in samples:
+        for subject, largest in sample.largest.items():
+            peaks[subject] = max(largest, peaks.get(subject, 0.0))
     worst = {}
-    for subject in subjects:
-        curve = _tenths(sample.subjects.get(subject, not_judged).phi for sample in samples)
-        worst[names.number(subject)] = curve
+    for subject in _largest(peaks, peaks, MAX_SIDE):
+        worst[names.number(subject)] = _tenths(sample.largest.get(subject) for sample in samples)
     pairs = []
-    for observer, kept in liveness.pairs.items():
+    for observer, kept in phi.pairs.items():
         for subject in kept:
             phis = _tenths(sample.phi_of.get((observer, subject)) for sample in samples)
             pairs.append((names.number(observer), names.number(subject), phis))
-    return PhiChart(_axis(liveness.samples, clock), liveness.phi_threshold, worst, pairs, liveness.all_kept)
+    return PhiChart(_axis(phi.samples, clock), phi.phi_threshold, worst, pairs, phi.all_kept)
 
 
 def _tenths(phis: Iterable[float | None]) -> list[int | None]:
@@ -356,20 +217,28 @@ def _matrix(views: Views, names: Names) -> MatrixChart:
 _Name = TypeVar("_Name", ChitchatId, str)
 
 
-def _largest(names: Iterable[_Name], totals: Mapping[_Name, int], limit: int) -> list[_Name]:
-    """Return the ``limit`` names with the largest ``totals``, in alphabetical order."""
+def _largest(names: Iterable[_Name], totals: Mapping[_Name, float], limit: int) -> list[_Name]:
+    """Return the ``limit`` names with the largest ``totals``, in natural order."""
     largest_first = sorted(names, key=lambda name: -totals[name])
-    return sorted(largest_first[:limit])
+    return sorted(largest_first[:limit], key=_natural_order)
+
+
+def _natural_order(name: ChitchatId | str) -> tuple[str | int, ...]:
+    return natural_order(name if isinstance(name, str) else name.node_id)
 
 
 # --- propagation ---
 
 
 def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> SpreadingChart:
-    def urgency(step: Step) -> tuple[int, int]:
+    def spread_of(step: Step) -> Spread | None:
+        return spreading.recent.get((step.subject.node_id, step.subject.generation_id, step.version))
+
+    def urgency(step: Step) -> tuple[int, float]:
         """Sort by how many current nodes are still missing the version, and then by how slowly it spread."""
         missing = sum(rung.time is None and rung.observer in names.current for rung in step.rungs)
-        return -missing, -_longest_delay(step)
+        spread = spread_of(step)
+        return -missing, -spread.seconds if spread else 0
 
     ladders: list[LadderChart] = []
     rungs = 0
@@ -378,25 +247,29 @@ def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> Sprea
         rungs += len(step.rungs)
         if len(ladders) >= MAX_LADDERS or rungs > _MAX_RUNGS:
             break
-        ladders.append(_ladder(step, names))
+        ladders.append(_ladder(step, spread_of(step), names))
     return SpreadingChart(list(EDGES), spreading.counts, ladders, len(ordered) - len(ladders))
 
 
-def _longest_delay(step: Step) -> int:
-    """Return how many nanoseconds the version in ``step`` took to reach the last observer that has received it."""
-    return max((rung.time - step.owner_time for rung in step.rungs if rung.time is not None), default=0)
-
-
-def _ladder(step: Step, names: Names) -> LadderChart:
+def _ladder(step: Step, spread: Spread | None, names: Names) -> LadderChart:
+    """Return the chart for one version. ``spread`` is what the histogram has counted for it, if anything."""
+    times = {rung.observer: rung.time for rung in step.rungs if rung.time is not None}
     missing = [(names.number(rung.observer), WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None]
-    result = f"{len(missing)} behind" if missing else f"{_longest_delay(step) / 1e9:.2f} s"
-    title = f"{names.label(step.subject)}: {short(step.key)}, version {step.version}, {result}"
-    received = []
-    for rung in step.rungs:
-        if rung.time is not None:
-            milliseconds = (rung.time - step.owner_time) // 10**6
-            received.append((names.number(rung.observer), milliseconds))
-    return LadderChart(title, there=received, lacking=missing)
+    title = f"{names.label(step.subject)}: {short(step.key)}, version {step.version}"
+    start, end = step.owner_time, max(times.values(), default=0)
+    last_time = next((time for observer, time in times.items() if spread and observer.node_id == spread.last), None)
+    if spread and last_time is not None:
+        # A step may start when the value is first sent, but the histogram waits for the owner's digest to announce it.
+        start, end = last_time - round(spread.seconds * 1e9), last_time
+        title += f", {spread.seconds:.2f} s"
+    if missing:
+        title += f", {len(missing)} behind"
+    return LadderChart(
+        title,
+        there=[(names.number(node), max(0, time - start) / 1e9) for node, time in times.items() if time <= end],
+        late=[(names.number(node), (time - start) / 1e9) for node, time in times.items() if time > end],
+        lacking=missing,
+    )
 
 
 # --- traffic ---

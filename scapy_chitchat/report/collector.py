@@ -8,7 +8,7 @@ from collections import Counter
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Event, Exchanges
 from scapy_chitchat.report.bins import FIRST_WIDTH, count_bounded
-from scapy_chitchat.report.liveness import Liveness
+from scapy_chitchat.report.phi import PhiSamples
 from scapy_chitchat.report.propagation import ChangeTimes
 from scapy_chitchat.report.traffic import Traffic, figures_of
 
@@ -24,7 +24,7 @@ class Collected:
 
     def __init__(self, start: int, phi_threshold: float) -> None:
         self.traffic = Traffic(start)
-        self.liveness = Liveness(start, phi_threshold)
+        self.phi = PhiSamples(start, phi_threshold)
         self.spreading = ChangeTimes()
         self.unanswered: Counter[tuple[str | None, str]] = Counter()
         """By the sender's node_id and the receiver's address."""
@@ -58,7 +58,7 @@ class Collector:
         return self.clusters[cluster_id]
 
     def message(self, message: CapturedMessage) -> None:
-        """Count a message before the engine gets it. From time to time, also sample the observers' verdicts."""
+        """Count a message before the engine gets it. From time to time, also sample the observers' phi values."""
         time = message.datagram.nanoseconds
         if not self._start:
             self._start = time
@@ -75,13 +75,13 @@ class Collector:
             self.look(time)
 
     def look(self, time: int) -> None:
-        """Sample the observers' verdicts at a time in nanoseconds since 1970. Call this at the capture's end, too."""
+        """Sample the phi values at a time in nanoseconds since 1970. Call this at the capture's end, too."""
         width = FIRST_WIDTH
         for cluster_id, glances in self.cluster.glance().items():
             collected = self._collected(cluster_id)
             if collected is not None:
-                collected.liveness.add_sample(time, glances)
-                width = max(width, collected.liveness.samples.width)
+                collected.phi.add_sample(time, glances)
+                width = max(width, collected.phi.samples.width)
         self._next_sample_time = time + width - (time - self._start) % width  # the start of the next bin
 
     def event(self, event: Event) -> None:
@@ -101,4 +101,4 @@ class Collector:
             count_bounded(collected.resets, event.node_id, _MAX_COUNTED)
         elif event.event == "dead" and isinstance(event.phi, float) and event.observer is not None:
             subject = event.node_id or "", event.generation_id or 0
-            collected.liveness.record_death(event.observer, subject, event.phi, event.time)
+            collected.phi.record_death(event.observer, subject, event.phi, event.time)

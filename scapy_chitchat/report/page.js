@@ -9,7 +9,7 @@
 /// Read from the bottom up: `show`, then `Block`, then the chart that you want to change.
 ///
 /// The data is the `Charts` struct in charts.py. To keep it small, a node (strictly, one generation of a node) is an
-/// index into `data.names`, and records are arrays whose fields are listed above each chart. An *observer* is a node
+/// index into `data.names`, and many records are arrays whose fields are listed above each chart. An *observer* is a node
 /// whose view we show, and a *subject* is the node that it is looking at. A time is either a number of seconds since
 /// the first message or a date string, depending on which the user asked for.
 ///
@@ -18,20 +18,10 @@
 "use strict";
 (() => {
   const BLUE = "#0072b2", ORANGE = "#d55e00", GREEN = "#009e73", PINK = "#b85f94", GREY = "#7f7f7f";
-  /// The bar styles of the members chart, indexed by verdict. Keep them in the order of ALIVE_FOR_ALL etc. in charts.py.
-  const STATES = [
-    { name: "considered alive by all", color: BLUE, shape: "" },
-    { name: "by some", color: ORANGE, shape: "/" },
-    { name: "by none", color: PINK, shape: "x" },
-    { name: "not judged yet", color: GREY, shape: "." },
-  ];
-  /// The Plotly marker symbol for each kind of problem. Every kind needs a different one.
-  const MARKS = {
-    split: "line-ns-open", dead: "x", unreachable: "x-open", paused: "circle-open", restarted: "star", stuck: "square",
-    "same-name": "diamond", "bad-address": "triangle-up", "address-taken": "triangle-down", "digest-limit": "hexagon",
-    "other-cluster": "diamond-open", slow: "hourglass", lossy: "cross", alone: "circle", apart: "bowtie",
-    behind: "triangle-left", ignored: "cross-open", removed: "square-open", "not-ready": "pentagon",
-  };
+  /// The charts with a time axis. They share their margins and their zoom, so that a moment is in the same place in all.
+  const TIME_CHARTS = ["members", "phi", "types", "digest"];
+  /// Set while the page is being printed, because the charts then need a fixed width that fits the paper.
+  let printWidth = null;
   /// Pixels per row in a chart with this many rows.
   const rowHeight = (rows) => rows > 40 ? 14 : 20;
 
@@ -41,17 +31,20 @@
   const narrow = () => window.innerWidth < 600;
   /// Returns an escaped axis label. A name with more than `most` characters is replaced by its short form.
   const fitted = (text, data, most = narrow() ? 16 : 40) => safe(text.length > most ? data.short[text] : text);
+  /// All panels are equally wide.
+  function chartWidth() {
+    const panel = document.querySelector(".cluster:not([hidden]) .panel");
+    return printWidth ?? Math.floor(panel.firstElementChild.getBoundingClientRect().width);
+  }
   /// Reads a color variable from page.css, so that the charts follow the light or dark theme.
   const style = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-  /// `axis` is an Axis struct: `at` has the time of each point, and `width` is the seconds between two points.
-  const isDate = (axis) => typeof axis.at[0] === "string";
 
   /// Returns the Plotly layout that all charts share, overridden by the chart's own settings in `more`.
   function layout(more) {
     const axis = { gridcolor: style("--line"), zerolinecolor: style("--line"), automargin: true };
     const made = {
-      paper_bgcolor: "rgba(0,0,0,0)", plot_bgcolor: "rgba(0,0,0,0)", autosize: true,
-      font: { color: style("--ink"), size: narrow() ? 11 : 13, family: "system-ui, sans-serif" },
+      paper_bgcolor: "rgba(0,0,0,0)", plot_bgcolor: "rgba(0,0,0,0)", width: chartWidth(),
+      font: { color: style("--ink"), size: narrow() ? 11 : 12, family: "system-ui, sans-serif" },
       margin: { l: 8, r: 16, t: 8, b: 8, pad: 2 }, height: 320, hovermode: "closest",
       hoverlabel: { bgcolor: style("--box"), bordercolor: style("--ink"), font: { color: style("--ink") } },
       legend: { orientation: "h", y: 1.02, yanchor: "bottom", x: 0 },
@@ -63,13 +56,24 @@
     return made;
   }
 
-  const timeAxis = (axis) => ({
-    title: { text: isDate(axis) ? "time" : "seconds since the first message" }, type: isDate(axis) ? "date" : "linear",
-  });
+  /// Returns the layout of a time chart. `frame` is from `Block.frame`, and `more` has the chart's own settings.
+  function overTime(frame, more) {
+    const isDated = typeof frame.range[0] === "string";
+    const title = { text: isDated ? "time" : "seconds since the first message", standoff: 6, font: { size: 12, color: style("--soft") } };
+    return {
+      height: 260, ...more, margin: { t: 8, b: 44, ...more.margin, ...frame.margin },
+      /// On a touch screen, dragging has to scroll the page.
+      dragmode: matchMedia("(pointer: coarse)").matches ? false : "zoom",
+      xaxis: { title, type: isDated ? "date" : "linear", range: [...frame.range], automargin: false, zeroline: false, ...more.xaxis },
+      yaxis: { ...more.yaxis, fixedrange: true, automargin: false },
+    };
+  }
 
   /// Draws or redraws the div `chart`. A *trace* is Plotly's word for one data series.
   function draw(chart, traces, more) {
-    return Plotly.react(chart, traces, layout(more), { responsive: true, displayModeBar: false });
+    /// A time chart is redrawn on every zoom, so "reset" would only take it back to the zoomed range.
+    const doubleClick = TIME_CHARTS.includes(chart.closest(".chart").dataset.chart) ? "autosize" : "reset";
+    return Plotly.react(chart, traces, layout(more), { displayModeBar: false, doubleClick, showTips: false });
   }
 
   /// Replaces a chart with a sentence that says why there is nothing to draw.
@@ -82,56 +86,20 @@
   // --- the charts ---
 
   /// Each function is called with its div, the cluster's data, the current value of each menu (`picked`, always
-  /// strings), and the cluster's section element. Several charts give the y axis a descending range, such as
+  /// strings), and the cluster's `Block`. Several charts give the y axis a descending range, such as
   /// [rows.length - 0.5, -0.5]. That puts row 0 at the top, and leaves half a row of margin at each end.
   const CHARTS = {
-    /// A timeline with one row per node (MembersChart). Bars show who considered it alive, and markers show its problems.
-    ///   rows:      the node in each row
-    ///   segments:  [row, start, end, length in seconds, index into STATES, observers saying alive, observers judging]
-    ///   marks:     [row, start, end, kind of problem, its time as text]
-    members(chart, data) {
-      const { rows, segments, marks } = data.members;
-      if (!rows.length) return showText(chart, "No nodes were seen.");
-      /// On a date axis, Plotly measures bar lengths in milliseconds. This chart has no Axis of its own, so it borrows
-      /// the phi chart's, which comes from the same samples.
-      const unit = isDate(data.phi.axis) ? 1000 : 1;
-      const label = (row) => data.names[rows[row]];
-      /// One trace per verdict, so that each gets a legend entry. A bar starts at `base` and is `x` long.
-      const traces = STATES.map((state, number) => {
-        const shown = segments.filter(([, , , , verdict]) => verdict === number);
-        return {
-          type: "bar", orientation: "h", name: state.name, width: 0.7,
-          y: shown.map(([row]) => row), base: shown.map(([, from]) => from), x: shown.map(([, , , seconds]) => seconds * unit),
-          marker: { color: state.color, pattern: { shape: state.shape, solidity: 0.35, size: 7, fillmode: "overlay" } },
-          hoverinfo: "text", textposition: "none",
-          hovertext: shown.map(([row, from, , seconds, , alive, judged]) => `${safe(label(row))}<br>${state.name}` +
-            (judged ? `: ${alive} of ${judged} observers` : "") + `<br>from ${from} for ${seconds} s`),
-        };
-      });
-      /// One trace per kind of problem. A problem is a line from its start to its end, and null separates two lines.
-      for (const kind of new Set(marks.map(([, , , problem]) => problem))) {
-        const shown = marks.filter(([, , , problem]) => problem === kind);
-        const text = ([row, , , , when]) => `${safe(label(row))}<br>${safe(kind)}: ${safe(when)}`;
-        traces.push({
-          type: "scatter", mode: "lines+markers", name: safe(kind), line: { color: style("--ink"), width: 2 },
-          x: shown.flatMap(([, from, to]) => [from, to, null]), y: shown.flatMap(([row]) => [row, row, null]),
-          marker: { symbol: MARKS[kind], size: 11, color: style("--ink"), line: { color: style("--paper"), width: 1.5 } },
-          hoverinfo: "text", hovertext: shown.flatMap((mark) => [text(mark), text(mark), null]),
-        });
-      }
-      return draw(chart, traces, {
-        barmode: "overlay", height: 130 + rowHeight(rows.length) * rows.length, xaxis: timeAxis(data.phi.axis),
-        yaxis: {
-          tickvals: rows.map((_, row) => row), ticktext: rows.map((_, row) => fitted(label(row), data)),
-          range: [rows.length - 0.5, -0.5], showgrid: false, zeroline: false,
-        },
-      });
+    /// Each member's condition over time. The div also holds the legend, and page.timeline.js does the layout.
+    members(chart, data, picked, block) {
+      const frame = block.frame();
+      const figure = timelineLayout.figure(data.members, frame, { safe, style });
+      return draw(chart.querySelector(".plot"), figure.traces, overTime(frame, figure.layout));
     },
 
     /// The phi (level of suspicion) of the selected subject over time (PhiChart). Values are in tenths: 83 means 8.3.
     ///   pairs:  [observer, subject, phi at each point of the axis]
     ///   worst:  for each subject, the highest phi of any observer at each point
-    phi(chart, data, picked) {
+    phi(chart, data, picked, block) {
       const { axis, threshold, worst, pairs } = data.phi;
       const subject = Number(picked.subject), observer = picked.observer;
       /// `from` is the pair's observer, and `about` is its subject. The menu entry "all" has the value "", which matches
@@ -140,7 +108,6 @@
       const values = pair ? pair[2] : worst[subject];
       if (!values) return showText(chart, "phi is unknown: the capture is too short.");
       const name = pair ? data.names[pair[0]] : "highest across all observers";
-      const ends = [axis.at[0], axis.at[axis.at.length - 1]];
       return draw(chart, [
         {
           type: "scatter", mode: "lines+markers", name: safe(name), line: { color: BLUE, width: 2 }, marker: { size: 4 },
@@ -148,16 +115,18 @@
           hovertext: values.map((tenths, at) => `phi ${tenths === null ? "unknown" : (tenths / 10).toFixed(1)} at ${axis.at[at]}`),
         },
         {
-          type: "scatter", mode: "lines", name: `threshold ${threshold}`, x: ends, y: [threshold, threshold],
+          type: "scatter", mode: "lines", name: `threshold ${threshold}`, x: data.members.range, y: [threshold, threshold],
           line: { color: ORANGE, dash: "dash", width: 2 }, hoverinfo: "name",
         },
-      ], { xaxis: timeAxis(axis), yaxis: { title: { text: "phi" }, rangemode: "tozero" } });
+      ], overTime(block.frame(), { yaxis: { title: { text: "phi" }, rangemode: "tozero" } }));
     },
 
     /// A heatmap of how many versions each observer (row) is behind each subject (column) (MatrixChart).
     matrix(chart, data) {
       const { observers, subjects, behind } = data.matrix;
       if (observers.length === 0 || subjects.length < 2) return showText(chart, "Fewer than two nodes.");
+      const isUpToDate = (row, at) => row.every((versions, to) => versions === 0 || subjects[to] === observers[at]);
+      if (behind.every(isUpToDate)) return showText(chart, "No observer is behind.");
       /// This is not recursion: it calls the shared heatmap function below CHARTS, which has the same name.
       return matrix(chart, data, {
         rows: observers.map((node) => data.names[node]), columns: subjects.map((node) => data.names[node]),
@@ -176,33 +145,36 @@
       return draw(chart, [{
         type: "bar", x: names, y: counts, marker: { color: BLUE }, hoverinfo: "text",
         hovertext: counts.map((count, at) => `${counted(count, "version")} took ${safe(names[at])}`), text: counts.map(String), textposition: "auto",
-      }], { height: 280, showlegend: false, xaxis: { type: "category" }, yaxis: { title: { text: "versions" } } });
+      }], { height: 280, showlegend: false, xaxis: { type: "category", tickangle: narrow() ? -60 : 0 }, yaxis: { title: { text: "versions" } } });
     },
 
     /// How the selected version spread, with one bar per observer (LadderChart).
-    ///   there:    [observer, milliseconds until it received the version]
+    ///   there:    [observer, seconds until it received the version]
+    ///   late:     the same, for observers that were considered dead. They are drawn in grey.
     ///   lacking:  [observer, why it doesn't have the version]. These are listed in a sentence instead of being drawn.
     ladder(chart, data, picked, block) {
       const ladder = data.spread.ladders[Number(picked.ladder)];
-      const summary = block.querySelector("[data-summary=ladder]");
+      const summary = block.element.querySelector("[data-summary=ladder]");
       if (!ladder) {
         summary.textContent = "";
         return showText(chart, "No changes were seen.");
       }
       const lacking = ladder.lacking.map(([node, reason]) => `${data.names[node]}: ${reason}`);
       summary.textContent = lacking.length ? `Still behind: ${lacking.join("; ")}.` : "No observer is behind.";
+      if (ladder.late.length) summary.textContent += " The grey observers weren't live at the time, so the figures above leave them out.";
       if (data.spread.ladders_left_out) {
         summary.textContent += ` ${counted(data.spread.ladders_left_out, "more change")} not shown; run 'scapy-chitchat follow' to see them all.`;
       }
-      const there = ladder.there;
+      const there = [...ladder.there, ...ladder.late];
       if (!there.length) return showText(chart, "No observer has it.");
       return draw(chart, [{
-        type: "bar", orientation: "h", marker: { color: GREEN }, width: 0.6, hoverinfo: "text",
-        x: there.map(([, milliseconds]) => milliseconds / 1000), y: there.map((_, at) => at),
-        hovertext: there.map(([node, milliseconds]) => `${safe(data.names[node])} after ${milliseconds / 1000} s`),
-        text: there.map(([, milliseconds]) => `${(milliseconds / 1000).toFixed(2)} s`), textposition: "auto", constraintext: "none",
+        type: "bar", orientation: "h", width: 0.7, hoverinfo: "text",
+        marker: { color: there.map((_, at) => at < ladder.there.length ? BLUE : GREY) },
+        x: there.map(([, seconds]) => seconds), y: there.map((_, at) => at),
+        hovertext: there.map(([node, seconds]) => `${safe(data.names[node])} after ${seconds.toFixed(3)} s`),
+        text: there.map(([, seconds]) => `${seconds.toFixed(2)} s`), textposition: "auto", constraintext: "none",
       }], {
-        height: 100 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner announced it" } },
+        height: 70 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner announced it" } },
         yaxis: {
           tickvals: there.map((_, at) => at), ticktext: there.map(([node]) => fitted(data.names[node], data)),
           range: [there.length - 0.5, -0.5], showgrid: false, zeroline: false,
@@ -211,7 +183,7 @@
     },
 
     /// Messages per second, with one line per message type (TrafficChart). `types` has each type's count at each point.
-    types(chart, data) {
+    types(chart, data, picked, block) {
       const { axis, types } = data.load;
       /// The color and dash pattern for each of the TYPES in traffic.py.
       const lines = { Syn: [BLUE, "solid"], SynAck: [GREEN, "dash"], Ack: [ORANGE, "dot"], BadCluster: [PINK, "dashdot"], cut: [GREY, "dot"], refused: [GREY, "longdash"] };
@@ -219,7 +191,7 @@
         type: "scatter", mode: "lines", name: kind, x: axis.at, y: counts.map((count) => count / axis.width),
         line: { color: lines[kind][0], dash: lines[kind][1], width: 2 }, hoverinfo: "text",
         hovertext: counts.map((count, at) => `${kind}: ${count} in ${axis.width} s at ${axis.at[at]}`),
-      })), { xaxis: timeAxis(axis), yaxis: { title: { text: "messages per second" }, rangemode: "tozero" } });
+      })), overTime(block.frame(), { showlegend: true, yaxis: { title: { text: "messages per second" }, rangemode: "tozero" } }));
     },
 
     /// The bytes sent for each key prefix, largest first (TrafficChart).
@@ -250,7 +222,7 @@
     },
 
     /// The size of the largest Syn over time, compared with the size at which nodes can panic (DigestChart).
-    digest(chart, data) {
+    digest(chart, data, picked, block) {
       const { axis, sizes, entries, limit } = data.digest;
       if (!axis.at.length) return showText(chart, "No Syns were seen.");
       const most = Math.max(...sizes);
@@ -259,44 +231,61 @@
         marker: { size: 4 }, hoverinfo: "text", connectgaps: true,
         hovertext: sizes.map((size, at) => `${size} bytes, ${entries[at] ?? "unknown"} entries at ${axis.at[at]}`),
       }, {
-        type: "scatter", mode: "lines", name: "nodes can panic above this", x: [axis.at[0], axis.at[axis.at.length - 1]],
+        type: "scatter", mode: "lines", name: "nodes can panic above this", x: data.members.range,
         y: [limit, limit], line: { color: ORANGE, dash: "dash", width: 2 }, hoverinfo: "name",
       }];
-      return draw(chart, traces, {
-        /// Plotly takes the range of a log axis as exponents. It runs from a quarter of the largest Syn up to
+      const ticks = [10, 100, 1000, 10000, 100000];
+      return draw(chart, traces, overTime(block.frame(), {
+        /// Plotly takes the range of a log axis as exponents. It runs from a tenth of the largest Syn up to
         /// 10^5.1 (about 126,000 bytes), which is above any datagram, so the limit is always in view.
-        xaxis: timeAxis(axis), yaxis: { title: { text: "bytes" }, type: "log", range: [Math.log10(Math.max(1, most / 4)), 5.1] },
-      });
+        yaxis: {
+          type: "log", range: [Math.log10(Math.max(1, most / 10)), 5.1],
+          tickvals: ticks, ticktext: ticks.map((bytes) => bytes < 1000 ? `${bytes} B` : `${bytes / 1000} kB`),
+        },
+      }));
     },
   };
 
   /// Draws a heatmap. `rows` and `columns` are names, `values[row][column]` is a number or null for an empty cell,
   /// and `hover(rowName, columnName, value)` returns a cell's tooltip. The more cells there are, the less detail fits:
-  ///   up to 400 cells (20 by 20)  each cell shows its number, except on a narrow screen
-  ///   over 60 columns             no column labels, and no gaps between cells
-  ///   over 60 rows                no row labels, and rows are only 5 pixels high
+  ///   over 400 cells, or narrow ones  a colour bar instead of a number in each cell
+  ///   over 60 columns                 no column labels, and no gaps between cells
+  ///   over 60 rows                    no row labels, and rows are only 5 pixels high
   function matrix(chart, data, { rows, columns, values, hover }) {
-    const small = rows.length * columns.length <= 400 && !narrow();
-    const grid = columns.length > 60 ? 0 : 1;
+    const hasNumbers = rows.length * columns.length <= 400 && columns.length <= (narrow() ? 7 : 30);
+    const grid = columns.length > 60 ? 0 : 2;
     const ticks = (names, most) => names.length > 60 ? { showticklabels: false } : {
       tickvals: names.map((_, at) => at), ticktext: names.map((name) => fitted(name, data, most)),
     };
-    /// The pixels to reserve for the slanted column labels: 5 per character, for up to 16 characters.
-    const below = columns.length > 60 ? 0 : 5 * Math.min(16, Math.max(...columns.map((name) => name.length)));
-    return draw(chart, [{
-      type: "heatmap", z: values, xgap: grid, ygap: grid, zmin: 0,
-      /// At least 1, so that the color scale has a range even if all cells are 0.
-      zmax: Math.max(1, ...values.map((row) => Math.max(0, ...row.filter((value) => value !== null)))),
-      /// The step at 0.001 separates zero (gray) from small values (pale orange).
-      colorscale: [[0, "rgba(127,127,127,0.15)"], [0.001, "#fdd0a2"], [1, ORANGE]],
-      colorbar: { thickness: 12, outlinewidth: 0 }, hoverinfo: "text", hoverongaps: false,
-      text: small ? values.map((row) => row.map((value) => value ? String(value) : "")) : undefined,
-      texttemplate: small ? "%{text}" : undefined,
+    /// The pixels to reserve for the slanted column labels: 6 per character, for up to 16 characters.
+    const isSlanted = columns.length > (narrow() ? 1 : 5);
+    const below = columns.length > 60 || !isSlanted ? 0 : 6 * Math.min(16, Math.max(...columns.map((name) => name.length)));
+    const above = hasNumbers ? 8 : 56;
+    const largest = Math.max(...values.map((row) => Math.max(...row)));
+    const only = (isWanted) => values.map((row) => row.map((value) => value !== null && isWanted(value) ? value : null));
+    const shared = {
+      type: "heatmap", xgap: grid, ygap: grid, hoverinfo: "text", hoverongaps: false,
       hovertext: values.map((row, at) => row.map((value, to) => safe(hover(rows[at], columns[to], value)))),
-    }], {
+    };
+    const zeroGrey = "rgba(127,127,127,0.15)";
+    /// Zeros have a trace of their own, so that the colour bar only covers the coloured cells.
+    return draw(chart, [
+      { ...shared, z: only((value) => value === 0), colorscale: [[0, zeroGrey], [1, zeroGrey]], showscale: false },
+      {
+        ...shared, z: only((value) => value > 0), zmin: 1, zmax: Math.max(2, largest), colorscale: [[0, "#fdd0a2"], [1, ORANGE]],
+        showscale: !hasNumbers,
+        colorbar: {
+          orientation: "h", x: 1, xanchor: "right", y: 1, yanchor: "bottom", lenmode: "pixels", len: 160, thickness: 10,
+          outlinewidth: 0, tickvals: [1, Math.max(2, largest)],
+        },
+        text: hasNumbers ? values.map((row) => row.map((value) => value ? String(value) : "")) : undefined,
+        texttemplate: hasNumbers ? "%{text}" : undefined, textfont: { color: "#000000", size: 12 },
+      },
+    ], {
       /// Margins, column labels and rows, up to a maximum of 1600 pixels.
-      height: Math.min(1600, 60 + below + (rows.length > 60 ? 5 : rowHeight(rows.length)) * rows.length),
-      xaxis: { ...ticks(columns, 16), showgrid: false, zeroline: false, tickangle: -45, side: "bottom" },
+      height: Math.min(1600, 30 + above + below + (rows.length > 60 ? 5 : rowHeight(rows.length) + 2) * rows.length),
+      margin: { l: 8, r: 16, t: above, b: 22 + below, pad: 2 },
+      xaxis: { ...ticks(columns, 16), showgrid: false, zeroline: false, tickangle: isSlanted ? -45 : 0, side: "bottom" },
       yaxis: { ...ticks(rows), showgrid: false, zeroline: false, range: [rows.length - 0.5, -0.5] },
     });
   }
@@ -320,6 +309,9 @@
       this.data = JSON.parse(element.querySelector(".figures").textContent);
       this.selects = Object.fromEntries([...element.querySelectorAll("[data-pick]")].map((select) => [select.dataset.pick, select]));
       this.drawn = false;
+      /// The range of time that the user has zoomed in on, if any.
+      this.zoom = null;
+      this.zoomable = new WeakSet();
       /// The template leaves out the menus of charts that have no data, so any of these can be undefined.
       const { subject, observer, ladder } = this.selects;
       if (ladder) {
@@ -341,7 +333,7 @@
       observer.addEventListener("change", () => this.draw("phi"));
     }
 
-    /// Fills the observer menu with the observers that have a phi curve for the selected subject (see liveness.py).
+    /// Fills the observer menu with the observers that have a phi curve for the selected subject (see phi.py).
     offerObservers() {
       const subject = Number(this.selects.subject.value);
       const kept = this.data.phi.pairs.filter(([, about]) => about === subject)
@@ -353,7 +345,33 @@
     draw(name) {
       const picked = Object.fromEntries(Object.entries(this.selects).map(([key, select]) => [key, select.value]));
       const chart = this.element.querySelector(`[data-chart=${name}]`);
-      if (chart) CHARTS[name](chart, this.data, picked, this.element);
+      if (!chart) return;
+      CHARTS[name](chart, this.data, picked, this);
+      const plot = chart.querySelector(".plot") ?? chart;
+      if (TIME_CHARTS.includes(name) && plot.on && !this.zoomable.has(plot)) {
+        this.zoomable.add(plot);
+        plot.on("plotly_relayout", (change) => this.followZoom(change));
+      }
+    }
+
+    /// Returns what the time charts have in common: their width, their side margins and the visible range of time.
+    frame() {
+      const { members } = this.data, width = chartWidth();
+      const margin = timelineLayout.margins(members, width, narrow());
+      return { width, margin, range: this.zoom ?? members.range, narrow: narrow() };
+    }
+
+    /// Applies a zoom in one time chart to all of them. `change` has the layout attributes that the user changed.
+    followZoom(change) {
+      if ("xaxis.range[0]" in change || "xaxis.range[1]" in change) {
+        const [start, end] = this.frame().range;
+        this.zoom = [change["xaxis.range[0]"] ?? start, change["xaxis.range[1]"] ?? end];
+      } else if (change["xaxis.autorange"]) {
+        this.zoom = null;
+      } else {
+        return;
+      }
+      TIME_CHARTS.forEach((name) => this.draw(name));
     }
 
     drawAll() {
@@ -374,18 +392,30 @@
     if (blocks[number] && !blocks[number].drawn) blocks[number].drawAll();
   }
 
-  /// Colors and label lengths are fixed when a chart is drawn, so redraw when the theme or `narrow()` changes.
-  const redraw = () => blocks.filter((block) => block.drawn).forEach((block) => block.drawAll());
+  /// Colours and labels are fixed when a chart is drawn, so redraw when the theme or the width changes. Hidden
+  /// clusters have no width, so they wait until they are shown.
+  function redraw() {
+    blocks.forEach((block) => { block.drawn = false; });
+    show(blocks.findIndex((block) => !block.element.hidden));
+  }
+  let drawnWidth = window.innerWidth, resizeTimer;
+  addEventListener("resize", () => {
+    if (window.innerWidth === drawnWidth) return;
+    drawnWidth = window.innerWidth;
+    clearTimeout(resizeTimer);
+    resizeTimer = setTimeout(redraw, 150);
+  });
   buttons.forEach((button, at) => button.addEventListener("click", () => show(at)));
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", redraw);
-  matchMedia("(max-width: 599px)").addEventListener("change", redraw);
-  /// A printout includes the clusters that were never opened, and needs a fixed chart width that fits the paper.
+  /// A printout includes the clusters that were never opened, and the evidence that is folded away.
   addEventListener("beforeprint", () => {
-    blocks.filter((block) => !block.drawn).forEach((block) => block.drawAll());
-    document.querySelectorAll(".chart.js-plotly-plot").forEach((chart) => Plotly.relayout(chart, { width: 680 }));
+    printWidth = 680;
+    document.querySelectorAll("details").forEach((details) => { details.open = true; });
+    blocks.forEach((block) => block.drawAll());
   });
   addEventListener("afterprint", () => {
-    document.querySelectorAll(".chart.js-plotly-plot").forEach((chart) => Plotly.relayout(chart, { width: null, autosize: true }));
+    printWidth = null;
+    redraw();
   });
   show(0);
   /// Tells the browser tests that the first charts have been handed to Plotly. We don't wait for it to draw them.

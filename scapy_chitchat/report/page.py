@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Writes the page: one HTML file that contains its style, its script, the plotting library and the data of the charts.
 
-Nothing on the page may reach the network, and only its two scripts may run: its Content-Security-Policy, which has the
+Nothing on the page may reach the network, and only its own scripts may run: its Content-Security-Policy, which has the
 hashes of the scripts, forbids all else. Text from messages is escaped by jinja2 in the HTML, and by ``embedded`` in the
 data. plotly was chosen because it draws SVG and runs without ``unsafe-eval``, which Bokeh needs.
 """
@@ -18,14 +18,16 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 from plotly.offline import get_plotlyjs
 
+from scapy_chitchat.analysis.conditions import Members
 from scapy_chitchat.analysis.formatting.nodes import confidence, doubts, guesses
 from scapy_chitchat.analysis.formatting.times import Clock, date_text
+from scapy_chitchat.analysis.verdict import PartVerdict
 from scapy_chitchat.cluster import ClusterState, Estimates, Step
-from scapy_chitchat.diagnosis import Problem
-from scapy_chitchat.diagnosis.problem import short
-from scapy_chitchat.report import texts
+from scapy_chitchat.diagnosis.problem import duration, short
+from scapy_chitchat.report import summary, texts
 from scapy_chitchat.report.charts import Charts, charts
-from scapy_chitchat.report.collector import Collected, Collector
+from scapy_chitchat.report.collector import Collector
+from scapy_chitchat.report.timeline import timeline
 from scapy_chitchat.util.text import counted
 
 
@@ -38,10 +40,10 @@ class ClusterSection:
     """Versions of keys, each with the times at which observers received it."""
     coverage: str
     """A sentence about traffic that is missing from the capture, or "" if nothing important is."""
-    problems: list[Problem]
     estimates: Estimates
-    all_clear: str = ""
-    """What the capture proves and what it doesn't, if there are no problems or warnings."""
+    verdict: PartVerdict = field(default_factory=lambda: PartVerdict([]))
+    """This and ``members`` are filled in last, because the diagnosis may read on past the period."""
+    members: Members = field(default_factory=Members)
 
 
 @dataclass
@@ -53,6 +55,8 @@ class CaptureFacts:
     first: int
     """In nanoseconds since 1970."""
     last: int
+    verdict: PartVerdict
+    """The verdict on all the selected clusters, including any that have no section."""
     notes: list[str] = field(default_factory=list)
     """One line for each kind of data that was lost while reading the capture."""
     interrupted: bool = False
@@ -70,40 +74,50 @@ def page(sections: list[ClusterSection], collector: Collector, facts: CaptureFac
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    scripts = [get_plotlyjs(), without_maintainer_comments(_resource("page.js"))]
+    # The page opens on the first section, so that has to be the one that needs attention.
+    sections = sorted(sections, key=lambda section: summary.LEVELS.index(summary.headline(section.verdict).level))
+    own_scripts = [without_maintainer_comments(_resource(name)) for name in ("page.timeline.js", "page.js")]
+    scripts = [get_plotlyjs(), *own_scripts]
     return environment.get_template("page.html.jinja").render(
         policy=policy(scripts),
         style=Markup(_resource("page.css")),
         scripts=[Markup(script) for script in scripts],
         files=[short(path) for path in facts.files],
         facts=facts,
+        headline=summary.headline(facts.verdict),
         began=date_text(facts.first),
-        seconds=(facts.last - facts.first) / 1e9,
+        duration=duration(facts.last - facts.first),
         messages=counted(facts.messages, "message"),
-        clusters=[_cluster_values(part, collector.clusters[part.state.cluster_id or ""], clock) for part in sections],
+        clusters=[_cluster_values(section, collector, facts, clock) for section in sections],
         left_out=[short(cluster_id) for cluster_id in sorted(collector.left_out)],
         unassigned=collector.unassigned,
         unassigned_findings=texts.finding_rows(collector.unassigned_traffic.findings, None),
     )
 
 
-def _cluster_values(section: ClusterSection, collected: Collected, clock: Clock) -> dict[str, object]:
-    """Return the values that the page's template shows of one cluster. ``collected``: its figures over time."""
+def _cluster_values(
+    section: ClusterSection, collector: Collector, facts: CaptureFacts, clock: Clock
+) -> dict[str, object]:
+    """Return the values that the page's template shows of one cluster."""
+    collected = collector.clusters[section.state.cluster_id or ""]
     state, traffic, spreading = section.state, collected.traffic, collected.spreading
     names = texts.Names(state)
-    figures = charts(state, collected, section.steps, section.problems, names, clock)
+    members = timeline(section.members, facts.first, facts.last, clock)
+    figures = charts(state, collected, section.steps, members, names, clock)
     return {
         "name": short(state.cluster_id),
         "messages": counted(state.messages, "message"),
-        "nodes": counted(len(names.current), "node"),
+        "size": counted(len(section.members.current(facts.last)), "member"),
+        "tallies": summary.tallies(section.members, facts.last),
         "bytes": f"{traffic.bytes:,}",
         "coverage": section.coverage,
-        "all_clear": section.all_clear,
-        "problems": list(texts.problem_items(section.problems, clock)),
-        "problems_left_out": max(0, len(section.problems) - texts.MAX_PROBLEMS),
-        "messages_with_findings": list(texts.finding_items(traffic)),
-        "members": texts.member_rows(state),
-        "pairs": collected.liveness.pair_count,
+        "verdict": section.verdict,
+        "headline": summary.headline(section.verdict),
+        "problems": list(summary.problem_items(section.verdict.problems, clock)),
+        "problems_left_out": max(0, len(section.verdict.problems) - summary.MAX_PROBLEMS),
+        "messages_with_findings": list(summary.finding_items(traffic)),
+        "members": texts.member_rows(state, section.members, facts.last),
+        "pairs": collected.phi.pair_count,
         "spread": texts.spreading_text(spreading),
         "slowest": texts.key_rows(spreading),
         "last": texts.count_rows(spreading.last),
@@ -123,7 +137,7 @@ def _cluster_values(section: ClusterSection, collected: Collected, clock: Clock)
 def _empty_charts(cluster_charts: Charts) -> set[str]:
     """Return the names of the charts without data, as in a cluster of one node."""
     contents = {
-        "runs": cluster_charts.members.segments,
+        "timeline": cluster_charts.members.rows,
         "phi": cluster_charts.phi.worst,
         "matrix": cluster_charts.matrix.observers and len(cluster_charts.matrix.subjects) > 1,
         "spread": cluster_charts.spread.ladders,

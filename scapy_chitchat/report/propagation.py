@@ -6,6 +6,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from msgspec import UNSET
 
@@ -19,6 +20,15 @@ _MAX_KEYS = 2000
 _MAX_OBSERVERS = 2000
 _MAX_VERSIONS = 64
 """How many recent versions of each generation we remember the key for, while waiting for them to propagate."""
+_MAX_RECENT = 5000
+"""How many recent versions we remember the result for. It has to cover the versions that the report follows."""
+
+
+class Spread(NamedTuple):
+    """How long a version took to reach all live nodes, and the node_id of the last of them."""
+
+    seconds: float
+    last: str
 
 
 @dataclass(slots=True)
@@ -42,6 +52,8 @@ class ChangeTimes:
         self.last: Counter[str] = Counter()
         """By observer: how often it was the last one to get a version."""
         self.changes = 0
+        self.recent: dict[tuple[str | None, int | None, int], Spread] = {}
+        """The latest versions that reached all nodes, by node_id, generation_id and version."""
         self._keys_by_version: dict[tuple[str | None, int | None], dict[int, str]] = {}
         """The keys of recent versions, by node_id and generation_id."""
 
@@ -69,6 +81,9 @@ class ChangeTimes:
             times.longest = max(times.longest, seconds)
         if isinstance(event.last, str):
             count_bounded(self.last, event.last, _MAX_OBSERVERS)
+            self.recent[event.node_id, event.generation_id, event.version] = Spread(seconds, event.last)
+            if len(self.recent) > _MAX_RECENT:
+                del self.recent[next(iter(self.recent))]
 
     @property
     def everywhere(self) -> int:

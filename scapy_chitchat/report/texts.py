@@ -1,48 +1,28 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The text of the page: the names of generations, the items of the summary, and the rows of tables."""
+"""The text of the page: the names of generations, the rows of tables, and the sentences next to charts."""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from msgspec import UNSET
-
-from scapy_chitchat.analysis.formatting.events import when
+from scapy_chitchat.analysis.conditions import Members, Status
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count, start_text
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cluster import ClusterState
-from scapy_chitchat.diagnosis import Problem, ProblemKind, Severity
 from scapy_chitchat.diagnosis.problem import names as name_list
 from scapy_chitchat.diagnosis.problem import short
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.report.propagation import ChangeTimes
+from scapy_chitchat.report.timeline import Look, look_of
 from scapy_chitchat.report.traffic import FindingCount, Traffic
-from scapy_chitchat.util.text import counted, short_names
+from scapy_chitchat.util.text import counted, natural_order, short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 SHORT_NAME = 16
 """The maximum length of a name next to a narrow chart."""
 
-MAX_PROBLEMS = 50
-"""The most problems that the summary lists."""
-
-SECTIONS: dict[ProblemKind, str] = {
-    "stuck": "matrix",
-    "digest-limit": "digest",
-    "other-cluster": "traffic",
-    "ignored": "traffic",
-    "lossy": "traffic",
-    "alone": "traffic",
-    "slow": "traffic",
-    "behind": "matrix",
-}
-"""The section that shows more about a kind of problem; for other kinds it is "members"."""
-
 _MAX_ROWS = 20
-_MAX_NAMES = 30
 _SMALL_DIGEST = 1000
 """Syns below this many bytes compress so differently that they are a poor basis for estimating larger ones."""
 
@@ -59,7 +39,7 @@ class Names:
         self._generation_counts = Counter(node.node_id for node in state.nodes)
         self._nodes_at: defaultdict[str, list[str]] = defaultdict(list)
         """The node_ids of the current generations, by address."""
-        for node in state.nodes:
+        for node in sorted(state.nodes, key=lambda node: natural_order(node.node_id)):
             self.number(id_of(node))
             if node.run == "current":
                 self._nodes_at[node.gossip_advertise_addr].append(node.node_id)
@@ -96,60 +76,43 @@ class Names:
         return name_list(node_ids) if node_ids else short(address)
 
 
-class Item(NamedTuple):
-    """An entry in the list of problems at the top of the report."""
-
-    severity: Severity
-    text: str
-    section: str
-    """The section that shows more."""
-    proof: str = ""
-    """The nodes and the evidence."""
-    command: str = ""
-    """A command that shows more."""
-
-
-def problem_items(problems: Sequence[Problem], clock: Clock) -> Iterator[Item]:
-    """Yield an entry for each of the first MAX_PROBLEMS problems."""
-    for problem in problems[:MAX_PROBLEMS]:
-        sides = [problem.nodes] if problem.sides is UNSET else problem.sides
-        nodes = " | ".join(name_list(side, _MAX_NAMES) for side in sides)
-        yield Item(
-            problem.severity,
-            f"{problem.text} ({when(problem, clock)}) {problem.check}".rstrip(),
-            SECTIONS.get(problem.kind, "members"),
-            "; ".join([f"{problem.kind}: {nodes}", *problem.evidence]),
-            problem.next,
-        )
-
-
-def finding_items(traffic: Traffic) -> Iterator[Item]:
-    """Yield an entry for each kind of error or warning in messages."""
-    for code, count in traffic.findings.items():
-        known = CODES[code]
-        if known.severity != "note":
-            severity: Severity = "problem" if known.severity == "error" else "warning"
-            yield Item(severity, f"{counted(count.messages, 'message')} with {code}: {known.text}", "findings")
-
-
 # --- tables ---
 
 
-def member_rows(state: ClusterState) -> list[list[str]]:
-    """Return a row for each generation: node, "alive" verdicts, address, start, missing versions, phi, keys."""
+class MemberRow(NamedTuple):
+    """A row in the table of members."""
+
+    node_id: str
+    status: Status
+    look: Look
+    address: str
+    generation: str
+    alive: str
+    """How many observers consider it alive, such as "3 of 4"."""
+    lag: str
+    phi: str
+    keys: str
+
+
+def member_rows(state: ClusterState, members: Members, time: int) -> list[MemberRow]:
+    """Return a row for the latest generation of each node, with its status at ``time``. The worst come first."""
     views = ViewsInWords(state)
-    return [
-        [
-            short(node.node_id),
-            views.alive(node)[0],
-            short(node.gossip_advertise_addr),
-            start_text(node.generation_id, is_earlier=node.run == "earlier"),
-            views.lag(node)[0],
-            views.phi(node),
-            key_count(node),
-        ]
-        for node in state.nodes
-    ]
+    rows = []
+    for node in views.current:
+        status = members.status_of(node.node_id, time)
+        row = MemberRow(
+            node_id=short(node.node_id),
+            status=status,
+            look=look_of(status),
+            address=short(node.gossip_advertise_addr),
+            generation=start_text(node.generation_id),
+            alive=views.alive(node)[0],
+            lag=views.lag(node)[0],
+            phi=views.phi(node),
+            keys=key_count(node),
+        )
+        rows.append(row)
+    return sorted(rows, key=lambda row: (row.status.rank, natural_order(row.node_id)))
 
 
 def key_rows(spreading: ChangeTimes) -> list[list[str]]:

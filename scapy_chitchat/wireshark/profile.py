@@ -27,7 +27,7 @@ COLUMNS = (
     ("Source", "%s", 95),
     ("Source node", "%Cus:chitchat.src:1:R", 200),
     ("Destination node", "%Cus:chitchat.dst:1:R", 200),
-    ("Response time", "%Cus:chitchat.response_time:0:R", 95),
+    ("Response time", "%Cus:chitchat.response_time:0:R", 115),
     ("Info", "%i", 900),
     ("Destination", "%d", 105),
     ("Protocol", "%p", 85),

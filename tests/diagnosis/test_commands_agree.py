@@ -5,6 +5,7 @@ import html
 import json
 import re
 from functools import cache
+from itertools import compress
 from typing import NamedTuple
 
 import pytest
@@ -14,8 +15,8 @@ from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables
 from scapy_chitchat.diagnosis.problem import side
 from scapy_chitchat.report.texts import member_rows
-from scapy_chitchat.watch import header
-from scapy_chitchat.watch.names import Names
+from scapy_chitchat.watch.screens import header
+from scapy_chitchat.watch.style.names import NodeNames
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PCAP
 from tests.support.commands import run
@@ -50,9 +51,7 @@ class ReportItem(NamedTuple):
     command: str
 
 
-REPORT_ITEM = re.compile(
-    r'<li class="(\w+)"><b>\w+</b> (.*?) <a .*?<small>(.*?)</small>\s*<code>(.*?)</code>', re.DOTALL
-)
+REPORT_ITEM = re.compile(r'<li class="(\w+)"><b>\w+</b> (.*?)</span>\s*<details>(.*?)<code>(.*?)</code>', re.DOTALL)
 
 
 def report_items(path):
@@ -107,7 +106,7 @@ def test_watch_headline_has_the_ongoing_problems_in_the_words_of_diagnose(path):
             if problem["cluster_id"] == state.cluster_id and problem["until"] is None
         ]
         # The screen is large enough that nothing gets wrapped or left out.
-        headline = header.problem_lines(ongoing_problems(snapshot, state), Names(), width=1000, max_lines=100)
+        headline = header.problem_lines(ongoing_problems(snapshot, state), NodeNames(), width=1000, max_lines=100)
         assert [line.plain for line in headline] == expected
 
 
@@ -144,9 +143,12 @@ def test_state_watch_and_report_show_the_same_figures_for_each_node(unsteady_sta
     headings = "node", "seen alive by", "behind", "phi", "keys"
     in_watch = [tuple(member[heading] for heading in headings) for member in member_table(cluster)]
 
-    in_report = [(node_id, alive_for, *figures) for node_id, alive_for, _, _, *figures in member_rows(unsteady_state)]
+    rows = member_rows(unsteady_state, cluster.members, unsteady_state.time)
+    in_report = [(row.node_id, row.alive, row.lag, row.phi, row.keys) for row in rows]
     assert sorted(in_watch) == sorted(in_state)
-    assert sorted(in_report) == sorted(in_state)
+    # The report leaves out earlier generations.
+    is_current = [node.run == "current" for node in unsteady_state.nodes]
+    assert sorted(in_report) == sorted(compress(in_state, is_current))
 
 
 def test_key_count_leaves_out_deleted_keys(unsteady_state):

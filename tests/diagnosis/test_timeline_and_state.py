@@ -67,7 +67,7 @@ def test_state_key_marks_the_values_of_dead_nodes():
     rows = [line for line in output_lines("state", "--key", "readiness", CRASH_AND_SPLIT) if "READY" in line]
     first_cells = [re.split(r"\s{2,}", row.strip())[0] for row in rows]
     assert len(rows) == 6
-    assert [cell for cell in first_cells if "(dead)" in cell] == ["quickwit-searcher-1 (dead)"]
+    assert [cell for cell in first_cells if "(gone)" in cell] == ["quickwit-searcher-1 (gone)"]
 
 
 def test_state_begins_with_the_worst_ongoing_problem():

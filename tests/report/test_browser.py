@@ -10,6 +10,7 @@ from tests.support.browser import browser_skip_reason, chromium, open_page
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import output_of
 from tests.support.hostile_strings import HOSTILE_NAMES, write_hostile_capture
+from tests.support.waiting import wait_until_equal
 
 pytestmark = pytest.mark.long
 
@@ -61,6 +62,39 @@ def test_dropdowns_redraw_charts_and_hovering_shows_a_tooltip(browser, story_rep
         ladder.locator(".hoverlayer .hovertext").first.wait_for()
         assert tab.errors == []
         assert tab.requests == []
+
+
+def test_time_charts_line_up_and_zoom_together(browser, story_report):
+    axes = """() => [...document.querySelectorAll("section:not([hidden]) .js-plotly-plot")]
+        .map(plot => [plot._fullLayout.xaxis, plot.getBoundingClientRect().left])
+        .filter(([axis]) => axis.title.text === "seconds since the first message")
+        .map(([axis, left]) => [left + axis._offset, axis._length, ...axis.range])"""
+    with open_page(browser, story_report) as tab:
+        page = tab.page
+        whole_capture, *others = page.evaluate(axes)
+        assert others == [whole_capture] * 3
+
+        left, width, _, end = whole_capture
+        plot = page.locator("[data-chart=members] .plot").first
+        plot.scroll_into_view_if_needed()
+        height = plot.bounding_box()["y"] + 60
+        page.mouse.move(left + width / 4, height)
+        page.mouse.down()
+        page.mouse.move(left + width / 2, height, steps=3)
+        page.mouse.up()
+        zoomed = [left, width, pytest.approx(end / 4, abs=0.2), pytest.approx(end / 2, abs=0.2)]
+        wait_until_equal(lambda: page.evaluate(axes), [zoomed] * 4)
+
+        page.mouse.dblclick(left + width / 2, height)
+        wait_until_equal(lambda: page.evaluate(axes), [whole_capture] * 4)
+        assert tab.errors == []
+
+
+@pytest.mark.parametrize("width", [1280, 390])
+def test_members_chart_names_each_fault_in_words(browser, story_report, width):
+    with open_page(browser, story_report, width) as tab:
+        labels = " ".join(tab.page.locator("section:not([hidden]) [data-chart=members] .textpoint").all_text_contents())
+    assert [fault for fault in ("stalled", "side A", "side B", "oversized value") if fault not in labels] == [], labels
 
 
 def test_hostile_strings_are_shown_as_text(browser, tmp_path):

@@ -14,28 +14,25 @@ import pytest
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.diagnosis import KINDS
 from scapy_chitchat.report.page import embedded, policy, without_maintainer_comments
-from scapy_chitchat.report.texts import SECTIONS, Names
-from tests.support import ROOT
+from scapy_chitchat.report.summary import SECTIONS
+from scapy_chitchat.report.texts import Names
+from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run
+from tests.support.diagnosing import copy_period
 from tests.support.hostile_strings import write_hostile_capture
+from tests.support.member_views import (
+    METASTORE_KILLED_PCAP,
+    RESTARTS_THEN_DEATH_PCAP,
+    cached_report,
+    chart_data,
+    report_about,
+)
 from tests.support.trust.frames import destination, source
 from tools import report_pictures
 
 STORY_MESSAGES = 6471
-
-
-def report_about(capture, *options):
-    result = run("report", *options, capture, "-o", "-")
-    assert result.returncode == 0, result.stderr
-    return result.stdout
-
-
-def chart_data(page):
-    """Return the JSON that page.js draws, with one object per cluster. ``Charts`` in charts.py describes it."""
-    return [json.loads(text) for text in re.findall(r'class="figures">(.*?)</script>', page)]
 
 
 @pytest.fixture(scope="module")
@@ -61,6 +58,40 @@ def test_report_screenshot_in_the_docs_is_up_to_date(story_page):
 # --- the summary ---
 
 
+def headline_of(page):
+    """Return the level and the words of the verdict, which has to be the first text on the page."""
+    body = page.partition("<body>")[2]
+    return re.match(
+        r'\s*<header>\s*<div class="panel verdict ([\w-]+)">\s*<h1><span.*?</span> (.*?)</h1>', body
+    ).groups()
+
+
+def test_page_starts_with_the_problems_and_warnings_of_all_clusters(story_page):
+    assert headline_of(story_page) == ("problem", "2 problems and 2 warnings")
+
+
+def test_page_of_a_healthy_cluster_starts_with_the_all_clear(healthy_page):
+    assert headline_of(healthy_page) == ("all-clear", "No problems")
+
+
+def test_page_of_a_short_capture_starts_with_no_verdict(tmp_path):
+    capture = copy_period(THREE_NODES_PCAP, tmp_path / "short.pcap", "--until", "+1")
+    assert headline_of(report_about(capture)) == ("no-verdict", "No verdict")
+
+
+def test_capture_that_cannot_be_read_to_its_end_gets_no_verdict(tmp_path):
+    capture = tmp_path / "damaged.pcap"
+    capture.write_bytes(THREE_NODES_PCAP.read_bytes() + b"\xff" * 64)
+    assert run("diagnose", capture).returncode == 1
+    assert headline_of(report_about(capture)) == ("no-verdict", "No verdict")
+
+
+def test_tabs_show_each_verdict_and_open_on_the_cluster_with_a_problem():
+    """The other cluster has more messages, which would otherwise put it first."""
+    page = report_about(PCAPS / "v0-bad-cluster.pcap")
+    assert re.findall(r'<button type="button" class="([\w-]+)"', page) == ["problem", "no-verdict"]
+
+
 def test_summary_lists_the_most_severe_problems_first(story_page):
     first_cluster, _, _ = story_page.partition('id="c1-')
     assert re.findall(r'<li class="(\w+)">', first_cluster) == ["problem", "warning", "warning", "note", "note"]
@@ -74,7 +105,7 @@ def test_every_section_that_a_problem_can_link_to_exists(story_page):
     assert set(SECTIONS.values()) <= set(re.findall(r'id="c0-([a-z]+)"', story_page))
 
 
-def test_summary_of_a_partial_capture_starts_with_its_coverage(tmp_path):
+def test_summary_of_a_partial_capture_gives_its_coverage_after_the_all_clear(tmp_path):
     first_node = bytes([127, 0, 0, 1])
     with CaptureFile(THREE_NODES_PCAP) as frames, CaptureWriter(tmp_path / "one-node.pcap") as writer:
         for frame in frames:
@@ -82,8 +113,8 @@ def test_summary_of_a_partial_capture_starts_with_its_coverage(tmp_path):
                 writer.frame(frame)
 
     before_coverage, _, after_coverage = report_about(tmp_path / "one-node.pcap").partition("traffic of 1 of 3 nodes")
-    assert 'id="c0-summary"' in before_coverage
-    assert "all 3 members were live" in after_coverage
+    assert "all 3 members were live" in before_coverage
+    assert 'id="c0-members"' in after_coverage
 
 
 def test_summary_of_a_complete_capture_does_not_mention_coverage(healthy_page):
@@ -92,9 +123,15 @@ def test_summary_of_a_complete_capture_does_not_mention_coverage(healthy_page):
 
 def test_problem_older_than_the_capture_is_shown_without_a_start_time():
     page = report_about(DIAGNOSIS_CAPTURES / "faults" / "two-clusters-of-one-name.pcap.xz")
-    assert "(since before the capture) Check the seeds" in page
-    marks = chart_data(page)[0]["members"]["marks"]
-    assert {(kind, time_text) for *_, kind, time_text in marks} == {("apart", "since before the capture")}
+    assert "(since before the capture)" in page
+
+
+def test_evidence_of_a_large_rollout_is_folded_away_with_one_item_per_line():
+    page = cached_report(RESTARTS_THEN_DEATH_PCAP)
+    (note,) = re.findall(r'(?s)<li class="note">.*?</details>', page)
+    visible, _, folded = note.partition("<details>")
+    assert len(visible) < 400, visible
+    assert len(re.findall(r"<li>the digests show 1 restart of [\w-]+</li>", folded)) == 45
 
 
 # --- the charts ---
@@ -146,32 +183,19 @@ def test_phi_chart_has_one_point_per_second(prod_charts):
     assert len(prod_charts["phi"]["axis"]["at"]) == 62  # the capture lasts just over 61 s
 
 
-def test_members_chart_marks_each_problem_at_its_node_and_time(prod_charts):
-    chart = prod_charts["members"]
-    row_names = [prod_charts["names"][number] for number in chart["rows"]]
-    marks = [(kind, row_names[row], round(start), round(end)) for row, start, end, kind, _ in chart["marks"]]
-    assert sorted(marks) == [
-        ("not-ready", "indexer-1", 21, 27),
-        ("paused", "searcher-0", 14, 54),
-        ("restarted", "searcher-1 (2026-11-25 16:51:06Z)", 41, 46),  # on the new generation
-        ("split", "indexer-0", 32, 50),  # only on the side that was cut off
-        ("stuck", "janitor-0", 23, 61),
-    ]
-
-
-def test_each_problem_kind_has_its_own_marker_symbol():
-    script = (ROOT / "scapy_chitchat" / "report" / "page.js").read_text("utf-8")
-    table = re.search(r"const MARKS = \{(.*?)\}", script, re.DOTALL)[1]
-    symbols = dict(re.findall(r'"?([\w-]+)"?: "([\w-]+)"', table))
-    assert symbols.keys() == set(KINDS)
-    assert sorted(symbols.values()) == sorted(set(symbols.values()))
+def test_slowest_change_takes_as_long_in_its_own_chart_as_in_the_text():
+    page = cached_report(METASTORE_KILLED_PCAP)
+    slowest = re.search(r"the slowest after ([\d.]+) s", page)[1]
+    (charts,) = chart_data(page)
+    timed = [ladder for ladder in charts["spread"]["ladders"] if re.search(r", [\d.]+ s", ladder["title"])]
+    assert f"{max(seconds for ladder in timed for _, seconds in ladder['there']):.2f}" == slowest
 
 
 def test_single_node_cluster_omits_the_charts_that_need_peers(story_page):
     _, prod, staging = story_page.split('<section class="cluster"')
     chart_name = re.compile(r'data-chart="(\w+)"')
     omitted = set(chart_name.findall(prod)) - set(chart_name.findall(staging))
-    assert omitted == {"members", "phi", "matrix", "spread", "ladder"}
+    assert omitted == {"phi", "matrix", "spread", "ladder"}
     assert 'data-pick="' not in staging
 
 

@@ -122,12 +122,8 @@ def _with_retirement(
 
     # A node on the far side of a partition looks as if it has exited, so the diagnosis has the last word on that.
     if last_generation.node_id not in faults.missing:
-        spans = [span if span.status.condition is Condition.GONE else _ended_by(span, retired.since) for span in spans]
+        spans = [span if span.status.condition is Condition.GONE else span.ended_by(retired.since) for span in spans]
     return [*spans, retired]
-
-
-def _ended_by(span: Span, time: int) -> Span:
-    return span._replace(until=time if span.until is None else min(span.until, time))
 
 
 def _restarts(outages: Sequence[Outage], faults: Faults, capture_start: int) -> Iterator[Restart]:

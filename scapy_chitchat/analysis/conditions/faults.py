@@ -21,7 +21,7 @@ from scapy_chitchat.diagnosis.episode import Episode
 from scapy_chitchat.diagnosis.history import Outage
 from scapy_chitchat.diagnosis.incidents import OUTAGES, Incident
 from scapy_chitchat.diagnosis.problem import how_often, names
-from scapy_chitchat.util.text import counted
+from scapy_chitchat.util.text import counted, natural_order
 
 _NOT_READY = Status(Condition.NOT_READY, "NOT_READY")
 _BY_KIND: dict[ProblemKind, Status] = {
@@ -74,12 +74,14 @@ class Faults:
     def _add_incident(self, incident: Incident) -> None:
         if incident.severity == "note" and incident.main.kind in (*OUTAGES, "address-taken"):
             return  # routine.py already has the restarts and replacements.
+        # An outage can count as over while nodes are still NOT_READY because of it. That is then no longer trouble.
+        latest_end = None if incident.until is None else self._now
         by_node: defaultdict[str, list[Span]] = defaultdict(list)
         for episode in incident.episodes:
             for part in episode.parts or [episode]:
                 self._note_exits(part)
                 for node_id, span in self._episode_spans(part, incident.severity):
-                    by_node[node_id].append(span)
+                    by_node[node_id].append(span.ended_by(latest_end))
 
         if incident.until is None:
             for node_id in by_node.keys() & incident.main.nodes:
@@ -101,10 +103,22 @@ class Faults:
         elif episode.outages:
             node_spans = ((outage.member.node_id, self._outage_span(outage, episode)) for outage in episode.outages)
         else:
-            status = _status_of(episode, severity)
-            node_spans = ((node_id, span) for node_id in episode.nodes for span in self._occurrences(episode, status))
+            node_spans = self._finder_spans(episode, severity)
         for node_id, span in node_spans:
             yield node_id, span._replace(status=span.status._replace(severity=severity))
+
+    def _finder_spans(self, episode: Episode, severity: Severity) -> _NodeSpans:
+        """Describe an episode from a finder or a veto, which applies to all its nodes alike."""
+        status = _status_of(episode, severity)
+        peers: defaultdict[str, set[str]] = defaultdict(set)
+        for source, destination in episode.links:
+            peers[source].add(destination)
+            peers[destination].add(source)
+        for node_id in episode.nodes:
+            detail = status.detail
+            if peers[node_id]:
+                detail = f"between it and {names(sorted(peers[node_id], key=natural_order), most=3)}"
+            yield from ((node_id, span) for span in self._occurrences(episode, status._replace(detail=detail)))
 
     def _occurrences(self, episode: Episode, status: Status) -> Iterator[Span]:
         for since, until in episode.all_spans:
@@ -136,14 +150,15 @@ class Faults:
             side = first_side + index
             letter = ascii_uppercase[side] if side < len(ascii_uppercase) else str(side + 1)
             size = counted(len(node_ids), "node")
-            is_clear_majority = index == 0 and not episode.others
+            is_majority = index == 0 and not episode.others
             if episode.kind == "apart":
                 label, detail = f"separate (group {letter})", f"this group of {size} doesn't know about the others"
-            elif is_clear_majority:
+            elif is_majority:
                 label, detail = f"majority (side {letter})", f"the cluster is partitioned, with {size} on this side"
             else:
                 label, detail = f"cut off (side {letter})", f"the cluster is partitioned, with {size} on this side"
-            span = Span(episode.since, episode.until, Status(Condition.CUT_OFF, label, detail, side=side))
+            status = Status(Condition.CUT_OFF, label, detail, side=side, is_majority=is_majority)
+            span = Span(episode.since, episode.until, status)
             yield from ((node_id, span) for node_id in node_ids)
 
 
@@ -152,7 +167,6 @@ def _began_during(later: Episode, earlier: Episode) -> bool:
 
 
 def _status_of(episode: Episode, severity: Severity) -> Status:
-    """Return the status for an episode from a finder or a veto."""
     if episode.is_ignored:
         return Status(Condition.CUT_OFF, "ignored by peers", "it keeps sending, but its peers consider it dead")
     if episode.words is wording.ingester_failed:
@@ -196,8 +210,10 @@ def _lull(spans: list[Span], incident: Incident) -> list[Span]:
         return [Span(max(ends), None, latest)]
 
     times = how_often([sum(span.status.condition is latest.condition for span in spans)])
-    if incident.main.kind == "restarted":
+    if latest.is_majority:
+        status = Status(Condition.DEGRADED, "peers flapping", f"the cluster has split {times}", is_majority=True)
+    elif incident.main.kind == "restarted":
         status = Status(Condition.DEGRADED, "keeps restarting", f"it has restarted {times}")
     else:
-        status = Status(Condition.DEGRADED, "unstable", f'it was "{latest.label}" {times}, and that may happen again')
+        status = Status(Condition.DEGRADED, "flapping", f'it was "{latest.label}" {times}, and that may happen again')
     return [Span(max(ends), None, status._replace(severity=incident.severity))]

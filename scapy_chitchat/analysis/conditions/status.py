@@ -52,6 +52,8 @@ class Status(NamedTuple):
     """The severity of the entry in the diagnosis that reports this. It is also "note" if there is no such entry."""
     side: int | None = None
     """In a partition, the number of the member's side. Side 0 is the largest, and is called A."""
+    is_majority: bool = False
+    """Whether that side is clearly the largest. Its members are then the last ones to look at."""
     also: tuple[str, ...] = ()
     """The labels of any other trouble that the member is in at the same time."""
 
@@ -66,10 +68,10 @@ class Status(NamedTuple):
         return ", ".join((self.label, *self.also))
 
     @property
-    def rank(self) -> tuple[int, bool, int]:
+    def rank(self) -> tuple[bool, bool, int, int]:
         """A key that sorts the worst status first, and retired members last."""
-        is_retired = self.condition is Condition.RETIRED
-        return SEVERITIES.index(self.severity), is_retired, _PRECEDENCE[self.condition]
+        is_minor = self.is_majority or self.condition is Condition.RETIRED
+        return not self.is_trouble, is_minor, SEVERITIES.index(self.severity), _PRECEDENCE[self.condition]
 
 
 NOTHING_KNOWN = Status(Condition.UNKNOWN, "unknown", "the capture has no sign of life from it")
@@ -82,6 +84,12 @@ class Span(NamedTuple):
     until: int | None
     """The first moment at which it no longer applies, or None if it still does."""
     status: Status
+
+    def ended_by(self, time: int | None) -> Span:
+        """Return the part of this span before a time, or all of it if that is None."""
+        if time is None:
+            return self
+        return self._replace(until=time if self.until is None else min(self.until, time))
 
 
 def flatten(spans: Iterable[Span]) -> list[Span]:
@@ -119,9 +127,10 @@ def _status_to_show(active: list[Span]) -> Status:
     return first._replace(also=tuple(labels), severity=severity)
 
 
-def _most_telling_first(span: Span) -> tuple[bool, int, int]:
+def _most_telling_first(span: Span) -> tuple[bool, bool, int, int]:
     # The later span wins a tie. For example, if one side of a partition splits again, we show the smaller sides.
-    return not span.status.is_trouble, _PRECEDENCE[span.status.condition], -span.since
+    status = span.status
+    return not status.is_trouble, status.is_majority, _PRECEDENCE[status.condition], -span.since
 
 
 def _adds_to(status: Status, shown: Status) -> bool:

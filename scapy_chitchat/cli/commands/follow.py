@@ -18,11 +18,18 @@ from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, start_text
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.analysis.reader import EngineReader
-from scapy_chitchat.cli.common import complain, console, counted
+from scapy_chitchat.cli.common import console, counted
 from scapy_chitchat.cli.declarations import Argument, Command, Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import FILTERS, OUTPUT, ClusterId, FileOptions, Files, Json, Node
-from scapy_chitchat.cli.printing.terminal_width import PAGER, SHORTEST_TEXT, cut, terminal_width, wrapped
+from scapy_chitchat.cli.printing.terminal_width import (
+    PAGER,
+    SHORTEST_TEXT,
+    complain_wrapped,
+    cut,
+    terminal_width,
+    wrapped,
+)
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import Cluster, Step
 from scapy_chitchat.records.identity import ChitchatId
@@ -73,12 +80,12 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
         sys.stdout.flush()
     if len(steps) > options.last:
         shown = "version" if options.last == 1 else counted(options.last, "version")
-        complain(f"showing only the last {shown}; increase --last to see more")
+        complain_wrapped(f"showing only the last {shown}; increase --last to see more")
     code = finish(source, reader, "" if steps else f"no match for key {key!r}", options.node)
     for state in reader.states(options.cluster):
         owners = [node for node in state.nodes if matches(options.node or "*", node.node_id)]
         for gap in gaps(owners):
-            complain(f"there may be later versions: {gap}")
+            complain_wrapped(f"there may be later versions: {gap}")
     return code
 
 

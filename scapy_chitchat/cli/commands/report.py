@@ -8,9 +8,10 @@ from dataclasses import dataclass
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
+from scapy_chitchat.analysis.conditions import members_by_cluster
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
-from scapy_chitchat.analysis.verdict import Part
+from scapy_chitchat.analysis.verdict import Part, PartVerdict
 from scapy_chitchat.capture import notes
 from scapy_chitchat.capture.files.skipped import skipped_notes
 from scapy_chitchat.cli.common import BAD_INPUT, require_extra
@@ -99,7 +100,6 @@ def _sections(reader: EngineReader, collector: Collector, options: ReportOptions
             state=state,
             steps=[step for step in steps if step.cluster_id == state.cluster_id],
             coverage=coverage.get(state.cluster_id or "", ""),
-            problems=[],
             estimates=estimates[state.cluster_id],
         )
         sections.append(section)
@@ -112,14 +112,17 @@ def _page(
     """Return the HTML page: the ``sections`` with the verdicts of ``part``, and the figures from ``collector``."""
     from scapy_chitchat.report.page import CaptureFacts, page
 
-    problems = part.problems()
+    assessment = part.assess()
+    members = members_by_cluster(assessment, part.feed)
+
+    def verdict_on(cluster_ids: Sequence[str]) -> PartVerdict:
+        verdict = part.verdict(assessment.problems, cluster_ids, options.zone)
+        return verdict.for_incomplete_read() if source.captures.failed else verdict
+
     for section in sections:
-        verdict = part.verdict(problems, [section.state.cluster_id or ""], options.zone)
-        section.problems = verdict.problems
-        if verdict.why_not_judged:
-            section.all_clear = f"No verdict: {verdict.why_not_judged}."
-        elif verdict.all_clear:
-            section.all_clear = " ".join((verdict.all_clear, *verdict.caveats))
+        cluster_id = section.state.cluster_id or ""
+        section.verdict = verdict_on([cluster_id])
+        section.members = members[cluster_id]
     reader = part.reader
     about_files = [*skipped_notes(source.captures.skipped), *reader.corrections]
     paths = [*source.captures.files, *(file.path for file in source.captures.skipped)]
@@ -130,6 +133,7 @@ def _page(
         messages=reader.messages,
         first=reader.first_time,
         last=reader.last_time,
+        verdict=verdict_on(options.cluster),
         notes=[
             *filter(None, [part.shortfall(options.zone), *reader.unknown()]),
             *notes(source.captures.counters),

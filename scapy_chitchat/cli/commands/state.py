@@ -18,6 +18,7 @@ from typing import Annotated, ClassVar, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from scapy_chitchat.analysis.conditions import Condition, Members, members_by_cluster
 from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.nodes import (
     EARLIER,
@@ -37,7 +38,7 @@ from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import OUTPUT, FileOptions, Files, Json, Observer, Subjects, check_moment
 from scapy_chitchat.cli.printing.problems import capture_words, print_worst
 from scapy_chitchat.cli.printing.tables import KEYS_FIT, print_lines, print_table
-from scapy_chitchat.cli.printing.terminal_width import Fit, Row
+from scapy_chitchat.cli.printing.terminal_width import Fit, Row, complain_wrapped, terminal_width, wrapped
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import (
     Cluster,
@@ -48,10 +49,10 @@ from scapy_chitchat.cluster import (
     ObserverState,
     ReplicaState,
 )
-from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.util.closed_output import only_printing
-from scapy_chitchat.util.text import either, matches, printable
+from scapy_chitchat.util.text import either, matches, natural_order, printable
 
 _MAX_CLUSTERS = 20
 _MAX_VALUE_LENGTH = 80
@@ -94,7 +95,8 @@ def state(files: Files, options: StateOptions) -> int:
     diagnosis = Diagnosis(cluster, capture)
     period = TimeRange(until=options.at, files=source.captures.files, until_option="--at")
     window = ReadingWindow(period)
-    reader = EngineReader(source, EngineFeed(cluster, diagnosis), window)
+    feed = EngineFeed(cluster, diagnosis)
+    reader = EngineReader(source, feed, window)
     with (
         only_printing(source.exit_code),
         source.until_ctrl_c("interrupted: showing the state as of the last message read"),
@@ -108,12 +110,14 @@ def state(files: Files, options: StateOptions) -> int:
         if options.json:
             _print_json(states, reader)
         elif states:
-            _print_clusters(states, reader, diagnosis, capture, options)
+            assessment = diagnosis.assess(states[0].unfiltered.time)
+            members = members_by_cluster(assessment, feed)
+            _print_clusters(states, reader, assessment.problems, members, capture, options)
         sys.stdout.flush()
     is_after_capture = reader.messages and period and not window.has_later_messages
     if is_after_capture and not options.json:
         last = reader.clock(options.zone).text(reader.last_time)
-        complain(f"there are no messages after {last}, so all nodes are treated as silent from then on")
+        complain_wrapped(f"there are no messages after {last}, so all nodes are treated as silent from then on")
     no_results = "" if states else _why_nothing(reader, options)
     return finish(source, reader, no_results, [*options.node, *options.observer])
 
@@ -137,7 +141,8 @@ def _why_no_nodes(state: ClusterState, reader: EngineReader) -> str:
 def _print_clusters(
     states: list[_StatePair],
     reader: EngineReader,
-    diagnosis: Diagnosis,
+    problems: list[Problem],
+    members: dict[str, Members],
     capture: str,
     options: StateOptions,
 ) -> None:
@@ -145,7 +150,6 @@ def _print_clusters(
 
     ``capture`` holds the arguments for the suggested ``diagnose`` command, such as ``--port 7281 a.pcap``.
     """
-    problems = diagnosis.problems(states[0].unfiltered.time)
     more = len(states) - _MAX_CLUSTERS
     if more > 0:
         unhealthy = {problem.cluster_id for problem in problems if problem.severity != "note"}
@@ -161,7 +165,10 @@ def _print_clusters(
             own_problems = [problem for problem in problems if problem.cluster_id == filtered.cluster_id]
             print_worst(coverage_notes.get(filtered.cluster_id or "", ""), own_problems, capture)
         clock = reader.clock(options.zone)
-        StateTables(filtered, unfiltered, estimates.get(filtered.cluster_id), options, clock).print_cluster()
+        own_members = members[filtered.cluster_id or ""]
+        StateTables(
+            filtered, unfiltered, estimates.get(filtered.cluster_id), options, clock, own_members
+        ).print_cluster()
     if more > 0:
         console().print(f"{counted(more, 'more cluster')} not shown: use --cluster ID to see one, or --json for all")
 
@@ -203,7 +210,7 @@ def narrowed(state: ClusterState, options: StateOptions) -> ClusterState | None:
     return replace(state, nodes=nodes, observers=observers)
 
 
-_Generation = TypeVar("_Generation", NodeState, ReplicaState)
+_Generation = TypeVar("_Generation", bound=NodeState | ReplicaState)
 
 
 def _selected(generations: list[_Generation], options: StateOptions) -> list[_Generation]:
@@ -222,6 +229,10 @@ def _selected(generations: list[_Generation], options: StateOptions) -> list[_Ge
 # --- tables ---
 
 
+def _by_name(generations: Iterable[_Generation]) -> list[_Generation]:
+    return sorted(generations, key=lambda generation: natural_order(generation.node_id))
+
+
 def _mark_earlier(row: Row) -> Row:
     """Move the "(earlier)" mark to the node's name, for when the generation column is hidden."""
     node = row["node"]
@@ -231,10 +242,11 @@ def _mark_earlier(row: Row) -> Row:
 
 
 # The columns that a narrow terminal may hide, the most important first.
-_FIT = Fit(("versions behind", "phi", "address", "keys", "max version", "heartbeats behind"))
+_FIT = Fit(("considered alive by", "versions behind", "phi", "address", "keys", "max version", "heartbeats behind"))
 _WIDE_FIT = Fit(
     # The columns that --wide adds or expands come first, because the user asked for them.
     (
+        "considered alive by",
         "considered dead by",
         "digests",
         "versions behind",
@@ -242,7 +254,7 @@ _WIDE_FIT = Fit(
         "heartbeat",
         "last GC version",
         "per second",
-        *_FIT.optional[1:],
+        *_FIT.optional[2:],
     ),
     if_hidden={"generation": _mark_earlier},
 )
@@ -259,6 +271,7 @@ class StateTables:
         estimates: Estimates | None,
         options: StateOptions,
         clock: Clock,
+        members: Members = Members(),
     ) -> None:
         """Prepare the tables. ``estimates`` holds the node settings that were estimated from the traffic."""
         self.filtered = filtered
@@ -266,6 +279,7 @@ class StateTables:
         self.estimates = estimates
         self.options = options
         self.clock = clock
+        self.members = members
         self.views = ViewsInWords(unfiltered)
         self.out = console()
         self.cluster = "(unknown ID)" if filtered.cluster_id is None else printable(filtered.cluster_id)
@@ -319,12 +333,12 @@ class StateTables:
     def _print_nodes(self) -> None:
         title = f"Cluster {self.cluster} at {self.time}: {counted(self.filtered.messages, 'message')}"
         if self.options.wide:
-            words = ["node", "generation", "address", "considered alive by", "considered dead by"]
+            words = ["node", "generation", "condition", "address", "considered alive by", "considered dead by"]
             numbers = ["versions behind", "phi", "heartbeat", "per second", "max version", "last GC version", "keys"]
         else:
-            words = ["node", "address"]
+            words = ["node", "condition", "address"]
             numbers = ["considered alive by", "versions behind", "phi", "max version", "keys"]
-        self._print_rows(title, words, numbers, map(self._node_row, self.filtered.nodes))
+        self._print_rows(title, words, numbers, map(self._node_row, _by_name(self.filtered.nodes)))
 
     def _node_row(self, node: NodeState) -> Row:
         alive, dead = self.views.alive(node)
@@ -333,6 +347,7 @@ class StateTables:
             lag = f"{lag} ({who_is_behind})"
         return {
             **self._generation_cells(node),
+            "condition": "earlier generation" if node.run == "earlier" else self.members.status_of(node.node_id).reason,
             "considered alive by": alive,
             "considered dead by": dead,
             "versions behind": lag,
@@ -350,7 +365,7 @@ class StateTables:
         else:
             words = ["node", "verdict"]
             numbers = ["phi", "heartbeats behind", "max version", "versions behind", "keys"]
-        rows = (self._replica_row(observer, replica) for replica in observer.replicas)
+        rows = (self._replica_row(observer, replica) for replica in _by_name(observer.replicas))
         self._print_rows(title, words, numbers, rows)
         # Explain the question marks that _replica_row puts after presumed versions.
         presumed = [replica for replica in observer.replicas if replica.presumed]
@@ -381,7 +396,7 @@ class StateTables:
     def _print_keys(self, title: str, generations: Sequence[NodeState | ReplicaState]) -> None:
         rows = []
         has_uncertain_values = False
-        for generation in generations:
+        for generation in _by_name(generations):
             for key, value in sorted(generation.key_values.items()):
                 rows.append([self._owner_name(generation), printable(key), *self._value_cells(value)])
                 if not value.certain:
@@ -394,13 +409,14 @@ class StateTables:
             self.out.print("?: may have been replaced by a version that is not in the capture")
 
     def _owner_name(self, generation: NodeState | ReplicaState) -> str:
-        """Return a generation's node ID, marked if the node has since restarted or is dead."""
+        """Return a generation's node ID, marked if the node has since restarted, or is no longer running."""
         name = printable(generation.node_id)
         owner = self.views.nodes.get(id_of(generation))
         if owner and owner.run == "earlier":
             return name + EARLIER
-        if owner and self.views.is_dead(owner):
-            return f"{name} (dead)"
+        status = self.members.status_of(generation.node_id)
+        if status.condition in (Condition.GONE, Condition.RETIRED):
+            return f"{name} ({status.label})"
         return name
 
     def _value_cells(self, value: KeyValueState) -> list[str]:
@@ -418,10 +434,11 @@ class StateTables:
         if not rows:
             self.out.print(f"All observers in cluster {self.cluster} agree at {self.time}.")
             return
+        rows.sort(key=lambda row: [natural_order(cell) for cell in row])
         title = f"Differences between observers in cluster {self.cluster} at {self.time}"
         words = ["node", "generation", "observer", "verdict"]
         numbers = ["max version", "versions behind", "phi"]
-        print_table(self.out, title, words, numbers, sorted(rows), _DIFFERENCES_FIT)
+        print_table(self.out, title, words, numbers, rows, _DIFFERENCES_FIT)
 
     def _differing_replica_rows(self) -> list[list[str]]:
         """Return one row per replica. With ``--differences``, ``narrowed`` has already dropped those that agree."""
@@ -445,12 +462,13 @@ class StateTables:
 
     def _print_notes(self) -> None:
         """Print how many digest entries were predicted correctly, the estimated settings, and what is uncertain."""
-        self.out.print(confidence(self.unfiltered, self.estimates))
+        notes = [confidence(self.unfiltered, self.estimates)]
         estimated = list(guesses(self.estimates)) if self.estimates else []
         if estimated:
-            self.out.print(f"estimated from the traffic: {'; '.join(estimated)}")
-        for doubt in doubts(self.unfiltered, self.estimates):
-            self.out.print(f"note: {doubt}")
+            notes.append(f"estimated from the traffic: {'; '.join(estimated)}")
+        notes += [f"note: {doubt}" for doubt in doubts(self.unfiltered, self.estimates)]
+        for note in notes:
+            self.out.print(wrapped(note, terminal_width(), 0), soft_wrap=True)
         self.out.print()
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Fits tables and lines to the width of a terminal. Output to a file or a pipe is never changed.
+"""Fits tables and lines to the width of a terminal. Output to a file or a pipe is never shortened.
 
 Rich fits a table by folding its cells, which splits node IDs over several lines. We keep each row on one line instead,
 and let the table say, with a ``Fit``, which columns may be hidden and which may be truncated. If the remaining columns
@@ -23,7 +23,8 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import TYPE_CHECKING, TypeAlias
 
-from scapy_chitchat.cli.common import console, counted
+from scapy_chitchat.cli.common import complain, console, counted
+from scapy_chitchat.util.text import one_line
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -72,7 +73,21 @@ def print_fitted(out: Console, table: Table, fit: Fit = Fit()) -> None:
     if out.file.isatty() and full_width(table, out) > out.width:
         _NarrowTable(out, table, fit).print()
     else:
-        out.print(table)
+        _print_without_padding(out, table)
+
+
+def _print_without_padding(out: Console, table: Table) -> None:
+    """Print a table without the spaces that Rich puts at the end of each line."""
+    from rich.segment import Segment, Segments
+
+    segments = []
+    for line in out.render_lines(table, pad=False):
+        while line and not line[-1].text.strip(" "):
+            line.pop()
+        if line:
+            line[-1] = Segment(line[-1].text.rstrip(" "), line[-1].style)
+        segments += [*line, Segment.line()]
+    out.print(Segments(segments), end="")
 
 
 def full_width(table: Table, out: Console) -> int:
@@ -254,6 +269,14 @@ def cut(text: str, width: int, *, keep_end: bool = False) -> str:
 def terminal_width() -> int:
     """Return the width of the terminal, or 0 if standard output is a file or a pipe."""
     return console().width if sys.stdout.isatty() else 0
+
+
+def complain_wrapped(text: str) -> None:
+    """Print a long note like ``complain``, but break it between words if standard error is a terminal."""
+    if not sys.stderr.isatty():
+        complain(text)
+        return
+    print(wrapped(f"scapy-chitchat: {one_line(text)}", console(stderr=True).width, 2), file=sys.stderr)
 
 
 def wrapped(line: str, width: int, indent: int) -> str:

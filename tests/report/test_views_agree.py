@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Checks the members' conditions in ``report``, ``state`` and ``watch`` against ``diagnose``, and against each other.
+
+This runs over every recorded capture, and over simulated *stories* (see tests/support/trust), where we also know what
+really happened.
+"""
+
+import sys
+
+import pytest
+
+from tests.support import PCAPS, ROOT
+from tests.support.captures import capture_id
+from tests.support.diagnosing import diagnose_json
+from tests.support.member_views import (
+    METASTORE_KILLED_PCAP,
+    THREE_WAY_PARTITION_PCAP,
+    conditions_in_report,
+    conditions_in_state,
+    conditions_in_watch,
+    contradictions,
+    disagreements,
+    report_about,
+    timeline_rows,
+    trouble_in,
+)
+from tests.support.trust.conditions import ChartJudge
+from tests.support.trust.simulation import Simulation, write_simulated_capture
+from tests.support.trust.stories import FAULTS, WARM_UP, ShortFaultsStory, Story
+
+QUICK_CAPTURES = [METASTORE_KILLED_PCAP, THREE_WAY_PARTITION_PCAP]
+CAPTURES = sorted(path for folder in (PCAPS, ROOT / "tests") for path in folder.rglob("*.pcap*") if path.is_file())
+
+# These seeds give short stories with few nodes, which keeps the test cheap.
+HEALTHY_SEEDS = (49, 72, 174, 224, 259, 379)
+FAULTY_SEEDS = (
+    19,
+    28,
+    31,
+    32,
+    43,
+    46,
+    74,
+    91,
+    104,
+    126,
+    149,
+    165,
+    185,
+    194,
+    222,
+    240,
+    283,
+    287,
+    296,
+    309,
+    342,
+    404,
+    557,
+)
+SHORT_FAULTS_SEEDS = (2, 10, 19, 28)
+
+needs_simulator = [
+    pytest.mark.long,
+    pytest.mark.skipif(sys.platform != "linux", reason="elsewhere, a seed does not fix the nodes' choice of peers"),
+]
+
+
+def check_views(capture):
+    """Check that the views agree with the diagnosis and with each other, and return the report."""
+    page = report_about(capture)
+    assert list(contradictions(page, diagnose_json(capture))) == []
+    in_report = conditions_in_report(page)
+    assert disagreements(report=in_report, state=conditions_in_state(capture), watch=conditions_in_watch(capture)) == {}
+    return page
+
+
+def check_story(story, folder):
+    """Simulate a story, check the views and the chart, and return the chart's rows.
+
+    A story with an odd seed is captured on one host, and the others on the whole network.
+    """
+    simulation = Simulation(story)
+    hosts = [machine for machine in story.machines if machine.pods[0].since < WARM_UP]
+    host = hosts[story.seed % len(hosts)] if story.seed % 2 else None
+    captured = simulation.captured(host)
+    page = check_views(write_simulated_capture(folder / "story.pcap", captured))
+
+    (rows,) = timeline_rows(page).values()
+    start, _ = captured[0]
+    truth = [str(incident) for incident in (*story.faults, *story.routine)]
+    assert list(ChartJudge(simulation, start, host).mistakes(rows)) == [], truth
+    return rows
+
+
+def members_in_trouble(rows):
+    return {name: trouble_in(row) for name, row in rows.items() if trouble_in(row)}
+
+
+@pytest.mark.parametrize("capture", QUICK_CAPTURES, ids=capture_id)
+def test_views_of_an_outage_agree_with_diagnose_and_show_trouble(capture):
+    (rows,) = timeline_rows(check_views(capture)).values()
+    assert members_in_trouble(rows).keys() == rows.keys() != set()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("capture", [path for path in CAPTURES if path not in QUICK_CAPTURES], ids=capture_id)
+def test_views_of_a_recorded_capture_agree_with_diagnose(capture):
+    check_views(capture)
+
+
+def test_seeds_cover_every_kind_of_fault_and_routine_change():
+    stories = [Story(seed) for seed in (*HEALTHY_SEEDS, *FAULTY_SEEDS)]
+    kinds = {incident.kind for story in stories for incident in (*story.faults, *story.routine)}
+    assert kinds >= {*FAULTS, "rollout", "scale-down", "scale-up"}
+
+
+@pytest.mark.usefixtures("peer")
+class TestSimulatedStories:
+    pytestmark = needs_simulator
+
+    @pytest.mark.parametrize("seed", HEALTHY_SEEDS)
+    def test_no_member_of_a_healthy_story_is_in_trouble(self, seed, tmp_path):
+        story = Story(seed)
+        assert story.faults == []
+        assert members_in_trouble(check_story(story, tmp_path)) == {}
+
+    @pytest.mark.parametrize("seed", FAULTY_SEEDS)
+    def test_conditions_match_what_really_happened(self, seed, tmp_path):
+        check_story(Story(seed), tmp_path)
+
+    @pytest.mark.parametrize("seed", SHORT_FAULTS_SEEDS)
+    def test_short_recurring_faults_are_shown_as_trouble(self, seed, tmp_path):
+        story = ShortFaultsStory(seed)
+        in_trouble = {story.machine_of(name) for name in members_in_trouble(check_story(story, tmp_path))}
+        assert in_trouble >= {machine for fault in story.faults for machine in fault.machines}
