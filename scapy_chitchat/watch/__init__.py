@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The live view of a cluster in a terminal. One thread runs the engine, and another draws.
 
-Read watcher.py first: it is the engine's thread. It takes frames from a source (sources.py) when playback.py says that
-they are due, passes their messages to model.py, and publishes snapshots (snapshot.py).
-
-app.py shows the latest snapshot on a screen (screens.py). rows.py makes the rows, and table_widget.py draws them.
+Read backend/watcher.py first: it is the engine's thread, which publishes snapshots. app.py shows the latest snapshot on
+one of the screens in screens/. A screen gets its rows from rows/, and draws them with the widgets in widgets/. They all
+take their colours and node names from style/.
 """

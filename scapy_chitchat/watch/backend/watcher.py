@@ -15,14 +15,15 @@ import threading
 import time
 from collections.abc import Iterator
 from functools import partial
+from typing import NamedTuple
 
 from scapy_chitchat.analysis.feed import Poll
 from scapy_chitchat.capture import CaptureError, Counters, Frame, notes
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.watch.model import WatchModel
-from scapy_chitchat.watch.playback import Playback
-from scapy_chitchat.watch.snapshot import Snapshot, SnapshotRequests
-from scapy_chitchat.watch.sources import WatchedSource
+from scapy_chitchat.watch.backend.model import WatchModel
+from scapy_chitchat.watch.backend.playback import Playback
+from scapy_chitchat.watch.backend.snapshot import Snapshot, SnapshotRequests
+from scapy_chitchat.watch.backend.sources import WatchedSource
 
 FOLLOWED_VERSIONS = 2000
 """How many recent key versions to track the propagation of."""
@@ -34,6 +35,16 @@ IDLE_SLEEP = 0.05
 """How many seconds the idle thread sleeps before checking for new requests."""
 PIPE_PATIENCE = 1.0
 """How many seconds ``join`` waits for a thread that may be blocked on a pipe."""
+NEWS_SECONDS = 10.0
+"""How long a line from a live capture or a probe stays on the screen."""
+
+
+class _News(NamedTuple):
+    """The latest line from the source, with the monotonic clock and the message count from when we first saw it."""
+
+    text: str = ""
+    clock: float = 0.0
+    messages: int = 0
 
 
 class Watcher:
@@ -59,6 +70,7 @@ class Watcher:
         """The errors of captures that could not be read to their end."""
         self.at_end = False
         """True at the end of the files, until the user goes back in time."""
+        self._news = _News()
         self._stopped = False
         self._wake = threading.Event()
         self._thread = threading.Thread(target=self._run, name="engine", daemon=True)
@@ -72,6 +84,11 @@ class Watcher:
     def can_rewind(self) -> bool:
         """Whether a playback could go back in time, which pipes rule out. This means nothing for live traffic."""
         return not self._source.has_pipes
+
+    @property
+    def destination(self) -> int:
+        """The time that the playback has reached or is seeking to, in nanoseconds since 1970."""
+        return self._playback.destination
 
     # --- for the view: none of these methods waits, except join ---
 
@@ -148,7 +165,7 @@ class Watcher:
 
     def _paced_frames(self) -> Iterator[Frame]:
         """Yield frames: from files when it is time to play them, from an interface at once."""
-        for frame in self._source.frames(self.counters, self.failures.append):
+        for frame in self._source.frames(self.counters, self._add_failure):
             if frame is None:  # the interface is quiet, but time must still pass for nodes to be declared dead
                 self._idle(time.time_ns() - self._source.delay)
             else:
@@ -156,6 +173,10 @@ class Watcher:
                 yield frame
             if self._is_cancelled():
                 return
+
+    def _add_failure(self, failure: str) -> None:
+        if failure not in self.failures:  # going back in time runs into the same errors again
+            self.failures.append(failure)
 
     def _wait_until(self, frame_time: int) -> None:
         while not self._is_cancelled():
@@ -201,13 +222,21 @@ class Watcher:
             self._model.forget(playback.position - FORGOTTEN_AFTER)
         shown_time = max(idle_time or 0, playback.position)
         snapshot = self._model.snapshot(shown_time, states_at=idle_time, with_steps=self._requests.with_steps)
-        notices = (self._source.news(), *notes(self.counters), *snapshot.losses)
+        notices = (self._fresh_news(), *notes(self.counters), *snapshot.losses)
         self.latest = snapshot._replace(
             first=playback.first,
             losses=tuple(filter(None, notices)),
             dropped=self._source.dropped(),
             playing=playback.is_playing,
             ended=self.at_end,
-            failure="; ".join(self.failures),
+            failure="; ".join(filter(None, (self._source.failure(), *self.failures))),
         )
         self._requests.served(time.thread_time() - started)
+
+    def _fresh_news(self) -> str:
+        """Return the source's latest line for a while. If no message has come since, it may say why, so it stays."""
+        text, messages = self._source.news(), self._model.messages
+        if text != self._news.text:
+            self._news = _News(text, time.monotonic(), messages)
+        is_recent = time.monotonic() - self._news.clock < NEWS_SECONDS
+        return text if is_recent or messages == self._news.messages else ""
