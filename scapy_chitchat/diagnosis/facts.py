@@ -57,7 +57,7 @@ class Rejection(NamedTuple):
     """The cluster at that address, if we know it."""
 
 
-class Startup(NamedTuple):
+class FirstReadiness(NamedTuple):
     """What the first captured values of a generation's ``readiness`` key say about its start."""
 
     was_not_ready: bool
@@ -76,7 +76,7 @@ class KeptEvents:
         """The events by kind, then by node_id."""
         self.rejections: dict[Rejection, None] = {}
         """Who has been rejected by whom, as an ordered set. A series of events only has the first and the last."""
-        self.startups: dict[Generation, Startup] = {}
+        self.startups: dict[Generation, FirstReadiness] = {}
         """An entry for each generation whose ``readiness`` key has been captured."""
 
     def see(self, event: Event) -> bool:
@@ -106,7 +106,7 @@ class KeptEvents:
 
     def _add_readiness(self, generation: Generation, event: Event) -> None:
         is_ready = str(event.value).lower() != "not_ready"
-        startup = self.startups.setdefault(generation, Startup(was_not_ready=not is_ready, ready_at=None))
+        startup = self.startups.setdefault(generation, FirstReadiness(was_not_ready=not is_ready, ready_at=None))
         if is_ready and startup.ready_at is None:
             self.startups[generation] = startup._replace(ready_at=event.time)
 

@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from scapy_chitchat.analysis.conditions import Condition, Member, Members, Restart, Status
+from scapy_chitchat.analysis.conditions import Condition, MemberHistory, Members, Restart, Status
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock, Place
 from scapy_chitchat.diagnosis.problem import duration, short
 from scapy_chitchat.util.text import counted, natural_order, short_names
@@ -151,7 +151,7 @@ class _Stretch(NamedTuple):
     status: Status
 
 
-class _History(NamedTuple):
+class _VisibleHistory(NamedTuple):
     """The part of a member's history that is within the chart."""
 
     node_id: str
@@ -185,7 +185,7 @@ def timeline(members: Members, start: int, end: int, clock: Clock) -> Timeline:
     )
 
 
-def _history(member: Member, start: int, end: int) -> _History:
+def _history(member: MemberHistory, start: int, end: int) -> _VisibleHistory:
     stretches = []
     for since, until, status in member.history:
         stretch = _Stretch(max(since, start), end if until is None else min(until, end), status)
@@ -193,20 +193,20 @@ def _history(member: Member, start: int, end: int) -> _History:
             stretches.append(stretch)
     restarts = [restart for restart in member.restarts if start <= restart.time <= end]
     has_joined = member.history[0].since > start + _TIME_TO_APPEAR
-    return _History(member.node_id, stretches, restarts, has_joined, member.status(end))
+    return _VisibleHistory(member.node_id, stretches, restarts, has_joined, member.status(end))
 
 
-def _is_worth_a_row(history: _History) -> bool:
+def _is_worth_a_row(history: _VisibleHistory) -> bool:
     """Return False for a node that retired before the chart begins, or only joins after it ends."""
     return any(status.condition is not Condition.RETIRED for _, _, status in history.stretches)
 
 
-def _most_important_first(history: _History) -> tuple[object, ...]:
+def _most_important_first(history: _VisibleHistory) -> tuple[object, ...]:
     is_uneventful = len(history.stretches) == 1 and not history.restarts
     return not history.has_own_trouble, history.final_status.rank, is_uneventful, natural_order(history.node_id)
 
 
-def _top_to_bottom(history: _History) -> tuple[object, ...]:
+def _top_to_bottom(history: _VisibleHistory) -> tuple[object, ...]:
     """Put the members with the worst trouble at the top, and group them by it, as on the sides of a partition."""
     trouble = [status for _, _, status in history.stretches if status.is_trouble and not status.is_majority]
     worst = min((_CONDITIONS.index(status.condition) for status in trouble), default=len(_CONDITIONS))
@@ -214,7 +214,7 @@ def _top_to_bottom(history: _History) -> tuple[object, ...]:
     return not history.has_own_trouble, worst, first_label, natural_order(history.node_id)
 
 
-def _row(history: _History, name: str, short_name: str, clock: Clock) -> Row:
+def _row(history: _VisibleHistory, name: str, short_name: str, clock: Clock) -> Row:
     stretches = sorted(history.stretches, key=_most_telling_first)[:MAX_BARS]
     stretches.sort(key=lambda stretch: stretch.since)
     restarts = sorted(history.restarts, key=lambda restart: (not restart.is_trouble, -restart.time))[:MAX_BARS]
@@ -250,7 +250,7 @@ def _bar(stretch: _Stretch, clock: Clock) -> Bar:
     )
 
 
-def _legend(histories: list[_History], min_length: int) -> Iterator[LegendEntry]:
+def _legend(histories: list[_VisibleHistory], min_length: int) -> Iterator[LegendEntry]:
     """Yield an entry for each look and kind of restart in the chart. Calm bars under ``min_length`` are invisible."""
     stretches = [stretch for history in histories for stretch in history.stretches]
     statuses = {status for since, until, status in stretches if status.is_trouble or until - since >= min_length}

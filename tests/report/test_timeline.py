@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from scapy_chitchat.analysis.conditions import Condition, Member, Members, Restart, Span, Status
+from scapy_chitchat.analysis.conditions import Condition, MemberHistory, Members, Restart, Span, Status
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.report import timeline
 from tests.support import ROOT
@@ -107,7 +107,7 @@ def member(name, *changes, restarts=()):
     changes = [(0, HEALTHY), *changes]
     ends = [second * SECOND for second, _ in changes[1:]]
     spans = [Span(second * SECOND, end, status) for (second, status), end in zip(changes, [*ends, None], strict=True)]
-    return Member(name, spans, restarts)
+    return MemberHistory(name, spans, restarts)
 
 
 def chart_of(*members):

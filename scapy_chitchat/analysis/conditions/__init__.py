@@ -20,8 +20,8 @@ Nothing is kept between calls, and a call costs less than the diagnosis itself, 
 The history is judged with hindsight: a node is UNKNOWN for the first seconds of its silence, and once the diagnosis
 declares it gone, it is GONE from its last heartbeat on.
 
-status.py defines the conditions. routine.py describes each member's life as if nothing were wrong, faults.py adds what
-the diagnosis reports, and ``flatten`` picks the one status to show at each moment.
+Read status.py first, which defines the conditions. routine.py describes each member's life as if nothing were wrong,
+faults.py adds what the diagnosis reports, and ``flatten`` picks the one status to show at each moment.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from scapy_chitchat.diagnosis import caveats
 from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
 from scapy_chitchat.diagnosis.history import Outage
 
-__all__ = ["Condition", "Member", "Members", "Restart", "Span", "Status", "members_by_cluster"]
+__all__ = ["Condition", "MemberHistory", "Members", "Restart", "Span", "Status", "members_by_cluster"]
 
 
 class Restart(NamedTuple):
@@ -52,7 +52,7 @@ class Restart(NamedTuple):
     """Whether it is part of a problem or a warning, as in a crash loop."""
 
 
-class Member(NamedTuple):
+class MemberHistory(NamedTuple):
     """The history of one node_id. Times are nanoseconds since 1970."""
 
     node_id: str
@@ -72,14 +72,14 @@ class Member(NamedTuple):
 class Members(NamedTuple):
     """The members of one cluster, including the retired ones."""
 
-    by_name: Mapping[str, Member] = {}
+    by_name: Mapping[str, MemberHistory] = {}
 
     def status_of(self, node_id: str, time: int | None = None) -> Status:
         """Return a node's status at a time, or by default its latest one."""
         member = self.by_name.get(node_id)
         return member.status(time) if member else NOTHING_KNOWN
 
-    def current(self, time: int | None = None) -> list[Member]:
+    def current(self, time: int | None = None) -> list[MemberHistory]:
         """Return those that count as members at a time, or by default now: they have joined, and haven't retired."""
         joined = [member for member in self.by_name.values() if time is None or member.history[0].since <= time]
         return [member for member in joined if member.status(time).condition is not Condition.RETIRED]
@@ -108,7 +108,7 @@ def _members(cluster: ClusterAssessment, is_readable: bool) -> Members:
         if all(generation.is_gone for generation in generations[node_id]):
             spans = _with_retirement(spans, generations[node_id], outages[node_id], faults)
         restarts = sorted(_restarts(outages[node_id], faults, reach.began))
-        by_name[node_id] = Member(node_id, flatten(spans), restarts)
+        by_name[node_id] = MemberHistory(node_id, flatten(spans), restarts)
     return Members(by_name)
 
 

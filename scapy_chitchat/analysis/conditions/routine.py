@@ -25,7 +25,9 @@ _NOT_JUDGED = Status(Condition.UNKNOWN, "unknown", "there isn't enough usable tr
 _NO_MESSAGES = Status(Condition.UNKNOWN, "unknown", "no messages were captured")
 _NOT_HEARD = Status(Condition.UNKNOWN, "unknown", "no new heartbeat was seen")
 STARTING = Status(Condition.STARTING, "starting", "it isn't READY yet")
+"""A start of normal length. faults.py also uses it, for a start that the diagnosis only mentions in a note."""
 STOPPING = Status(Condition.STOPPING, "shutting down")
+"""An announced shutdown. faults.py relabels one that takes too long."""
 
 
 class Routine:

@@ -75,6 +75,7 @@ class Status(NamedTuple):
 
 
 NOTHING_KNOWN = Status(Condition.UNKNOWN, "unknown", "the capture has no sign of life from it")
+"""The status of a node before it first appears, or of one that the diagnosis hasn't seen."""
 
 
 class Span(NamedTuple):

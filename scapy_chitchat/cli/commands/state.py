@@ -415,7 +415,9 @@ class StateTables:
         if owner and owner.run == "earlier":
             return name + EARLIER
         status = self.members.status_of(generation.node_id)
-        if status.condition in (Condition.GONE, Condition.RETIRED):
+        if status.condition is Condition.GONE:
+            return f"{name} (dead)"  # Scripts may rely on this word to leave out stale values.
+        if status.condition is Condition.RETIRED:
             return f"{name} ({status.label})"
         return name
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from scapy_chitchat.analysis.conditions import Condition, Member, Status
+from scapy_chitchat.analysis.conditions import Condition, MemberHistory, Status
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count, start_text
 from scapy_chitchat.analysis.formatting.times import SECOND
 from scapy_chitchat.cluster import NodeState
@@ -93,7 +93,7 @@ def _colors_whole_row(status: Status) -> bool:
     return status.condition is Condition.RETIRED or (status.is_trouble and not status.is_majority)
 
 
-def _time_in_condition(member: Member | None, now: int) -> Cell:
+def _time_in_condition(member: MemberHistory | None, now: int) -> Cell:
     """Return how long a member has been in its present condition. That is only of interest if it isn't healthy."""
     if member is None or member.status().condition is Condition.HEALTHY:
         return Cell("", -1)

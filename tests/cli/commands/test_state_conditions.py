@@ -9,9 +9,9 @@ import pytest
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.application import run
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables
-from tests.cli.printing.fake_terminal import NO_TERMINAL, printed_by
 from tests.support import commands
 from tests.support.captures import THREE_NODES_PCAP
+from tests.support.fake_terminal import NO_TERMINAL, printed_by
 from tests.support.member_views import (
     METASTORE_KILLED_PCAP,
     conditions_in_state,
@@ -52,7 +52,7 @@ def test_state_in_a_pipe_has_no_trailing_spaces():
 
 def test_follow_breaks_its_closing_note_between_words_on_a_terminal():
     arguments = ["follow", "--last", "1", "readiness", str(METASTORE_KILLED_PCAP)]
-    with commands._restoring_process_state():
+    with commands.restoring_process_state():
         output = printed_by(lambda: run(arguments), columns=80)
     note_in_a_pipe = commands.run(*arguments).stderr.splitlines()[-1]
 

@@ -4,8 +4,8 @@
 import pytest
 from scapy.config import conf
 
-from tests.cli.printing.fake_terminal import NO_TERMINAL, printed_by_command
 from tests.support.capture_files import write_datagrams
+from tests.support.fake_terminal import NO_TERMINAL, printed_by_command
 from tests.support.packets import SYN
 from tests.support.processes import run_on_terminal
 from tests.support.systems import needs_unix

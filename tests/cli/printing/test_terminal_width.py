@@ -23,8 +23,8 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node.members import KeyValue, Membership
 from scapy_chitchat.node.probe import Answer
 from scapy_chitchat.node.probe_answers import ToldMember
-from tests.cli.printing.fake_terminal import NO_TERMINAL, printed_by, printed_by_command
 from tests.support import PCAPS
+from tests.support.fake_terminal import NO_TERMINAL, printed_by, printed_by_command
 from tests.support.packets import SYN
 from tests.support.processes import run_on_terminal
 
