@@ -61,6 +61,14 @@ def test_problems_that_do_not_fit_are_counted():
     assert "6 more" in lines[-1]
 
 
+def test_summary_counts_past_trouble_next_to_an_ongoing_problem():
+    (cluster,) = watch_snapshot_at(METASTORE_KILLED_PCAP).clusters
+    healed = msgspec.structs.replace(TWO_LINE_PROBLEM, severity="warning", until=SECOND)
+    cluster = cluster._replace(problems=[*cluster.problems, healed, healed])
+    lines = header.summary(cluster, NodeNames(), width=80, max_lines=4)
+    assert "2 earlier incidents" in " ".join(line.plain for line in lines)
+
+
 # --- the verdict ---
 
 

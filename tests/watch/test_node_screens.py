@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests the screens about one node: its keys, its peers, and its messages with one of them."""
 
+import re
+
 from scapy_chitchat.watch.backend import model
 from scapy_chitchat.watch.screens.node import OneNode, PeerMessages, PeerScreen
 from scapy_chitchat.watch.screens.overview import Overview
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.watching import (
+    app_of,
     async_test,
     column,
     paused_watch,
@@ -14,7 +17,7 @@ from tests.support.watching import (
     wait_for_rows,
     wait_in_app,
 )
-from tests.watch.captures import messages_played
+from tests.watch.captures import METASTORE_KILLED_PCAP, messages_played
 
 
 @async_test
@@ -62,3 +65,13 @@ async def test_peer_screen_says_when_it_only_counts_recent_messages(monkeypatch)
     async with paused_watch(THREE_NODES_PCAP, at_second=1, size=(80, 24)) as pilot:
         await pilot.press("l")
         await wait_in_app(pilot, lambda: "last 50 messages" in screen_text(pilot))
+
+
+@async_test
+async def test_enter_on_a_dead_node_shows_its_history_its_problem_and_the_advice():
+    async with paused_watch(METASTORE_KILLED_PCAP, at_second=60, size=(80, 24)) as pilot:
+        (problem,) = app_of(pilot).snapshot.problems
+        await pilot.press("enter")
+        await wait_in_app(pilot, lambda: problem.check in screen_text(pilot))
+        assert "0 of 6 consider it alive" in screen_text(pilot)
+        assert re.search(r"history +live \+0\.\d+ → gone \+[78]\.", screen_text(pilot))

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests the contents and the order of the rows in the tables, without drawing them."""
 
+from itertools import groupby
+
 import msgspec
+import pytest
 
 from scapy_chitchat.analysis.event_log import MAX_ENTRIES
 from scapy_chitchat.analysis.formatting.times import Clock
@@ -9,7 +12,9 @@ from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.recent_events import RecentEvents
 from scapy_chitchat.watch.rows.base import number_cell
+from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.style.names import NodeNames
+from tests.support.member_views import THREE_WAY_PARTITION_PCAP
 from tests.support.synthetic_cluster import SyntheticCluster, write_synthetic_capture
 from tests.support.watching import (
     cells_by_heading,
@@ -86,8 +91,24 @@ def test_routine_key_changes_do_not_push_a_readiness_change_out_of_the_log():
 
 def test_death_of_an_earlier_generation_is_not_blamed_on_the_running_one():
     snapshot = watch_snapshot_at(ROLLOUT_PCAP)
-    (state,) = snapshot.states
+    (cluster,) = snapshot.clusters
     deaths = [entry for entry in snapshot.events if entry.events[0].event == "dead"]
-    table = rows.EventRows().rows(deaths, state, Clock("start", 0), width=80, names=NodeNames())
+    table = rows.EventRows().rows(deaths, cluster, Clock("start", 0), width=80, names=NodeNames())
     sentences = " ".join(cells_by_heading(rows.EVENTS, row)["what happened"] for row in table)
     assert "quickwit-searcher-1 (earlier)" in sentences
+
+
+@pytest.mark.parametrize("kind", ["dead", "unanswered"])
+def test_events_that_follow_from_a_rollout_are_dimmed_and_marked(kind):
+    snapshot = watch_snapshot_at(ROLLOUT_PCAP)
+    (cluster,) = snapshot.clusters
+    entries = [entry for entry in snapshot.events if entry.events[0].event == kind]
+    table = rows.EventRows().rows(entries, cluster, Clock("start", 0), width=80, names=NodeNames())
+    assert {row.style for row in table} == {colors.DIM}
+    assert "(replaced)" in " ".join(row.text for row in table)
+
+
+def test_sides_of_an_even_partition_have_different_colors():
+    (cluster,) = watch_snapshot_at(THREE_WAY_PARTITION_PCAP).clusters
+    colors_from_the_top = [color for color, _ in groupby(row.style for row in rows.members(cluster, NodeNames()))]
+    assert colors_from_the_top == [colors.PURPLE, colors.RED, colors.PURPLE]

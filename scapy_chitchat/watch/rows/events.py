@@ -8,13 +8,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from scapy_chitchat.analysis.conditions import Condition
 from scapy_chitchat.analysis.event_log import Entry
 from scapy_chitchat.analysis.formatting.events import STYLES, together
 from scapy_chitchat.analysis.formatting.nodes import EARLIER
 from scapy_chitchat.analysis.formatting.times import Clock
-from scapy_chitchat.cluster import ClusterState, Event
+from scapy_chitchat.cluster import Event
+from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.util.text import one_line, printable, without_middle
 from scapy_chitchat.watch.backend.recent_events import is_readiness_change, is_routine
+from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, frame_cell, row, time_cell
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.style.names import NodeNames
@@ -37,13 +40,29 @@ _AFTERMATH = ("dead", "silent", "dropped", "forgotten")
 """The kinds of event that follow whenever a generation exits, even if its node is running again."""
 
 
+class _Former(NamedTuple):
+    """A mark such as " (replaced)" for each generation that has restarted or retired."""
+
+    by_generation: dict[tuple[str | None, int | None], str]
+    """By node_id and generation_id."""
+    by_address: dict[str, str]
+    """Without the addresses that a member has taken over."""
+
+    def mark_in(self, event: Event) -> str:
+        """Return the mark of the generation whose exit explains an event, or "" if there is none."""
+        if event.event == "unanswered":
+            return self.by_address.get(str(event.to), "")
+        if event.event in _AFTERMATH:
+            return self.by_generation.get((event.node_id, event.generation_id), "")
+        return ""
+
+
 class _Context(NamedTuple):
     """Everything besides its entry that a row depends on."""
 
     width: int
     names: NodeNames
-    earlier: frozenset[tuple[str, int]]
-    """The node_id and generation_id of each generation whose node has restarted since."""
+    former: _Former
 
 
 class EventRows:
@@ -55,11 +74,10 @@ class EventRows:
         self._context: _Context | None = None
 
     def rows(
-        self, entries: Sequence[Entry], state: ClusterState, clock: Clock, width: int, names: NodeNames
+        self, entries: Sequence[Entry], cluster: ClusterView, clock: Clock, width: int, names: NodeNames
     ) -> list[TableRow]:
         """Return a row per entry, the latest first, for a terminal with ``width`` columns."""
-        earlier = frozenset((node.node_id, node.generation_id) for node in state.nodes if node.run == "earlier")
-        context = _Context(width, names, earlier)
+        context = _Context(width, names, _former_generations(cluster))
         previous = self._rows if context == self._context else {}
         self._context = context
         self._rows = {
@@ -67,6 +85,21 @@ class EventRows:
             for entry in reversed(entries)
         }
         return [row for _, row in self._rows.values()]
+
+
+def _former_generations(cluster: ClusterView) -> _Former:
+    former = _Former({}, {})
+    addresses_in_use = set()
+    for node in cluster.state.nodes:
+        status, address = cluster.status_of(node), as_in_packets(node.gossip_advertise_addr)
+        if status.condition is Condition.RETIRED:
+            mark = EARLIER if node.run == "earlier" else f" ({status.label})"
+            former.by_generation[node.node_id, node.generation_id] = former.by_address[address] = mark
+        else:
+            addresses_in_use.add(address)
+    for address in addresses_in_use:
+        former.by_address.pop(address, None)
+    return former
 
 
 def _event_row(entry: Entry, clock: Clock, context: _Context) -> TableRow:
@@ -85,6 +118,9 @@ def _event_row(entry: Entry, clock: Clock, context: _Context) -> TableRow:
     if is_readiness_change(event):
         kind = Cell("readiness")
         style = colors.GREEN if str(event.value).lower() == "ready" else colors.AMBER
+    elif all(context.former.mark_in(event) for event in entry.events):
+        kind = Cell(event.event)
+        style = colors.DIM
     else:
         kind = Cell(event.event, style=colors.BY_NAME.get(STYLES.get(event.event, ""), ""))
         style = colors.DIM if is_routine(event) else ""
@@ -94,10 +130,13 @@ def _event_row(entry: Entry, clock: Clock, context: _Context) -> TableRow:
 
 
 def _with_generation_marked(event: Event, context: _Context) -> Event:
-    """Add "(earlier)" to the name in an event that would otherwise make a restarted node look dead."""
-    if event.event in _AFTERMATH and (event.node_id, event.generation_id) in context.earlier:
-        return replace(event, node_id=f"{event.node_id}{EARLIER}")
-    return event
+    """Add a mark such as "(earlier)" to the name in an event that would otherwise make a member look dead."""
+    mark = context.former.mark_in(event)
+    if not mark:
+        return event
+    if event.event == "unanswered":
+        return replace(event, to=f"{event.to}{mark}")
+    return replace(event, node_id=f"{event.node_id}{mark}")
 
 
 def _with_node_names(text: str, entry: Entry, names: NodeNames) -> str:

@@ -91,9 +91,17 @@ def summary(cluster: ClusterView, names: NodeNames, width: int, max_lines: int) 
     ongoing = [problem for problem in cluster.problems if problem.until is None]
     lines = wrapped(verdict.explanation, _LEVEL_COLORS[verdict.level], width, max_lines=2)
     lines += problem_lines(ongoing, names, width, max_lines - len(lines))
+    if verdict.level is not Level.RECOVERED:  # whose explanation already says this
+        lines += wrapped(_earlier_trouble(cluster.problems), colors.BLUE, width, min(max_lines - len(lines), 1))
     caveat_share = 4 if verdict.level in (Level.PROBLEM, Level.WARNING) else 2  # the tables need the space more
     room = min(max_lines - len(lines), max(max_lines // caveat_share, 1))
     return lines + _caveat_lines(names.within(verdict.caveats), width, room)
+
+
+def _earlier_trouble(problems: Sequence[Problem]) -> str:
+    """Return a sentence about the problems and warnings that are over, or "" if there are none."""
+    past = [problem for problem in problems if problem.until is not None and problem.severity != "note"]
+    return f"Also {counted(len(past), 'earlier incident')}, now over: press p for the details." if past else ""
 
 
 def _caveat_lines(caveats: str, width: int, max_lines: int) -> list[Text]:

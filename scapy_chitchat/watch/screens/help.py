@@ -45,10 +45,11 @@ _PLAYBACK = {
 }
 _COLORS = {
     "red": (colors.RED, "gone, stalled or cut off"),
+    "purple": (colors.PURPLE, "cut off, on another side of a partition"),
     "amber": (colors.AMBER, "still gossiping, but part of a problem or a warning"),
     "blue": (colors.BLUE, "harmless so far, such as a node that is starting"),
     "green": (colors.GREEN, 'healthy, or "live" if its readiness wasn\'t captured'),
-    "grey": (colors.DIM, "unknown, or no longer a member"),
+    "gray": (colors.DIM, "unknown, or no longer a member"),
 }
 _COLUMNS = {
     "FOR": "how long the capture has shown the node in this state",
@@ -87,7 +88,7 @@ def _help_text() -> Text:
         Text(),
         *_section("Columns", _COLUMNS, _TERM_WIDTH),
         Text(),
-        Text("Colours of members", "bold"),
+        Text("Colors of members", "bold"),
         *(Text.assemble((name.ljust(_TERM_WIDTH), color), meaning) for name, (color, meaning) in _COLORS.items()),
     ]
     return Text("\n").join(lines)

@@ -14,6 +14,7 @@ from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.screens.base import TableScreen
 from scapy_chitchat.watch.screens.key_bar import Hint
+from scapy_chitchat.watch.screens.node_description import describe
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.table import HEADER_HEIGHT
 
@@ -39,8 +40,12 @@ class NodeScreen(TableScreen):
             status = cluster.status_of(node)
             detail = f": {self.names.within(status.detail)}" if status.detail else ""
             condition = Text.assemble((status.reason, f"bold {colors.of_status(status)}"), detail)
-        self.summary.show([identity, condition])
+        self.summary.show([identity, condition, *(self.more_about(node, cluster) if node else [])])
         return node
+
+    def more_about(self, node: NodeState, cluster: ClusterView) -> list[Text]:
+        """Return any further lines for the summary."""
+        return []
 
     def period_covered(self) -> str:
         """Say how far back the recent messages go, since the older ones aren't kept."""
@@ -52,9 +57,18 @@ class NodeScreen(TableScreen):
 
 
 class OneNode(NodeScreen):
-    """Shows a node's keys, and how the key under the cursor spread to the other nodes."""
+    """Describes a node, and shows its keys and how the key under the cursor spread to the other nodes."""
 
     TABLES = (rows.KEYS, rows.PROPAGATION)
+
+    def more_about(self, node: NodeState, cluster: ClusterView) -> list[Text]:
+        """Return the node's history and problems. They get a quarter of the screen, or half if there are no keys."""
+        width, height = self.size
+        max_lines = height // 4 if node.key_values else height // 2
+        lines = describe(node, cluster, self.names, self.watch_app.clock, width)
+        if len(lines) <= max_lines:
+            return lines
+        return [*lines[: max(max_lines - 1, 0)], Text("Press p for more about its problems.", colors.DIM)]
 
     def show_contents(self, cluster: ClusterView) -> None:
         """Update both tables. The keys get up to half of the screen."""

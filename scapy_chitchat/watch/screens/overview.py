@@ -11,6 +11,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.recent_events import is_routine
 from scapy_chitchat.watch.backend.snapshot import ClusterView
+from scapy_chitchat.watch.backend.verdict import Level
 from scapy_chitchat.watch.screens import header
 from scapy_chitchat.watch.screens.base import TableScreen
 from scapy_chitchat.watch.screens.key_bar import Hint
@@ -54,9 +55,10 @@ class Overview(TableScreen):
         app, table = self.watch_app, self._events
         entries = [entry for entry in app.snapshot.events if entry.events[0].cluster_id == cluster.state.cluster_id]
         wants_all = self._shows_all_events or table.filter or table.search
-        shown = entries if wants_all else _without_older_routine(entries, room)
+        is_in_trouble = cluster.verdict.level in (Level.PROBLEM, Level.WARNING)
+        shown = entries if wants_all else _without_older_routine(entries, room, 0 if is_in_trouble else room // 3)
         hidden = len(entries) - len(shown)
-        event_rows = self._event_rows.rows(shown, cluster.state, app.clock, self.size.width, self.names)
+        event_rows = self._event_rows.rows(shown, cluster, app.clock, self.size.width, self.names)
         table.show(event_rows, f"Events ({len(shown):,})", f"{hidden:,} routine hidden" if hidden else "")
 
     def hints(self) -> list[Hint]:
@@ -64,11 +66,13 @@ class Overview(TableScreen):
         problems = Hint("p", "problems")
         if self.active is self._events:
             routine = "hide routine" if self._shows_all_events else "show all"
-            return [Hint("enter", routine), Hint("tab", "members", priority=1), problems]
-        return [Hint("enter", "keys"), Hint("l", "peers", priority=5), Hint("tab", "events", priority=4), problems]
+            is_revealed = self._events.filter or self._events.search
+            toggle = [] if is_revealed else [Hint("enter", routine)]
+            return [*toggle, Hint("tab", "members", priority=1), problems]
+        return [Hint("enter", "open"), Hint("l", "peers", priority=5), Hint("tab", "events", priority=4), problems]
 
     def action_open(self) -> None:
-        """Show the keys of the member under the cursor. Among the events, show or hide the routine ones."""
+        """Open the member under the cursor. Among the events, show or hide the routine ones."""
         if self.active is self._events:
             self._shows_all_events = not self._shows_all_events
             self.refresh_rows()
@@ -84,10 +88,10 @@ class Overview(TableScreen):
             super().action_peers()
 
 
-def _without_older_routine(entries: Sequence[Entry], room: int) -> list[Entry]:
-    """Keep only the latest routine entries. They get a third of ``room``, or more if the others don't need it."""
+def _without_older_routine(entries: Sequence[Entry], room: int, at_least: int) -> list[Entry]:
+    """Keep only the latest routine entries: ``at_least`` that many, or more if the others don't fill ``room``."""
     routine = [index for index, entry in enumerate(entries) if is_routine(entry.events[0])]
     notable_count = len(entries) - len(routine)
-    kept = max(room // 3, room - notable_count, 0)
+    kept = max(at_least, room - notable_count, 0)
     hidden = set(routine[: max(len(routine) - kept, 0)])
     return [entry for index, entry in enumerate(entries) if index not in hidden]

@@ -16,6 +16,8 @@ DIM = "#8a8a8a"
 """For what is routine, unknown or no longer relevant."""
 RED = "#ff5f5f"
 """For problems."""
+PURPLE = "#d787ff"
+"""Instead of red on every other side of a partition, so that the sides stand apart."""
 AMBER = "#ffaf00"
 """For warnings, and for trouble in a node that is still gossiping."""
 GREEN = "#5fd787"
@@ -41,7 +43,9 @@ def of_status(status: Status) -> str:
     """
     if not status.is_trouble:
         return _HARMLESS.get(status.condition, BLUE)
-    return RED if status.condition in _OUT_OF_CONTACT and not status.is_majority else AMBER
+    if status.is_majority or status.condition not in _OUT_OF_CONTACT:
+        return AMBER
+    return PURPLE if status.side is not None and status.side % 2 == 0 else RED
 
 
 def badge(color: str) -> str:

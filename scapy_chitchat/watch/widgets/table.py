@@ -205,7 +205,9 @@ class RowView(Widget, can_focus=True):
         if self.filter:
             notes.append(f"filter: {one_line(self.filter)} ({len(self.shown):,} of {len(self.rows):,})")
         if self.search:
-            notes.append(f"search: {one_line(self.search)}")
+            pattern = _pattern(self.search)
+            matches = sum(1 for row in self.shown if pattern.search(row.text))
+            notes.append(f"search: {one_line(self.search)} ({counted(matches, 'row')})")
         return [*notes, self._note] if self._note else notes
 
     def _position(self, all_pages: list[Page]) -> str:
