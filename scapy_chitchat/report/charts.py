@@ -11,7 +11,7 @@ The page's size is bounded: bins.py limits the points on a curve, and the consta
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import TypeVar
 
 import msgspec
@@ -60,6 +60,8 @@ class PhiChart(msgspec.Struct):
     """Observer, subject, and the phi of this pair."""
     all_kept: bool
     """Whether the chart has all pairs of the cluster."""
+    former: list[int]
+    """The subjects that have restarted or retired. Their phi always crosses the threshold, which means nothing."""
 
 
 class MatrixChart(msgspec.Struct):
@@ -134,12 +136,19 @@ class Charts(msgspec.Struct):
 
 
 def charts(
-    state: ClusterState, collected: Collected, steps: list[Step], members: Timeline, names: Names, clock: Clock
+    state: ClusterState,
+    collected: Collected,
+    steps: list[Step],
+    members: Timeline,
+    former: Collection[ChitchatId],
+    names: Names,
+    clock: Clock,
 ) -> Charts:
     """Return the data for all of one cluster's charts.
 
     ``state`` is the cluster at the end of the capture, and ``collected`` has its statistics over time. ``steps`` are
-    key versions, with the time when each observer received them.
+    key versions, with the time when each observer received them. ``former`` are the generations that have restarted or
+    retired.
     """
     traffic = _traffic(collected, names, clock)
     short_forms = {
@@ -147,7 +156,7 @@ def charts(
         **short_names([prefix for prefix, _, _ in traffic.prefixes], SHORT_NAME),
         **names.short_labels(),
     }
-    phi = _phi(collected.phi, names, clock)
+    phi = _phi(collected.phi, former, names, clock)
     matrix = _matrix(Views(state), names)
     spreading = _spreading(collected.spreading, steps, names)
     digest = _digest(collected.traffic.digests, clock)
@@ -170,7 +179,7 @@ def _axis(bins: Bins[Sample] | Bins[list[int]] | Bins[DigestSize], clock: Clock)
 # --- phi ---
 
 
-def _phi(phi: PhiSamples, names: Names, clock: Clock) -> PhiChart:
+def _phi(phi: PhiSamples, former: Collection[ChitchatId], names: Names, clock: Clock) -> PhiChart:
     samples = [sample or Sample() for sample in phi.samples.all()]
     peaks: dict[ChitchatId, float] = {}
     for sample in samples:
@@ -184,7 +193,8 @@ def _phi(phi: PhiSamples, names: Names, clock: Clock) -> PhiChart:
         for subject in kept:
             phis = _tenths(sample.phi_of.get((observer, subject)) for sample in samples)
             pairs.append((names.number(observer), names.number(subject), phis))
-    return PhiChart(_axis(phi.samples, clock), phi.phi_threshold, worst, pairs, phi.all_kept)
+    former_subjects = [names.number(subject) for subject in peaks if subject in former]
+    return PhiChart(_axis(phi.samples, clock), phi.phi_threshold, worst, pairs, phi.all_kept, former_subjects)
 
 
 def _tenths(phis: Iterable[float | None]) -> list[int | None]:

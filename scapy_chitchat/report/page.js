@@ -161,7 +161,7 @@
       }
       const lacking = ladder.lacking.map(([node, reason]) => `${data.names[node]}: ${reason}`);
       summary.textContent = lacking.length ? `Still behind: ${lacking.join("; ")}.` : "No observer is behind.";
-      if (ladder.late.length) summary.textContent += " The grey observers weren't live at the time, so the figures above leave them out.";
+      if (ladder.late.length) summary.textContent += " The gray observers weren't live at the time, so the figures above leave them out.";
       if (data.spread.ladders_left_out) {
         summary.textContent += ` ${counted(data.spread.ladders_left_out, "more change")} not shown; run 'scapy-chitchat follow' to see them all.`;
       }
@@ -319,12 +319,14 @@
         ladder.addEventListener("change", () => this.draw("ladder"));
       }
       if (!subject) return;
-      /// List the most suspected subjects first, so that the phi chart opens on an interesting one. A subject's score
-      /// is the sum of its observers' peak phis. `number`, `one[0]` and `other[0]` are all subjects.
+      /// List the most suspected of the current members first, so that the phi chart opens on an interesting one.
+      /// A subject's score is the sum of its observers' peak phis.
       const score = {};
       for (const [, number, values] of this.data.phi.pairs) score[number] = (score[number] || 0) + Math.max(0, ...values);
-      const subjects = Object.entries(this.data.phi.worst).sort((one, other) => (score[other[0]] || 0) - (score[one[0]] || 0));
-      options(subject, subjects.map(([number]) => [number, this.data.names[number]]));
+      const former = new Set(this.data.phi.former);
+      const subjects = Object.keys(this.data.phi.worst).map(Number)
+        .sort((one, other) => former.has(one) - former.has(other) || (score[other] || 0) - (score[one] || 0));
+      options(subject, subjects.map((number) => [number, this.data.names[number] + (former.has(number) ? ", exited" : "")]));
       this.offerObservers();
       subject.addEventListener("change", () => {
         this.offerObservers();

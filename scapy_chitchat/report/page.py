@@ -24,6 +24,7 @@ from scapy_chitchat.analysis.formatting.times import Clock, date_text
 from scapy_chitchat.analysis.verdict import PartVerdict
 from scapy_chitchat.cluster import ClusterState, Estimates, Step
 from scapy_chitchat.diagnosis.problem import duration, short
+from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.report import summary, texts
 from scapy_chitchat.report.charts import Charts, charts
 from scapy_chitchat.report.collector import Collector
@@ -103,7 +104,9 @@ def _cluster_values(
     state, traffic, spreading = section.state, collected.traffic, collected.spreading
     names = texts.Names(state)
     members = timeline(section.members, facts.first, facts.last, clock)
-    figures = charts(state, collected, section.steps, members, names, clock)
+    current = {member.node_id for member in section.members.current(facts.last)}
+    former = {id_of(node) for node in state.nodes if node.run == "earlier" or node.node_id not in current}
+    figures = charts(state, collected, section.steps, members, former, names, clock)
     return {
         "name": short(state.cluster_id),
         "messages": counted(state.messages, "message"),

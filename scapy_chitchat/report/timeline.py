@@ -242,12 +242,18 @@ def _bar(stretch: _Stretch, clock: Clock) -> Bar:
     return Bar(
         since=clock.place(since),
         until=clock.place(until),
-        length=duration(until - since),
+        length=_length(until - since),
         look=look_of(status),
         label=status.reason,
         detail=status.detail,
         is_trouble=status.is_trouble,
     )
+
+
+def _length(nanoseconds: int) -> str:
+    """Format a bar's length. Whole minutes would be too coarse next to an axis in seconds, until there are many."""
+    minutes, seconds = divmod(round(nanoseconds / SECOND), 60)
+    return f"{minutes} min {seconds} s" if 2 <= minutes < 10 else duration(nanoseconds)
 
 
 def _legend(histories: list[_VisibleHistory], min_length: int) -> Iterator[LegendEntry]:

@@ -29,10 +29,16 @@ def test_phi_chart_uses_tenths_and_leaves_gaps_for_missing_samples():
     phis.add_sample(0 * SECOND, [view_of_bob(ALICE, phi=0.31), view_of_bob(CAROL, phi=1.26)])
     phis.add_sample(2 * SECOND, [view_of_bob(ALICE, phi=0.5), view_of_bob(CAROL, phi=None)])
 
-    chart = charts._phi(phis, NAMES, CLOCK)
+    chart = charts._phi(phis, (), NAMES, CLOCK)
     assert chart.pairs == [("alice", "bob", [3, None, 5]), ("carol", "bob", [13, None, None])]
     assert chart.worst == {"bob": [13, None, 5]}
     assert chart.threshold == PHI_THRESHOLD
+
+
+def test_phi_chart_lists_the_subjects_that_have_exited():
+    phis = PhiSamples(0, PHI_THRESHOLD)
+    phis.add_sample(0, [Glance(ALICE, [Judged(BOB, False, 9.0), Judged(CAROL, True, 1.0)])])
+    assert charts._phi(phis, {BOB}, NAMES, CLOCK).former == ["bob"]
 
 
 def statistics_with_traffic_at(seconds):

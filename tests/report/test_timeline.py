@@ -164,3 +164,9 @@ def test_every_look_has_text_with_a_contrast_of_at_least_4_5(theme):
         darker, lighter = sorted(map(brightness, colours))
         contrasts[look] = (lighter + 0.05) / (darker + 0.05)
     assert {look: contrast for look, contrast in contrasts.items() if contrast < 4.5} == {}
+
+
+def test_bar_of_a_few_minutes_is_labeled_to_the_second():
+    gone = member("a", (20, GONE))
+    chart = timeline.timeline(Members({"a": gone}), start=0, end=170 * SECOND, clock=Clock("start", 0))
+    assert [bar.length for bar in chart.rows[0].bars] == ["20.0 s", "2 min 30 s"]
