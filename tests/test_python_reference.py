@@ -1,34 +1,120 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Checks that the imports and constructors shown in docs/reference/python*.md really work."""
+"""Checks that docs/reference/python*.md describes everything, and that its imports and signatures really work."""
 
+import ast
+import doctest
+import inspect
 import pkgutil
 import re
 
 import pytest
 
-from tools.reference import FOLDER, python_types
+from tests.support import ROOT
+from tools.reference import FOLDER, python_attributes, python_signatures, python_types
 from tools.surface.declared import SHOWN
 
 REFERENCE = "".join(page.read_text("utf-8") for page in FOLDER.glob("python*.md"))
+CLASSES = [name for name in SHOWN if isinstance(name.thing, type)]
+
+
+def python_blocks(markdown):
+    return re.findall(r"(?ms)^```python\n(.*?)^```$", markdown)
+
+
+def signatures_of(name):
+    """Return the parameter lists that the reference shows for a function, class or method."""
+    in_code_blocks = re.findall(rf"(?m)^{name}\((.*(?:\n    .*)*)\)(?: -> .+)?$", REFERENCE)
+    in_headings = re.findall(rf"(?m)^#### `\w+\.{name}\((.*)\)", REFERENCE)
+    return in_code_blocks + in_headings
+
+
+def functions():
+    """Yield the title, the function and the documentation of each function, constructor and method."""
+    for name in SHOWN:
+        if inspect.isroutine(name.thing):
+            yield name.name, name.thing, name.thing.__doc__
+    for name in CLASSES:
+        if python_signatures.has_own_init(name.thing):
+            yield name.name, name.thing.__init__, f"{name.thing.__doc__} {name.thing.__init__.__doc__}"
+        for each in python_attributes.methods_with_entries(name):
+            method = getattr(name.thing, each)
+            yield f"{name.name}.{each}", method, method.__doc__
 
 
 def test_each_heading_is_importable_or_says_where_it_comes_from():
-    headings = re.findall(r"(?m)^### (.+)", REFERENCE)
-    assert len(headings) == len(SHOWN)
+    families = {name.family for name in SHOWN if name.family}
+    headings = set(re.findall(r"(?m)^### (.+)", REFERENCE)) - families
+    assert len(headings) == len([name for name in SHOWN if not name.family])
     for heading in headings:
         if ", from " not in heading:  # such a class isn't imported, but returned by a function
             pkgutil.resolve_name(f"scapy_chitchat.{heading.strip('`')}")
 
 
-def test_every_listed_helper_type_is_used_by_an_entry():
-    """A type that is only mentioned once, in the list of helper types, should be removed from that list."""
-    helper_types = [*python_types.OTHERS, *python_types.INTERNAL]
-    assert [name for name in helper_types if len(re.findall(rf"\b{name}\b", REFERENCE)) < 2] == []
+def test_classes_that_share_an_entry_are_imported_from_the_package_itself():
+    """Their heading has no room for a module."""
+    assert {name.module for name in SHOWN if name.family} == {"scapy_chitchat"}
 
 
-@pytest.mark.parametrize("name", ["SynRecord", "Rewriting", "Choice", "Context", "Settings", "Pace", "Counters"])
+def test_every_internal_type_is_used_by_an_entry():
+    assert [name for name in python_types.INTERNAL if f"`{name}`" not in REFERENCE] == []
+
+
+def test_every_field_has_a_description_that_says_more_than_its_name():
+    undescribed = []
+    for name in CLASSES:
+        for field in python_attributes.attributes(name):
+            words = set(re.findall(r"[a-z]+", field.text.lower()))
+            if not words - {"a", "an", "the", "its", "of", *field.name.split("_")}:
+                undescribed.append(f"{name.name}.{field.name}")
+    assert undescribed == []
+
+
+def test_every_argument_is_described_or_shows_its_type():
+    undescribed = []
+    for title, function, text in functions():
+        signature = python_signatures.of_function(title, function)
+        for argument in inspect.signature(function).parameters.keys() - {"self", "args", "kwargs"}:
+            if f"`{argument}`" not in text and not re.search(rf"[( ]{argument}: [A-Z]", signature):
+                undescribed.append(f"{title}({argument})")
+    assert undescribed == []
+
+
+def calls_in(markdown):
+    """Yield the name and the keyword arguments of each call in a page's Python examples."""
+    for block in python_blocks(markdown):
+        sources = [example.source for example in doctest.DocTestParser().get_examples(block)] or [block]
+        for source in sources:
+            try:
+                tree = ast.parse(source)
+            except SyntaxError:  # a signature or an excerpt
+                continue
+            for call in (node for node in ast.walk(tree) if isinstance(node, ast.Call)):
+                name = ast.unparse(call.func).rpartition(".")[2]
+                yield name, [keyword.arg for keyword in call.keywords if keyword.arg]
+
+
+def test_signatures_show_the_arguments_that_the_manual_uses():
+    documented = {name.name for name in SHOWN} | {title.rpartition(".")[2] for title, _, _ in functions()}
+    pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
+    used = {
+        (name, keyword)
+        for page in pages
+        for name, keywords in calls_in(page.read_text("utf-8"))
+        for keyword in keywords
+        if name in documented
+    }
+    assert ("NodeOp", "gossip_advertise_addr") in used
+    missing = [
+        (name, keyword)
+        for name, keyword in sorted(used)
+        if not re.search(rf"\b{keyword}\b|\*\*kwargs", " ".join(signatures_of(name)))
+    ]
+    assert missing == []
+
+
+@pytest.mark.parametrize("name", ["SynRecord", "Rewriting", "Choice", "Context", "Settings", "Pace"])
 def test_documented_constructor_defaults_are_the_real_ones(name):
     documented_objects = {entry.name: entry.thing for entry in SHOWN}
-    (signature,) = re.findall(rf"```python\n({name}\([^`]+)```", REFERENCE)
-    call_with_documented_defaults = signature.replace("*, ", "")
+    (parameters,) = signatures_of(name)
+    call_with_documented_defaults = f"{name}({parameters.replace('*, ', '')})"
     assert eval(call_with_documented_defaults, documented_objects) == documented_objects[name]()

@@ -27,7 +27,7 @@ _MIN_NANOSECONDS = 10**10
 
 @dataclass(frozen=True, kw_only=True)
 class Analysis:
-    """The result of an analysis. Its text matches ``diagnose``, so it may mention command-line options."""
+    """The result of an analysis. Its messages are those of ``diagnose``, so they may mention command-line options."""
 
     states: list[ClusterState] = field(repr=False)
     """The state of each cluster at the end, or at the time ``until``."""
@@ -64,8 +64,8 @@ def analyze_captures(
     you captured on several hosts, pass all the captures in one call. ``until``: a string in the format of ``--until``
     (such as "+30"), a datetime, or nanoseconds since 1970 (such as an event's time). You get the states at that time,
     and the problems that had started by then. Later messages are still used to find out when those problems ended.
-    ``cluster_id``: only analyze this cluster. ``settings``: node settings that can't be seen in the messages.
-    ``ports``, ``unwrap``, ``skip_bytes``: see ``read_messages``.
+    ``cluster_id``: only analyze this cluster. ``settings``: a ``Settings`` object with node settings that can't be seen
+    in the messages. ``ports``, ``unwrap``, ``skip_bytes``: see ``read_messages``.
 
     Raises TypeError or ValueError for an invalid argument, and CaptureError if a capture can't be opened.
     """

@@ -13,7 +13,7 @@ from scapy_chitchat.util.text import counted
 
 @dataclass
 class Counters:
-    """Counts of what was read from captures, and of what was lost or skipped."""
+    """Counts of what was read from captures, and of what was lost or skipped. ``Counters()`` starts at zero."""
 
     frames: int = 0
     """Frames that were read, whatever their protocol."""

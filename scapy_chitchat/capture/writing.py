@@ -107,7 +107,7 @@ class CaptureWriter:
     """Writes packets to a pcapng file. Use it as a context manager.
 
     ``path``: a file name, an open file (which is left open), or ``-`` for standard output. With ``-``, anything that
-    you print afterwards goes to standard error. ``linktype``: the link type of the packets.
+    you print afterward goes to standard error. ``linktype``: the link type of the packets. The default is raw IP.
 
     An existing file isn't replaced until you write the first packet or call ``begin``. A failed write raises OSError,
     or BrokenPipeError if the other end of a pipe has been closed.

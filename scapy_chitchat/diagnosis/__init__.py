@@ -163,7 +163,8 @@ class Diagnosis(ProblemsInFigures):
         return Assessment(sorted(problems, key=sort_key), clusters)
 
     def forget(self, before: int) -> None:
-        """Forget problems that ended before this time (in nanoseconds), and those about forgotten generations.
+        """Forget problems that ended earlier than ``before`` (in nanoseconds), and those about forgotten
+        generations.
 
         In a long-running process, call this after ``Cluster.forget``.
         """

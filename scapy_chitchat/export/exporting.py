@@ -100,8 +100,8 @@ def export(
     """Export messages as tables in ``folder``, and return how many messages there were.
 
     ``tables``: the names of the tables to write. ``kind``: the file format: parquet, jsonl, csv or exact.csv (see
-    docs/export.md). ``settings``: what to assume about the nodes when looking for events, such as their gossip
-    interval. Raises OSError if a file cannot be written.
+    docs/export.md). ``settings``: the ``Settings`` to assume for the nodes when looking for events. Raises OSError if a
+    file cannot be written.
 
         export(read_messages("capture.pcap"), "tables")
     """

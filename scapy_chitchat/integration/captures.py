@@ -19,7 +19,8 @@ from scapy_chitchat.capture import CaptureFile, Source
 
 
 class CaptureSocket(SuperSocket):  # type: ignore[misc,no-any-unimported,unused-ignore]
-    """A socket for ``sniff`` that returns the frames of one capture as packets.
+    """A socket that lets ``sniff`` read captures that Scapy can't open, such as zstd files. ``source`` is a path or an
+    open file.
 
         sniff(opened_socket=CaptureSocket("capture.pcapng.zst"), session=ChitchatSession)
 

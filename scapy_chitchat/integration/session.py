@@ -83,7 +83,7 @@ class ChitchatSession(DefaultSession):
     """A session for Scapy's ``sniff()`` that reassembles IP fragments and returns one packet per chitchat message.
 
     It finds messages on any UDP port, even inside tunnels, and drops all other packets. A tunneled message is returned
-    from its inner IP header onwards, with the tunnels listed in the packet's ``comments``.
+    from its inner IP header onward, with the tunnels listed in the packet's ``comments``.
 
     ``ports``: only read datagrams to or from these UDP ports. ``skip_bytes``: the number of bytes to skip before each
     message. ``unwrap``: a function that extracts the message from a datagram's payload, or returns None if there isn't

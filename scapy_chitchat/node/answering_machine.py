@@ -84,7 +84,7 @@ LARGEST_SYN = 1024 * 1024
 class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names them)
     """A Scapy answering machine that simulates a node, answering each Syn with the members of ``cluster``.
 
-    ``cluster``: a Membership, a dict, a JSON string or the path of a JSON file. The JSON format is the one that
+    ``cluster``: a ``Membership``, a dict, a JSON string or the path of a JSON file. The JSON format is the one that
     ``scapy-chitchat probe --json`` prints. ``allow_remote``: by default, only nodes on this machine get an answer, and
     all members must have loopback addresses. That's because a node gossips with every member it hears about, so it
     could end up joining a real cluster. Set this to lift both restrictions. ``kwargs``: Scapy's usual options, such as
@@ -101,9 +101,10 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     sniffer that you can ``stop()``. A line is printed for every reply unless you create the machine with
     ``verbose=False``.
 
-    Each Syn increments the heartbeat of every member, so real nodes see them as alive. If you pass a Membership, you
-    can edit its members while the machine is running, and the next reply will reflect your changes. The machine never
-    starts a handshake itself. To join a running cluster, send one of its nodes a Syn whose digest lists your member.
+    Each Syn increments the heartbeat of every member, so real nodes see them as alive. If you pass a ``Membership``,
+    you can edit its members while the machine is running, and the next reply will reflect your changes. The machine
+    never starts a handshake itself. To join a running cluster, send one of its nodes a Syn whose digest lists your
+    member.
     """
 
     function_name = "chitchat_node"

@@ -49,7 +49,7 @@ class KeyValue(msgspec.Struct):
     version: int = 0
     """The version of the key's last change. If you leave it at 0, ``Member`` assigns the next one."""
     status: str = "Set"
-    """Set, Delete or DeleteAfterTtl."""
+    """``Set``, ``Delete`` or ``DeleteAfterTtl``."""
 
 
 class Member(msgspec.Struct, MemberIdentity):
@@ -59,8 +59,11 @@ class Member(msgspec.Struct, MemberIdentity):
     """
 
     node_id: str
+    """The member's name."""
     gossip_advertise_addr: str
+    """The address at which other nodes reach it."""
     generation_id: int = 1
+    """Identifies one run of the member. It's normally higher after each restart."""
     heartbeat: int = 1
     """A counter that keeps increasing while the member is alive."""
     last_gc_version: int = 0
@@ -109,7 +112,7 @@ class Membership(msgspec.Struct):
 
     @classmethod
     def from_json(cls, text: str | bytes) -> Membership:
-        """Parse a cluster from a string in the format that ``probe --json`` prints.
+        """Parse a cluster from ``text``, a string in the format that ``probe --json`` prints.
 
         Raises ValueError if the JSON is invalid, giving the position of the error.
         """

@@ -75,7 +75,7 @@ class Answer(AnswerUntold):  # the base class only adds a deprecated attribute
     seconds: float
     """The round-trip time of the first request that was answered."""
     answers: int
-    """The number of answers."""
+    """The number of datagrams that the node sent back."""
     size: int
     """The total size of the answers, in bytes."""
     watched: float

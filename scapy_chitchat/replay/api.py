@@ -67,13 +67,13 @@ def replay_captures(
     node's cluster ID, if the captures come from a different cluster. ``to_loopback``: move the members' addresses into
     127.0.0.0/8. Addresses inside values aren't changed, and you get a UserWarning about them before the replay starts.
     ``fill_gaps``: make the node accept keys even if earlier versions are missing from the captures. ``verify``: probe
-    the node afterwards, and compare its members and keys with what was sent. ``allow_remote``: allow a node on another
+    the node afterward, and compare its members and keys with what was sent. ``allow_remote``: allow a node on another
     machine, and messages that contain other machines' addresses. ``speed``, ``rate``, ``asap``, ``max_gap``: how fast
     to send (see ``Pace``). You get a UserWarning before any pause of more than a minute. ``loop``: how many times to
-    send everything, or 0 to loop forever. ``seconds``: stop sending after this many seconds. ``rewriting``: other
-    changes to make, such as renaming nodes. ``choice``: which messages to send. ``skip_refused``: skip invalid
-    messages, which a node would drop. ``ports``, ``drop_duplicates``, ``unwrap``, ``skip_bytes``: see
-    ``read_messages``.
+    send everything, or 0 to loop forever. ``seconds``: stop sending after this many seconds. ``rewriting``: a
+    ``Rewriting`` with other changes to make, such as renaming nodes. ``choice``: a ``Choice`` of which messages to
+    send. ``skip_refused``: skip invalid messages, which a node would drop. ``ports``, ``drop_duplicates``, ``unwrap``,
+    ``skip_bytes``: see ``read_messages``.
 
     Before anything is sent, this raises TypeError or ValueError for an invalid argument, and CaptureError if a capture
     can't be opened. Later errors are reported in the result's ``failures`` instead. However, if a generator raises an

@@ -58,10 +58,10 @@ def _socket_address(address: Address | str) -> Address:
 class ToNode:
     """Sends messages to a node from one socket, and counts its answers in ``tally``.
 
-    ``address``: HOST:PORT, or a tuple. The node can be on any machine. ``on_answer``: called with each answer.
-    ``window``: only send a message when there is room for it in the node's receive buffer. For a node on this machine,
-    the kernel reports how full the buffer is. Otherwise, the buffer is assumed to be empty once the node has answered
-    every message or has gone quiet for a moment.
+    ``address``: HOST:PORT, or a tuple. The node can be on any machine. ``on_answer``: called with each answer, as a
+    CapturedMessage. ``window``: only send a message when there is room for it in the node's receive buffer. For a node
+    on this machine, the kernel reports how full the buffer is. Otherwise, the buffer is assumed to be empty once the
+    node has answered every message or has gone quiet for a moment.
     """
 
     def __init__(
@@ -189,7 +189,7 @@ _READ_ANSWERS_EVERY = 32
 
 
 class ToFile:
-    """Writes messages to a capture file instead of sending them."""
+    """Writes messages to the capture file at ``path`` instead of sending them."""
 
     def __init__(self, path: str, wish: Rewriting, target: Address | str | None = None) -> None:
         """``wish``: how to rewrite the packets' addresses. ``target``: a HOST:PORT to address all the packets to."""
@@ -233,7 +233,8 @@ MAX_REMEMBERED = 100_000
 
 
 class ToInterface:
-    """Injects whole packets into a network interface, fragmenting any that are too large for its MTU.
+    """Injects whole packets into the network interface named ``interface``, fragmenting any that are too large for its
+    MTU.
 
     On Ethernet, a packet keeps its captured header if it is addressed to a known neighbor of this machine. Otherwise
     it is broadcast, since the original recipient may not exist here. On the loopback interface, IPv4 packets are sent

@@ -51,7 +51,8 @@ class HeardNodes(NamedTuple):
 
 
 def names_elsewhere(data: bytes, own: str = "") -> bool:
-    """Return True if a message contains an address that may be on another machine, or can't be checked for one.
+    """Return True if the message in ``data`` contains an address that may be on another machine, or can't be checked
+    for one.
 
     ``own``: the address of the receiving node, which doesn't count.
     """

@@ -44,7 +44,8 @@ _OUTPUT_ERRORS = errno.EPIPE, errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG
 
 @dataclass(frozen=True, kw_only=True)
 class ReplayResult:
-    """The result of a replay. Its text matches the ``replay`` command, so it may mention command-line options."""
+    """The result of a replay. Its messages are those of the ``replay`` command, so they may mention command-line
+    options."""
 
     tally: Tally
     """The numbers of sent, skipped and answered messages."""

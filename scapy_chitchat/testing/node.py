@@ -123,9 +123,9 @@ class NodeUnderTest:
 
         ``cases``: the result of ``read_finding``, the ``CASE`` from a case.py, a list of cases, or the number of cases
         to generate from ``seed`` and ``strategies``. A case consists of messages (bytes or layers) and pauses (in
-        seconds). ``known``: a pattern or a list of patterns for findings that shouldn't fail the test (see ``Known``).
-        Use ``"crate"`` to allow chitchat's own known bugs. ``state``: also check the node's state and resource usage.
-        ``capture``: a capture file whose keys and messages are used to generate cases.
+        seconds). ``known``: the findings that shouldn't fail the test, as a string or a list of strings (see
+        ``Known``). Use ``"crate"`` to allow chitchat's own known bugs. ``state``: also check the node's state and
+        resource usage. ``capture``: a capture file whose keys and messages are used to generate cases.
 
         Raises TypeError or ValueError for an invalid argument. You also get a ValueError if there are no cases, if they
         all contain other machines' addresses, or if the state can't be checked. Raises TargetDownError if a saved
@@ -160,14 +160,14 @@ class NodeUnderTest:
         return campaign
 
     def replay_capture(self, *captures: str | Path, rewriting: Rewriting | None = None) -> CampaignProgress:
-        """Send captured messages as fast as the node can read them. Raises AssertionError if the node fails.
+        """Send captured messages as fast as the node can read them, and raise an AssertionError if it fails.
 
         A finding's ``case.pcapng`` is replayed with its pauses. If the file is still in the finding's folder and you
         don't pass ``rewriting``, this is the same as testing the finding itself.
 
-        ``captures``: the paths of the capture files. ``rewriting``: a ``scapy_chitchat.replay.Rewriting`` with the
-        changes to make. By default, the messages are given the node's cluster ID and loopback addresses. Addresses
-        inside values are always moved to loopback.
+        ``captures``: the paths of the capture files. ``rewriting``: a ``Rewriting`` with the changes to make. By
+        default, the messages are given the node's cluster ID and loopback addresses. Addresses inside values are always
+        moved to loopback.
         """
         check_type("rewriting", rewriting, Rewriting | None, "a Rewriting")
         return self.assert_survives(self._cases_in(captures, rewriting))

@@ -6,7 +6,7 @@ from typing import NamedTuple
 import pytest
 
 from tools import examples
-from tools.reference import json_keys, python, python_types
+from tools.reference import json_keys, python
 from tools.reference.markdown import OutOfStepError, table
 from tools.surface.declared import Name
 
@@ -23,7 +23,6 @@ from tools.surface.declared import Name
 )
 def test_python_reference_refuses_a_name_that_a_reader_could_not_look_up(names, error, monkeypatch):
     monkeypatch.setattr(python, "ADVANCED", {"A section": names})
-    monkeypatch.delitem(python_types.OTHERS, "TargetError")
     with pytest.raises(OutOfStepError, match=error):
         list(python.advanced_page())
 

@@ -23,6 +23,8 @@ class Name(NamedTuple):
     """How users get an instance, if the path is not promised."""
     is_input: bool = False
     """Whether users make instances of this data class, so that the reference shows its constructor."""
+    family: str = ""
+    """The heading of the entry that it shares with its neighbors in the list, if it has no entry of its own."""
 
     @property
     def module(self) -> str:
@@ -54,11 +56,16 @@ class Name(NamedTuple):
 
 _JSON = "* as_dict as_json"
 
+_BODIES = [name for name in LAYER_NAMES if name.startswith("Chitchat")]
+_OPERATIONS = [name for name in LAYER_NAMES if name not in _BODIES]
+
 EVERYDAY = {
     "Sniff and craft with Scapy": [
+        *(Name(name, family="Message layers") for name in ("Chitchat", *_BODIES)),
+        *(Name(name, family="Digest and delta layers") for name in ("NodeDigest", *_OPERATIONS)),
+        Name("Block"),
+        *(Name(name, family="Layers for undissected bytes") for name in ("Malformed", "NotDissected")),
         Name("ChitchatSession", "counters"),
-        Name("Chitchat"),
-        *(Name(name) for name in (*LAYER_NAMES, "NodeDigest", "Block", "Malformed", "NotDissected")),
         Name("findings"),
         Name("Finding", "* as_dict"),
         Name("ABSENT"),
@@ -76,10 +83,20 @@ EVERYDAY = {
         Name("decode"),
         Name("encode"),
         Name("DecodeError", "code offset reason stream partial"),
-        Name("Message"),
-        *(Name(f"{name}Record", "* as_dict", is_input=True) for name in ("Syn", "SynAck", "Ack", "BadCluster")),
-        *(Name(f"{name}Record", "* ip port", is_input=True) for name in ("NodeDigest", "NodeOp")),
-        *(Name(f"{name}Record", "*", is_input=True) for name in ("KeyValueOp", "SetMaxVersionOp")),
+        *(
+            Name(f"{name}Record", "* as_dict", is_input=True, family="Message records")
+            for name in ("Syn", "SynAck", "Ack", "BadCluster")
+        ),
+        Name("Message", family="Message records"),
+        *(
+            Name(f"{name}Record", members, is_input=True, family="Digest and delta records")
+            for name, members in (
+                ("NodeDigest", "* ip port"),
+                ("NodeOp", "* ip port"),
+                ("KeyValueOp", "*"),
+                ("SetMaxVersionOp", "*"),
+            )
+        ),
     ],
     "Replay and probe": [
         Name("replay_captures"),
@@ -164,7 +181,7 @@ ADVANCED = {
     ],
     "Low-level reading and replay": [
         Name("capture.Datagram", "* nanoseconds", is_input=True),
-        Name("capture.Counters", "*", is_input=True),
+        Name("capture.Counters", "*"),
         Name("capture.notes"),
         Name("capture.expand"),
         Name("replay.Messages", "tally"),

@@ -318,7 +318,8 @@ class Listing(NamedTuple):
 
 
 def expand(names: Iterable[str]) -> list[str]:
-    """Expand file names, folders, URLs and patterns such as ``*.pcap`` into a list of captures, as the commands do.
+    """Expand ``names`` (files, folders, URLs and patterns such as ``*.pcap``) into a list of captures, as the commands
+    do.
 
     Subfolders, hidden files and files that aren't captures are left out of a folder. Raises CaptureError if a folder
     contains no captures, or if a pattern matches nothing.

@@ -30,10 +30,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     dead_grace: float | None = None
     """The ``dead_node_grace_period`` in seconds. By default, it is estimated when a dead node leaves the digests."""
     rules: RulesName | None = None
-    """Which chitchat version's rules to assume for applying deltas.
-
-    By default, nodes are assumed to behave like 0.11.2 to 0.13 until one of them is seen to behave differently.
-    """
+    """Which chitchat version's rules to assume for applying deltas: "0.9", "0.10.0", "0.10.1" or "0.11.2". By default,
+    nodes are assumed to behave like 0.11.2 to 0.13 until one of them is seen to behave differently."""
     follow: tuple[str, str | Sequence[str]] | None = None
     """The keys to follow, as a pair: a key pattern, and one or more node ID patterns. Both use ``fnmatch`` syntax."""
     follow_limit: int = 1000

@@ -46,7 +46,8 @@ class Rung(msgspec.Struct, gc=False):
     time: int | None
     """When the observer received the version, in nanoseconds since 1970, or None if it doesn't have it."""
     why: Why | None = None
-    """Why the observer doesn't have the version (see ``follow`` in docs/reference/json.md), or None if it does."""
+    """Why the observer doesn't have the version, or None if it does: "no-round", "gap", "stuck", "not-read" or "silent"
+    (see ``follow`` in docs/reference/json.md)."""
 
 
 class Step(Result, frozen=True, kw_only=True, gc=False):
@@ -63,7 +64,7 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
     version: int
     """The version of this change."""
     status: str
-    """Set, Delete or DeleteAfterTtl."""
+    """``Set``, ``Delete`` or ``DeleteAfterTtl``."""
     owner_time: int
     """When the owner first announced this version or a later one."""
     first_time: int

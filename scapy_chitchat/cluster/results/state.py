@@ -57,8 +57,11 @@ class ReplicaState(msgspec.Struct, frozen=True, gc=False):
     """An observer's copy of another node's state, with the observer's verdict about that node."""
 
     node_id: str
+    """The node that this is a copy of."""
     generation_id: int
+    """Identifies that node's run."""
     gossip_advertise_addr: str
+    """The address that it advertises."""
     heartbeat: int
     """The latest heartbeat that the observer has seen from the node."""
     last_gc_version: int
@@ -85,8 +88,11 @@ class ObserverState(msgspec.Struct, frozen=True, gc=False):
     """A node that sent messages, and what it knows."""
 
     node_id: str
+    """The observer's name."""
     generation_id: int
+    """Identifies this run of the observer."""
     gossip_advertise_addr: str
+    """The address at which other nodes reach it."""
     replicas: list[ReplicaState]
     """The observer's copy of each node's state, including its own."""
 
@@ -95,10 +101,13 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
     """A node's own view of its state or, if that wasn't captured, the view of the best-informed other node."""
 
     node_id: str
+    """The node's name."""
     generation_id: int
+    """Identifies this run of the node."""
     gossip_advertise_addr: str
+    """The address at which other nodes reach it."""
     run: Literal["current", "earlier"]
-    """Whether this is the node's current generation."""
+    """"current" for the node's current generation, or "earlier" for one that has been replaced."""
     heartbeat: int
     """A counter that keeps increasing while the node is alive."""
     last_gc_version: int
@@ -106,7 +115,7 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
     max_version: int
     """The version of the node's latest change."""
     complete: bool
-    """Whether all its key-values are known."""
+    """Whether the capture revealed all of its keys."""
     key_values: dict[str, KeyValueState]
     """The node's keys, by name."""
     first_seen: int
@@ -136,7 +145,8 @@ class ClusterState(Result, frozen=True, gc=False):
     messages: int
     """The number of messages from which the state was inferred."""
     predicted: float | None
-    """The fraction of the digest entries that were predicted correctly, or None if there were none to predict."""
+    """The fraction of the digest entries that the reconstruction predicted correctly, which tells you how far to trust
+    it. It is None if there were none to predict."""
     nodes: list[NodeState]
     """Each generation of each node, with the latest values seen in any message."""
     observers: list[ObserverState]

@@ -34,8 +34,8 @@ _WITH_SUBJECT = re.compile(rf"(?P<title>.+?) \((?P<subject>key .+|{_LIFE_SUBJECT
 
 
 class Known:
-    """Findings that shouldn't count as failures. ``patterns`` is a string or a list of strings to match titles or
-    groups.
+    """Findings that shouldn't count as failures. ``patterns`` is a string or a list of strings, each of which is
+    matched against a finding's ``title`` and ``group``.
 
     You can use ``*`` and ``?`` as wildcards. For example, ``chitchat-*/src/state.rs:*`` matches every panic in that
     file, in any version of the crate. The word ``crate`` matches the known bugs in the published crate. To match a
@@ -52,9 +52,9 @@ class Known:
 
     @classmethod
     def of(cls, text: str) -> Known:
-        """Parse a string with one pattern per line. Empty lines and lines that start with # are ignored.
+        """Parse ``text``, which has one pattern per line. Empty lines and lines that start with # are ignored.
 
-        A comment can specify the format version: ``# scapy-chitchat.known 1``. Raises ValueError for a later version.
+        A comment can specify the format version, as in ``# scapy-chitchat.known 1``. A later version raises ValueError.
         """
         lines = list(map(_strip, text.splitlines()))
         for line in lines:

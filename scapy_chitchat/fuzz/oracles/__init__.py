@@ -38,9 +38,10 @@ def watched_target(
     *,
     allow_remote: bool = False,
 ) -> Target:
-    """Return a Target with all failure checks enabled, plus ``nodes - 1`` neighbors that run the same command.
+    """Return a ``Target`` with all failure checks enabled. This is the usual way to create one.
 
-    See Target for the other arguments.
+    ``nodes``: the size of the cluster. The other nodes run the same command. ``address``, ``command``, ``cluster_id``,
+    ``patience``, ``allow_remote``: see ``Target``.
     """
     check_number("nodes", nodes, 1, whole=True)
     target = Target(address, command, cluster_id, patience, all_oracles(), allow_remote=allow_remote)

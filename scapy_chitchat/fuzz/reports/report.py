@@ -85,7 +85,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     """The key or member behavior involved, which tells apart findings that share a group."""
     heartbeats: int = 0
     """The number of additional messages that only carry the heartbeats of simulated members; absent if there are none.
-    They don't count towards ``messages`` and ``bytes``."""
+    They don't count toward ``messages`` and ``bytes``."""
 
     @property
     def extent(self) -> str:
@@ -174,7 +174,7 @@ MAX_STDERR = 4000
 
 
 class Report(msgspec.Struct):
-    """The result of a campaign. It has the same fields as the JSON report."""
+    """The result of a campaign, as ``fuzz run --json`` prints it."""
 
     version: str
     """The version of scapy-chitchat."""

@@ -107,7 +107,8 @@ class Case(NamedTuple):
 
 
 def case(strategy: str, seed: int, number: int, context: Context) -> Case:
-    """Generate case number ``number`` of a strategy. The same arguments always produce the same bytes."""
+    """Generate a single ``Case`` again from its ``strategy``, ``seed`` and ``number``. The same arguments always
+    produce the same bytes."""
     draw = Draw((seed << 96) + (zlib.crc32(strategy.encode()) << 64) + number, context)
     messages: CaseMessages = ()
     while not messages:  # a strategy returns nothing if no message can hold the values that it drew
@@ -118,10 +119,12 @@ def case(strategy: str, seed: int, number: int, context: Context) -> Case:
 
 
 def cases(seed: int, strategies: Sequence[str] = (), context: Context = ANY_NODE, first: int = 0) -> Iterator[Case]:
-    """Yield an endless stream of test cases for the node in ``context``. The same ``seed`` gives the same cases.
+    """Yield an endless stream of test cases. The same ``seed``
+    gives the same cases.
 
     ``strategies``: strategy names, as printed by ``fuzz list``. By default, all are used except ``new-versions``, and
-    ``keys`` is only used if the context has ``captured`` messages. ``first``: the number of cases to skip.
+    ``keys`` is only used if the context has ``captured`` messages. ``context``: a ``Context`` that describes the node
+    under test. ``first``: the number of cases to skip.
     """
     left_out = (NEW_VERSIONS,) if context.captured else (NEW_VERSIONS, KEYS)
     usable = [name for name in STRATEGIES if name not in left_out]

@@ -205,7 +205,7 @@ class Target(TargetLook):
         self.pulse.stop()
 
     def close(self) -> None:
-        """Stop any nodes that were started, and close the sockets. The target can't be used afterwards."""
+        """Stop any nodes that were started, and close the sockets. The target can't be used afterward."""
         self.end()
         for neighbour in self.neighbours:
             neighbour.close()

@@ -1,0 +1,152 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Lists the attributes of a class in the Python reference, without repeating what another entry says."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from scapy.packet import Packet
+
+from scapy_chitchat.cluster import Event
+from scapy_chitchat.fuzz import Report
+from scapy_chitchat.wire.fields import TagField
+from scapy_chitchat.wire.layers import AboutNode
+from tools.reference import json_keys
+from tools.reference.markdown import code, paragraph
+from tools.reference.python_text import heading, item, link, named
+from tools.reference.python_types import INTERNAL, TYPE_NAME, shown_type
+from tools.surface.declared import SHOWN, Name
+from tools.surface.sources import member
+
+_LAYER_FIELDS = {
+    "Chitchat.version": "The protocol version, 0 or 1. Nodes older than chitchat 0.12 only understand 0.",
+    "Block.type": "1 for zstd-compressed data, 2 for uncompressed data, or 0 for the last block.",
+    "Block.len": "The length of `data` on the wire, which is filled in for you.",
+    "status": "0 for Set, 1 for Delete (leaves a tombstone), or 2 for DeleteAfterTtl (stays readable until it's "
+    "garbage-collected).",
+    "digest": "A list of `NodeDigest` layers, one for each node that the sender knows.",
+    "delta": "The changes that the receiver is missing, as a list of `NodeOp`, `KeyValueOp` and `SetMaxVersionOp` "
+    "layers.",
+    "gossip_advertise_addr": "`ip` and `port` as one string, such as 10.0.0.1:7280 or [::1]:7280.",
+    "code": 'The kind of error, such as "string-short" (see docs/reference/findings.md).',
+    "reason": "A sentence saying where dissection stopped, and why.",
+    "load": "The bytes that weren't dissected.",
+}
+"""Layer fields that have no ``field_docs``, or that need a different text here than in Wireshark."""
+
+_COMPUTED = "Filled in for you. Only set these to build an invalid message."
+_BY_KIND = "These depend on the kind of event, and are described in the [JSON reference](json.md#timeline)."
+_LIKE_REPORT = "The same as the [keys of the JSON report](json.md#fuzz-run)."
+_SHARED_TEXTS = (_COMPUTED, _BY_KIND, _LIKE_REPORT)
+"""Descriptions that apply to many attributes, which are listed together in one item."""
+
+_USUAL_UNIT = re.compile(r", in nanoseconds since 1970(?=,|\.$)")
+"""The page says this once for all timestamps. It stays in a description that goes on to compare units."""
+
+
+class Attribute(NamedTuple):
+    """A field or a property. The fields of layers have no type."""
+
+    name: str
+    type: str
+    text: str
+
+
+def attributes(name: Name) -> list[Attribute]:
+    """Return the fields and properties of a class."""
+    cls = name.thing
+    if issubclass(cls, Packet):
+        return list(_layer_fields(cls))
+    return [_attribute(cls, each) for each in name.member_names() if not _is_method(cls, each)]
+
+
+def methods_with_entries(name: Name) -> list[str]:
+    """Return the methods of a class that have their own headings. Conversions are listed with the attributes."""
+    return [each for each in name.member_names() if _is_method(name.thing, each) and not each.startswith("as_")]
+
+
+def listed(entry: list[Name]) -> Iterator[str]:
+    """Yield the list of attributes for an entry, which is one class or a family of them."""
+    first = entry[0]
+    owners = _owners(entry)
+    if not owners:
+        return
+    yield "Fields:" if issubclass(first.thing, Packet) else "Attributes:"
+
+    base = next((name for name in SHOWN if name.thing in first.thing.__bases__), None)
+    inherited = attributes(base) if base else []
+    if base:
+        yield item(code(*(each.name for each in inherited)), f"As in {link(heading(base), base, first)}.")
+
+    seen: set[str] = set()
+    for each in owners:
+        if each in inherited or each.text in _SHARED_TEXTS:
+            continue
+        label = f"`{each.name}` ({_linked_type(each.type, first)})" if each.type else f"`{each.name}`"
+        if each.name in seen:
+            label += " in " + " and ".join(code(owner.name) for owner in owners[each])
+        seen.add(each.name)
+        yield item(label, each.text)
+    for text in _SHARED_TEXTS:
+        if names := [each.name for each in owners if each.text == text]:
+            yield item(code(*names), text)
+    yield from _conversions(first)
+
+    internal = [word for each in owners for word in TYPE_NAME.findall(each.type) if word in INTERNAL]
+    if internal:
+        yield paragraph(f"{code(*internal)} {'is' if len(internal) == 1 else 'are'} internal, and may change.")
+
+
+def _owners(entry: list[Name]) -> dict[Attribute, list[Name]]:
+    """Return the classes that have each attribute. Within a family, the same name and type mean the same thing."""
+    distinct: dict[tuple[str, str], Attribute] = {}
+    owners: dict[Attribute, list[Name]] = {}
+    for name in entry:
+        for each in attributes(name):
+            attribute = distinct.setdefault((each.name, each.type), each)
+            owners.setdefault(attribute, []).append(name)
+    return owners
+
+
+def _is_method(cls: type, name: str) -> bool:
+    value = getattr(cls, name, None)
+    return inspect.isfunction(value) or inspect.ismethod(value)
+
+
+def _attribute(cls: type, name: str) -> Attribute:
+    annotation, text = member(cls, name)
+    if cls is Event and "UnsetType" in annotation and name in json_keys.timeline():
+        text = _BY_KIND
+    elif cls is Report and name not in ("findings", "trouble"):  # the two that every script has to check
+        text = _LIKE_REPORT
+    elif cls is Event and not text:
+        text = json_keys.timeline()[name].replace("null", "None").replace("](#", "](json.md#")
+    text = _USUAL_UNIT.sub("", " ".join(text.split()))
+    return Attribute(name, shown_type(annotation, cls), text)
+
+
+def _layer_fields(layer: type[Packet]) -> Iterator[Attribute]:
+    computed = [each.name for each in layer.fields_desc if each.default is None or isinstance(each, TagField)]
+    texts = getattr(layer, "field_docs", {}) | dict.fromkeys(computed, _COMPUTED) | _LAYER_FIELDS
+    names = [each.name for each in layer.fields_desc]
+    if issubclass(layer, AboutNode):
+        names.insert(names.index("port") + 1, "gossip_advertise_addr")
+    for name in names:
+        yield Attribute(name, "", texts.get(f"{layer.__name__}.{name}") or texts.get(name, ""))
+
+
+def _linked_type(shown: str, source: Name) -> str:
+    """Return a type as code. If it names a class that has an entry, it links to the first such class."""
+    for word in TYPE_NAME.findall(shown):
+        if target := named(word):
+            return link(code(shown), target, source)
+    return code(shown)
+
+
+def _conversions(name: Name) -> Iterator[str]:
+    for each in name.member_names():
+        if each.startswith("as_"):
+            yield item(f"`{each}()`", re.sub(r"^Return\b", "Returns", member(name.thing, each).text))
