@@ -93,7 +93,7 @@ def test_each_option_is_listed_with_its_command_or_in_a_linked_group():
     for name, command in options.commands():
         section = sections[name or "scapy-chitchat"]
         linked_groups = [sections[group] for group in options.SHARED if f"[{group}]" in " ".join(section.split())]
-        cells = first_column("".join([section, *linked_groups]))
+        cells = re.findall(r"(?m)^\| (`.+?`) \|", "".join([section, *linked_groups]))
         listed = set(re.findall(r"-[\w-]+", " ".join(cells)))
 
         spellings = {word for parameter in command.params if not parameter.hidden for word in parameter.opts}

@@ -22,6 +22,9 @@ COMPLETION = {
 SHARED = ("Capture", "Reading", "Node settings", "As in tcpdump")
 """The headings of ``-h`` whose options the page lists once, for all commands that have them."""
 
+_MIN_REPEATED = 4
+"""How many rows a command must have in common with ``read`` or ``fuzz run`` before the page refers to that instead."""
+
 _HEAD = ("argument or option", "default", "meaning")
 
 Row = tuple[str, str, str]
@@ -44,13 +47,15 @@ def page() -> Iterator[str]:
     yield paragraph(
         """This page lists every command with its arguments and options. `scapy-chitchat COMMAND -h` prints the same
         information, along with examples. Wherever an option takes `SECONDS`, you can also give a unit, as in `500ms`,
-        `40s`, `10m` or `1h`. Options that several commands share are listed [once, at the end](#shared-options)."""
+        `40s`, `10m` or `1h`. Options that several commands share are listed [once, at the end](#shared-options),
+        and the [exit codes](exit-codes.md) have their own page."""
     )
     yield paragraph(" · ".join(f"[{name}](#{name})" for name in everything if name and " " not in name))
     for name, command in everything.items():
         yield f"{'###' if ' ' in name else '##'} {name or 'scapy-chitchat'}"
-        yield from map(paragraph, takewhile(lambda text: not text.startswith("Example"), command.help.split("\n\n")))
-        yield from _options(command, groups)
+        description = takewhile(lambda text: not text.startswith("Example"), command.help.split("\n\n"))
+        yield from (paragraph(text) for text in description if not text.startswith("Exit codes:"))
+        yield from _options(name, everything, groups)
     yield "## Shared options"
     for heading, rows in groups.items():
         yield f"### {heading}"
@@ -68,14 +73,16 @@ def _usual_rows(everything: dict[str, Any], heading: str) -> tuple[Row, ...]:
     return variants.most_common(1)[0][0]
 
 
-def _options(command: Any, groups: dict[str, tuple[Row, ...]]) -> Iterator[str]:
+def _options(name: str, everything: dict[str, Any], groups: dict[str, tuple[Row, ...]]) -> Iterator[str]:
     """Yield the table of a command's own options, and the links to its shared groups.
 
     A shared option with another default or meaning is in the command's table, and the link names it as an exception.
     """
+    command = everything[name]
     visible = _by_heading([each for each in command.params if not each.hidden])
     if own := [_row(each) for each in visible if _row(each) not in groups.get(each.rich_help_panel, ())]:
-        yield table(_HEAD, own)
+        model = "fuzz run" if name.startswith("fuzz ") else "read"
+        yield table(_HEAD, own if name == model else _without_repeats(own, model, everything[model]))
     links = []
     for heading, usual in groups.items():
         if rows := _rows_under(command, heading):
@@ -84,6 +91,17 @@ def _options(command: Any, groups: dict[str, tuple[Row, ...]]) -> Iterator[str]:
             links.append(f"{link} (except {lacking})" if lacking else link)
     if links:
         yield paragraph(f"Shared options: {', '.join(links)}.")
+
+
+def _without_repeats(rows: list[Row], model_name: str, model: Any) -> list[Row]:
+    """Return a command's rows, with the options that another command already describes in one last row."""
+    described = [_row(each) for each in model.params if each.param_type_name == "option" and not each.required]
+    repeated = [row for row in rows if row in described]
+    if len(repeated) < _MIN_REPEATED:
+        return rows
+    usages = ", ".join(usage for usage, _, _ in repeated)
+    link = f"[`{model_name}`](#{model_name.replace(' ', '-')})"
+    return [*(row for row in rows if row not in repeated), (usages, "", f"See {link}.")]
 
 
 def _by_heading(parameters: list[Any]) -> list[Any]:
