@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import codecs
 import re
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 from typing import TypeAlias
@@ -106,12 +105,15 @@ def short_names(names: Iterable[str], max_length: int) -> dict[str, str]:
 
 
 def _word_to_drop(names: list[str], max_length: int) -> str:
-    """Return the first word of a name that is too long, if most of the names start with it. Otherwise return ""."""
+    """Return the first word that most names share, if one of those is too long. Otherwise return "".
+
+    If any name starts with a different word, that word tells the nodes apart, as a role or a zone does, so it stays.
+    """
     first_words = {name: match[0] for name in names if (match := _FIRST_WORD.match(name))}
-    counts = Counter(first_words.values())
     majority = max(len(names) // 2 + 1, 2)
-    droppable = (word for name, word in first_words.items() if len(name) > max_length and counts[word] >= majority)
-    return next(droppable, "")
+    if len(first_words) < majority or len(set(first_words.values())) > 1:
+        return ""
+    return next((word for name, word in first_words.items() if len(name) > max_length), "")
 
 
 def _truncated_name(name: str, max_length: int) -> str:

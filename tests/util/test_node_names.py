@@ -23,6 +23,11 @@ def test_short_names_keeps_the_start_of_a_role_that_does_not_fit():
     assert list(short_names(PODS, max_length=13).values()) == ["metasto…x2k4p", "control…m9qzt", "indexer-0"]
 
 
+def test_short_names_keeps_a_first_word_that_tells_nodes_apart():
+    names = ["indexer-default-pool-0", "indexer-default-pool-1", "searcher-default-pool-0"]
+    assert [name[:6] for name in short_names(names, max_length=20).values()] == ["indexe", "indexe", "search"]
+
+
 def test_natural_order_compares_numbers_by_value():
     names = ["node-10", "node", "7", "node-2", "indexer-1"]
     assert sorted(names, key=natural_order) == ["7", "indexer-1", "node", "node-2", "node-10"]
