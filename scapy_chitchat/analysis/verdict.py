@@ -58,12 +58,6 @@ class PartVerdict(NamedTuple):
     caveats: Sequence[str] = ()
     """What the all-clear doesn't cover."""
 
-    def for_incomplete_read(self) -> PartVerdict:
-        """Return this verdict without its all-clear, for when a capture couldn't be read to its end."""
-        if not self.all_clear:
-            return self
-        return self._replace(all_clear="", why_not_judged="a capture could not be read completely")
-
 
 def _is_one_named_file(source: MessageSource) -> bool:
     """Return False for several files, or for a folder or pattern. Those are treated as a rotating capture."""

@@ -117,7 +117,9 @@ def _page(
 
     def verdict_on(cluster_ids: Sequence[str]) -> PartVerdict:
         verdict = part.verdict(assessment.problems, cluster_ids, options.zone)
-        return verdict.for_incomplete_read() if source.captures.failed else verdict
+        if source.captures.failed and verdict.all_clear:
+            return verdict._replace(caveats=["A capture could not be read completely.", *verdict.caveats])
+        return verdict
 
     for section in sections:
         cluster_id = section.state.cluster_id or ""
