@@ -99,7 +99,7 @@ def member_rows(state: ClusterState, members: Members, time: int) -> list[Member
     views = ViewsInWords(state)
     rows = []
     for node in views.current:
-        status = members.status_of(node.node_id, time)
+        status = members.status_of_generation(node, time)
         row = MemberRow(
             node_id=short(node.node_id),
             status=status,

@@ -56,6 +56,22 @@ def split(*sides, since, until=None):
     return Split([], sides, since * SECOND, 1, False, False, None, until=until and until * SECOND)
 
 
+# --- two generations at once ---
+
+
+def state_of(generation):
+    """Return as much of a ``NodeState`` as ``status_of_generation`` needs."""
+    identity = ChitchatId(generation.node_id, generation.generation_id, generation.address)
+    return SimpleNamespace(run="current", **identity._asdict())
+
+
+def test_stopped_generation_does_not_take_on_the_health_of_its_namesake():
+    zombie, replacement = lifetime("a", until=600), lifetime("a", since=400)
+    members = members_of(zombie, replacement)
+    assert members.status_of_generation(state_of(zombie)).condition is Condition.RETIRED
+    assert members.status_of_generation(state_of(replacement)).condition is Condition.HEALTHY
+
+
 # --- exits ---
 
 

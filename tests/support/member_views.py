@@ -57,6 +57,7 @@ def conditions_in_report(page):
         (cluster_id, html.unescape(name)): condition
         for cluster_id, section in _sections(page).items()
         for name, condition in re.findall(r'<tr><td><bdi>([^<]*)</bdi></td><td title.*?">([^<]+)</span>', section)
+        if condition != "superseded"
     }
 
 
@@ -69,7 +70,7 @@ def conditions_in_state(*arguments):
     for cluster_id, rows in tables:
         for row in rows.splitlines():
             name, condition, *_ = re.split(r" {2,}", row.strip())
-            if not name.endswith("(earlier)"):
+            if condition not in ("earlier run", "superseded"):
                 conditions[cluster_id, name] = condition
     return conditions
 
@@ -80,7 +81,7 @@ def conditions_in_watch(capture):
         (short(cluster.state.cluster_id), row["node"]): row["state"]
         for cluster in last_watch_snapshot(capture).clusters
         for row in member_table(cluster)
-        if row["state"] != "earlier generation"
+        if row["state"] not in ("earlier run", "superseded")
     }
 
 

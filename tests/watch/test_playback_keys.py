@@ -123,3 +123,10 @@ async def test_title_withdraws_the_verdict_while_the_tables_are_out_of_date():
         title = app.screen.query_one("#title").lines[0].plain
         assert "SEEKING" in title
         assert app.clock.text(app.cluster.state.time) in title
+
+
+@async_test
+async def test_space_pauses_while_the_help_is_open():
+    async with running_watch(THREE_NODES_PCAP) as pilot:
+        await pilot.press("question_mark", "space")
+        assert app_of(pilot).paused

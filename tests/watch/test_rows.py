@@ -50,7 +50,7 @@ def test_dead_member_has_no_heartbeat_rate():
 
 def test_former_members_are_labelled_and_listed_last():
     states = [member["state"] for member in final_members(ROLLOUT_PCAP)]
-    former = {"replaced", "earlier generation"}
+    former = {"replaced", "earlier run"}
     assert set(states[:7]) & former == set()
     assert set(states[7:]) == former
 
@@ -93,7 +93,7 @@ def test_death_of_an_earlier_generation_is_not_blamed_on_the_running_one():
     snapshot = watch_snapshot_at(ROLLOUT_PCAP)
     (cluster,) = snapshot.clusters
     deaths = [entry for entry in snapshot.events if entry.events[0].event == "dead"]
-    table = rows.EventRows().rows(deaths, cluster, Clock("start", 0), width=80, names=NodeNames())
+    table = rows.EventRows().rows(deaths, cluster, Clock("start", 0), width=500, names=NodeNames())
     sentences = " ".join(cells_by_heading(rows.EVENTS, row)["what happened"] for row in table)
     assert "quickwit-searcher-1 (earlier)" in sentences
 
@@ -111,4 +111,16 @@ def test_events_that_follow_from_a_rollout_are_dimmed_and_marked(kind):
 def test_sides_of_an_even_partition_have_different_colors():
     (cluster,) = watch_snapshot_at(THREE_WAY_PARTITION_PCAP).clusters
     colors_from_the_top = [color for color, _ in groupby(row.style for row in rows.members(cluster, NodeNames()))]
-    assert colors_from_the_top == [colors.PURPLE, colors.RED, colors.PURPLE]
+    assert colors_from_the_top == [colors.PURPLE, colors.RED, colors.PINK]
+
+
+def test_list_of_nodes_that_does_not_fit_gets_its_own_column():
+    snapshot = watch_snapshot_at(METASTORE_KILLED_PCAP)
+    (cluster,) = snapshot.clusters
+    deaths = [entry for entry in snapshot.events if entry.events[0].event == "dead" and len(entry.events) > 1]
+    (narrow, *_), (wide, *_) = (
+        rows.EventRows().rows(deaths, cluster, Clock("start", 0), width, NodeNames()) for width in (80, 500)
+    )
+    narrow, wide = cells_by_heading(rows.EVENTS, narrow), cells_by_heading(rows.EVENTS, wide)
+    assert wide["what happened"] == f"{narrow['what happened']}: {narrow['nodes']}"
+    assert wide["nodes"] == ""

@@ -33,15 +33,19 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from scapy_chitchat.analysis.conditions.faults import Faults
-from scapy_chitchat.analysis.conditions.routine import Routine, retirement
+from scapy_chitchat.analysis.conditions.routine import STARTING, Routine, retirement
 from scapy_chitchat.analysis.conditions.status import NOTHING_KNOWN, Condition, Span, Status, flatten
 from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.cluster import NodeState
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis import caveats
 from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
 from scapy_chitchat.diagnosis.history import Outage
 
 __all__ = ["Condition", "MemberHistory", "Members", "Restart", "Span", "Status", "members_by_cluster"]
+
+_EARLIER_RUN = Status(Condition.RETIRED, "earlier run", "the node has restarted since")
+_SUPERSEDED = Status(Condition.RETIRED, "superseded", "its heartbeat has stopped, but another generation is running")
 
 
 class Restart(NamedTuple):
@@ -60,6 +64,7 @@ class MemberHistory(NamedTuple):
     """Consecutive spans, from its first appearance on. The last one has no end."""
     restarts: Sequence[Restart]
     """The restarts during the capture, oldest first."""
+    generations: Sequence[Lifetime] = ()
 
     def status(self, time: int | None = None) -> Status:
         """Return the member's status at a time, or by default its latest one."""
@@ -79,10 +84,41 @@ class Members(NamedTuple):
         member = self.by_name.get(node_id)
         return member.status(time) if member else NOTHING_KNOWN
 
+    def status_of_generation(self, node: NodeState, time: int | None = None) -> Status:
+        """Return the status for a table with a row per generation.
+
+        That is usually the member's status. But a node can have two generations at once, such as when a pod is replaced
+        while it is cut off, and the one that has exited mustn't take on the other one's health.
+        """
+        if node.run == "earlier":
+            return _EARLIER_RUN
+        status = self.status_of(node.node_id, time)
+        member = self.by_name.get(node.node_id)
+        generations = member.generations if member else ()
+        own = next((generation for generation in generations if _is_generation(generation, node)), None)
+        has_company = any(generation is not own and _is_running(generation, time) for generation in generations)
+        if own is None or not has_company:
+            return status
+        if not _is_running(own, time):
+            return _SUPERSEDED
+        if status.condition is Condition.STOPPING and not own.announced:
+            return STARTING  # It is the predecessor that is shutting down.
+        return status
+
     def current(self, time: int | None = None) -> list[MemberHistory]:
         """Return those that count as members at a time, or by default now: they have joined, and haven't retired."""
         joined = [member for member in self.by_name.values() if time is None or member.history[0].since <= time]
         return [member for member in joined if member.status(time).condition is not Condition.RETIRED]
+
+
+def _is_running(generation: Lifetime, time: int | None) -> bool:
+    if time is None:
+        return not generation.is_gone
+    return generation.first <= time and not (generation.is_gone and generation.last <= time)
+
+
+def _is_generation(generation: Lifetime, node: NodeState) -> bool:
+    return (generation.generation_id, generation.address) == (node.generation_id, node.gossip_advertise_addr)
 
 
 def members_by_cluster(assessment: Assessment, feed: EngineFeed) -> dict[str, Members]:
@@ -108,7 +144,7 @@ def _members(cluster: ClusterAssessment, is_readable: bool) -> Members:
         if all(generation.is_gone for generation in generations[node_id]):
             spans = _with_retirement(spans, generations[node_id], outages[node_id], faults)
         restarts = sorted(_restarts(outages[node_id], faults, reach.began))
-        by_name[node_id] = MemberHistory(node_id, flatten(spans), restarts)
+        by_name[node_id] = MemberHistory(node_id, flatten(spans), restarts, generations[node_id])
     return Members(by_name)
 
 

@@ -33,7 +33,7 @@ class Views:
         self.observers = {id_of(observer): observer for observer in state.observers if id_of(observer) in current}
         self.of = self._replicas()
         """The replicas of each generation, with their observers. The generation itself is left out."""
-        dead = {generation for generation in current if self._is_dead(self.nodes[generation])}
+        dead = {generation for generation in current if self.is_dead(self.nodes[generation])}
         if dead:  # we needed the replicas to tell who is dead; now collect them again without the dead observers
             self.observers = {own: observer for own, observer in self.observers.items() if own not in dead}
             self.of = self._replicas()
@@ -46,7 +46,7 @@ class Views:
                     found[generation].append((observer, replica))
         return found
 
-    def _is_dead(self, node: NodeState) -> bool:
+    def is_dead(self, node: NodeState) -> bool:
         """Return whether a node is silent, and at least half of the observers that judge it consider it dead."""
         return is_dead_in_state(lambda: self._count_votes(node), node.last_spoke, self._time)
 

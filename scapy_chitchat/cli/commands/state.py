@@ -347,7 +347,7 @@ class StateTables:
             lag = f"{lag} ({who_is_behind})"
         return {
             **self._generation_cells(node),
-            "condition": "earlier generation" if node.run == "earlier" else self.members.status_of(node.node_id).reason,
+            "condition": self.members.status_of_generation(node).reason,
             "considered alive by": alive,
             "considered dead by": dead,
             "versions behind": lag,
@@ -409,17 +409,18 @@ class StateTables:
             self.out.print("?: may have been replaced by a version that is not in the capture")
 
     def _owner_name(self, generation: NodeState | ReplicaState) -> str:
-        """Return a generation's node ID, marked if the node has since restarted, or is no longer running."""
+        """Return a generation's node ID, marked if the node has since restarted, or is dead."""
         name = printable(generation.node_id)
         owner = self.views.nodes.get(id_of(generation))
         if owner and owner.run == "earlier":
             return name + EARLIER
-        status = self.members.status_of(generation.node_id)
-        if status.condition is Condition.GONE:
-            return f"{name} (dead)"  # Scripts may rely on this word to leave out stale values.
-        if status.condition is Condition.RETIRED:
-            return f"{name} ({status.label})"
+        # Scripts rely on this word to leave out stale values, so it also covers nodes that merely seem dead to peers.
+        if owner and (self.views.is_dead(owner) or self._has_stopped(owner)):
+            return f"{name} (dead)"
         return name
+
+    def _has_stopped(self, node: NodeState) -> bool:
+        return self.members.status_of_generation(node).condition in (Condition.GONE, Condition.RETIRED)
 
     def _value_cells(self, value: KeyValueState) -> list[str]:
         text = printable(value.value)

@@ -78,7 +78,7 @@ def watch(
         else:
             captures = WatchedFiles(sources, options.reading_settings)
             watcher = Watcher(captures, settings_of(options), speed=options.speed)
-        title = source.title if source else ", ".join(Path(file).name or file for file in files)
+        title = source.title if source else ", ".join(map(_short_name, files))
         app = WatchApp(watcher, options.zone, title, live=not files)
         set_deadline()  # so that a signal still ends us if Textual's writer thread has died and it waits forever
         with on_ctrl_c(app.interrupt), _ending_with_terminal():
@@ -128,6 +128,12 @@ def _moved_input() -> str:
     with suppress(OSError), open("/dev/tty") as keyboard:
         os.dup2(keyboard.fileno(), 0)
     return f"/dev/fd/{moved}"
+
+
+def _short_name(file: str) -> str:
+    """Leave out the folder of an ordinary file. For anything else, such as /dev/fd/63, the name alone says little."""
+    path = Path(file)
+    return path.name if path.is_file() else file
 
 
 def settings_of(options: DetectorOptions) -> Settings:

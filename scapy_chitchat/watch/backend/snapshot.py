@@ -10,7 +10,7 @@ import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from scapy_chitchat.analysis.conditions import Condition, Members, Status
+from scapy_chitchat.analysis.conditions import MemberHistory, Members, Status
 from scapy_chitchat.analysis.event_log import Entry
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import ClusterState, NodeState, Step
@@ -21,8 +21,6 @@ PAUSE_FACTOR = 9
 """After making a snapshot, pause for this many times as long as it took."""
 LONGEST_PAUSE = 1.0
 """The longest such pause, in seconds."""
-
-_EARLIER_GENERATION = Status(Condition.RETIRED, "earlier generation", "the node has restarted since")
 
 
 class ClusterView(NamedTuple):
@@ -39,8 +37,13 @@ class ClusterView(NamedTuple):
     """The time of the diagnosis. The state may be slightly older, as the engine gets each message a little late."""
 
     def status_of(self, node: NodeState) -> Status:
-        """Return the status to show for a generation. That of a member only applies to its current one."""
-        return self.members.status_of(node.node_id) if node.run == "current" else _EARLIER_GENERATION
+        """Return the status to show for a generation."""
+        return self.members.status_of_generation(node)
+
+    def member_for(self, node: NodeState) -> MemberHistory | None:
+        """Return the history of a generation's node, or None if another generation now stands for that node."""
+        member = self.members.by_name.get(node.node_id)
+        return member if member and member.status() == self.status_of(node) else None
 
 
 class Snapshot(NamedTuple):

@@ -3,9 +3,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from scapy_chitchat.analysis.conditions import Condition
@@ -28,6 +30,7 @@ EVENTS = Table(
         TableColumn("time", is_number=True),
         TableColumn("event"),
         TableColumn("what happened"),
+        TableColumn("nodes"),
         TableColumn("frame", is_number=True),
     ),
     when_empty="Nothing has happened yet.",
@@ -36,6 +39,9 @@ EVENTS = Table(
 
 _LONGEST_KEY = 24
 """The maximum length of a key on an 80-column terminal. A wider terminal gives all its extra columns to the key."""
+_BEFORE_SENTENCE = len("+100.000  unanswered  ")
+"""Roughly how many columns the time and the kind of an event take up."""
+_LIST_OF_NODES = re.compile(r"(?:\[seen by )?[\d,]+ nodes(?: alive| dead)?(: )")
 _AFTERMATH = ("dead", "silent", "dropped", "forgotten")
 """The kinds of event that follow whenever a generation exits, even if its node is running again."""
 
@@ -112,21 +118,41 @@ def _event_row(entry: Entry, clock: Clock, context: _Context) -> TableRow:
     if isinstance(event.key, str):
         key = printable(event.key)
         text = text.replace(key, without_middle(key, _LONGEST_KEY + max(0, context.width - 80)))
-    if entry.times > len(entry.events):
-        text = f"{entry.times:,} times: {text} (until {clock.text(entry.until)})"
+    is_repeated = entry.times > len(entry.events)
+    if is_repeated:
+        text = f"{entry.times:,} times: {text}"
+    text, nodes = _split_off_nodes(text, room=context.width - _BEFORE_SENTENCE)
+    if is_repeated:
+        text += f" (until {clock.text(entry.until)})"
 
-    if is_readiness_change(event):
-        kind = Cell("readiness")
-        style = colors.GREEN if str(event.value).lower() == "ready" else colors.AMBER
-    elif all(context.former.mark_in(event) for event in entry.events):
-        kind = Cell(event.event)
-        style = colors.DIM
-    else:
-        kind = Cell(event.event, style=colors.BY_NAME.get(STYLES.get(event.event, ""), ""))
-        style = colors.DIM if is_routine(event) else ""
+    kind, style = _kind_and_style(entry, context.former)
     row_key = is_routine(event), entry.number  # each log numbers its own entries
-    cells = time_cell(event.time, clock), kind, text, frame_cell(event.frame)
+    cells = time_cell(event.time, clock), kind, text, nodes, frame_cell(event.frame)
     return row(row_key, *cells, style=style, unshortened=one_line(sentence))
+
+
+def _split_off_nodes(text: str, room: int) -> tuple[str, str]:
+    """If a sentence is too long because it lists the nodes that it has counted, return that list separately."""
+    match = _LIST_OF_NODES.search(text)
+    if match is None or len(text) <= room:
+        return text, ""
+    sentence, nodes = text[: match.start(1)], text[match.end(1) :]
+    if match[0].startswith("[") and nodes.endswith("]"):
+        return f"{sentence}]", nodes.removesuffix("]")
+    return sentence, nodes
+
+
+def _kind_and_style(entry: Entry, former: _Former) -> tuple[Cell, str]:
+    """Return the cell for an entry's kind, and the style of its row."""
+    event = entry.events[-1]
+    if is_readiness_change(event):
+        return Cell("readiness"), colors.GREEN if str(event.value).lower() == "ready" else colors.AMBER
+    if all(map(former.mark_in, entry.events)):
+        return Cell(event.event), colors.DIM
+    if event.event == "split" and event.until is not UNSET:
+        return Cell("healed", style=colors.GREEN), ""
+    color = colors.BY_NAME.get(STYLES.get(event.event, ""), "")
+    return Cell(event.event, style=color), colors.DIM if is_routine(event) else ""
 
 
 def _with_generation_marked(event: Event, context: _Context) -> Event:

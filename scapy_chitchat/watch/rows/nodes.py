@@ -56,7 +56,7 @@ def members(cluster: ClusterView, names: NodeNames) -> list[TableRow]:
 def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsInWords, names: NodeNames) -> TableRow:
     """Return a generation's row. ``index`` is its place in the default order, which is also that of the states."""
     status = cluster.status_of(node)
-    member = cluster.members.by_name.get(node.node_id) if node.run == "current" else None
+    member = cluster.member_for(node)
     color = colors.of_status(status)
     alive_by, dead_by = views.alive(node)
     alive_votes, _ = views.verdicts(node)

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from rich.text import Text
 from textual.app import ComposeResult
+from textual.binding import Binding
 from textual.widgets import Footer
 
 from scapy_chitchat.watch.screens.key_bar import Hint, KeyBarScreen
@@ -45,7 +46,7 @@ _PLAYBACK = {
 }
 _COLORS = {
     "red": (colors.RED, "gone, stalled or cut off"),
-    "purple": (colors.PURPLE, "cut off, on another side of a partition"),
+    "purple": (colors.PURPLE, "cut off, on another side of a partition (pink is a third)"),
     "amber": (colors.AMBER, "still gossiping, but part of a problem or a warning"),
     "blue": (colors.BLUE, "harmless so far, such as a node that is starting"),
     "green": (colors.GREEN, 'healthy, or "live" if its readiness wasn\'t captured'),
@@ -67,6 +68,8 @@ _TERM_WIDTH = 15
 
 class Help(KeyBarScreen):
     """Shows the help, which scrolls if the terminal is small."""
+
+    BINDINGS = [Binding("space", "app.pause"), Binding("p", "app.problems"), Binding("e", "app.end")]
 
     def compose(self) -> ComposeResult:
         """Yield the text and the footer."""

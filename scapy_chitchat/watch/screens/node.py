@@ -14,7 +14,7 @@ from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.screens.base import TableScreen
 from scapy_chitchat.watch.screens.key_bar import Hint
-from scapy_chitchat.watch.screens.node_description import describe
+from scapy_chitchat.watch.screens.node_description import describe, evidence
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.table import HEADER_HEIGHT
 
@@ -67,7 +67,8 @@ class OneNode(NodeScreen):
         max_lines = height // 4 if node.key_values else height // 2
         lines = describe(node, cluster, self.names, self.watch_app.clock, width)
         if len(lines) <= max_lines:
-            return lines
+            extra = [] if node.key_values else evidence(node, cluster, self.names, width)
+            return [*lines, *extra][:max_lines]
         return [*lines[: max(max_lines - 1, 0)], Text("Press p for more about its problems.", colors.DIM)]
 
     def show_contents(self, cluster: ClusterView) -> None:
@@ -78,6 +79,8 @@ class OneNode(NodeScreen):
             table.show([], "Keys")
         else:
             note = f"version {node.max_version:,}" + ("" if node.complete else ", some keys weren't captured")
+            if not all(value.certain for value in node.key_values.values()):
+                note += ', "?" may be out of date'
             keys = rows.keys(node, self.watch_app.clock, max_key_length=self.size.width * 2 // 5)
             table.show(keys, f"Keys ({key_count(node)})", note)
         table.styles.height = max(min(HEADER_HEIGHT + len(table.rows), self.body_height // 2), HEADER_HEIGHT + 1)

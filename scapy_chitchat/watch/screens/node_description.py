@@ -15,27 +15,46 @@ from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.style.names import NodeNames
 from scapy_chitchat.watch.widgets.lines import wrapped
 
-_LABEL_WIDTH = len("problem  ")
+_LABEL_WIDTH = len("evidence  ")
 _ARROW = " → "
 
 
 def describe(node: NodeState, cluster: ClusterView, names: NodeNames, clock: Clock, width: int) -> list[Text]:
     """Return lines about a generation, the most important first. The caller shows as many as it has room for."""
     lines = [_labeled("peers", Text(names.within(_opinions(node, cluster, clock))))]
-    member = cluster.members.by_name.get(node.node_id)
-    if member is None or node.run != "current":
+    member = cluster.member_for(node)
+    if member is None:
         return lines
 
     room = width - _LABEL_WIDTH
     if len(member.history) > 1:
         lines.append(_labeled("history", _history(member, clock, room)))
-    for problem in cluster.problems:
-        if problem.severity != "note" and node.node_id in problem.nodes:
-            color = colors.BY_SEVERITY[problem.severity] if problem.until is None else colors.TEXT
-            first, *rest = wrapped(f"{names.within(problem.text)} ({when(problem, clock)})", color, room, max_lines=3)
-            advice = wrapped(problem.check, colors.DIM, room, max_lines=2)
-            lines += [_labeled(problem.severity, first), *(_labeled("", line) for line in (*rest, *advice))]
+    problems = [problem for problem in cluster.problems if problem.severity != "note" and node.node_id in problem.nodes]
+    for problem in problems:
+        text = f"{names.within(problem.text)} ({when(problem, clock)})"
+        if problem.until is None:
+            lines += _paragraph(problem.severity, text, colors.BY_SEVERITY[problem.severity], room)
+            lines += _paragraph("to do", problem.check, colors.TEXT, room)
+        else:
+            lines += _paragraph("earlier", text, colors.BLUE, room)
     return lines
+
+
+def evidence(node: NodeState, cluster: ClusterView, names: NodeNames, width: int) -> list[Text]:
+    """Return the evidence for the problems that a node has now, to fill any room that is left."""
+    if cluster.member_for(node) is None:
+        return []
+    ongoing = [problem for problem in cluster.problems if problem.until is None and node.node_id in problem.nodes]
+    items = [item for problem in ongoing for item in problem.evidence]
+    lines = []
+    for index, item in enumerate(items):
+        lines += _paragraph("" if index else "evidence", names.within(item), colors.TEXT, width - _LABEL_WIDTH)
+    return lines
+
+
+def _paragraph(label: str, text: str, style: str, room: int) -> list[Text]:
+    lines = wrapped(text, style, room, max_lines=3)
+    return [_labeled("" if index else label, line) for index, line in enumerate(lines)]
 
 
 def _labeled(label: str, text: Text) -> Text:

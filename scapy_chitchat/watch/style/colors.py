@@ -17,7 +17,9 @@ DIM = "#8a8a8a"
 RED = "#ff5f5f"
 """For problems."""
 PURPLE = "#d787ff"
-"""Instead of red on every other side of a partition, so that the sides stand apart."""
+"""Instead of red on some sides of a partition, so that the sides stand apart."""
+PINK = "#ffafd7"
+"""Likewise, for a third side."""
 AMBER = "#ffaf00"
 """For warnings, and for trouble in a node that is still gossiping."""
 GREEN = "#5fd787"
@@ -33,6 +35,8 @@ BY_NAME = {"red": RED, "yellow": AMBER, "green": GREEN, "dim": DIM}
 """Our shade for each colour that ``timeline`` gives to events."""
 
 _HARMLESS = {Condition.HEALTHY: GREEN, Condition.UNKNOWN: DIM, Condition.RETIRED: DIM}
+_BY_SIDE = (PURPLE, RED, PINK)
+"""Side 0 is the largest, so red goes to side 1, which is usually the one that has been cut off."""
 _OUT_OF_CONTACT = (Condition.GONE, Condition.STALLED, Condition.CUT_OFF)
 
 
@@ -45,7 +49,7 @@ def of_status(status: Status) -> str:
         return _HARMLESS.get(status.condition, BLUE)
     if status.is_majority or status.condition not in _OUT_OF_CONTACT:
         return AMBER
-    return PURPLE if status.side is not None and status.side % 2 == 0 else RED
+    return RED if status.side is None else _BY_SIDE[status.side % len(_BY_SIDE)]
 
 
 def badge(color: str) -> str:

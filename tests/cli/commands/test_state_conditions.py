@@ -14,6 +14,7 @@ from tests.support.captures import THREE_NODES_PCAP
 from tests.support.fake_terminal import NO_TERMINAL, printed_by
 from tests.support.member_views import (
     METASTORE_KILLED_PCAP,
+    ROLLOUT_PCAP,
     conditions_in_state,
 )
 from tests.support.scripted_messages import Entry, ScriptedEngine, ScriptedNode
@@ -34,6 +35,19 @@ def test_state_at_shows_the_conditions_at_that_time(time, expected):
 def test_state_at_a_time_after_the_capture_shows_no_member_as_healthy():
     assert Counter(conditions_in_state(THREE_NODES_PCAP).values()) == {"healthy": 3}
     assert Counter(conditions_in_state("--at", "+600", THREE_NODES_PCAP).values()) == {"unknown": 3}
+
+
+def test_state_does_not_show_a_new_pod_as_shutting_down_like_its_predecessor():
+    lines = commands.output_of("state", "--at", "+23", "--node", "quickwit-indexer-1", ROLLOUT_PCAP).splitlines()
+    conditions = [re.split(r" {2,}", line.strip())[1] for line in lines if line.startswith("  quickwit-indexer-1")]
+    assert conditions == ["shutting down", "starting"]
+
+
+def test_state_keys_marks_replaced_pods_as_dead():
+    lines = commands.output_of("state", "--keys", ROLLOUT_PCAP).splitlines()
+    marked = {line.split()[0] for line in lines if "(dead)" in line}
+    replaced = {name for (_, name), condition in conditions_in_state(ROLLOUT_PCAP).items() if condition == "replaced"}
+    assert set() != marked <= replaced
 
 
 def test_state_sorts_the_numbers_in_names_by_value():
