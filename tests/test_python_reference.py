@@ -8,9 +8,10 @@ import pkgutil
 import re
 
 import pytest
+from scapy.packet import Packet
 
 from tests.support import ROOT
-from tools.reference import FOLDER, python_attributes, python_signatures, python_types
+from tools.reference import FOLDER, python_attributes, python_signatures, python_text, python_types
 from tools.surface.declared import SHOWN
 
 REFERENCE = "".join(page.read_text("utf-8") for page in FOLDER.glob("python*.md"))
@@ -41,13 +42,31 @@ def functions():
             yield f"{name.name}.{each}", method, method.__doc__
 
 
-def test_each_heading_is_importable_or_says_where_it_comes_from():
-    families = {name.family for name in SHOWN if name.family}
-    headings = set(re.findall(r"(?m)^### (.+)", REFERENCE)) - families
-    assert len(headings) == len([name for name in SHOWN if not name.family])
-    for heading in headings:
-        if ", from " not in heading:  # such a class isn't imported, but returned by a function
-            pkgutil.resolve_name(f"scapy_chitchat.{heading.strip('`')}")
+def test_each_entry_is_headed_by_its_name_and_says_where_it_comes_from():
+    entries = re.findall(r"(?m)^### `(\w+)`\n\n(?:Module: `(.+)`|You get this from `(.+)`)?", REFERENCE)
+    assert len(entries) == len([name for name in SHOWN if not name.family])
+    for name, module, returned_by in entries:
+        if not returned_by:
+            pkgutil.resolve_name(f"{module or 'scapy_chitchat'}:{name}")
+
+
+def entry_of(name):
+    (entry,) = re.findall(rf"(?ms)^### {re.escape(python_text.heading(name))}\n(.*?)(?=^###? |\Z)", REFERENCE)
+    return entry
+
+
+def test_each_attribute_of_a_record_is_a_field_of_its_layer_or_is_explained():
+    """The entries for records refer to the layers, and only list the differences."""
+    layers = {name.name.removeprefix("Chitchat"): name for name in CLASSES if issubclass(name.thing, Packet)}
+    unexplained = []
+    for record in (name for name in CLASSES if name.family):
+        layer = layers[record.name.removesuffix("Record")]
+        described = {field.name for field in python_attributes.attributes(layer)}
+        if layer.name.startswith("Chitchat"):
+            described.add("version")  # a field of the header
+        described.update(re.findall(r"`(\w+)(?:\(\))?`", entry_of(record)))
+        unexplained += [f"{record.name}.{member}" for member in record.member_names() if member not in described]
+    assert unexplained == []
 
 
 def test_classes_that_share_an_entry_are_imported_from_the_package_itself():

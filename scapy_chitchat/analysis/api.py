@@ -27,7 +27,8 @@ _MIN_NANOSECONDS = 10**10
 
 @dataclass(frozen=True, kw_only=True)
 class Analysis:
-    """The result of an analysis. Its messages are those of ``diagnose``, so they may mention command-line options."""
+    """The result of an analysis. Its explanations are worded for the ``diagnose`` command, so they may mention
+    command-line options."""
 
     states: list[ClusterState] = field(repr=False)
     """The state of each cluster at the end, or at the time ``until``."""
@@ -35,16 +36,17 @@ class Analysis:
     """Problems, warnings and notes, most serious first. An empty list doesn't prove that all is well, so check
     ``ok``."""
     why_not_judged: str
-    """Why the cluster didn't get the all-clear even though no problems or warnings were found, for example because the
-    capture is too short."""
+    """Why ``ok`` is False even though no problems or warnings were found, for example because the capture is too
+    short."""
     all_clear: str
-    """A sentence saying that no problems were found. Empty unless the captures support that conclusion."""
+    """A sentence saying that no problems were found. It is empty unless ``ok`` is True."""
     warnings: list[str]
-    """Warnings about missing, unreadable or corrected data, and anything that the all-clear doesn't cover."""
+    """Warnings about missing, unreadable or corrected data, and anything that couldn't be checked."""
 
     @property
     def ok(self) -> bool:
-        """True if the cluster got the all-clear, in which case ``diagnose`` would exit with 0."""
+        """True if there was enough traffic to judge, and ``problems`` has nothing worse than a note. In that case,
+        ``diagnose`` would exit with 0."""
         return bool(self.all_clear)
 
 
@@ -61,11 +63,12 @@ def analyze_captures(
     """Work out the state of each cluster in the captures, and diagnose its problems.
 
     ``captures``: a file, a folder, a glob pattern, packets or messages (see ``read_messages``), or a list of these. If
-    you captured on several hosts, pass all the captures in one call. ``until``: a string in the format of ``--until``
-    (such as "+30"), a datetime, or nanoseconds since 1970 (such as an event's time). You get the states at that time,
-    and the problems that had started by then. Later messages are still used to find out when those problems ended.
-    ``cluster_id``: only analyze this cluster. ``settings``: a ``Settings`` object with node settings that can't be seen
-    in the messages. ``ports``, ``unwrap``, ``skip_bytes``: see ``read_messages``.
+    you captured on several hosts, pass all the captures in one call. ``until``: when to look at the cluster, as a
+    string in the format of ``--until`` ("+30" means 30 seconds into the capture), a datetime, or nanoseconds since 1970
+    (such as a problem's ``since``). You get the states at that time, and the problems that had started by then. Later
+    messages are still used to find out when those problems ended. ``cluster_id``: only analyze this cluster.
+    ``settings``: a ``Settings`` object with node settings that can't be seen in the messages. ``ports``, ``unwrap``,
+    ``skip_bytes``: see ``read_messages``.
 
     Raises TypeError or ValueError for an invalid argument, and CaptureError if a capture can't be opened.
     """

@@ -31,7 +31,7 @@ from scapy_chitchat.util.text import printable
 
 
 class TargetDownError(Exception):
-    """Raised when the node can't be tested. The one-line error message says what to do."""
+    """Raised when the node can't be tested, for example because it doesn't start."""
 
 
 def describe_exit(code: int) -> str:

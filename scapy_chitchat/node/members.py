@@ -89,7 +89,8 @@ class Member(msgspec.Struct, MemberIdentity):
 
     @property
     def keys(self) -> list[KeyValue]:
-        """The same list as ``key_values``."""
+        """The same list as ``key_values``. Use this one to read the keys, because type checkers know that it is never a
+        dict."""
         return cast("list[KeyValue]", self.key_values)
 
     @property

@@ -49,7 +49,7 @@ MACOS_HINT = (
 
 
 class ProbeError(Exception):
-    """Raised when the node doesn't answer, or answers incorrectly. The one-line error message says what to check."""
+    """Raised when the node doesn't answer, or answers incorrectly. The error message says what to check."""
 
 
 class NoAnswerError(ProbeError):
@@ -66,7 +66,7 @@ class NotChitchatError(ProbeError):
 
 @dataclass(frozen=True)
 class Answer(AnswerUntold):  # the base class only adds a deprecated attribute
-    """What a probed node knows about its cluster, along with statistics about the probe."""
+    """What a probed node knows about its cluster."""
 
     address: str
     """The IP address and port of the probed node."""
@@ -79,15 +79,16 @@ class Answer(AnswerUntold):  # the base class only adds a deprecated attribute
     size: int
     """The total size of the answers, in bytes."""
     watched: float
-    """The seconds between the first and last digests. Members whose heartbeats increased in that time are alive."""
+    """How many seconds passed between the node's first and last digests (see the ``watch`` argument)."""
     cluster: Membership
-    """The cluster as the node knows it. Each member is a ToldMember."""
+    """The same members, in the form that ``ChitchatNode_am`` accepts."""
     trouble: str
-    """A one-line reason why the result is incomplete, or empty. A ``stuck`` member alone doesn't set it."""
+    """What went wrong during the probe, such as "it stopped answering". A member can be ``stuck`` even if this is
+    empty, so use ``is_complete`` to check that you have all the keys."""
 
     @property
     def members(self) -> list[ToldMember]:
-        """The members of the cluster. Each one records how much of its state the probe retrieved."""
+        """The members that the node knows about, including itself."""
         return cast("list[ToldMember]", self.cluster.members)
 
     @property

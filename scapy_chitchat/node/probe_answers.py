@@ -24,12 +24,12 @@ from scapy_chitchat.wire.protocol import DeletionStatus
 
 
 class ToldMember(Member):
-    """A cluster member as reported by the probed node, including how complete its state is and whether it is alive."""
+    """A cluster member as reported by the probed node."""
 
     told_up_to: int = 0
     """The probe has received all of the member's changes up to this version."""
     complete: bool = True
-    """True if the probe has received all of its changes, so that ``told_up_to`` has reached ``max_version``."""
+    """True if the probe has received all of the member's changes."""
     stuck: bool = False
     """True if the next key-value is too large to fit in a datagram. No node will receive it, or any later change."""
     heartbeat_rise: int | None = None

@@ -69,11 +69,13 @@ def replay_captures(
     ``fill_gaps``: make the node accept keys even if earlier versions are missing from the captures. ``verify``: probe
     the node afterward, and compare its members and keys with what was sent. ``allow_remote``: allow a node on another
     machine, and messages that contain other machines' addresses. ``speed``, ``rate``, ``asap``, ``max_gap``: how fast
-    to send (see ``Pace``). You get a UserWarning before any pause of more than a minute. ``loop``: how many times to
-    send everything, or 0 to loop forever. ``seconds``: stop sending after this many seconds. ``rewriting``: a
-    ``Rewriting`` with other changes to make, such as renaming nodes. ``choice``: a ``Choice`` of which messages to
-    send. ``skip_refused``: skip invalid messages, which a node would drop. ``ports``, ``drop_duplicates``, ``unwrap``,
-    ``skip_bytes``: see ``read_messages``.
+    to send (see ``Pace``). The default is the capture's own timing. You get a UserWarning before any pause of more than
+    a minute. ``loop``: how many times to send everything, or 0 to loop forever. ``seconds``: stop sending after this
+    many seconds. ``rewriting``: a ``Rewriting`` with other changes to make, such as renaming nodes. The ``cluster_id``
+    argument overrides the one in ``rewriting``, and gaps are filled if you set ``fill_gaps`` in either place.
+    ``choice``: a ``Choice`` of which messages to send. ``skip_refused``: skip invalid messages. Here, "refused" means
+    that any node would drop the message, not that your node has rejected it. ``ports``, ``drop_duplicates``,
+    ``unwrap``, ``skip_bytes``: see ``read_messages``.
 
     Before anything is sent, this raises TypeError or ValueError for an invalid argument, and CaptureError if a capture
     can't be opened. Later errors are reported in the result's ``failures`` instead. However, if a generator raises an

@@ -76,7 +76,13 @@ class LoopbackAddresses:
 
 @dataclass(frozen=True)
 class Rewriting:
-    """The changes to make to messages before they are replayed, such as new node IDs and addresses."""
+    """The changes to make to messages before they are replayed. This example renames a node and changes its address:
+
+        rewriting = Rewriting(nodes={"node-0": "old-0"}, addresses={"10.0.0.1": "127.0.0.5"})
+        result = replay_captures("capture.pcap", "127.0.0.1:7285", rewriting=rewriting)
+
+    To move all other addresses to loopback, pass ``to_loopback=True``, which sets ``loopback`` for you.
+    """
 
     cluster_id: str | None = None
     """The cluster ID to write into every Syn."""
@@ -87,11 +93,11 @@ class Rewriting:
     new_generation: bool = False
     """Whether to give nodes a generation_id as if they had just been started."""
     heartbeat_offset: int = 0
-    """A number to add to every heartbeat. It is added again on each pass."""
+    """A number to add to every heartbeat. It is added again each time the replay loops."""
     version: int | None = None
     """The protocol version to convert all messages to."""
     fill_gaps: bool = False
-    """Whether to adjust deltas that a node would ignore because earlier versions are missing from the capture."""
+    """The same as the ``fill_gaps`` argument of ``replay_captures``."""
     loopback: LoopbackAddresses | None = None
     """If set, replaces every address that isn't listed in ``addresses`` with a loopback address."""
 

@@ -44,15 +44,15 @@ _OUTPUT_ERRORS = errno.EPIPE, errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG
 
 @dataclass(frozen=True, kw_only=True)
 class ReplayResult:
-    """The result of a replay. Its messages are those of the ``replay`` command, so they may mention command-line
-    options."""
+    """The result of a replay. Its failures and warnings are worded for the ``replay`` command, so they may mention
+    command-line options."""
 
     tally: Tally
-    """The numbers of sent, skipped and answered messages."""
+    """How many messages were sent, skipped and answered."""
     failures: list[str]
     """Why the replay failed, and what to do about it."""
     warnings: list[str]
-    """Things that you might not expect, such as messages skipped because they contain remote addresses."""
+    """Anything unexpected, such as messages that were skipped because they contain remote addresses."""
     verified: bool = False
     """True if a probe after the replay confirmed that the node received everything you selected. If something is
     missing, ``failures`` or ``warnings`` say what and why. It is also False if the messages don't mention any
@@ -66,7 +66,7 @@ class ReplayResult:
 
     @property
     def ok(self) -> bool:
-        """True if nothing failed, in which case the command would exit with 0."""
+        """True if there are no ``failures``."""
         return not self.failures
 
 

@@ -39,10 +39,16 @@ _MAX_HEADER_OFFSET = 200
 
 @dataclass(frozen=True)
 class Choice:
-    """Selects captured messages by their type, their sender and their time."""
+    """Selects which captured messages to replay. This example only sends the Syns from node-0:
+
+        choice = Choice(types=frozenset({"Syn"}), sender="node-0")
+        result = replay_captures("capture.pcap", "127.0.0.1:7285", choice=choice)
+
+    A message has to match all the fields that you set.
+    """
 
     types: frozenset[str] = frozenset()
-    """The message types to select, such as "Syn", going by the message header. If empty, all types are selected."""
+    """The message types to select, such as "Syn". If empty, all types are selected."""
     sender: Patterns = ""
     """The node_id, the address, or the address and port of the sender, or a list of these. Wildcards are allowed."""
     in_time: Callable[[int], bool] | None = None

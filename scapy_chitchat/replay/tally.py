@@ -24,19 +24,21 @@ def kind_of(data: bytes) -> str:
 
 @dataclass
 class Tally:
-    """Counts of sent, skipped and answered messages. Gossip has no transaction IDs, so answers aren't paired up.
+    """The message counts of a replay.
 
-    ``sent``, ``skipped`` and ``not_selected`` add up to the number of UDP datagrams in all passes, plus ``added``.
+    Each UDP datagram in the captures is counted in ``sent``, ``skipped`` or ``not_selected``, and is counted again each
+    time the replay loops. Messages are counted by type, such as "Syn", and invalid ones have the type "refused".
     """
 
     sent: Counter[str] = field(default_factory=Counter)
-    """The number of messages sent, by type. Invalid messages are counted under "refused"."""
+    """The number of messages sent, by type."""
     bytes: int = 0
     """The total size of the messages sent."""
     skipped: Counter[str] = field(default_factory=Counter)
-    """The number of messages that weren't sent, by reason. The command's summary words some reasons differently."""
+    """The number of messages that couldn't be sent or were held back, by reason, such as "cut by the capture" for
+    truncated ones."""
     answers: Counter[str] = field(default_factory=Counter)
-    """The number of answers, by type. Datagrams that aren't valid messages are counted under "refused"."""
+    """The number of datagrams that the node sent back, by type."""
     nobody: int = 0
     """How often the target's machine reported that no program listens there."""
     dropped: int = 0
@@ -52,7 +54,7 @@ class Tally:
     not_selected: Counter[str] = field(default_factory=Counter)
     """The number of datagrams that weren't selected, by reason: "filtered out", "not chitchat" or "duplicate"."""
     added: int = 0
-    """The number of extra messages generated to fill gaps."""
+    """The number of extra messages that ``fill_gaps`` generated. They are counted along with the captured ones."""
     ended_early: bool = False
     """Whether a time limit, an error or Ctrl-C stopped the replay. If so, the rest of the input isn't counted."""
 
@@ -68,7 +70,8 @@ class Tally:
 
     @property
     def unanswered(self) -> int:
-        """The number of messages that didn't get the expected answer, estimated from the totals for each type."""
+        """The number of messages that didn't get the expected answer. This is an estimate, because gossip has no
+        transaction IDs."""
         return max(self.wanted - self.answered - self.answers["BadCluster"], 0)
 
     def count_answer(self, data: builtins.bytes) -> None:

@@ -43,12 +43,8 @@ _UNSAFE_ADDRESSES = "non-loopback addresses, or addresses that can't be checked"
 class NodeUnderTest:
     """A context manager that runs your node for a test. In ``command``, write ``{listen}`` where its address goes.
 
-    If the node fails, the smallest case that triggers the failure is saved in a folder under ``findings``, and the node
-    is restarted. Messages that contain non-loopback addresses, or can't be checked for them, are never sent. You get a
-    UserWarning if that affects some of the cases that you supplied.
-
-    To generate cases for this node yourself, pass its ``context`` property to ``fuzz.cases``. It is a ``Context`` that
-    holds the node's identity and cluster ID.
+    The node is restarted after each failure. Cases that might contain non-loopback addresses are skipped, so that it
+    doesn't gossip with other machines. You get a UserWarning if any of your own cases are affected.
     """
 
     def __init__(
@@ -64,9 +60,9 @@ class NodeUnderTest:
         """``cluster_id``: the node's cluster ID. By default, it is learned from the node.
 
         ``patience``: how many seconds the node can go without answering before that counts as a failure. ``findings``:
-        where to save the cases that make the node fail. The folder is created when needed. ``start_timeout``: how many
-        seconds to wait for the node to start answering. ``check``: a health check command, which must exit with 0 if
-        the application at ``{listen}`` is ready and working.
+        the directory in which to save findings. ``start_timeout``: how many seconds to wait for the node to start
+        answering. ``check``: a health check command, which must exit with 0 if the application at ``{listen}`` is ready
+        and working.
 
         Raises TypeError or ValueError for an invalid argument, and TargetDownError if the node doesn't start or answer.
         """
@@ -114,22 +110,29 @@ class NodeUnderTest:
         state: bool = False,
         capture: str | Path | None = None,
     ) -> CampaignProgress:
-        """Send cases to the node. If it fails, raise an AssertionError that says how, and where the case was saved.
+        """Send cases to the node, and return a CampaignProgress. If the node fails, raise an AssertionError instead.
 
-        Some failures only appear when one of the application's timers fires, so the call waits for them. This takes 10
-        seconds if you supply the cases, and about a minute if you pass a count. A case with pauses is sent (and
-        counted) a second time with longer pauses. A saved finding, or a case with simulated members, is run the same
-        way as in ``fuzz reproduce``, which restarts the node, takes about a minute to pass, and doesn't save a folder.
+        Some bugs only appear when one of your application's timers fires, so a passing call waits for up to about a
+        minute.
 
-        ``cases``: the result of ``read_finding``, the ``CASE`` from a case.py, a list of cases, or the number of cases
-        to generate from ``seed`` and ``strategies``. A case consists of messages (bytes or layers) and pauses (in
-        seconds). ``known``: the findings that shouldn't fail the test, as a string or a list of strings (see
-        ``Known``). Use ``"crate"`` to allow chitchat's own known bugs. ``state``: also check the node's state and
-        resource usage. ``capture``: a capture file whose keys and messages are used to generate cases.
+        ``cases``: the number of cases to generate, a list of your own cases, or a finding from ``read_finding``.
+        ``seed``, ``strategies``: the random seed and the strategies to generate cases with. Run ``scapy-chitchat fuzz
+        list`` for the names. ``known``: the failures that shouldn't fail the test, as a pattern or a list of patterns
+        (see ``Known``). Use ``"crate"`` to allow chitchat's own known bugs. ``state``: also fail if the node keeps
+        running, but has corrupt state or uses too much memory or CPU time. ``capture``: a capture file whose keys and
+        messages are used to generate cases.
 
-        Raises TypeError or ValueError for an invalid argument. You also get a ValueError if there are no cases, if they
-        all contain other machines' addresses, or if the state can't be checked. Raises TargetDownError if a saved
-        finding can't be tested in a way that would prove the bug is fixed.
+        To write your own case, make a list of messages (as bytes or Scapy layers) and pauses (as a number of seconds).
+        For example, ``[[syn, 3.0, ack]]`` sends one case with a three-second pause, and later repeats it with a longer
+        one. If your case keeps fake members alive by sending their heartbeats, it can fail the test but isn't saved as
+        a finding.
+
+        A finding is tested on a freshly started node. You get a TargetDownError if the node passes but that doesn't
+        prove that the bug is fixed. For example, the fuzzer may have stopped before confirming that the case triggers
+        the bug on its own. To confirm it, run the test once against the unfixed build.
+
+        Raises TypeError or ValueError for an invalid argument. You also get a ValueError if no cases could be sent, or
+        if you set ``state`` and the node's cluster ID is unknown.
         """
         check_type("state", state, int, "True or False")
         if state and not self._target.knows_cluster:
@@ -162,8 +165,7 @@ class NodeUnderTest:
     def replay_capture(self, *captures: str | Path, rewriting: Rewriting | None = None) -> CampaignProgress:
         """Send captured messages as fast as the node can read them, and raise an AssertionError if it fails.
 
-        A finding's ``case.pcapng`` is replayed with its pauses. If the file is still in the finding's folder and you
-        don't pass ``rewriting``, this is the same as testing the finding itself.
+        If you pass the ``case.pcapng`` file from a finding's folder, its pauses are kept.
 
         ``captures``: the paths of the capture files. ``rewriting``: a ``Rewriting`` with the changes to make. By
         default, the messages are given the node's cluster ID and loopback addresses. Addresses inside values are always

@@ -17,7 +17,14 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 
 
 def bind(*ports: int) -> None:
-    """Tell Scapy to dissect UDP datagrams to or from ``ports`` as chitchat. Raises ValueError for an invalid port."""
+    """Tell Scapy to dissect UDP datagrams to or from ``ports`` as chitchat.
+
+    Ports 7280, 7282 and 10000 are bound when you import the package. If your cluster uses another port, call this
+    before ``rdpcap`` or ``sniff``. You don't need it with ChitchatSession or ``read_messages``, which find messages on
+    any port.
+
+    Raises ValueError for an invalid port.
+    """
     from scapy.layers.inet import UDP
 
     for port in ports:

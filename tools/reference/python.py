@@ -10,15 +10,14 @@ from collections.abc import Iterator
 from itertools import groupby
 from pathlib import Path
 
-from scapy_chitchat.records import classes
 from scapy_chitchat.wire import conditions
 from tools.reference import python_attributes, python_signatures
 from tools.reference.markdown import OutOfStepError
-from tools.reference.python_text import anchor, docstring_blocks, heading, item, with_links
+from tools.reference.python_text import anchor, docstring_blocks, heading, with_links
 from tools.surface.declared import ADVANCED, EVERYDAY, Name
 from tools.surface.sources import definitions
 
-_CONSTANTS = definitions(classes) | definitions(conditions)
+_CONSTANTS = definitions(conditions)
 
 
 def _handwritten(name: str) -> str:
@@ -26,7 +25,7 @@ def _handwritten(name: str) -> str:
 
 
 _INTRODUCTIONS = dict(re.findall(r"(?ms)^###? ([^\n]+)\n\n(.+?)\n*(?=^###? |\Z)", _handwritten("python_groups.md")))
-"""The introduction to each section and to each family of classes, by heading."""
+"""The introduction to each section, and the description of each family of classes, by heading."""
 
 
 def page() -> Iterator[str]:
@@ -67,18 +66,18 @@ def _check_importable(name: Name) -> None:
 
 
 def _family(names: list[Name]) -> Iterator[str]:
-    """Yield one entry for several classes, so that the fields they have in common are only described once."""
-    if names[0].family in _INTRODUCTIONS:
-        yield _INTRODUCTIONS[names[0].family]
-    members = [name for name in names if isinstance(name.thing, type)]
-    yield python_signatures.block(*map(python_signatures.constructor, members))
-    for name in names:
-        text = name.thing.__doc__ if name in members else _CONSTANTS[name.name].text
-        yield item(f"`{name.name}`", text)
-    yield from python_attributes.listed(members)
+    """Yield one entry for several records. It only says how they differ from the layers, which have the same fields."""
+    constructors = [python_signatures.constructor(name) for name in names if isinstance(name.thing, type)]
+    yield python_signatures.block(*constructors)
+    yield _INTRODUCTIONS[names[0].family]
 
 
 def _description(name: Name) -> Iterator[str]:
+    if name.result_of:
+        yield f"You get this from `{name.result_of}`."
+    elif name.module != "scapy_chitchat":
+        yield f"Module: `{name.module}`"
+
     thing = name.thing
     if inspect.isroutine(thing):
         yield python_signatures.block(python_signatures.of_function(name.name, thing))
@@ -95,7 +94,7 @@ def _class(name: Name) -> Iterator[str]:
     yield from docstring_blocks(name.thing.__doc__)
     if python_signatures.has_own_init(name.thing):
         yield from docstring_blocks(name.thing.__init__.__doc__)
-    yield from python_attributes.listed([name])
+    yield from python_attributes.listed(name)
     for method in python_attributes.methods_with_entries(name):
         function = getattr(name.thing, method)
         yield f"#### `{python_signatures.of_function(f'{name.name}.{method}', function)}`"

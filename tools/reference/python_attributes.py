@@ -6,6 +6,7 @@ from __future__ import annotations
 import inspect
 import re
 from collections.abc import Iterator
+from itertools import takewhile
 from typing import NamedTuple
 
 from scapy.packet import Packet
@@ -25,26 +26,27 @@ _LAYER_FIELDS = {
     "Chitchat.version": "The protocol version, 0 or 1. Nodes older than chitchat 0.12 only understand 0.",
     "Block.type": "1 for zstd-compressed data, 2 for uncompressed data, or 0 for the last block.",
     "Block.len": "The length of `data` on the wire, which is filled in for you.",
+    "ip": "The IP address that the node advertises, to which other nodes send their gossip.",
+    "port": "The UDP port at that address.",
     "status": "0 for Set, 1 for Delete (leaves a tombstone), or 2 for DeleteAfterTtl (stays readable until it's "
     "garbage-collected).",
     "digest": "A list of `NodeDigest` layers, one for each node that the sender knows.",
     "delta": "The changes that the receiver is missing, as a list of `NodeOp`, `KeyValueOp` and `SetMaxVersionOp` "
     "layers.",
-    "gossip_advertise_addr": "`ip` and `port` as one string, such as 10.0.0.1:7280 or [::1]:7280.",
+    "gossip_advertise_addr": "A shortcut for reading or setting `ip` and `port` as one string.",
     "code": 'The kind of error, such as "string-short" (see docs/reference/findings.md).',
     "reason": "A sentence saying where dissection stopped, and why.",
     "load": "The bytes that weren't dissected.",
 }
 """Layer fields that have no ``field_docs``, or that need a different text here than in Wireshark."""
 
-_COMPUTED = "Filled in for you. Only set these to build an invalid message."
+_COMPUTED = "Filled in for you."
+"""The introduction to the layers explains these fields, so the entries leave them out."""
+
 _BY_KIND = "These depend on the kind of event, and are described in the [JSON reference](json.md#timeline)."
 _LIKE_REPORT = "The same as the [keys of the JSON report](json.md#fuzz-run)."
-_SHARED_TEXTS = (_COMPUTED, _BY_KIND, _LIKE_REPORT)
+_SHARED_TEXTS = (_BY_KIND, _LIKE_REPORT)
 """Descriptions that apply to many attributes, which are listed together in one item."""
-
-_USUAL_UNIT = re.compile(r", in nanoseconds since 1970(?=,|\.$)")
-"""The page says this once for all timestamps. It stays in a description that goes on to compare units."""
 
 
 class Attribute(NamedTuple):
@@ -68,47 +70,42 @@ def methods_with_entries(name: Name) -> list[str]:
     return [each for each in name.member_names() if _is_method(name.thing, each) and not each.startswith("as_")]
 
 
-def listed(entry: list[Name]) -> Iterator[str]:
-    """Yield the list of attributes for an entry, which is one class or a family of them."""
-    first = entry[0]
-    owners = _owners(entry)
-    if not owners:
+def listed(name: Name) -> Iterator[str]:
+    """Yield the list of a class's attributes."""
+    shown = [each for each in attributes(name) if each.text != _COMPUTED]
+    if not shown:
         return
-    yield "Fields:" if issubclass(first.thing, Packet) else "Attributes:"
+    yield "Fields:" if issubclass(name.thing, Packet) else "Attributes:"
 
-    base = next((name for name in SHOWN if name.thing in first.thing.__bases__), None)
-    inherited = attributes(base) if base else []
-    if base:
-        yield item(code(*(each.name for each in inherited)), f"As in {link(heading(base), base, first)}.")
+    shared: list[Attribute] = []
+    if model := _model(name, shown):
+        shared = [each for each in attributes(model) if each in shown]
+        yield item(code(*(each.name for each in shared)), f"As in {link(heading(model), model, name)}.")
 
-    seen: set[str] = set()
-    for each in owners:
-        if each in inherited or each.text in _SHARED_TEXTS:
+    for each in shown:
+        if each in shared or each.text in _SHARED_TEXTS:
             continue
-        label = f"`{each.name}` ({_linked_type(each.type, first)})" if each.type else f"`{each.name}`"
-        if each.name in seen:
-            label += " in " + " and ".join(code(owner.name) for owner in owners[each])
-        seen.add(each.name)
+        label = f"`{each.name}` ({_linked_type(each.type, name)})" if each.type else f"`{each.name}`"
         yield item(label, each.text)
     for text in _SHARED_TEXTS:
-        if names := [each.name for each in owners if each.text == text]:
+        if names := [each.name for each in shown if each.text == text]:
             yield item(code(*names), text)
-    yield from _conversions(first)
+    yield from _conversions(name)
 
-    internal = [word for each in owners for word in TYPE_NAME.findall(each.type) if word in INTERNAL]
+    internal = [word for each in shown for word in TYPE_NAME.findall(each.type) if word in INTERNAL]
     if internal:
         yield paragraph(f"{code(*internal)} {'is' if len(internal) == 1 else 'are'} internal, and may change.")
 
 
-def _owners(entry: list[Name]) -> dict[Attribute, list[Name]]:
-    """Return the classes that have each attribute. Within a family, the same name and type mean the same thing."""
-    distinct: dict[tuple[str, str], Attribute] = {}
-    owners: dict[Attribute, list[Name]] = {}
-    for name in entry:
-        for each in attributes(name):
-            attribute = distinct.setdefault((each.name, each.type), each)
-            owners.setdefault(attribute, []).append(name)
-    return owners
+def _model(name: Name, shown: list[Attribute]) -> Name | None:
+    """Return the entry that already describes several of these attributes: a base class, or an earlier layer."""
+    if not issubclass(name.thing, Packet):
+        return next((other for other in SHOWN if other.thing in name.thing.__bases__), None)
+    for other in takewhile(lambda other: other != name, SHOWN):
+        is_layer = isinstance(other.thing, type) and issubclass(other.thing, Packet)
+        if is_layer and len(set(attributes(other)) & set(shown)) > 1:
+            return other
+    return None
 
 
 def _is_method(cls: type, name: str) -> bool:
@@ -124,8 +121,7 @@ def _attribute(cls: type, name: str) -> Attribute:
         text = _LIKE_REPORT
     elif cls is Event and not text:
         text = json_keys.timeline()[name].replace("null", "None").replace("](#", "](json.md#")
-    text = _USUAL_UNIT.sub("", " ".join(text.split()))
-    return Attribute(name, shown_type(annotation, cls), text)
+    return Attribute(name, shown_type(annotation, cls), " ".join(text.split()))
 
 
 def _layer_fields(layer: type[Packet]) -> Iterator[Attribute]:

@@ -17,15 +17,13 @@ _ARGUMENT = re.compile(r"(?:^|(?<=\.)\s+)(?=(?:`\w+`,\s)*`\w+`:\s|Raises\s)")
 
 _ERROR = re.compile(r"(?<=[Rr]aises )[A-Z]\w+|\b[A-Z]\w+Error\b")
 _CAMEL_CASE = re.compile(r"\b[A-Z][A-Za-z]*[a-z][A-Z]\w+|\bOSError\b")
-_CROSS_REFERENCE = re.compile(r"(?P<lead>\b[Ss]ee\s+|: (?:A|The)\s+)`(?P<name>\w+)`")
-"""A pointer to another entry: "see `Pace`", or the class that an argument's description starts with."""
+_CROSS_REFERENCE = re.compile(r"(?P<lead>\b[Ss]ee\s+|: (?:A|The)\s+|\b(?:[Rr]eturn|Yield|as)\s+an?\s+)`(?P<name>\w+)`")
+"""A pointer to another entry: "see `Pace`", "return a `Reach`", or the class that a description starts with."""
 
 
 def heading(name: Name) -> str:
     """Return the heading of the entry that describes a name."""
-    if name.family:
-        return name.family
-    return f"`{name.name}`, from `{name.result_of}`" if name.result_of else code(name.path)
+    return name.family or code(name.name)
 
 
 def anchor(title: str) -> str:

@@ -17,7 +17,7 @@ WITH_ENTRY = {name.name for name in SHOWN}
 INTERNAL = ("Absence", "Frame", "Isolated", "Link", "Misaddressed", "Past", "Split")
 """Types that the reference names without describing them. An entry that uses one says that it is internal."""
 
-_OF_LIBRARIES = {"Metric", "RecordBatch"}
+_OF_LIBRARIES = {"Metric", "RecordBatch", "UNSET"}
 
 _OF_PYTHON = {
     *vars(builtins),
@@ -54,7 +54,7 @@ def shown_type(annotation: str, owner: Any) -> str:
 
     text = TYPE_NAME.sub(spelled_out, annotation)
     text = re.sub(r"Literal\[.*?\]", "str", text)  # the description lists the values, or links to them
-    text = text.replace(" | UnsetType", "")  # the description says when a field is unset
+    text = text.replace("UnsetType", "msgspec.UNSET")
     text = text.replace("[str, object]", "").replace("[object]", "").replace("pa.", "pyarrow.")
     check_explained(TYPE_NAME.findall(text))
     return text

@@ -61,17 +61,13 @@ _OPERATIONS = [name for name in LAYER_NAMES if name not in _BODIES]
 
 EVERYDAY = {
     "Sniff and craft with Scapy": [
-        *(Name(name, family="Message layers") for name in ("Chitchat", *_BODIES)),
-        *(Name(name, family="Digest and delta layers") for name in ("NodeDigest", *_OPERATIONS)),
-        Name("Block"),
-        *(Name(name, family="Layers for undissected bytes") for name in ("Malformed", "NotDissected")),
+        *map(Name, ("Chitchat", *_BODIES, "NodeDigest", *_OPERATIONS, "Malformed", "NotDissected")),
         Name("ChitchatSession", "counters"),
+        Name("bind"),
         Name("findings"),
         Name("Finding", "* as_dict"),
         Name("ABSENT"),
         Name("UnbuildableError"),
-        Name("bind"),
-        Name("integration.captures.CaptureSocket"),
     ],
     "Read captures": [
         Name("read_messages"),
@@ -129,12 +125,13 @@ EVERYDAY = {
     "Fuzz a node": [
         Name("testing.node.NodeUnderTest", "address assert_survives replay_capture"),
         Name("fuzz.read_finding"),
+        Name("fuzz.CampaignFinding", "kind group title cause messages folder"),
+        Name("fuzz.CampaignProgress", "cases messages findings"),
         Name("fuzz.TargetDownError"),
         Name("fuzz.cases"),
         Name("fuzz.Case", "* name"),
         Name("fuzz.Pause", "seconds"),
         Name("fuzz.Context", "cluster_id receiver captured", is_input=True),
-        Name("ChitchatId", "*", is_input=True),
     ],
 }
 """The names of python.md."""
@@ -147,8 +144,6 @@ ADVANCED = {
         Name("fuzz.Plan", "*", is_input=True),
         Name("fuzz.Known", "of"),
         Name("fuzz.Report", "of *"),
-        Name("fuzz.CampaignProgress", "cases messages findings"),
-        Name("fuzz.CampaignFinding", "kind group title cause messages folder"),
         Name("fuzz.case"),
     ],
     "Follow a cluster message by message": [
@@ -160,6 +155,7 @@ ADVANCED = {
         Name("cluster.Settings", "*", is_input=True),
     ],
     "Cluster results": [
+        Name("ChitchatId", "*", is_input=True),
         *(Name(f"cluster.{name}State", "*") for name in ("Observer", "Replica")),
         *(
             Name(f"cluster.{name}", "*")
@@ -184,6 +180,8 @@ ADVANCED = {
         Name("capture.Counters", "*"),
         Name("capture.notes"),
         Name("capture.expand"),
+        Name("integration.captures.CaptureSocket"),
+        Name("Block"),
         Name("replay.Messages", "tally"),
         Name("replay.play"),
         Name("replay.Pace", "*", is_input=True),

@@ -53,7 +53,7 @@ _MAX_WAIT = 60.0
 
 
 class CaptureError(Exception):
-    """Raised when all or part of a capture can't be read. The one-line error message includes the file name."""
+    """Raised when all or part of a capture can't be read. The error message includes the file name."""
 
 
 class CutOff(CaptureError):

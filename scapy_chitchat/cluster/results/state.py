@@ -119,11 +119,11 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
     key_values: dict[str, KeyValueState]
     """The node's keys, by name."""
     first_seen: int
-    """When a message first mentioned the node."""
+    """When a message first mentioned the node, in nanoseconds since 1970."""
     last_seen: int
     """When it last sent a message or was mentioned in one, in nanoseconds since 1970."""
     last_spoke: int | None
-    """When it last sent a message, or None if it never did."""
+    """When it last sent a message, in nanoseconds since 1970, or None if it never did."""
     heartbeat_rate: float | None
     """How much its heartbeat increases per second, counting both gossip rounds and the messages it reads. It is None if
     the node sent fewer than two digests."""
@@ -139,14 +139,14 @@ class ClusterState(Result, frozen=True, gc=False):
     cluster_id: str | None
     """The cluster's name, or None if it is unknown."""
     time: int
-    """The moment that this state describes."""
+    """The moment that this state describes, in nanoseconds since 1970."""
     decimals: int
     """The number of decimal places in the capture's timestamps."""
     messages: int
     """The number of messages from which the state was inferred."""
     predicted: float | None
-    """The fraction of the digest entries that the reconstruction predicted correctly, which tells you how far to trust
-    it. It is None if there were none to predict."""
+    """How far you can trust this state, measured as the fraction of captured digest entries that were predicted
+    correctly. It is None if there were none to predict."""
     nodes: list[NodeState]
     """Each generation of each node, with the latest values seen in any message."""
     observers: list[ObserverState]

@@ -65,11 +65,11 @@ Section = Literal["", "crate", "known", "allowed"]
 
 
 class CampaignFinding(msgspec.Struct):
-    """One way in which a target fails, and the smallest known case that makes it fail."""
+    """A fuzzer finding: one way in which the node fails, and the smallest known case that triggers it."""
 
     group: str
-    """The source location of a panic, or otherwise the symptom. Failures in the same group share a finding, unless
-    their causes differ."""
+    """The source location of a panic, or otherwise the symptom. Failures with the same group and cause count as one
+    finding."""
     symptom: str
     strategy: str
     """The strategy of the batch that made the target fail. ``first_case`` is the number of that batch's first case."""
@@ -132,8 +132,8 @@ class CampaignFinding(msgspec.Struct):
 
     @property
     def cause(self) -> str:
-        """A description of what makes the node fail. Empty unless the cause was proven, meaning that the failure was
-        reproduced and a control test without the fault passed."""
+        """What makes the node fail, such as a key with a bad value. It is empty unless the fuzzer has confirmed that
+        the same case passes without that fault."""
         is_proven = self.reproduced and not self.unfinished and len(self.deviations) <= MAX_CULPRITS
         return "; and ".join(self.deviations.values()) if is_proven else ""
 
@@ -365,7 +365,7 @@ def remove_finding(finding: CampaignFinding) -> None:
 
 
 def read_finding(folder: str | Path) -> CampaignFinding:
-    """Load a finding that the fuzzer saved in ``folder``.
+    """Load the finding that the fuzzer saved in ``folder``.
 
     Raises ValueError if the folder doesn't contain a finding, or if it uses the format of a later release.
     """

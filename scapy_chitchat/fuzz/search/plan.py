@@ -58,7 +58,7 @@ class Plan:
 
 @dataclass
 class CampaignProgress:
-    """What a campaign has sent and found so far."""
+    """What a fuzzing run has sent and found so far."""
 
     cases: int = 0
     """The number of cases that were sent."""

@@ -119,12 +119,12 @@ def case(strategy: str, seed: int, number: int, context: Context) -> Case:
 
 
 def cases(seed: int, strategies: Sequence[str] = (), context: Context = ANY_NODE, first: int = 0) -> Iterator[Case]:
-    """Yield an endless stream of test cases. The same ``seed``
-    gives the same cases.
+    """Yield an endless stream of test cases, for you to filter or send yourself. The same ``seed`` gives the same
+    cases.
 
-    ``strategies``: strategy names, as printed by ``fuzz list``. By default, all are used except ``new-versions``, and
-    ``keys`` is only used if the context has ``captured`` messages. ``context``: a ``Context`` that describes the node
-    under test. ``first``: the number of cases to skip.
+    ``strategies``: the strategies to use. The default is all except ``new-versions``, though ``keys`` is only used if
+    the context has ``captured`` messages. ``context``: a ``Context`` that describes the node under test, such as the
+    ``context`` property of a NodeUnderTest. ``first``: the number of cases to skip.
     """
     left_out = (NEW_VERSIONS,) if context.captured else (NEW_VERSIONS, KEYS)
     usable = [name for name in STRATEGIES if name not in left_out]
