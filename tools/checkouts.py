@@ -26,6 +26,8 @@ def checkout(commit: str | None) -> Path:
         index = Path(scratch, "index")  # so that the repository's own index stays as it is
         if commit is None:
             _git(index, "add", *PRODUCT)
+        elif not _exists(commit):
+            sys.exit(f"There is no tag or commit named {commit} in this clone. You may need to run git fetch --tags.")
         else:
             for name in PRODUCT:
                 _git(index, "read-tree", f"--prefix={name}/", f"{commit}:{name}")
@@ -34,6 +36,11 @@ def checkout(commit: str | None) -> Path:
             _git(index, "checkout-index", "--all", f"--prefix={scratch}/copy/")
             shutil.move(Path(scratch, "copy"), folder)
     return folder
+
+
+def _exists(commit: str) -> bool:
+    command = ["git", "rev-parse", "--quiet", "--verify", f"{commit}^{{commit}}"]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, check=False).returncode == 0
 
 
 def _git(index: Path, *words: str) -> str:

@@ -5,7 +5,8 @@
     python -m tools.compare 88de814e pcaps tests/diagnosis --only diagnose --only tshark
 
 It compares output, exit code and written files. Results are cached, so a second run repeats only the side that has
-changed. After an upgrade of a library or of tshark, delete ~/.cache/scapy-chitchat. The exit code is 1 if any differ.
+changed. After an upgrade of a library or of tshark, delete ~/.cache/scapy-chitchat.
+The exit code is 1 if there are any differences.
 """
 
 from __future__ import annotations
@@ -163,9 +164,9 @@ def compare(old: Path, new: Path, all_runs: Sequence[Run], *, lines: int, jobs: 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("commit")
-    parser.add_argument("folders", type=Path, nargs="*", default=[PCAPS], help="folders or captures; else pcaps")
-    parser.add_argument("--only", action="append", help="only the commands that begin so; can be repeated")
+    parser.add_argument("commit", help="the tag or commit to compare with")
+    parser.add_argument("folders", type=Path, nargs="*", default=[PCAPS], help="folders or captures (default: pcaps)")
+    parser.add_argument("--only", action="append", help="only run commands that start like this; can be repeated")
     parser.add_argument("--lines", type=int, default=3, help="how many lines of each side a difference shows")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of processes")
     options = parser.parse_intermixed_args()
