@@ -118,7 +118,7 @@ def main() -> int:
         small, large = Path(folder) / "small.pcap", Path(folder) / "large.pcap"
         clusters = [SyntheticCluster(SMALL, number) for number in range(options.nodes // SMALL)]
         write_synthetic_capture(small, interleaved_rounds(clusters, 20))
-        write_synthetic_capture(large, SyntheticCluster(options.nodes).rounds(12))
+        write_synthetic_capture(large, SyntheticCluster(options.nodes).settled_rounds(12))
         story = STORY_PCAP
         named = [
             (f"{len(clusters)} clusters of {SMALL}", small, 1),

@@ -22,7 +22,7 @@ from scapy_chitchat.export.distributed.capture_parts import Captures
 from scapy_chitchat.export.distributed.tasks import Work, export_events, export_messages, place_before, walk
 from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
-from tests.support.synthetic_cluster import FANOUT, SyntheticCluster, write_synthetic_capture
+from tests.support.synthetic_cluster import FANOUT, SETTLING_ROUNDS, SyntheticCluster, write_synthetic_capture
 
 DAY = 24 * 3600
 """Rounds of gossip, one a second."""
@@ -58,7 +58,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         gossip, files = SyntheticCluster(wish.nodes), [Path(folder) / "0.pcap", Path(folder) / "1.pcap"]
         half = wish.rounds // 2
-        counts = [write_synthetic_capture(path, gossip.rounds(half, half * turn)) for turn, path in enumerate(files)]
+        parts = gossip.settled_rounds(half), gossip.rounds(half, SETTLING_ROUNDS + half)
+        counts = [write_synthetic_capture(path, packets) for path, packets in zip(files, parts, strict=True)]
         captures = Captures(tuple(map(str, files)), (), stream_limit=STREAM_LIMIT)
         work = Work(captures, f"{folder}/tables", "parquet", tuple(TABLES), Settings())
         costs(work, 0)

@@ -20,6 +20,8 @@ from tests.support.capture_files import RAW_IPV4, pcap_header, pcap_record_at, u
 FANOUT = 3
 """The number of peers that a node gossips with in each round."""
 KEYS = 10
+SETTLING_ROUNDS = KEYS + 5
+"""How many rounds it takes for every node to write its keys, and for those to reach all the others."""
 INTERVAL = 1_000_000
 """The gossip interval in microseconds."""
 STEP = 200
@@ -68,6 +70,12 @@ class SyntheticCluster:
                 yield from self._round(
                     index, round_number, START_MICROSECONDS + round_number * INTERVAL + index * stagger
                 )
+
+    def settled_rounds(self, count: int) -> Iterator[Packet]:
+        """Like ``rounds``, but leave out the cluster's start, in which every node writes a key in every round."""
+        for _ in self.rounds(SETTLING_ROUNDS):
+            pass
+        yield from self.rounds(count, SETTLING_ROUNDS)
 
     def restart(self, place: int) -> None:
         """Restart the node at this index without its keys. All other nodes learn of it at once."""
