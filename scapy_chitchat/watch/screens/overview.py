@@ -56,7 +56,8 @@ class Overview(TableScreen):
         entries = [entry for entry in app.snapshot.events if entry.events[0].cluster_id == cluster.state.cluster_id]
         wants_all = self._shows_all_events or table.filter or table.search
         is_in_trouble = cluster.verdict.level in (Level.PROBLEM, Level.WARNING)
-        shown = entries if wants_all else _without_older_routine(entries, room, 0 if is_in_trouble else room // 3)
+        routine_rows = room // 8 if is_in_trouble else room // 3  # In an incident, the other events need the space.
+        shown = entries if wants_all else _without_older_routine(entries, room, routine_rows)
         hidden = len(entries) - len(shown)
         event_rows = self._event_rows.rows(shown, cluster, app.clock, self.size.width, self.names)
         table.show(event_rows, f"Events ({len(shown):,})", f"{hidden:,} routine hidden" if hidden else "")
