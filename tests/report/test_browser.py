@@ -93,7 +93,7 @@ def test_time_charts_line_up_and_zoom_together(browser, story_report):
 @pytest.mark.parametrize("width", [1280, 390])
 def test_members_chart_names_each_fault_in_words(browser, story_report, width):
     with open_page(browser, story_report, width) as tab:
-        labels = " ".join(tab.page.locator("section:not([hidden]) [data-chart=members] .textpoint").all_text_contents())
+        labels = " ".join(tab.page.locator("section:not([hidden]) [data-chart=members] svg text").all_text_contents())
     assert [fault for fault in ("stalled", "side A", "side B", "oversized value") if fault not in labels] == [], labels
 
 

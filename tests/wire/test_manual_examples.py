@@ -55,7 +55,7 @@ def run_against_node(tmp_path):
 def test_manual_scripts_give_a_real_node_a_key_and_then_make_it_panic(scripts, run_against_node, tmp_path):
     result = run_against_node("".join(scripts))
     assert ACK_SUMMARY in result.stdout, result.stderr
-    assert "made-up {'colour': 'blue'}\n" in result.stdout
+    assert "made-up {'color': 'blue'}\n" in result.stdout
     assert len(list(read_messages(tmp_path / "sent.pcap"))) == 20
     assert re.search("AssertionError: no answer to .*(non-ascii-key|lowered-max-version)", result.stderr)
 

@@ -64,7 +64,10 @@ class MemberHistory(NamedTuple):
     """Consecutive spans, from its first appearance on. The last one has no end."""
     restarts: Sequence[Restart]
     """The restarts during the capture, oldest first."""
-    generations: Sequence[Lifetime] = ()
+    generations: Mapping[tuple[int, str], Lifetime] = {}
+    """By generation_id and address."""
+    last_heard: Lifetime | None = None
+    """The generation with the latest sign of life, if any of them has shown one."""
 
     def status(self, time: int | None = None) -> Status:
         """Return the member's status at a time, or by default its latest one."""
@@ -94,14 +97,12 @@ class Members(NamedTuple):
             return _EARLIER_RUN
         status = self.status_of(node.node_id, time)
         member = self.by_name.get(node.node_id)
-        generations = member.generations if member else ()
-        own = next((generation for generation in generations if _is_generation(generation, node)), None)
-        has_company = any(generation is not own and _is_running(generation, time) for generation in generations)
-        if own is None or not has_company:
+        own = member.generations.get((node.generation_id, node.gossip_advertise_addr)) if member else None
+        if member is None or own is None:
             return status
-        if not _is_running(own, time):
+        if member.last_heard and _is_running(member.last_heard, time) and not _is_running(own, time):
             return _SUPERSEDED
-        if status.condition is Condition.STOPPING and not own.announced:
+        if status.condition is Condition.STOPPING and len(member.generations) > 1 and not own.announced:
             return STARTING  # It is the predecessor that is shutting down.
         return status
 
@@ -115,10 +116,6 @@ def _is_running(generation: Lifetime, time: int | None) -> bool:
     if time is None:
         return not generation.is_gone
     return generation.first <= time and not (generation.is_gone and generation.last <= time)
-
-
-def _is_generation(generation: Lifetime, node: NodeState) -> bool:
-    return (generation.generation_id, generation.address) == (node.generation_id, node.gossip_advertise_addr)
 
 
 def members_by_cluster(assessment: Assessment, feed: EngineFeed) -> dict[str, Members]:
@@ -144,7 +141,12 @@ def _members(cluster: ClusterAssessment, is_readable: bool) -> Members:
         if all(generation.is_gone for generation in generations[node_id]):
             spans = _with_retirement(spans, generations[node_id], outages[node_id], faults)
         restarts = sorted(_restarts(outages[node_id], faults, reach.began))
-        by_name[node_id] = MemberHistory(node_id, flatten(spans), restarts, generations[node_id])
+        by_identity = {
+            (generation.generation_id, generation.address): generation for generation in generations[node_id]
+        }
+        heard = [generation for generation in generations[node_id] if generation.lived]
+        last_heard = max(heard, key=attrgetter("last"), default=None)
+        by_name[node_id] = MemberHistory(node_id, flatten(spans), restarts, by_identity, last_heard)
     return Members(by_name)
 
 

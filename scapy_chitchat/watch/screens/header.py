@@ -71,7 +71,7 @@ def _member_counts(members: Members, room: int) -> Text:
 
 def _group_of(status: Status) -> str:
     if status.is_majority:
-        return "in the majority"
+        return "in the majority" if status.condition is Condition.CUT_OFF else status.label
     if status.condition is Condition.HEALTHY:
         return status.label  # which is only "live" if the member's readiness is unknown
     return str(status.condition.value)

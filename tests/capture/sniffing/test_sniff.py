@@ -276,7 +276,7 @@ def test_signal_stops_sniff_after_showing_and_saving_the_backlog(receiver, stop_
     assert saved_messages(saved) == [SYN, LARGE_ACK] * 100
     assert output.read_text("utf-8").splitlines() == [message.as_json().decode() for message in read_messages(saved)]
     assert "Node pairs" in stderr
-    assert re.search(r"lost: frames dropped by the kernel +0 ", stderr)
+    assert re.search(r"lost: frames dropped by the kernel +0\n", stderr)
 
 
 @pytest.mark.long

@@ -11,6 +11,8 @@ import pytest
 from rich.cells import cell_len
 
 from scapy_chitchat import Cluster, read_messages
+from scapy_chitchat.analysis.conditions import members_by_cluster
+from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.commands.probe import _print_tables
@@ -19,6 +21,7 @@ from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowe
 from scapy_chitchat.cli.common import console
 from scapy_chitchat.cli.printing.tables import WIDEST, print_table
 from scapy_chitchat.cli.printing.terminal_width import PAGER, PIPE, Fit, wrapped
+from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node.members import KeyValue, Membership
 from scapy_chitchat.node.probe import Answer
@@ -119,13 +122,16 @@ def test_wrapped_does_not_count_colour_codes():
 def state_output():
     """A function that returns what ``state`` prints for QUICKWIT, which is only analyzed once."""
     cluster = Cluster()
-    for message in read_messages(QUICKWIT):
-        cluster.feed(message)
+    diagnosis = Diagnosis(cluster)
+    feed = EngineFeed(cluster, diagnosis)
+    feed.take_all(read_messages(QUICKWIT))
     (state,) = cluster.at()
+    (members,) = members_by_cluster(diagnosis.assess(), feed).values()
 
     def state_output(options, columns):
         def show():
-            StateTables(narrowed(state, options), state, None, options, Clock("start", state.time)).print_cluster()
+            clock = Clock("start", state.time)
+            StateTables(narrowed(state, options), state, None, options, clock, members).print_cluster()
 
         return printed_by(show, columns)
 

@@ -62,6 +62,8 @@ class ChartJudge:
             return exits_soon or self._is_during(["hang"], time, LAG, machine)
         if label in ("lost contact", "not heard"):
             return self._is_during([*_CUTS, *STOP_FAULTS, "pause"], time, MARGIN)
+        if label == "peers flapping":  # the lull after a split, for as long as it may happen again
+            return self._is_during(_CUTS, time, QUIET)
         if look in ("cut-off", "majority") or look.startswith("side"):
             return self._is_during(_CUTS, time, MARGIN)
         if look in ("degraded", "harmless"):
