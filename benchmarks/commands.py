@@ -19,19 +19,19 @@ from tests.support import ROOT
 from tests.support.synthetic_cluster import SyntheticCluster, write_synthetic_capture
 from tools.cpu_time import cost
 
-RUNS = 3
+RUNS = 2
 TABLES_WITHOUT_EVENTS = "messages,digest_entries,operations,findings"
 
 
 class Scenario(NamedTuple):
-    """A cluster's size, and the lengths of its two captures in seconds."""
+    """A cluster's size, and the lengths of its two captures in seconds. ``diagnose`` needs over ten for a verdict."""
 
     nodes: int
     short: int
     long: int
 
 
-SCENARIOS = (Scenario(nodes=10, short=60, long=960), Scenario(nodes=300, short=8, long=20))
+SCENARIOS = (Scenario(nodes=10, short=60, long=960), Scenario(nodes=300, short=12, long=20))
 
 
 def commands(output: Path) -> dict[str, list[str]]:
