@@ -7,6 +7,7 @@ skipped test counts as a failure.
 
 from __future__ import annotations
 
+import gc
 import gzip
 import json
 import os
@@ -147,6 +148,8 @@ def pytest_configure() -> None:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     for name in _FORCE_COLOURS:
         os.environ.pop(name, None)
+    # With thousands of tests in memory, the default threshold spends a sixth of the time on garbage collection.
+    gc.set_threshold(50_000)
     # Tests stop commands with these signals, but a shell's background jobs ignore SIGINT, and nohup ignores SIGHUP.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     if hasattr(signal, "SIGHUP"):

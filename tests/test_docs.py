@@ -133,6 +133,7 @@ def test_the_pages_that_teach_python_have_examples():
     assert {"README.md", "scapy.md", "python.md"} <= {page.name for page in PAGES_WITH_PYTHON}
 
 
+@pytest.mark.long
 @for_each_page(PAGES_WITH_PYTHON)
 def test_python_examples_print_what_the_page_shows(page, tmp_path, monkeypatch):
     shutil.copytree(PCAPS, tmp_path / "pcaps")

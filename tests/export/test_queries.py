@@ -46,6 +46,7 @@ def comparable_rows(table):
     return table.to_pylist()
 
 
+@pytest.mark.long
 def test_every_query_exists_in_both_sql_and_polars(polars_queries):
     assert {path.stem for path in QUERIES.glob("*.sql")} == polars_queries.keys() == EXPECTED_ROW_COUNTS.keys()
 

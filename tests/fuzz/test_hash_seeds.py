@@ -13,6 +13,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 
+import pytest
+
 from scapy_chitchat.fuzz import Pause, cases
 from scapy_chitchat.fuzz.failures import catalogue
 from scapy_chitchat.fuzz.findings.finding import write_finding
@@ -29,6 +31,7 @@ def output_with_hash_seed(seed):
     return subprocess.check_output([sys.executable, "-m", __name__], cwd=ROOT, env=environment, text=True)
 
 
+@pytest.mark.long
 def test_cases_and_findings_do_not_depend_on_pythonhashseed():
     first, second = output_with_hash_seed("1"), output_with_hash_seed("2")
     assert "late_keys" in first

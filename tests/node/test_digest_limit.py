@@ -22,6 +22,7 @@ LIMITS = [
 """What a node is asked to do, and what happens if its own digest has so many bytes."""
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("peer", "private_network")  # a panic is detected by sending to the node's closed port
 @pytest.mark.parametrize(
     ("question", "expected"),

@@ -56,6 +56,7 @@ def frozen_after(tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.long
 def test_freeze_adds_a_new_option_and_keeps_the_released_ones(frozen_after):
     current = {"command read -a": "flag", "command read -b": "flag"}
     assert frozen_after({"command read -a": "flag"}, current) == (0, current)
@@ -88,6 +89,7 @@ def test_surface_lists_the_types_of_results(current):
     assert current["python scapy_chitchat.probe ->"] == "Answer"
 
 
+@pytest.mark.long
 def test_undeclared_new_method_is_not_promised(monkeypatch):
     monkeypatch.setattr(scapy_chitchat.Cluster, "new_helper", lambda self: None, raising=False)
     names = dict(python_names(["scapy_chitchat.Cluster"]))

@@ -73,6 +73,7 @@ def test_command_without_an_address(chitchat_node):
 """
 
 
+@pytest.mark.long
 @spawns_fake_node
 def test_marker_overrides_the_ini_file_and_a_bad_command_is_a_short_error(project):
     (project / "test_it.py").write_text(TESTS_WITH_MARKERS)

@@ -89,6 +89,7 @@ def test_ctrl_c_restores_the_terminal_and_exits_0(watch, keys_before):
     assert modes_left_on(watch.output) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("signal_name", ["SIGTERM", "SIGHUP"])
 def test_watch_restores_the_terminal_when_a_signal_stops_it(watch, signal_name):
     watch.process.send_signal(signal.Signals[signal_name])
@@ -97,6 +98,7 @@ def test_watch_restores_the_terminal_when_a_signal_stops_it(watch, signal_name):
     assert modes_left_on(watch.output) == []
 
 
+@pytest.mark.long
 def test_watch_exits_when_its_terminal_is_closed(watch):
     watch.close_terminal()
     assert watch.process.wait(TIMEOUT) is not None

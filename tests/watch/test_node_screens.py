@@ -3,6 +3,8 @@
 
 import re
 
+import pytest
+
 from scapy_chitchat.watch.backend import model
 from scapy_chitchat.watch.screens.node import OneNode, PeerMessages, PeerScreen
 from scapy_chitchat.watch.screens.overview import Overview
@@ -59,6 +61,7 @@ async def test_peer_screen_shows_an_arrow_for_each_message_between_two_nodes():
         assert table_widget(pilot, "messages").cursor == len(expected) - 1, "the cursor follows the latest message"
 
 
+@pytest.mark.long
 @async_test
 async def test_peer_screen_says_when_it_only_counts_recent_messages(monkeypatch):
     monkeypatch.setattr(model, "RECENT_MESSAGES", 50)

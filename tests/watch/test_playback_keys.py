@@ -105,6 +105,7 @@ async def test_status_message_goes_away(monkeypatch):
         await wait_in_app(pilot, lambda: "a message" not in screen_text(pilot) and "paused" in screen_text(pilot))
 
 
+@pytest.mark.long
 @async_test
 async def test_t_rejects_what_is_not_a_time():
     async with paused_watch(THREE_NODES_PCAP, at_second=1) as pilot:
@@ -125,6 +126,7 @@ async def test_title_withdraws_the_verdict_while_the_tables_are_out_of_date():
         assert app.clock.text(app.cluster.state.time) in title
 
 
+@pytest.mark.long
 @async_test
 async def test_space_pauses_while_the_help_is_open():
     async with running_watch(THREE_NODES_PCAP) as pilot:

@@ -115,6 +115,7 @@ async def test_c_cycles_through_the_clusters():
         assert column(pilot, "members", "node") == ["node-0", "node-1"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("key", "expected_screen"), [pytest.param("p", Problems, id="problems"), pytest.param("l", Overview, id="peers")]
 )

@@ -75,6 +75,7 @@ async def test_f_filters_the_members_as_the_user_types_and_escape_clears_the_fil
         assert len(column(pilot, "members", "node")) == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key", ["escape", "tab"])
 @async_test
 async def test_leaving_the_prompt_restores_the_previous_filter(key):

@@ -46,6 +46,7 @@ def test_crash_hidden_by_a_spawned_supervisor_is_confirmed_as_a_restart(tmp_path
     assert finding.confirmed, finding.repetitions
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", ["", "--generation 5"], ids=["new generation", "same generation"])
 def test_crash_under_an_external_supervisor_is_reported_as_a_restart(tmp_path, monkeypatch, options):
     monkeypatch.setattr(narrowing, "FIRM_TRIES", 1)  # each try takes most of a second
