@@ -127,9 +127,9 @@ class NodeUnderTest:
         one. If your case keeps fake members alive by sending their heartbeats, it can fail the test but isn't saved as
         a finding.
 
-        A finding is tested on a freshly started node. You get a TargetDownError if the node passes but that doesn't
-        prove that the bug is fixed. For example, the fuzzer may have stopped before confirming that the case triggers
-        the bug on its own. To confirm it, run the test once against the unfixed build.
+        A finding is tested on a freshly started node. If surviving it wouldn't prove that the bug is fixed, you get a
+        TargetDownError instead of a pass. That can happen if the fuzzer stopped before confirming that the case
+        triggers the bug. To confirm it, run the test once against the unfixed build.
 
         Raises TypeError or ValueError for an invalid argument. You also get a ValueError if no cases could be sent, or
         if you set ``state`` and the node's cluster ID is unknown.
