@@ -12,7 +12,7 @@ from typing import Any
 
 import typer
 
-_CHECKED_VERSIONS = ("0.29.", "0.30.")
+_CHECKED_VERSIONS = ("0.29.", "0.30.", "0.31.")
 """In these, ``process_value`` in typer/core.py calls ``get_runtime_param().coerce(value, param=..., ctx=...)``."""
 
 
