@@ -37,9 +37,9 @@ def functions():
     for name in CLASSES:
         if python_signatures.has_own_init(name.thing):
             yield name.name, name.thing.__init__, f"{name.thing.__doc__} {name.thing.__init__.__doc__}"
-        for each in python_attributes.methods_with_entries(name):
-            method = getattr(name.thing, each)
-            yield f"{name.name}.{each}", method, method.__doc__
+        for method_name in python_attributes.methods_with_entries(name):
+            method = getattr(name.thing, method_name)
+            yield f"{name.name}.{method_name}", method, method.__doc__
 
 
 def test_each_entry_is_headed_by_its_name_and_says_where_it_comes_from():

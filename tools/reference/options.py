@@ -95,7 +95,11 @@ def _options(name: str, everything: dict[str, Any], groups: dict[str, tuple[Row,
 
 def _without_repeats(rows: list[Row], model_name: str, model: Any) -> list[Row]:
     """Return a command's rows, with the options that another command already describes in one last row."""
-    described = [_row(each) for each in model.params if each.param_type_name == "option" and not each.required]
+    described = [
+        _row(parameter)
+        for parameter in model.params
+        if parameter.param_type_name == "option" and not parameter.required
+    ]
     repeated = [row for row in rows if row in described]
     if len(repeated) < _MIN_REPEATED:
         return rows

@@ -62,37 +62,43 @@ def attributes(name: Name) -> list[Attribute]:
     cls = name.thing
     if issubclass(cls, Packet):
         return list(_layer_fields(cls))
-    return [_attribute(cls, each) for each in name.member_names() if not _is_method(cls, each)]
+    return [_attribute(cls, member_name) for member_name in name.member_names() if not _is_method(cls, member_name)]
 
 
 def methods_with_entries(name: Name) -> list[str]:
     """Return the methods of a class that have their own headings. Conversions are listed with the attributes."""
-    return [each for each in name.member_names() if _is_method(name.thing, each) and not each.startswith("as_")]
+    return [
+        member_name
+        for member_name in name.member_names()
+        if _is_method(name.thing, member_name) and not member_name.startswith("as_")
+    ]
 
 
 def listed(name: Name) -> Iterator[str]:
     """Yield the list of a class's attributes."""
-    shown = [each for each in attributes(name) if each.text != _COMPUTED]
+    shown = [attribute for attribute in attributes(name) if attribute.text != _COMPUTED]
     if not shown:
         return
     yield "Fields:" if issubclass(name.thing, Packet) else "Attributes:"
 
     shared: list[Attribute] = []
     if model := _model(name, shown):
-        shared = [each for each in attributes(model) if each in shown]
-        yield item(code(*(each.name for each in shared)), f"As in {link(heading(model), model, name)}.")
+        shared = [attribute for attribute in attributes(model) if attribute in shown]
+        yield item(code(*(attribute.name for attribute in shared)), f"As in {link(heading(model), model, name)}.")
 
-    for each in shown:
-        if each in shared or each.text in _SHARED_TEXTS:
+    for attribute in shown:
+        if attribute in shared or attribute.text in _SHARED_TEXTS:
             continue
-        label = f"`{each.name}` ({_linked_type(each.type, name)})" if each.type else f"`{each.name}`"
-        yield item(label, each.text)
+        label = (
+            f"`{attribute.name}` ({_linked_type(attribute.type, name)})" if attribute.type else f"`{attribute.name}`"
+        )
+        yield item(label, attribute.text)
     for text in _SHARED_TEXTS:
-        if names := [each.name for each in shown if each.text == text]:
+        if names := [attribute.name for attribute in shown if attribute.text == text]:
             yield item(code(*names), text)
     yield from _conversions(name)
 
-    internal = [word for each in shown for word in TYPE_NAME.findall(each.type) if word in INTERNAL]
+    internal = [word for attribute in shown for word in TYPE_NAME.findall(attribute.type) if word in INTERNAL]
     if internal:
         yield paragraph(f"{code(*internal)} {'is' if len(internal) == 1 else 'are'} internal, and may change.")
 
@@ -125,9 +131,9 @@ def _attribute(cls: type, name: str) -> Attribute:
 
 
 def _layer_fields(layer: type[Packet]) -> Iterator[Attribute]:
-    computed = [each.name for each in layer.fields_desc if each.default is None or isinstance(each, TagField)]
+    computed = [field.name for field in layer.fields_desc if field.default is None or isinstance(field, TagField)]
     texts = getattr(layer, "field_docs", {}) | dict.fromkeys(computed, _COMPUTED) | _LAYER_FIELDS
-    names = [each.name for each in layer.fields_desc]
+    names = [field.name for field in layer.fields_desc]
     if issubclass(layer, AboutNode):
         names.insert(names.index("port") + 1, "gossip_advertise_addr")
     for name in names:
@@ -143,6 +149,6 @@ def _linked_type(shown: str, source: Name) -> str:
 
 
 def _conversions(name: Name) -> Iterator[str]:
-    for each in name.member_names():
-        if each.startswith("as_"):
-            yield item(f"`{each}()`", re.sub(r"^Return\b", "Returns", member(name.thing, each).text))
+    for member_name in name.member_names():
+        if member_name.startswith("as_"):
+            yield item(f"`{member_name}()`", re.sub(r"^Return\b", "Returns", member(name.thing, member_name).text))

@@ -28,7 +28,7 @@ _MEBIBYTE = 2**20
 def block(*signatures: str) -> str:
     """Return signatures as a block of code, in which lines are only broken after commas."""
     unbreakable = (re.sub("(?<!,) ", "\0", signature).replace("'", '"') for signature in signatures)
-    lines = "\n".join(fill(each, 100, subsequent_indent="    ", break_on_hyphens=False) for each in unbreakable)
+    lines = "\n".join(fill(text, 100, subsequent_indent="    ", break_on_hyphens=False) for text in unbreakable)
     return f"```python\n{lines}\n```".replace("\0", " ")
 
 
@@ -60,12 +60,12 @@ def of_function(title: str, function: Any) -> str:
     """Return the signature of a function. A required parameter shows its type if that has an entry."""
     (definition,) = ast.parse(dedent(inspect.getsource(function))).body
     arguments = definition.args
-    arguments.args = [each for each in arguments.args if each.arg not in ("self", "cls")]
+    arguments.args = [argument for argument in arguments.args if argument.arg not in ("self", "cls")]
     required = arguments.args[: len(arguments.args) - len(arguments.defaults)]
-    for each in filter(None, (*arguments.args, *arguments.kwonlyargs, arguments.vararg, arguments.kwarg)):
-        annotation = ast.unparse(each.annotation)
-        is_shown = each in required and has_entry(annotation)
-        each.annotation = ast.Name(shown_type(annotation, function)) if is_shown else None
+    for argument in filter(None, (*arguments.args, *arguments.kwonlyargs, arguments.vararg, arguments.kwarg)):
+        annotation = ast.unparse(argument.annotation)
+        is_shown = argument in required and has_entry(annotation)
+        argument.annotation = ast.Name(shown_type(annotation, function)) if is_shown else None
     for defaults in (arguments.defaults, arguments.kw_defaults):
         for place, default in enumerate(defaults):
             if default and re.search(r"\b[A-Z_]{2,}\b", source := ast.unparse(default)):  # a private constant
@@ -83,14 +83,14 @@ def _fields(of: type, promised: list[str]) -> Iterator[str]:
         fields = msgspec.structs.fields(of)
     elif dataclasses.is_dataclass(of):
         fields = dataclasses.fields(of)
-    made = {each.name: each.default_factory() for each in fields if callable(each.default_factory)}
-    parameters = [each for each in inspect.signature(of).parameters.values() if each.name in promised]
-    for kind, group in groupby(parameters, lambda each: each.kind):
+    made = {field.name: field.default_factory() for field in fields if callable(field.default_factory)}
+    parameters = [parameter for parameter in inspect.signature(of).parameters.values() if parameter.name in promised]
+    for kind, group in groupby(parameters, lambda parameter: parameter.kind):
         if kind is inspect.Parameter.KEYWORD_ONLY:
             yield "*"
-        for each in group:
-            default = made.get(each.name, each.default)
-            yield each.name if default is each.empty else f"{each.name}={_value(default)}"
+        for parameter in group:
+            default = made.get(parameter.name, parameter.default)
+            yield parameter.name if default is parameter.empty else f"{parameter.name}={_value(default)}"
 
 
 def _value(default: object) -> str:
