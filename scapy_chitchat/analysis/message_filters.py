@@ -10,7 +10,7 @@ from typing import NamedTuple
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.capture.address_filter import End
-from scapy_chitchat.capture.address_owners import AddressOwners, Names
+from scapy_chitchat.capture.address_owners import AddressOwners, Names, Owner
 from scapy_chitchat.capture.owner_clues import clues_in
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
@@ -73,9 +73,9 @@ class Selection:
         self.filters = filters_of(criteria)
         self.cluster_id: str | None = None
         """The cluster of the message that ``keeps`` is testing; only known with ``--cluster``."""
-        self.sender_name: str | None = None
+        self.sender_name: Owner = None
         """The node that sent that message; only known with ``--from`` or ``--to``."""
-        self.receiver_name: str | None = None
+        self.receiver_name: Owner = None
         """The node that it was sent to; only known with ``--from`` or ``--to``."""
         self._values: JsonObject | None = None
 
@@ -135,11 +135,11 @@ def _node_ids(_: Selection, captured: CapturedMessage) -> Iterator[str]:
     yield from (op.node_id for op in delta_of(captured.message) if isinstance(op, NodeOp))
 
 
-def _name_or_address(asked: End, name: str | None, address: str) -> list[str]:
+def _name_or_address(asked: End, name: Owner, address: str) -> list[str]:
     """Return one end of a message in the form that the user asked for: its node_id if it is known, or its address."""
     if not asked.is_by_name:
         return [address]
-    return [] if name is None else [name]
+    return [name] if isinstance(name, str) else []
 
 
 def _key_values(captured: CapturedMessage, node: Patterns = "") -> Iterator[KeyValueOp]:

@@ -6,6 +6,7 @@ from __future__ import annotations
 import re
 from functools import lru_cache, partial
 
+from scapy_chitchat.capture.address_owners import Owner
 from scapy_chitchat.net.addresses import as_in_packets, join_address
 from scapy_chitchat.util.text import Patterns, as_patterns, matches
 
@@ -21,11 +22,13 @@ class End:
         self.means = lru_cache(maxsize=4096)(partial(matches, (*self.patterns, *map(as_in_packets, self.patterns))))
         """Returns True if a node_id or an address matches the pattern. The results are cached."""
 
-    def is_at(self, ip: str, port: int, owner: str | None) -> bool:
+    def is_at(self, ip: str, port: int, owner: Owner) -> bool:
         """Return True if one end of a message is the sender or receiver that the user named.
 
-        ``owner``: the node that had the address at the time, according to address_owners.py, or None if it is unknown.
+        ``owner``: the node that had the address at the time. If there are several candidates, any of them matches.
         """
+        if isinstance(owner, frozenset):
+            return any(self.is_at(ip, port, candidate) for candidate in owner)
         return not self.patterns or self.means(owner) or self.means(ip) or self.means(join_address(ip, port))
 
 

@@ -9,14 +9,14 @@ long after it has exited, so an address that has been reused appears with severa
    entry at the packet's source address whose heartbeat has increased.
 2. Until an address sends a digest, we go by what other nodes say. It belongs to the generation whose heartbeat last
    increased, or else to the one that started last, if the generation IDs show that.
-3. An address loses its owner if it does something that the owner wouldn't: it sends a digest without the owner, or
-   rejects a Syn from the owner's cluster.
+3. An address loses its owner if it sends a complete digest without the owner. A truncated digest doesn't show that,
+   and neither does a BadCluster, because the owner may have restarted with the wrong cluster ID.
 
 For example, 10.0.0.2:7280 sends a digest that lists both bob and dave at that address. In its previous digest their
 heartbeats were 90 and 4, and now they are 90 and 5. So dave is the sender, and bob used to have the address.
 
-If the evidence fits two nodes equally well, the address has no owner until a later message settles it. We never look
-ahead, so a file gives the same result as a live capture. The Wireshark dissector has similar rules
+If the evidence fits several nodes, we name them all until a later message settles it, so that filters lose nothing.
+We never look ahead, so a file gives the same result as a live capture. The Wireshark dissector has similar rules
 (wireshark/lua/names.lua), and also identifies senders behind NAT, which we don't.
 """
 
@@ -31,15 +31,18 @@ from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import MessageType
 
-Names: TypeAlias = tuple[str | None, str | None]
-"""The node IDs of a message's sender and receiver. Each is None if it is unknown."""
+Owner: TypeAlias = str | frozenset[str] | None
+"""The node ID at one end of a message. It is a set if there are several candidates, and None if there are none."""
+
+Names: TypeAlias = tuple[Owner, Owner]
+"""A message's sender and receiver."""
 
 MAX_REMEMBERED = 200_000
 """Limits memory use. A table with more generations, digest entries or handshakes than this is emptied and rebuilt."""
 
 _SECOND = 10**9
-_MAX_ROUND = 2 * _SECOND
-"""How long a node may take to send the Syns of one round, which are its only digests with the same heartbeat."""
+_MAX_CANDIDATES = 64
+"""Limits the work per message. A fuzzer's capture can have thousands of generations at one address."""
 _LONGEST_TURN = 30
 """A node that sends this many digests in a row, which takes several rounds, no longer shares its address."""
 _PLAUSIBLE_STARTS = range(1_420_070_400 * _SECOND, 4_102_444_800 * _SECOND)
@@ -57,13 +60,10 @@ class _Generation:
     node_id: str
     generation_id: int
     address: _Address
-    cluster_id: str | None = None
     heartbeat: int = 0
     """Its highest heartbeat so far. Other nodes' digests only count once its address is contested."""
     own_heartbeat: int = 0
     """Its heartbeat in the last digest that came from its address, or 0 if none has listed it."""
-    unchanged_since: int | None = None
-    """The time of the first truncated digest that had ``own_heartbeat``."""
     has_sent: bool = False
     is_ruled_out: bool = False
     """Whether something else has been seen at its address. If so, only its own digest can make it the owner again."""
@@ -92,12 +92,30 @@ class _Address:
     """How many digests ``sender`` has sent since another generation sent one."""
     is_contested: bool = False
     """Whether more than one generation advertises it."""
+    candidates: list[_Generation] = field(default_factory=list)
+    """The generations that may be running here: the last known sender, and any that have turned up since."""
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether several generations are still taking turns to send from here."""
+        return self.sender is not None and self.sender.shares_address and self.digests_in_a_row < _LONGEST_TURN
+
+    def add_candidate(self, generation: _Generation) -> None:
+        """Record that a generation may be running here."""
+        if generation not in self.candidates:
+            self.candidates.append(generation)
+            del self.candidates[:-_MAX_CANDIDATES]
+
+    def possible_owners(self) -> Owner:
+        """Return the node IDs of the candidates."""
+        node_ids = frozenset(generation.node_id for generation in self.candidates)
+        return node_ids if len(node_ids) > 1 else next(iter(node_ids), None)
 
     def vacate(self) -> None:
         """Record that an unknown node has the address."""
-        for generation in (self.owner, self.sender):
-            if generation:
-                generation.is_ruled_out = True
+        for generation in self.candidates:
+            generation.is_ruled_out = True
+        self.candidates = []
         self.owner = self.sender = None
 
     def hand_to(self, sender: _Generation) -> None:
@@ -112,6 +130,10 @@ class _Address:
         sender.has_sent = True
         sender.is_ruled_out = False
         self.owner = self.sender = sender
+        if sender.shares_address and self.is_shared:
+            self.add_candidate(sender)
+        else:
+            self.candidates = [sender]
 
 
 _Entry: TypeAlias = tuple[int, _Generation]
@@ -134,7 +156,7 @@ class AddressOwners:
     def __init__(self) -> None:
         self._addresses: dict[str, _Address] = {}
         self._generations: dict[ChitchatId, _Generation] = {}
-        self._indexes: dict[tuple[int, str | None], _Index] = {}
+        self._indexes: dict[int, _Index] = {}
         self._indexed_entries = 0
         self._expected_acks: dict[tuple[str, str, str], Names] = {}
         """Who will send the next Ack to whom, by source, destination and network. Only needed for shared addresses."""
@@ -150,23 +172,26 @@ class AddressOwners:
                 _note_own_digest(source, index.by_address.get(source, ()), clues)
             if index.contested:
                 _note_heartbeats(index.contested, clues.heartbeats)
-        elif kind is _BAD_CLUSTER and source and destination:
-            _note_rejection(source, destination)
         elif kind is _ACK and self._expected_acks:
             expected = self._expected_acks.pop((clues.source, clues.destination, clues.network), None)
             if expected:
                 return expected
 
         sender = receiver = None
+        sender_name: Owner = None
+        receiver_name: Owner = None
         if source:
-            sender = source.owner if kind is _BAD_CLUSTER else source.sender or source.owner
+            if kind is not _BAD_CLUSTER:
+                sender = source.sender or source.owner
+            elif not source.is_shared:
+                sender = source.owner
+            sender_name = sender.node_id if sender else source.possible_owners()
         if destination:
             receiver = destination.owner if kind is _SYN else destination.sender or destination.owner
-        if index and receiver and receiver.shares_address:
-            receiver = _addressee(receiver, index)
+            if index and receiver and receiver.shares_address:
+                receiver = _addressee(receiver, index)
+            receiver_name = receiver.node_id if receiver else destination.possible_owners()
 
-        sender_name = sender.node_id if sender else None
-        receiver_name = receiver.node_id if receiver else None
         if kind is _SYN_ACK and ((sender and sender.shares_address) or (receiver and receiver.shares_address)):
             self._expect_ack(clues, (receiver_name, sender_name))
         return sender_name, receiver_name
@@ -182,7 +207,7 @@ class AddressOwners:
             self._generations.clear()
             self._addresses.clear()
             self._drop_indexes()
-        key = id(clues.members), clues.cluster_id
+        key = id(clues.members)
         index = self._indexes.get(key)
         if index is None:
             index = self._build_index(clues)
@@ -197,8 +222,6 @@ class AddressOwners:
         generations = [self._generations.get(member) or self._register(member) for member in clues.members]
         index = _Index(clues.members)
         for position, generation in enumerate(generations):
-            if generation.cluster_id is None:
-                generation.cluster_id = clues.cluster_id
             index.by_address.setdefault(generation.address, []).append((position, generation))
             if generation.address.is_contested:
                 index.contested.append((position, generation))
@@ -214,6 +237,7 @@ class AddressOwners:
         is_new_address = advertised not in self._addresses
         address = self._addresses.setdefault(advertised, _Address())
         generation = self._generations[member] = _Generation(member.node_id, member.generation_id, address)
+        address.add_candidate(generation)
         if is_new_address:
             address.owner = generation
             return generation
@@ -229,7 +253,12 @@ class AddressOwners:
 def _note_own_digest(address: _Address, entries: Sequence[_Entry], clues: Clues) -> None:
     """Work out who sent a digest from ``address``. ``entries`` are the ones in it that advertise this address."""
     if clues.is_partial:
-        sender = _sender_of_partial_digest(address, entries, clues)
+        # The last entry may have been cut off before its heartbeat.
+        entries = [(position, generation) for position, generation in entries if clues.heartbeats[position]]
+        sender = _sender_of_partial_digest(address, entries, clues.heartbeats)
+    elif not entries:
+        _note_digest_without_address(address, clues.members)
+        return
     elif len(entries) == 1:
         _, sender = entries[0]
     else:
@@ -237,23 +266,28 @@ def _note_own_digest(address: _Address, entries: Sequence[_Entry], clues: Clues)
 
     for position, generation in entries:
         heartbeat = clues.heartbeats[position]
-        if heartbeat != generation.own_heartbeat:
-            generation.own_heartbeat = heartbeat
-            generation.unchanged_since = clues.truncated_at
+        generation.own_heartbeat = heartbeat
         if heartbeat > generation.heartbeat:
             generation.heartbeat = heartbeat
-        generation.is_ruled_out = True  # hand_to reverses this for the sender
+        if sender:
+            generation.is_ruled_out = True  # hand_to reverses this for the sender
 
     if sender is None:
-        address.vacate()
+        address.owner = address.sender = None
         return
     address.hand_to(sender)
     if len(entries) > 1:
         sender.known_rivals = sender.known_rivals.union(generation for _, generation in entries)
     if not sender.has_peers and not clues.is_partial:
         sender.has_peers = len(clues.members) > len(entries)
-    if clues.cluster_id is not None:
-        sender.cluster_id = clues.cluster_id
+
+
+def _note_digest_without_address(address: _Address, members: Sequence[ChitchatId]) -> None:
+    """Handle a complete digest from a node that doesn't advertise the address that it sends from."""
+    listed = {member.node_id for member in members}
+    may_have_restarted = any(generation.node_id in listed for generation in address.candidates)
+    if not may_have_restarted:
+        address.vacate()
 
 
 def _likeliest_sender(address: _Address, entries: Sequence[_Entry], heartbeats: Sequence[int]) -> _Generation | None:
@@ -290,27 +324,22 @@ def _evidence(generation: _Generation, heartbeat: int) -> int:
     return 2 if heartbeat > generation.heartbeat else 1
 
 
-def _sender_of_partial_digest(address: _Address, entries: Sequence[_Entry], clues: Clues) -> _Generation | None:
+def _sender_of_partial_digest(
+    address: _Address, entries: Sequence[_Entry], heartbeats: Sequence[int]
+) -> _Generation | None:
     """Choose the sender of a digest that may be missing the sender's own entry. Return None if we can't tell."""
-    expected = address.sender or address.owner
-    heartbeats = {generation: clues.heartbeats[position] for position, generation in entries}
-    if expected not in heartbeats:
-        rivals = [
-            generation
-            for generation, heartbeat in heartbeats.items()
-            if heartbeat > generation.heartbeat and not (expected and generation.is_ruled_out)
-        ]
-        if rivals:
-            return _newest(rivals)
-        return None if expected and expected.shares_address else expected
+    shown = {generation: heartbeats[position] for position, generation in entries}
+    if all(candidate in shown for candidate in address.candidates):
+        return _likeliest_sender(address, entries, heartbeats)
 
-    sender = _likeliest_sender(address, entries, clues.heartbeats)
-    if sender is None or clues.truncated_at is None or heartbeats[sender] != sender.own_heartbeat:
-        return sender
-    if sender.unchanged_since is None:
-        sender.unchanged_since = clues.truncated_at
-    is_being_quoted = clues.truncated_at - sender.unchanged_since > _MAX_ROUND
-    return None if is_being_quoted else sender
+    running = [
+        generation
+        for generation, heartbeat in shown.items()
+        if heartbeat > generation.heartbeat > 0 and generation in address.candidates
+    ]
+    if running:
+        return _newest(running)
+    return address.candidates[0] if len(address.candidates) == 1 else None
 
 
 def _note_heartbeats(entries: Sequence[_Entry], heartbeats: Sequence[int]) -> None:
@@ -323,15 +352,7 @@ def _note_heartbeats(entries: Sequence[_Entry], heartbeats: Sequence[int]) -> No
         generation.heartbeat = heartbeat
         if is_sign_of_life and not generation.is_ruled_out:
             generation.address.owner = generation
-
-
-def _note_rejection(source: _Address, destination: _Address) -> None:
-    """Handle a BadCluster. A node never rejects its own cluster, so such a rejection comes from someone else."""
-    owner, rejected = source.owner, destination.sender
-    if not owner or not rejected or owner.shares_address:
-        return
-    if owner.cluster_id is not None and owner.cluster_id == rejected.cluster_id:
-        source.vacate()
+            generation.address.add_candidate(generation)
 
 
 def _addressee(owner: _Generation, index: _Index) -> _Generation | None:

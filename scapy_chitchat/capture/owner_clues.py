@@ -31,12 +31,8 @@ class Clues(msgspec.Struct, gc=False):
     """The generations in the digest. Digests that list the same ones usually share this tuple."""
     heartbeats: Sequence[int] = ()
     """The heartbeat of each of the ``members``."""
-    cluster_id: str | None = None
-    """The cluster ID, if the message is a valid Syn."""
     is_partial: bool = False
     """Whether the digest may have more entries, because the message is invalid or truncated."""
-    truncated_at: int | None = None
-    """If the digest is partial because the capture truncated it, the time of the message in nanoseconds."""
 
 
 def clues_in(captured: CapturedMessage) -> Clues:
@@ -49,7 +45,7 @@ def clues_in(captured: CapturedMessage) -> Clues:
     if kind in _WITHOUT_DIGEST:
         return clues
     try:
-        clues.members, clues.heartbeats, clues.cluster_id = digest_columns(datagram.data, captured.limit)
+        clues.members, clues.heartbeats, _ = digest_columns(datagram.data, captured.limit)
     except ValueError:
         _add_partial_digest(clues, captured)
     return clues
@@ -61,5 +57,3 @@ def _add_partial_digest(clues: Clues, captured: CapturedMessage) -> None:
     clues.members = tuple(ChitchatId._make(entry[name] for name in ChitchatId._fields) for entry in entries)
     clues.heartbeats = [entry.get("heartbeat", 0) for entry in entries]
     clues.is_partial = True
-    if captured.datagram.cut:
-        clues.truncated_at = captured.nanoseconds

@@ -157,8 +157,11 @@ class Selector:
             self.senders.add(clues.source)
             if clues.members and clues.members is not self._last_members:
                 self._add_members(clues.members, captured)
-        if owner not in self._members:
-            owner = None  # a damaged digest can take an address away from a node, but we don't send on its word alone
+        # A damaged digest can take an address away from a node, but we don't send on its word alone.
+        if isinstance(owner, frozenset):
+            owner = owner.intersection(self._members) or None
+        elif owner not in self._members:
+            owner = None
         elif not datagram.cut:
             self.identified_senders.add(owner)
         return self.sender.is_at(datagram.source, datagram.source_port, owner)

@@ -17,6 +17,7 @@ from tests.support.scripted_messages import Entry, ScriptedEngine, ScriptedNode,
 
 PEER = ScriptedNode(1, name="peer")
 OLD, NEW = ScriptedNode(2, name="old"), ScriptedNode(2, name="new")
+EITHER = {"old", "new"}
 FIRST_ENTRY_ONLY, FIRST_TWO_ENTRIES_ONLY, NO_TRUNCATION = 60, 100, 65535
 """Snap lengths, named after how much of a Syn's digest they leave."""
 
@@ -110,6 +111,12 @@ def test_digest_without_the_owner_is_not_from_the_owner(gossip):
     assert gossip.syn(OLD, PEER, {OLD: 6}).sender == "old"
 
 
+def test_node_that_restarts_with_a_wrong_advertised_address_keeps_its_messages(gossip):
+    restarted = ScriptedNode(2, generation=2, name="old", advertised="0.0.0.0:7280")
+    gossip.syn(OLD, PEER, {OLD: 5})
+    assert gossip.syn(OLD, PEER, {restarted: 1}).sender == "old"
+
+
 def test_late_news_of_the_previous_owner_does_not_bring_it_back(gossip):
     gossip.syn(OLD, PEER, {OLD: 5})
     gossip.syn(NEW, PEER, {NEW: 1})
@@ -134,7 +141,7 @@ def test_ack_is_from_the_node_that_others_list_at_its_source_address(gossip):
 
 
 def test_heartbeats_show_who_has_an_address_that_never_sends(gossip):
-    assert gossip.syn(PEER, NEW, {PEER: 1, OLD: 7, NEW: 1}).receiver is None
+    assert gossip.syn(PEER, NEW, {PEER: 1, OLD: 7, NEW: 1}).receiver == EITHER
     assert gossip.syn(PEER, NEW, {PEER: 2, OLD: 7, NEW: 2}).receiver == "new"
     assert gossip.syn(PEER, NEW, {PEER: 3, NEW: 2, OLD: 7}).receiver == "new"
 
@@ -144,8 +151,8 @@ def test_heartbeats_show_who_has_an_address_that_never_sends(gossip):
     [
         pytest.param(1_700_000_000, 1_700_000_001, "new", id="seconds"),
         pytest.param(1_700_000_000 * 10**9, 1_700_000_001_000, "new", id="nanoseconds and milliseconds"),
-        pytest.param(1_700_000_000, 1_700_000_000, None, id="same time"),
-        pytest.param(1, 1_700_000_000, None, id="not both times"),
+        pytest.param(1_700_000_000, 1_700_000_000, EITHER, id="same time"),
+        pytest.param(1, 1_700_000_000, EITHER, id="not both times"),
     ],
 )
 def test_address_belongs_to_the_later_node_if_generation_ids_are_timestamps(gossip, old_id, new_id, expected):
@@ -161,11 +168,11 @@ def test_address_keeps_its_name_when_the_same_node_restarts(gossip):
 # --- BadCluster ---
 
 
-@pytest.mark.parametrize(("cluster_id", "expected"), [("c", None), ("other", "old")])
-def test_bad_cluster_for_its_own_cluster_is_not_from_the_owner(gossip, cluster_id, expected):
+@pytest.mark.parametrize("cluster_id", ["c", "other"])
+def test_bad_cluster_is_from_the_owner_which_may_have_restarted_in_another_cluster(gossip, cluster_id):
     gossip.syn(OLD, PEER, {OLD: 5}, cluster_id="c")
     gossip.syn(PEER, OLD, {PEER: 5}, cluster_id=cluster_id)
-    assert gossip.bad_cluster(OLD, PEER) == (expected, "peer")
+    assert gossip.bad_cluster(OLD, PEER) == ("old", "peer")
 
 
 def test_bad_cluster_to_an_unknown_address_is_from_the_owner(gossip):
@@ -196,12 +203,12 @@ def test_receiver_at_a_shared_address_is_its_last_sender_if_the_digest_lists_nei
 
 
 @pytest.mark.usefixtures("shared_address")
-def test_receiver_at_a_shared_address_is_unknown_until_one_node_has_sent_30_digests_in_a_row(gossip):
+def test_receiver_at_a_shared_address_is_either_node_until_one_node_has_sent_30_digests_in_a_row(gossip):
     receivers = []
     for heartbeat in range(7, 37):
         receivers.append(gossip.syn(PEER, OLD, {PEER: heartbeat, OLD: 6, NEW: 1}).receiver)
         gossip.syn(OLD, PEER, {PEER: heartbeat, OLD: heartbeat})
-    assert receivers == [None] * 29 + ["old"]
+    assert receivers == [EITHER] * 29 + ["old"]
 
 
 @pytest.mark.usefixtures("shared_address")
@@ -252,20 +259,25 @@ def test_no_successor_is_assumed_without_proof_that_the_other_node_never_heard_o
     gossip.snap_length = NO_TRUNCATION
     gossip.syn(NEW, PEER, {PEER: 9, OLD: 5, NEW: 2})
     gossip.syn(OLD, PEER, {OLD: 4})
-    assert gossip.syn(PEER, NEW, {PEER: 10, OLD: 5, NEW: 2}).receiver is None
+    assert gossip.syn(PEER, NEW, {PEER: 10, OLD: 5, NEW: 2}).receiver == EITHER
 
 
 # --- truncated digests ---
 
 
-def test_truncated_digests_that_only_quote_a_node_are_not_from_it(gossip):
-    """A node's own heartbeat increases every round, so one that stays the same for seconds is being quoted."""
+def test_truncated_digests_that_only_show_an_earlier_generation_keep_its_name(gossip):
+    restarted = ScriptedNode(2, generation=2, name="old")
     gossip.snap_length = FIRST_ENTRY_ONLY
-    senders = []
     for heartbeat in range(1, 5):
-        senders.append(gossip.syn(NEW, PEER, {OLD: 7, NEW: heartbeat}).sender)
-        gossip.wait(milliseconds=999)  # each message takes another millisecond
-    assert senders == ["old", "old", "old", None]
+        assert gossip.syn(restarted, PEER, {OLD: 7, restarted: heartbeat}).sender == "old"
+        gossip.wait(milliseconds=5000)
+
+
+def test_truncated_digest_that_shows_neither_candidate_may_be_from_either(gossip):
+    gossip.syn(OLD, PEER, {OLD: 5})
+    gossip.syn(PEER, NEW, {PEER: 1, OLD: 5, NEW: 3})
+    gossip.snap_length = FIRST_ENTRY_ONLY
+    assert gossip.syn(NEW, PEER, {PEER: 1, OLD: 5, NEW: 4}).sender == EITHER
 
 
 def test_truncated_digests_with_an_increasing_heartbeat_are_from_that_node(gossip):
@@ -288,7 +300,7 @@ def test_first_truncated_digest_from_an_address_is_from_the_node_that_others_lis
     assert gossip.syn(OLD, PEER, {PEER: 1, OLD: 6}).sender == "old"
 
 
-@pytest.mark.parametrize(("heartbeat", "expected"), [(3, "old"), (4, "new")], ids=["known heartbeat", "new heartbeat"])
+@pytest.mark.parametrize(("heartbeat", "expected"), [(3, EITHER), (4, "new")], ids=["known heartbeat", "new heartbeat"])
 def test_truncated_digest_is_only_from_a_rival_if_its_heartbeat_is_new(gossip, heartbeat, expected):
     gossip.syn(OLD, PEER, {OLD: 5})
     gossip.syn(PEER, OLD, {PEER: 1, OLD: 5, NEW: 3})

@@ -14,6 +14,7 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.replay import Choice, Messages
+from tests.support import ROOT
 from tests.support.commands import run
 from tests.support.programs import needs_peer
 from tests.support.trust.simulation import Simulation, address_of, write_rotated, write_simulated_capture
@@ -173,3 +174,11 @@ def test_hints_do_not_suggest_a_node_that_sent_nothing(tmp_path):
     assert next(read_messages(path)).time >= EPOCH + WARM_UP  # by which time b has exited
     assert run("read", "--from", "b", path).stderr.endswith(" a, seed-1, seed-2\n")
     assert run("replay", "-w", os.devnull, "--from", "nobody", path).stderr.endswith(" a, seed-1, seed-2\n")
+
+
+def test_to_with_both_names_selects_everything_sent_to_a_duplicate_ip():
+    capture = ROOT / "tests/diagnosis/captures/episodes/duplicate-ip.pcap.xz"
+    by_address = frames_read_with("--since", "+5", "--to", "10.42.3.16:7282", capture)
+    by_name = frames_read_with("--to", "quickwit-searcher-1", "--to", "quickwit-searcher-2", capture)
+    assert by_address
+    assert by_address - by_name == set()
