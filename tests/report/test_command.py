@@ -5,6 +5,7 @@ import sys
 
 import pytest
 
+from tests.support import ROOT
 from tests.support.capture_files import pcap_header
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
@@ -76,3 +77,10 @@ def test_ctrl_c_writes_what_was_read_so_far(tmp_path):
     assert "interrupted" in stderr
     assert "Traceback" not in stderr
     assert "Reading was interrupted" in page.read_text("utf-8")
+
+
+def test_since_after_the_last_message_exits_1_even_if_a_node_dies_in_the_last_round(tmp_path):
+    capture = ROOT / "tests/diagnosis/captures/one-hosts-view.pcapng.xz"
+    result = run("report", "--since", "+6000", capture, "-o", tmp_path / "report.html")
+    assert result.returncode == 1
+    assert "no messages after --since" in result.stderr

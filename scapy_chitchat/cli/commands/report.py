@@ -87,8 +87,9 @@ def _sections(reader: EngineReader, collector: Collector, options: ReportOptions
     # imported here, because its packages are optional
     from scapy_chitchat.report.page import ClusterSection
 
-    if reader.messages:
-        collector.look(reader.last_time)
+    if not reader.messages:
+        return []
+    collector.look(reader.last_time)
     estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
     steps = [step for step in reader.cluster.followed() if step.first_time >= reader.first_time]
     coverage = {part.cluster_id: part.text for part in reader.cluster.coverage()}
