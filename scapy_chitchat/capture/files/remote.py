@@ -56,11 +56,17 @@ class RemoteFile:
         with _errors_in_one_line():
             files, path = _storage_and_path(name)
             self._file = files.open(path, "rb")
+        self.has_failed = False
+        """Whether a read has raised an error."""
 
     def read1(self, size: int) -> bytes:
         """Return at most ``size`` bytes, or none at the end. Raises OSError for all errors of the storage."""
-        with _errors_in_one_line():
-            found: bytes = self._file.read(size)
+        try:
+            with _errors_in_one_line():
+                found: bytes = self._file.read(size)
+        except OSError:
+            self.has_failed = True
+            raise
         return found
 
     read = read1

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
 from math import inf
-from typing import IO, NamedTuple, TypeAlias
+from typing import IO, NamedTuple, TypeAlias, cast
 
 from scapy_chitchat.capture.files.compression import Damaged, decompressed, magic_of
 from scapy_chitchat.capture.files.frame import Frame
@@ -410,27 +410,32 @@ def _list_folder(folder: str) -> Listing:
 
 def _why_skipped(path: str) -> str:
     """Return why a file in a folder can't be read as a capture, or "" if it can."""
-    source: Source = path
     if is_remote(path):
-        # Opening thousands of remote files just to list them would be slow, so we trust the usual names.
-        if is_named_like_a_capture(path):
-            return ""
-        try:
-            source = _start_of_remote_file(path)
-        except OSError:
-            return ""  # a network error must not drop a capture, so leave it to be reported when the file is read
-    elif is_pipe(path):
+        return _why_remote_file_is_skipped(path)
+    if is_pipe(path):
         return "pipes and devices are only read if you name them"
+    return _why_unreadable(path)
+
+
+def _why_remote_file_is_skipped(url: str) -> str:
+    # Opening thousands of remote files just to list them would be slow, so we trust the usual names.
+    if is_named_like_a_capture(url):
+        return ""
+    # A network error must not drop a capture, so we leave it to be reported when the file is read.
+    try:
+        file = RemoteFile(url)
+    except OSError:
+        return ""
+    reason = _why_unreadable(cast("IO[bytes]", file))
+    return "" if file.has_failed else reason
+
+
+def _why_unreadable(source: Source) -> str:
     try:
         Feed(source).close()
     except CaptureError as error:
         return str(error).removeprefix(f"{name_of(source)}: ")
     return ""
-
-
-def _start_of_remote_file(url: str) -> IO[bytes]:
-    """Download enough of a file to see whether it is a capture. Raises OSError."""
-    return io.BytesIO(RemoteFile(url).read(MAX_TEXT + CHUNK))
 
 
 def is_capture(path: str) -> bool:

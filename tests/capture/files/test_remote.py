@@ -2,11 +2,13 @@
 """Reading and listing captures by URL. A local HTTP server and fsspec's memory:// stand in for remote storage."""
 
 import errno
+import random
 import sys
 import threading
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
+import lz4.frame
 import pytest
 from fsspec.implementations.memory import MemoryFileSystem
 
@@ -123,3 +125,10 @@ def test_url_without_the_fsspec_package_says_what_to_install(monkeypatch):
 )
 def test_cause_of_describes_any_storage_error_in_one_line(error, cause):
     assert cause_of(error) == cause
+
+
+def test_remote_folder_includes_a_capture_whose_first_compressed_block_is_large(base_url, tmp_path):
+    noise = [random.Random(seed).randbytes(50_000) + bytes(5000) for seed in range(40)]
+    path = write_datagrams(tmp_path / "gossip.1.lz4", [SYN, *noise])
+    path.write_bytes(lz4.frame.compress(path.read_bytes(), block_size=lz4.frame.BLOCKSIZE_MAX4MB))
+    assert expand([f"{base_url}/"]) == [f"{base_url}/gossip.1.lz4"]
