@@ -255,6 +255,11 @@ def test_fuzzer_only_sends_a_corrupt_delta_if_it_has_the_same_libzstd_as_nodes(m
     assert names_elsewhere(ack(unreadable(section(REMOTE)), CORRUPT_FRAME)) is is_held_back
 
 
+@pytest.mark.skipif(sys.version_info >= (3, 15), reason="zstandard 0.25 has no wheels for this Python")
+def test_fuzzer_sends_a_corrupt_delta_with_the_zstandard_that_users_get():
+    assert not names_elsewhere(ack(CORRUPT_FRAME))
+
+
 @pytest.mark.parametrize("version", [1, 2, 3])
 def test_legacy_frame_that_we_cannot_read_is_a_stream_limit_rather_than_corrupt(version):
     with pytest.raises(DecodeError) as raised:
