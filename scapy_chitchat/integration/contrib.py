@@ -7,12 +7,10 @@ This is the module that Scapy knows as ``scapy.contrib.chitchat``. Scapy runs th
 so it only re-exports the layers. Defining any here would create them twice.
 """
 
-from scapy.config import conf
-
 import scapy_chitchat
-from scapy_chitchat.wire.binding import LAYERS
+from scapy_chitchat.wire.binding import LAYERS, explorable_layers
 
 __all__ = list(scapy_chitchat.__all__)
 
 globals().update({name: getattr(scapy_chitchat, name) for name in __all__})
-conf.layers.ldict[__name__] = LAYERS
+explorable_layers()[__name__] = LAYERS

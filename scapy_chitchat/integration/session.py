@@ -32,7 +32,7 @@ from scapy_chitchat.capture.inputs import link_type_of
 from scapy_chitchat.integration import buffers
 from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP
-from scapy_chitchat.wire import binding  # noqa: F401  (it binds the layers)
+from scapy_chitchat.wire import binding
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.pickling import keep_messages
 
@@ -76,7 +76,7 @@ def _register_links() -> None:
         for bits in _FCS_FLAGS:
             if bits | linktype not in known:
                 conf.l2types.register_num2layer(bits | linktype, known[linktype])
-    conf.layers.ldict.pop(__name__, None)  # Scapy's explore() fails on layers outside of its own package
+    binding.explorable_layers().pop(__name__, None)  # Scapy's explore() fails on layers outside of its own package
 
 
 class ChitchatSession(DefaultSession):

@@ -6,14 +6,19 @@ This module must not import Scapy's UDP layer when it is imported itself: see la
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from scapy.config import ScapyExt, conf
+from scapy.config import conf
 from scapy.packet import Packet, bind_bottom_up, bind_layers
 
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import UDP_PORTS
+
+if TYPE_CHECKING:
+    from scapy.config import ScapyExt
 
 
 def bind(*ports: int) -> None:
@@ -57,15 +62,26 @@ def register(ext: ScapyExt) -> None:
     )
 
 
-def _register_contrib() -> list[type[Packet]]:
-    """Register the module ``scapy.contrib.chitchat`` in Scapy. Return the layers that ``explore()`` then lists."""
-    extension = ScapyExt()  # type: ignore[no-untyped-call]
-    register(extension)
-    name = "scapy.contrib.chitchat"
-    conf.exts.all_specs.setdefault(name, extension.specs[name])
+def _register_contrib() -> None:
+    """Let ``load_contrib("chitchat")`` find the layers, unless Scapy has changed how it keeps track of extensions."""
+    with suppress(ImportError, AttributeError, LookupError, TypeError):
+        from scapy.config import ScapyExt
 
-    # The graphical explore() fails for modules outside Scapy's own package, so take ours out of its list.
-    layers_by_module = conf.layers.ldict
+        extension = ScapyExt()  # type: ignore[no-untyped-call]
+        register(extension)
+        name = "scapy.contrib.chitchat"
+        conf.exts.all_specs.setdefault(name, extension.specs[name])
+
+
+def explorable_layers() -> dict[str, list[type[Packet]]]:
+    """Return the private table in which ``explore()`` finds each module's layers, or a stand-in if it is gone."""
+    table = getattr(conf.layers, "ldict", None)
+    return table if isinstance(table, dict) else {}
+
+
+def _take_our_layers() -> list[type[Packet]]:
+    """Remove our modules from ``explore()``, whose menu fails on any outside Scapy's package. Return their layers."""
+    layers_by_module = explorable_layers()
     our_layers = []
     for module in list(layers_by_module):
         if module.startswith("scapy_chitchat."):
@@ -73,5 +89,6 @@ def _register_contrib() -> list[type[Packet]]:
     return [layer for layer in our_layers if "_name" in vars(layer)]  # those without a name are base classes
 
 
-LAYERS = _register_contrib()
+_register_contrib()
+LAYERS = _take_our_layers()
 """The layers that ``explore("chitchat")`` lists."""

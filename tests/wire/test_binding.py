@@ -138,3 +138,24 @@ def test_layers_are_bound_whatever_the_import_order(imports):
 @pytest.mark.parametrize("module", ["scapy.layers.inet", "this"], ids=["already loaded", "unrelated"])
 def test_import_hook_leaves_other_modules_to_the_other_finders(module):
     assert late_binding._Finder().find_spec(module) is None
+
+
+@pytest.mark.parametrize(
+    "removal",
+    [
+        "del conf.layers.ldict; type(conf.layers).register = list.append",
+        "conf.exts = object()",
+        "del scapy.config.ScapyExt",
+    ],
+)
+def test_layers_work_without_the_private_names_behind_explore_and_load_contrib(tmp_path, removal):
+    script = f"""
+import scapy.config
+from scapy.config import conf
+from scapy.layers.inet import IP, UDP
+{removal}
+from scapy_chitchat import *
+ChitchatSession()
+print(IP(bytes(IP() / UDP() / Chitchat() / ChitchatSyn(cluster_id="demo"))).cluster_id)
+"""
+    assert run_python(script, tmp_path).strip() == "demo"
