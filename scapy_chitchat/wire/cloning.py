@@ -18,10 +18,10 @@ from scapy_chitchat.wire.computed import save_entry
 from scapy_chitchat.wire.conditions import versioned_fields
 from scapy_chitchat.wire.contract import holds_items
 from scapy_chitchat.wire.draws import draw_items, has_random_values
-from scapy_chitchat.wire.edits import KeptBlocks, check_blocks_guards, renew_blocks_guards
+from scapy_chitchat.wire.edits import KeptBlocks, check_blocks_guards, guards_for_draw, renew_blocks_guards
 from scapy_chitchat.wire.frames import partial_size
-from scapy_chitchat.wire.fuzzing import FuzzableDefaults, fuzzed_clone, is_fuzzed
-from scapy_chitchat.wire.nesting import adopt, adopt_all
+from scapy_chitchat.wire.fuzzing import FuzzableDefaults, drop_unsent_values, fuzzed_clone, is_fuzzed
+from scapy_chitchat.wire.nesting import adopt, adopt_all, is_wire_packet
 
 if TYPE_CHECKING:
     from scapy_chitchat.wire.packet import WirePacket
@@ -62,6 +62,8 @@ def draw(pkt: WirePacket, payload: Packet | None, values: dict[str, Any]) -> Wir
     else:
         clone = pkt._shallow_clone(payload, **values)
 
+    if payload is not None:
+        drop_unsent_values(pkt.payload, payload)
     if clone.packetfields:
         _draw_lists(clone, share_fixed_items=False)
     return clone
@@ -77,7 +79,7 @@ def draw_for_build(pkt: WirePacket) -> WirePacket:
 def _draw_lists(clone: WirePacket, share_fixed_items: bool) -> None:
     """In a shallow clone, replace each list that has random values with a draw of it. The original keeps its lists."""
     for name, items in clone.fields.items():
-        if has_random_values(items):
+        if has_random_values(items) or _depends_on_random_version(clone, name):
             # To a BlocksGuard, drawing looks like an edit. So check for real edits first, and renew it afterwards.
             check_blocks_guards(clone)
             clone.fields[name] = _draw_list(clone, name, share_fixed_items)
@@ -91,6 +93,14 @@ def _draw_lists(clone: WirePacket, share_fixed_items: bool) -> None:
             drawn = KeptBlocks(draw_items(blocks))
             drawn.wire = blocks.wire  # so that they still count as edited
             save_entry(clone, name, drawn, basis)
+
+
+def _depends_on_random_version(clone: WirePacket, name: str) -> bool:
+    """Return whether an item of this list has a value that only some draws will send. Drawing it lifts its guard."""
+    field, items = clone.fieldtype[name], clone.fields[name]
+    if not (holds_items(field) and field.has_conditions and isinstance(items, list)):
+        return False
+    return any(is_wire_packet(item) and guards_for_draw(item) != item.guards for item in items)
 
 
 def _draw_list(clone: WirePacket, name: str, share_fixed_items: bool) -> list[Any]:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any, TypeAlias
 
+from scapy.base_classes import Gen
 from scapy.fields import AnyField, ConditionalField, Field
 from scapy.packet import Packet
 from scapy.volatile import VolatileValue
@@ -107,6 +108,15 @@ def inner(field: AnyField) -> BareField:
 def is_on_wire(field: AnyField, pkt: Packet) -> bool:
     """Return whether a field is on the wire in this packet."""
     return not isinstance(field, ConditionalField) or bool(field.cond(pkt))
+
+
+def may_be_on_wire(field: AnyField, pkt: Packet) -> bool:
+    """Return whether some draws of a packet may have a field. Its condition can depend on a value that varies."""
+    if isinstance(field, ConditionalField) and isinstance(field.cond, OnlyIf):
+        value = value_around(pkt, field.cond.field)
+        if isinstance(value, (VolatileValue, Gen, list, tuple, range)):
+            return True
+    return is_on_wire(field, pkt)
 
 
 def has_random_condition(pkt: Packet, name: str) -> bool:

@@ -11,7 +11,8 @@ from scapy.volatile import VolatileValue
 
 from scapy_chitchat.util.text import printable
 from scapy_chitchat.wire.computed import effective_value, matches_computed
-from scapy_chitchat.wire.conditions import inner
+from scapy_chitchat.wire.conditions import inner, may_be_on_wire
+from scapy_chitchat.wire.edits import ConditionGuard
 from scapy_chitchat.wire.fields import KnownByteField
 from scapy_chitchat.wire.nesting import is_unread, wire_underlayer
 from scapy_chitchat.wire.stand_ins import source_code
@@ -85,6 +86,15 @@ def with_broken_blocks_shown(pkt: WirePacket) -> WirePacket:
 
 def _ends_in_unread_bytes(value: object) -> bool:
     return isinstance(value, list) and bool(value) and is_unread(value[-1])
+
+
+def unsent_fields(pkt: WirePacket) -> set[str]:
+    """Return the fields that have a value but are rightly left out, as in a draw of a packet with a random version.
+
+    In the output of ``command()``, such a value would look like an edit that can't be sent, which is an error.
+    """
+    left_out = (name for name in pkt.fields if not may_be_on_wire(pkt.fieldtype[name], pkt))
+    return {name for name in left_out if ConditionGuard(name) not in pkt.guards}
 
 
 def unusual_arguments(pkt: WirePacket) -> list[tuple[str, str]]:

@@ -247,3 +247,19 @@ def test_fields_only_refer_to_fields_of_their_own_layer(layer):
     for attribute in ("length_from", "version_from", "blocks_from", "port"):
         references |= {getattr(field, attribute, "") for field in fields}
     assert references - {"", None} <= {field.name for field in fields}
+
+
+@pytest.mark.parametrize(
+    ("ip", "expected"),
+    [
+        ("127.0.0.3/31", ["127.0.0.2", "127.0.0.3"]),
+        ("fd00::/127", ["fd00::", "fd00::1"]),
+        (["::1", "10.0.0.0/31"], ["::1", "10.0.0.0", "10.0.0.1"]),
+        (("10.0.0.1", "10.0.0.2"), ["10.0.0.1", "10.0.0.2"]),
+    ],
+)
+def test_subnet_or_range_stands_for_its_addresses(ip, expected):
+    template = NodeDigest(ip=ip)
+    assert [NodeDigest(bytes(entry)).ip for entry in template] == expected
+    assert [entry.command() for entry in template] == [f"NodeDigest(ip={address!r})" for address in expected]
+    assert bytes(template) == bytes(NodeDigest(ip=expected[0]))

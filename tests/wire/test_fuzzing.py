@@ -225,3 +225,9 @@ def test_real_node_accepts_most_fuzzed_messages_but_not_all(ask_oracle, version,
 
     with_an_empty_list = [message for message in accepted if [] in message.as_dict().values()]
     assert len(accepted) - len(with_an_empty_list) > 0.3 * count
+
+
+def test_changing_the_defaults_of_a_copy_does_not_fuzz_it():
+    syn = ChitchatSyn().copy()
+    syn.default_fields.update(cluster_id="demo")
+    assert set(seeded_builds(syn, 10)) == {bytes(ChitchatSyn(cluster_id="demo"))}
