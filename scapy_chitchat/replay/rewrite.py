@@ -200,6 +200,8 @@ class Rewriter:
         """What this pass adds to every generation_id. It is chosen when the first one is seen."""
         self._previous_shift = 0
         """The previous pass's shift. Each pass must exceed it, even if the clock hasn't moved on."""
+        self._min_shifts: dict[str, int] = {}
+        """For each new node_id, the shift that puts all its generations after those of the previous pass."""
         self.changes_anything = bool(rewriting)
         self._endpoint = lru_cache(maxsize=4096)(rewriting.endpoint)
         self._new_ids: dict[ChitchatId, ChitchatId] = {}
@@ -230,10 +232,20 @@ class Rewriter:
     def next_pass(self) -> None:
         """Prepare to rewrite the same messages again, with higher heartbeats and newer generation_ids."""
         self._heartbeat_offset += self.rewriting.heartbeat_offset
+        self._min_shifts = self._shifts_past_this_pass()
         self._new_ids.clear()
         if self._shift is not None:
             self._previous_shift = self._shift
             self._shift = None
+
+    def _shifts_past_this_pass(self) -> dict[str, int]:
+        """Return, for each node, the shift that takes its oldest captured generation past the newest one sent."""
+        oldest_captured: dict[str, int] = {}
+        newest_sent: dict[str, int] = {}
+        for old, new in self._new_ids.items():
+            oldest_captured[new.node_id] = min(old.generation_id, oldest_captured.get(new.node_id, MAX_U64))
+            newest_sent[new.node_id] = max(new.generation_id, newest_sent.get(new.node_id, 0))
+        return {node_id: newest + 1 - oldest_captured[node_id] for node_id, newest in newest_sent.items()}
 
     def bytes_of(self, message: Message, data: bytes | None) -> bytes:
         """Return the rewritten bytes of ``message``. ``data``: its bytes, if it was captured. Raises RewriteError."""
@@ -291,17 +303,23 @@ class Rewriter:
         if new is None:
             self._node_ids.add(old.node_id)
             self.unused -= {old.node_id, old.gossip_advertise_addr, split_address(old.gossip_advertise_addr)[0]}
+            node_id = self.rewriting.nodes.get(old.node_id, old.node_id)
             new = self._new_ids[old] = ChitchatId(
-                self.rewriting.nodes.get(old.node_id, old.node_id),
-                self._generation(old.generation_id),
+                node_id,
+                self._generation(node_id, old.generation_id),
                 self.rewriting.address(old.gossip_advertise_addr),
             )
         return new
 
-    def _generation(self, generation_id: int) -> int:
-        """Return the new generation_id for an old one. All are shifted by the same amount, to preserve their order."""
+    def _generation(self, node_id: str, generation_id: int) -> int:
+        """Return the new generation_id for an old one.
+
+        All are shifted by the same amount, to preserve their order. A node that restarts in the capture may need more
+        than that on later passes, or it would go back to an older generation.
+        """
         if not self.rewriting.new_generation:
             return generation_id
         if self._shift is None:
             self._shift = max(new_generation_id(generation_id) - generation_id, self._previous_shift + 1)
-        return min(max(generation_id + self._shift, 0), MAX_U64)
+        shift = max(self._shift, self._min_shifts.get(node_id, 0))
+        return min(max(generation_id + shift, 0), MAX_U64)

@@ -20,7 +20,7 @@ from scapy_chitchat.replay.rewrite import (
     parse_mapping,
 )
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
-from tests.support.replaying import ack_with_keys, joined_acks, member_entry, member_syn, write_messages
+from tests.support.replaying import MEMBER_ID, ack_with_keys, joined_acks, member_entry, member_syn, write_messages
 
 DIGEST = (
     NodeDigest("a", 1, "10.0.0.1:7280", heartbeat=5, last_gc_version=0, max_version=2),
@@ -134,6 +134,19 @@ def test_new_generation_increases_on_each_pass_even_within_the_same_second():
 )
 def test_new_generation_id_uses_the_unit_of_the_old_one(old, expected):
     assert new_generation_id(old) == expected
+
+
+@pytest.mark.usefixtures("frozen_time")
+@pytest.mark.parametrize("captured", [(1, 2, 3), (NOW - 10**6, NOW - 5)], ids=["counters", "timestamps"])
+def test_new_generation_of_a_node_that_restarts_never_goes_down_between_passes(captured):
+    rewriter = Rewriter(Rewriting(new_generation=True))
+    restarting, steady = [], []
+    for _ in range(3):
+        restarting += [rewriter.new_id(MEMBER_ID._replace(generation_id=old)).generation_id for old in captured]
+        steady.append(rewriter.new_id(MEMBER_ID._replace(node_id="b", generation_id=captured[0])).generation_id)
+        rewriter.next_pass()
+    assert restarting == sorted(set(restarting))
+    assert steady == [NOW, NOW + 1, NOW + 2]
 
 
 # --- errors ---
