@@ -112,6 +112,8 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
 
     def parse_options(self, cluster: Membership | JsonObject | str | Path = "{}", allow_remote: bool = False) -> None:
         """Set the cluster to play. Without ``allow_remote``, raises ValueError for members on other machines."""
+        if cluster == "{}":
+            raise ValueError("pass cluster= with a cluster_id and members: a Membership, or probe's --json output")
         self.cluster = as_membership(cluster)
         remote = [member.node_id for member in self.cluster.members if not stays_here(member.gossip_advertise_addr)]
         if remote and not allow_remote:

@@ -305,3 +305,8 @@ def test_real_node_learns_the_members_through_raw_packets(host):
     address = f"{host}:{free_port()}"
     cluster = three_members(address, first_value=random_text(6000))  # this makes the reply need IP fragments
     assert_real_node_learns_the_members(ChitchatNode_am(cluster=cluster, iface="lo", verbose=False), address)
+
+
+def test_machine_without_a_cluster_says_what_to_pass():
+    with pytest.raises(ValueError, match="pass cluster="):
+        ChitchatNode_am().parse_options()
