@@ -101,6 +101,28 @@ def udp_socket(family: int) -> socket.socket:
     return opened
 
 
+def listener_beside(connected: socket.socket) -> socket.socket | None:
+    """Return a non-blocking socket that receives what anyone but its peer sends to a connected socket's port.
+
+    The connected socket still gets its peer's datagrams and errors. Return None if the system can't share a port that
+    way. Only Linux is known to.
+    """
+    if sys.platform != "linux":
+        return None
+    listener = udp_socket(connected.family)
+    listener.setblocking(False)
+    try:
+        for opened in (connected, listener):
+            opened.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, True)
+        listener.bind(connected.getsockname())
+    except OSError:
+        listener.close()
+        return None
+    finally:
+        connected.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, False)  # so that nobody else can share the port
+    return listener
+
+
 IP_RECVERR, IPV6_RECVERR = 11, 25
 """Linux socket options that report a closed port even on an unconnected socket."""
 

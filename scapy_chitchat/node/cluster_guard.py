@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 from itertools import cycle, islice
+from typing import NamedTuple
 
 from scapy_chitchat.net.queues import queue_at
 from scapy_chitchat.net.targets import is_here
@@ -29,15 +30,37 @@ def answer_to(address: Address, cluster_id: str, tries: int = TRIES, timeout: fl
 
     The Syn names no member, so nothing changes on the node except its own heartbeat.
     """
+    reply = _reply_to(address, cluster_id, tries, timeout)
+    return reply.data if reply else None
 
-    def answer(data: bytes, sender: Address) -> bytes | None:
-        return data if type_of(data) in ANSWERED_BY[MessageType.Syn] else None
+
+def answering_address(address: Address, cluster_id: str) -> Address | None:
+    """Return the address from which the node at ``address`` answers, or None if it does not answer.
+
+    The two can differ if it listens on all of its machine's addresses. We ask from a port that nobody else knows.
+    """
+    reply = _reply_to(address, cluster_id, len(VERSIONS), TIMEOUT)
+    if reply is None:  # its SynAck may be too large to send
+        reply = _reply_to(address, other_than(cluster_id), len(VERSIONS), TIMEOUT)
+    if reply is None or reply.sender[1] != address[1]:  # a socket can have several addresses, but only one port
+        return None
+    return reply.sender
+
+
+class _SynAnswer(NamedTuple):
+    data: bytes
+    sender: Address
+
+
+def _reply_to(address: Address, cluster_id: str, tries: int, timeout: float) -> _SynAnswer | None:
+    def answer(data: bytes, sender: Address) -> _SynAnswer | None:
+        return _SynAnswer(data, sender) if type_of(data) in ANSWERED_BY[MessageType.Syn] else None
 
     with Line(address) as line:
         for version in islice(cycle(VERSIONS), tries):
             try:
-                if data := ask(line, syn(version, cluster_id), timeout, answer):
-                    return data
+                if reply := ask(line, syn(version, cluster_id), timeout, answer):
+                    return reply
             except ConnectionRefusedError:  # the node may be starting
                 time.sleep(timeout)
     return None

@@ -26,6 +26,7 @@ from scapy_chitchat.deprecated import AnswerUntold
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import NoSuchHostError, addresses_of
 from scapy_chitchat.net.udp import MACOS_DATAGRAM_LIMIT, Address, Line
+from scapy_chitchat.node.cluster_guard import TIMEOUT, TRIES
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
 from scapy_chitchat.node.requests import VERSIONS, ask, empty_syn_ack, syn
@@ -134,6 +135,11 @@ def probe(
     raise first_error or NoAnswerError(f"{target}: no address found")
 
 
+def probe_known_node(address: Address, answers_from: Address, cluster_id: str) -> Answer:
+    """Probe the node at ``address``, which is known to answer from ``answers_from``. Raises ProbeError."""
+    return _Probe(address, cluster_id, VERSIONS[::-1], TIMEOUT, TRIES, answers_from).run(watch=0)
+
+
 class _Reply(NamedTuple):
     """A single answer from the node. The public ``Answer`` is the result of the whole probe."""
 
@@ -162,8 +168,17 @@ class _Probe:
     line: Line
     """The socket, which is only open during ``run``."""
 
-    def __init__(self, address: Address, cluster_id: str, versions: Sequence[int], timeout: float, tries: int) -> None:
+    def __init__(
+        self,
+        address: Address,
+        cluster_id: str,
+        versions: Sequence[int],
+        timeout: float,
+        tries: int,
+        answers_from: Address | None = None,
+    ) -> None:
         self.address = address
+        self.answers_from = answers_from
         self.name = join_address(address[0], address[1])
         self.cluster_id = cluster_id
         self.versions = versions
@@ -384,7 +399,7 @@ class _Probe:
 
     def _decode_answer(self, data: bytes, sender: Address) -> SynAck | Ack | None:
         """Return the message if it is a valid answer from the node. Otherwise, keep a clue for ``_explain_silence``."""
-        is_from_node = sender[:2] == self.line.address[:2]
+        is_from_node = sender[:2] == self.line.address[:2] or sender == self.answers_from
         try:
             message = decode(data)
         except DecodeError as error:

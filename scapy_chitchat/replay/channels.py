@@ -11,7 +11,7 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Callable
-from functools import lru_cache
+from functools import cached_property, lru_cache
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.writing import CaptureWriter
@@ -19,10 +19,11 @@ from scapy_chitchat.net import interfaces
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.queues import Queue, queue_at
 from scapy_chitchat.net.targets import address_of, is_here, local_address
-from scapy_chitchat.net.udp import Address, connected_to, send_with_retries
+from scapy_chitchat.net.udp import Address, connected_to, listener_beside, send_with_retries
 from scapy_chitchat.node import requests
-from scapy_chitchat.node.cluster_guard import ClusterGuard
+from scapy_chitchat.node.cluster_guard import ClusterGuard, answering_address
 from scapy_chitchat.replay.messages import Outgoing
+from scapy_chitchat.replay.restarts import cluster_id_in
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.util.waiting import wait_until_ready
@@ -74,6 +75,9 @@ class ToNode:
     ) -> None:
         self.socket = connected_to(_socket_address(address))
         self.socket.setblocking(False)
+        # A node that listens on all addresses may answer from a different one, which a connected socket doesn't hear.
+        self._listener = listener_beside(self.socket)
+        self._descriptors = [opened.fileno() for opened in (self.socket, self._listener) if opened]
         self._window = window
         self._address = self.socket.getpeername()
         self._is_here = is_here(self._address)
@@ -146,11 +150,13 @@ class ToNode:
         if not seconds:
             self._read_answers()
         while (left := until - time.perf_counter()) > 0:
-            if wait_until_ready(self.socket.fileno(), min(left, LONGEST_SLEEP)):
+            if wait_until_ready(self._descriptors, min(left, LONGEST_SLEEP)):
                 self._read_answers()
 
     def _read_answers(self) -> None:
         """Count the answers that have arrived, and pass them to ``on_answer``."""
+        if self._listener:
+            self._read_answers_from_other_address(self._listener)
         while True:
             try:
                 data = self.socket.recv(MAX_DATAGRAM + 1)
@@ -159,13 +165,32 @@ class ToNode:
             except ConnectionRefusedError:
                 self.tally.nobody += 1
                 continue
-            self.tally.count_answer(data)
-            if self._on_answer:
-                self._on_answer(self._as_captured(data))
+            self._count_answer(data, self._address)
 
-    def _as_captured(self, answer: bytes) -> CapturedMessage:
+    def _read_answers_from_other_address(self, listener: socket.socket) -> None:
+        while True:
+            try:
+                data, sender = listener.recvfrom(MAX_DATAGRAM + 1)
+            except BlockingIOError:
+                return
+            # The port alone proves nothing, because all the nodes of a cluster tend to use the same one.
+            has_same_port = sender[1] == self._address[1]
+            if has_same_port and sender == self._answering_address:
+                self._count_answer(data, sender)
+
+    @cached_property
+    def _answering_address(self) -> Address | None:
+        """Where the node's answers come from. Finding out takes an extra Syn, so we only do it when it matters."""
+        return answering_address(self._address, cluster_id_in(self.tally.answered_syn) or "")
+
+    def _count_answer(self, data: bytes, sender: Address) -> None:
+        self.tally.count_answer(data)
+        if self._on_answer:
+            self._on_answer(self._as_captured(data, sender))
+
+    def _as_captured(self, answer: bytes, sender: Address) -> CapturedMessage:
         """Wrap the node's latest answer as if we had just captured it."""
-        node_ip, node_port = self._address[:2]
+        node_ip, node_port = sender[:2]
         own_ip, own_port = self.socket.getsockname()[:2]
         frame_number = self.tally.answers.total()
         decimals = 9  # the time is in nanoseconds
@@ -182,6 +207,8 @@ class ToNode:
             queue = self._queue()
             self.tally.dropped = max(queue.dropped - self._dropped_before, 0) if queue else 0
             self.socket.close()
+            if self._listener:
+                self._listener.close()
 
 
 _READ_ANSWERS_EVERY = 32

@@ -6,7 +6,7 @@ from __future__ import annotations
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.node.cluster_guard import answer_to
 from scapy_chitchat.node.requests import risen
-from scapy_chitchat.records.classes import NodeDigest
+from scapy_chitchat.records.classes import NodeDigest, Syn
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import digest_of
@@ -18,6 +18,15 @@ def digest_in(data: bytes | None) -> dict[ChitchatId, NodeDigest]:
         return {id_of(entry): entry for entry in digest_of(decode(data or b""))}
     except DecodeError:
         return {}
+
+
+def cluster_id_in(data: bytes) -> str | None:
+    """Return the cluster ID of a Syn, or None if ``data`` is anything else."""
+    try:
+        message = decode(data)
+    except DecodeError:
+        return None
+    return message.cluster_id if isinstance(message, Syn) else None
 
 
 def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answers: int) -> bool:

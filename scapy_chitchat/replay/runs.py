@@ -12,8 +12,8 @@ from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import target_text
 from scapy_chitchat.net.udp import Address
-from scapy_chitchat.node.cluster_guard import ClusterGuard
-from scapy_chitchat.node.probe import Answer, ProbeError, probe
+from scapy_chitchat.node.cluster_guard import ClusterGuard, answering_address
+from scapy_chitchat.node.probe import Answer, ProbeError, probe, probe_known_node
 from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode, guard_of_listeners
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.messages import Messages
@@ -253,7 +253,11 @@ class NodeReplay(Replay):
         cluster_id = recording.cluster_id if self._guard.cluster_id is None else self._guard.cluster_id
         if cluster_id is None:
             raise ProbeError("the node's cluster ID is unknown; specify it with --cluster-id")
-        return probe(target_text(self._guard.address), cluster_id, allow_remote=self._allow_remote)
+        address = self._guard.address
+        answers_from = answering_address(address, cluster_id)
+        if answers_from and answers_from != address:
+            return probe_known_node(address, answers_from, cluster_id)
+        return probe(target_text(address), cluster_id, allow_remote=self._allow_remote)
 
 
 def _failures_of_verification(answer: Answer, differences: list[str]) -> list[str]:

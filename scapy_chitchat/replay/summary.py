@@ -5,17 +5,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
 
 from scapy_chitchat.capture.address_filter import names_a_node
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.node.cluster_guard import ClusterGuard
-from scapy_chitchat.records.classes import KeyValueOp, Syn
-from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.guards import GUARD_REASONS, NAMES_ELSEWHERE, NOT_ITS_CLUSTER, UNREAD_BLOCK
 from scapy_chitchat.replay.messages import Messages
-from scapy_chitchat.replay.restarts import digest_in, has_restarted
+from scapy_chitchat.replay.restarts import cluster_id_in, digest_in, has_restarted
 from scapy_chitchat.replay.selection import ECHO, INVALID, TOO_LARGE, TRUNCATED
 from scapy_chitchat.replay.tally import REFUSED, Tally
 from scapy_chitchat.util.text import counted, printable
@@ -270,10 +268,7 @@ def _has_restarted(tally: Tally, guard: ClusterGuard) -> bool:
     """Return True if the node has restarted since it first answered a Syn, from either the replay or the guard."""
     cluster_id = guard.cluster_id
     if cluster_id is None:
-        with suppress(DecodeError):
-            syn = decode(tally.answered_syn)
-            if isinstance(syn, Syn):
-                cluster_id = syn.cluster_id
+        cluster_id = cluster_id_in(tally.answered_syn)
     if cluster_id is None:
         return False
     first = tally.first_syn_ack or guard.first_answer

@@ -1,19 +1,22 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Waits for one socket or pipe, or checks on it, in any thread, and however many files the process has open."""
+"""Waits for sockets and pipes, or checks on them, in any thread, and however many files the process has open."""
 
 from __future__ import annotations
 
 import select
 
 
-def wait_until_ready(descriptor: int, seconds: float, *, to_write: bool = False) -> bool:
-    """Wait until a read, or a write, would not block. Return False if that is not so within ``seconds``."""
-    readers, writers = ([], [descriptor]) if to_write else ([descriptor], [])
+def wait_until_ready(descriptors: int | list[int], seconds: float, *, to_write: bool = False) -> bool:
+    """Wait until a read, or a write, would not block on one of the descriptors. Return False after ``seconds``."""
+    if isinstance(descriptors, int):
+        descriptors = [descriptors]
+    readers, writers = ([], descriptors) if to_write else (descriptors, [])
     try:
         return any(select.select(readers, writers, [], seconds))
     except ValueError:  # on Unix, select takes only descriptors below 1,024; poll rounds up to milliseconds
         poller = select.poll()
-        poller.register(descriptor, select.POLLOUT if to_write else select.POLLIN)
+        for descriptor in descriptors:
+            poller.register(descriptor, select.POLLOUT if to_write else select.POLLIN)
         return bool(poller.poll(seconds * 1000))
 
 

@@ -55,6 +55,7 @@ def sock(monkeypatch, clock):
 
     sock = FakeSocket(clock)
     monkeypatch.setattr(channels, "connected_to", lambda _: sock)
+    monkeypatch.setattr(channels, "listener_beside", lambda _: None)
     monkeypatch.setattr(channels, "wait_until_ready", wait_until_ready)
     # These intervals add up without rounding errors, so that tests can compare times exactly.
     monkeypatch.setattr(channels, "POLL_SECONDS", 0.25)
