@@ -47,7 +47,7 @@ SECTIONS = {
         "export": "Export captured messages and events as Parquet, JSON Lines or CSV tables.",
     },
 }
-"""The sections of ``-h``, with the first sentence of each command's help. The module of the command has the rest."""
+"""The sections of ``--help``, with the first sentence of each command's help. The command's module has the rest."""
 
 COMMANDS = {name: sentence for section in SECTIONS.values() for name, sentence in section.items()}
 """All commands, with the first sentence of their help."""

@@ -48,7 +48,7 @@ def _report_usage_error(error: Any) -> None:
     context = getattr(error, "ctx", None)
     command = context.command_path if context else PROGRAM
     see = " See" if text.endswith("?") else "; see"
-    complain(f"{text.rstrip('.')}{see} {command} -h")
+    complain(f"{text.rstrip('.')}{see} {command} --help")
 
 
 def _missing_key(error: Any) -> str:

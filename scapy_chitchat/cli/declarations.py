@@ -118,11 +118,13 @@ class Command:
     run: Callable[..., int | None]
     """The function that does the work and returns the exit code; None is 0. Its parameters are the options."""
     examples: tuple[str, ...]
-    """Whole command lines for the end of the help."""
+    """Whole command lines for the help. ``-h`` only shows the first three."""
     more: str = ""
-    """The paragraphs of the help after its first sentence."""
+    """The paragraphs of the help after its first sentence. ``-h`` only shows the first, so put any warning there."""
     bare: bool = False
-    """True if the command can run without arguments. Otherwise, running it that way prints its help."""
+    """True if the command can run without arguments. Otherwise, running it that way prints its short help."""
+    everyday: tuple[str, ...] | None = None
+    """The options that ``-h`` lists, by any of their names. The default is to list them all."""
 
 
 @dataclass(frozen=True)

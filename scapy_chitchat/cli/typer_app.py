@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import MISSING, replace
 from importlib import import_module
-from typing import Annotated, Any, TextIO, cast, get_args
+from typing import Annotated, Any, NamedTuple, TextIO, cast, get_args
 
 import typer
 from typer.core import TyperCommand, TyperGroup
@@ -33,6 +33,13 @@ from scapy_chitchat.util import shell
 
 _EXAMPLE_WIDTH = 76
 """The room for an example in an 80-column terminal, after its indentation and the margins."""
+
+_MAX_SHORT_EXAMPLES = 3
+
+_PROGRAM_SUMMARY = (
+    "Decode, capture, replay and fuzz chitchat, Quickwit's gossip protocol, and diagnose cluster problems."
+)
+_PROGRAM_EXAMPLES = (f"{PROGRAM} read capture.pcap", f"sudo {PROGRAM} sniff -i eth0")
 
 _PADDED_BACKSLASH = re.compile(r"(?<=\\)(?: |\x1b\[[\d;]*m)+$", re.MULTILINE)
 
@@ -51,8 +58,40 @@ class _Unpadded:
         return getattr(self._stream, name)
 
 
+class _ShortHelp(NamedTuple):
+    """What ``-h`` shows of a command. Typer creates the command objects, so this reaches them as ``ctx.obj``."""
+
+    summary: str
+    more: str
+    examples: tuple[str, ...]
+    everyday: tuple[str, ...] | None = None
+
+    def apply_to(self, command: Any, ctx: Any) -> None:
+        """Shorten the help of a typer command. This is never undone, because the program exits after printing it."""
+        first_paragraph = self.more.strip().partition("\n\n")[0]
+        command.help = _help(self.summary, first_paragraph, self.examples[:_MAX_SHORT_EXAMPLES])
+        command.epilog = f"Run '{ctx.command_path} --help' for the full help."
+
+        options = [parameter for parameter in command.params if parameter.param_type_name == "option"]
+        if self.everyday is not None:
+            for option in options:
+                option.hidden = set(option.opts).isdisjoint(self.everyday)
+        command.get_help_option(ctx).hidden = True
+
+        subcommands = getattr(command, "commands", {}).values()
+        for entry in [*options, *subcommands]:
+            entry.rich_help_panel = None  # each heading's box would take two more lines
+
+
 class _TidyHelp:
     """A mixin for typer's command classes that tidies up their help, and makes them start faster."""
+
+    _wants_full_help = True
+
+    def parse_args(self, ctx: Any, args: list[str]) -> Any:
+        """Note which help to print. To typer, ``-h`` and ``--help`` are the same option."""
+        self._wants_full_help = "--help" in args
+        return super().parse_args(ctx, args)  # type: ignore[misc]
 
     def get_params(self, ctx: Any) -> list[Any]:
         """Return the command's parameters, changed so that the help shows no types for flags and arguments."""
@@ -66,7 +105,11 @@ class _TidyHelp:
         return list(parameters)
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
-        """Print the help, with examples that can be pasted into a shell."""
+        """Print the full or the short help, with examples that can be pasted into a shell."""
+        if self._wants_full_help:
+            ctx.command.get_help_option(ctx).help = "Show this help, or a summary with -h."
+        else:
+            ctx.obj.apply_to(self, ctx)
         with redirect_stdout(cast(TextIO, _Unpadded(sys.stdout))):
             super().format_help(ctx, formatter)  # type: ignore[misc]
 
@@ -93,10 +136,12 @@ def application(words: Collection[str] | None = None) -> typer.Typer:
     """
     app = typer.Typer(
         cls=_Program,
-        help="Decode, capture, replay and fuzz chitchat, Quickwit's gossip protocol, and diagnose cluster problems.",
-        epilog=f"Example: {PROGRAM} read capture.pcap\n\nRun '{PROGRAM} COMMAND -h' to see the options.",
+        help=_help(_PROGRAM_SUMMARY, _group_hint(PROGRAM), _PROGRAM_EXAMPLES),
         no_args_is_help=True,
-        context_settings={"help_option_names": ["-h", "--help"]},
+        context_settings={
+            "help_option_names": ["-h", "--help"],
+            "obj": _ShortHelp(_PROGRAM_SUMMARY, _group_hint(PROGRAM), _PROGRAM_EXAMPLES, everyday=("--version",)),
+        },
         rich_markup_mode="rich",
         pretty_exceptions_enable=False,
     )
@@ -130,9 +175,11 @@ def _add_commands(
         module = import_module(f"{package}.{name.replace('-', '_')}")
         declared = getattr(module, "COMMAND", None) or module.GROUP
         if isinstance(declared, Group):
+            hint = _group_hint(f"{PROGRAM} {name}")
             group = typer.Typer(
                 cls=CommandGroup,
-                help=_help(summary, f"Run '{PROGRAM} {name} COMMAND -h' to see the options.", declared.examples),
+                help=_help(summary, hint, declared.examples),
+                context_settings={"obj": _ShortHelp(summary, hint, declared.examples)},
                 no_args_is_help=True,
                 rich_markup_mode="rich",
             )
@@ -143,10 +190,15 @@ def _add_commands(
                 name,
                 cls=_SingleCommand,
                 help=_help(summary, declared.more, declared.examples),
+                context_settings={"obj": _ShortHelp(summary, declared.more, declared.examples, declared.everyday)},
                 no_args_is_help=not declared.bare,
                 rich_help_panel=heading,
             )
             register(flattened(declared.run))
+
+
+def _group_hint(group: str) -> str:
+    return f"Run '{group} COMMAND -h' for common options, or use --help for all."
 
 
 def _help(summary: str, more: str, examples: tuple[str, ...]) -> str:

@@ -3,6 +3,7 @@
 
 import re
 import shlex
+from dataclasses import MISSING
 from functools import cache
 from importlib import import_module
 from itertools import pairwise
@@ -32,10 +33,10 @@ ALL_COMMANDS = [*COMMANDS, *SUBCOMMANDS]
 
 
 @cache
-def help_at_width(command, width):
+def help_at_width(command, width, flag="--help"):
     words = command.split()
     environment = {"COLUMNS": str(width + detect_legacy_windows())}  # There, Rich leaves one column free.
-    return CliRunner().invoke(application(words), [*words, "-h"], prog_name="scapy-chitchat", env=environment).output
+    return CliRunner().invoke(application(words), [*words, flag], prog_name="scapy-chitchat", env=environment).output
 
 
 def help_of(command):
@@ -116,3 +117,70 @@ def test_help_examples_run_their_own_command_with_options_that_exist(command):
 def test_every_example_can_be_pasted_from_an_80_column_terminal(command):
     declared = "\n".join(shell.example(example) for example in declaration_of(command).examples)
     assert split_like_a_shell(examples_in_help(command)) == split_like_a_shell(declared)
+
+
+# --- the short help ---
+
+RUNNABLE_COMMANDS = [command for command in ALL_COMMANDS if hasattr(declaration_of(command), "run")]
+
+
+def short_help_of(command):
+    return help_at_width(command, EXAMPLE_WIDTH, "-h")
+
+
+def listed_options(help_text):
+    """Return the names of the options that have their own row, as opposed to those that a sentence mentions."""
+    return options_in(" ".join(re.findall(r"(?m)^│[ *]{1,4}((?:-\S+ +)+)", help_text)))
+
+
+def declared_options(command):
+    return [option.parameter for option in ALL_OPTIONS if option.command == command and option.option]
+
+
+@pytest.mark.parametrize("command", ["", *ALL_COMMANDS])
+def test_short_help_fits_in_45_lines_and_ends_by_pointing_to_the_full_help(command):
+    text = short_help_of(command)
+    full_help_command = " ".join(["scapy-chitchat", *command.split(), "--help"])
+    assert len(text.splitlines()) <= 45
+    assert "…" not in text  # Rich truncates a word that is too wide for its column.
+    assert text.rstrip().endswith(f"Run '{full_help_command}' for the full help.")
+
+
+@pytest.mark.parametrize("command", [command for command in RUNNABLE_COMMANDS if declared_options(command)])
+def test_short_help_has_two_or_three_examples(command):
+    assert len(re.findall(r"(?m)^   (?:sudo|scapy-chitchat) ", short_help_of(command))) in (2, 3)
+
+
+@pytest.mark.parametrize("command", RUNNABLE_COMMANDS)
+def test_short_help_lists_every_option_that_is_everyday_required_or_mentioned(command):
+    text = short_help_of(command)
+    expected = set(declaration_of(command).everyday or ())
+    for option in declared_options(command):
+        if option.default is MISSING or options_in(text).intersection(option.declared.names):
+            expected.update(option.declared.names)
+    assert expected <= listed_options(text)
+
+
+@pytest.mark.parametrize(
+    "command", ["probe", "replay", "diagnose", "watch", "fuzz run", "fuzz reproduce", "fuzz minimize"]
+)
+def test_short_help_that_shows_how_to_send_lists_allow_remote(command):
+    assert "--allow-remote" in listed_options(short_help_of(command))
+
+
+@pytest.mark.parametrize(("command", "warning"), [("replay", "can throw away"), ("fuzz run", "disposable node")])
+def test_short_help_warns_that_a_command_damages_the_node(command, warning):
+    assert warning in " ".join(short_help_of(command).split())
+
+
+@pytest.mark.parametrize("command", RUNNABLE_COMMANDS)
+def test_full_help_has_every_paragraph_and_option(command):
+    text = help_of(command)
+    names = {name for option in declared_options(command) for name in option.declared.names}
+    assert listed_options(text) == names | {"-h", "--help"}
+    assert " ".join(declaration_of(command).more.split()) in " ".join(text.split())
+
+
+@pytest.mark.parametrize("command_line", ["", "fuzz", "read", "read -vh", "read capture.pcap --dedup -h"])
+def test_h_among_other_arguments_or_no_arguments_at_all_prints_the_short_help(command_line):
+    assert "for the full help" in run(*command_line.split()).stdout

@@ -73,5 +73,5 @@ def test_cluster_id_longer_than_65535_bytes_exits_2(udp_receiver):
 )
 def test_usage_error_points_to_the_help_of_its_command(command, mistake):
     error = usage_error(*command.split(), *mistake.split())
-    help_command = " ".join(["scapy-chitchat", *command.split(), "-h"])
+    help_command = " ".join(["scapy-chitchat", *command.split(), "--help"])
     assert error.lower().endswith(f"see {help_command}\n")

@@ -292,6 +292,6 @@ def test_scapy_fuzz_fills_in_the_fields_of_a_new_version(version_2):
 
 
 def test_probe_offers_and_tries_a_new_version(version_2):
-    help_text = version_2.output_of("probe", "-h")
+    help_text = version_2.output_of("probe", "--help")
     assert "auto|0|1|2" in help_text
     assert re.search(r"auto\W+tries\W+2,\W+then\W+1,", help_text)  # the line may wrap anywhere

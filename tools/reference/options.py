@@ -20,7 +20,7 @@ COMPLETION = {
 """The help of the options that typer adds. Its own texts depend on its version."""
 
 SHARED = ("Capture", "Reading", "Node settings", "As in tcpdump")
-"""The headings of ``-h`` whose options the page lists once, for all commands that have them."""
+"""The headings of ``--help`` whose options the page lists once, for all commands that have them."""
 
 _MIN_REPEATED = 4
 """How many rows a command must have in common with ``read`` or ``fuzz run`` before the page refers to that instead."""
@@ -45,16 +45,16 @@ def page() -> Iterator[str]:
     groups = {heading: _usual_rows(everything, heading) for heading in SHARED}
     yield "# Commands and options"
     yield paragraph(
-        """This page lists every command with its arguments and options. `scapy-chitchat COMMAND -h` prints the same
-        information, along with examples. Wherever an option takes `SECONDS`, you can also give a unit, as in `500ms`,
-        `40s`, `10m` or `1h`. Options that several commands share are listed [once, at the end](#shared-options),
-        and the [exit codes](exit-codes.md) have their own page."""
+        """This page lists every command with its arguments and options. `scapy-chitchat COMMAND --help` prints the
+        same information, along with examples. Wherever an option takes `SECONDS`, you can also give a unit, as in
+        `500ms`, `40s`, `10m` or `1h`. Options that several commands share are listed
+        [once, at the end](#shared-options), and the [exit codes](exit-codes.md) have their own page."""
     )
     yield paragraph(" · ".join(f"[{name}](#{name})" for name in everything if name and " " not in name))
     for name, command in everything.items():
         yield f"{'###' if ' ' in name else '##'} {name or 'scapy-chitchat'}"
         description = takewhile(lambda text: not text.startswith("Example"), command.help.split("\n\n"))
-        yield from (paragraph(text) for text in description if not text.startswith("Exit codes:"))
+        yield from (paragraph(text) for text in description if not text.startswith(("Exit codes:", "Run '")))
         yield from _options(name, everything, groups)
     yield "## Shared options"
     for heading, rows in groups.items():
@@ -109,7 +109,7 @@ def _without_repeats(rows: list[Row], model_name: str, model: Any) -> list[Row]:
 
 
 def _by_heading(parameters: list[Any]) -> list[Any]:
-    """Return the parameters in the order of ``-h``, which puts those with the same heading together."""
+    """Return the parameters in the order of ``--help``, which puts those with the same heading together."""
     headings = [None, *(each.rich_help_panel for each in parameters)]
     return sorted(parameters, key=lambda each: headings.index(each.rich_help_panel))
 

@@ -197,4 +197,5 @@ interval longer.
         "scapy-chitchat follow 'indexer.task:*' --json capture.pcap \\\n"
         "    | jq '.observers[] | select(.time == null)'",
     ),
+    everyday=("--node", "--cluster-id", "--last", "--utc", "--json"),
 )

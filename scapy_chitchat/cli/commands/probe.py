@@ -288,4 +288,5 @@ increased. If the cluster is large, or its gossip interval is more than a second
         "scapy-chitchat probe indexer-0:7280 --cluster-id prod --allow-remote \\\n"
         "    --node 'indexer-*' --key readiness",
     ),
+    everyday=("--cluster-id", "--allow-remote", "--json", "--node", "--key", "--watch"),
 )

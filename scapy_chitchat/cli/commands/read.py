@@ -118,4 +118,5 @@ new capture.
         "scapy-chitchat read --dedup captures/",
         "sudo tcpdump -i any -U -w - udp | scapy-chitchat read -",
     ),
+    everyday=("-v", "--json", "--type", "--findings", "--node", "--key", "--from", "--to", "-c", "-w"),
 )

@@ -162,11 +162,13 @@ class RewritingOptions:
     )
     map_addr: Annotated[
         list[str],
-        Option("--map-addr OLD=NEW", "Change an address (IP or IP:PORT) in messages and packets. Can be repeated."),
+        Option(
+            "--map-addr OLD=NEW",
+            "Change an address (IP or IP:PORT) in messages and packets. "
+            "Takes precedence over --to-loopback. Can be repeated.",
+        ),
     ] = field(default_factory=list)
-    to_loopback: Annotated[
-        bool, Option("--to-loopback", "Move gossip addresses into 127.0.0.0/8, except those changed by --map-addr.")
-    ] = False
+    to_loopback: Annotated[bool, Option("--to-loopback", "Move gossip addresses into 127.0.0.0/8.")] = False
     new_generation: Annotated[
         bool, Option("--new-generation", "Make the members look as if they had just started, on every pass of --loop.")
     ] = False
@@ -362,9 +364,13 @@ def _progress(tally: Tally, seconds: float) -> str:
 COMMAND = Command(
     replay,
     more="""
+Only replay to a node that you can throw away: it stores the members and keys that it receives and passes them on to its
+peers, and you can't undo that. A node starts gossiping with any address that it sees in a message, so replay skips
+messages that contain other machines' addresses unless you add --allow-remote. For a capture from a production cluster,
+use --to-loopback to replace them with loopback addresses.
+
 With --to, every message goes to that node, regardless of its original destination. The node's answers are counted, and
-you can print them with -v or --json. Only replay to a node that you can throw away: it stores the members and keys that
-it receives and passes them on to its peers, and you can't undo that.
+you can print them with -v or --json.
 
 Use -w to save the messages instead of sending them. This doesn't anonymize the capture, because keys and values stay as
 they are.
@@ -373,21 +379,19 @@ A node accepts SynAcks and Acks from any cluster, so replay checks with the node
 clusters. Syns are sent regardless, and the node rejects them with BadCluster. To move all the messages into the node's
 cluster, pass its ID with --cluster-id.
 
-A node starts gossiping with any address that it sees in a message, so replay skips messages that contain other
-machines' addresses unless you add --allow-remote. For a capture from a production cluster, use --to-loopback to replace
-them with loopback addresses.
-
 A node only accepts changes that follow on from the ones it already has. If the cluster was already running when the
 capture started, use --fill-gaps.
 """,
     examples=(
         "scapy-chitchat replay --to 127.0.0.1:7280 --cluster-id laptop capture.pcap",
+        "scapy-chitchat replay --to 127.0.0.1:7280 --to-loopback production.pcap",
+        "scapy-chitchat replay --to 127.0.0.1:7280 --fill-gaps --verify capture.pcap",
+        "scapy-chitchat replay -w rewritten.pcapng --cluster-id laptop capture.pcap",
         "scapy-chitchat replay --to 127.0.0.1:7280 --speed 10 \\\n"
         "    --map-node indexer-0=a --map-addr 10.0.0.1=127.0.0.2 capture.pcap",
         "scapy-chitchat replay --to 127.0.0.1:7280 --protocol 0 --new-generation \\\n    --fill-gaps capture.pcap",
-        "scapy-chitchat replay --to 127.0.0.1:7280 --to-loopback production.pcap",
         "scapy-chitchat replay --to 127.0.0.1:7280 --loop 0 --seconds 10m --verify \\\n    capture.pcap",
-        "scapy-chitchat replay -w rewritten.pcapng --cluster-id laptop capture.pcap",
         "sudo scapy-chitchat replay --as-captured -i lo \\\n    --loop 0 --rate 1000 capture.pcap",
     ),
+    everyday=("--to", "--allow-remote", "--verify", "--speed", "--cluster-id", "--to-loopback", "--fill-gaps"),
 )

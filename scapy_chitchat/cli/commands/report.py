@@ -162,4 +162,5 @@ Use --since and --until to report on part of the capture. If you press Ctrl-C, t
         "scapy-chitchat report --since 14:00 --until 14:30 ring/ -o report.html",
         "scapy-chitchat report capture.pcap -o - | ssh desk 'cat > report.html'",
     ),
+    everyday=("-o", "--since", "--until", "--utc", "--cluster-id"),
 )

@@ -119,10 +119,11 @@ Any losses are reported as the capture runs. Send SIGUSR1 to print the counts so
     examples=(
         "sudo scapy-chitchat sniff -i eth0",
         "sudo scapy-chitchat sniff -i eth0 --tunnels --from indexer-0",
-        "sudo scapy-chitchat sniff -i any --dedup --json --node indexer-0",
         "sudo scapy-chitchat sniff -i lo --port 7281 -w gossip.pcapng --seconds 60",
+        "sudo scapy-chitchat sniff -i any --dedup --json --node indexer-0",
         "sudo scapy-chitchat sniff -i eth0 -i eth1 --stats -w gossip.pcapng -C 100 -W 24",
         "sudo scapy-chitchat sniff -i eth0 -w - | wireshark -k -i -",
         "sudo scapy-chitchat sniff -i eth0 --metrics 9117 --probe 127.0.0.1:7280",
     ),
+    everyday=("-i", "-w", "--seconds", "--any-port", "--tunnels", "-v", "--json", "--from", "--port", "-c"),
 )

@@ -490,4 +490,5 @@ which makes the node send all its keys.
         "scapy-chitchat state --differences gossip-*.pcap",
         "scapy-chitchat state --json capture.pcap \\\n    | jq '.nodes[].key_values.readiness.value'",
     ),
+    everyday=("--node", "--key", "--at", "--keys", "--observer", "--differences", "--json"),
 )

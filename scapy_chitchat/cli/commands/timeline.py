@@ -277,4 +277,5 @@ at the silent node first: when a paused node resumes, it considers all the other
         "scapy-chitchat timeline --since +10 --until +20 --json capture.pcap \\\n    | jq .event",
         "scapy-chitchat timeline --summary capture.pcap",
     ),
+    everyday=("--kind", "--node", "--key", "--utc", "--summary", "--json"),
 )

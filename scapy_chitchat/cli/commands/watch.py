@@ -146,7 +146,7 @@ COMMAND = Command(
     more="""
 The verdict and any ongoing problems appear at the top of the screen, followed by the nodes and the events. Select a
 node to see its keys, how they spread, and the messages it exchanged with each peer. Press ? for a list of keyboard
-shortcuts, and q or Ctrl-C to quit.
+shortcuts, and q or Ctrl-C to quit. This command needs the 'watch' extra.
 
 Capture files are played back in real time unless you set --speed, and you can rewind them.
 
@@ -157,4 +157,5 @@ With -i, watch captures live traffic in the same way as sniff.
         "sudo scapy-chitchat watch -i eth0 --probe 127.0.0.1:7280",
         "scapy-chitchat watch --speed 10 capture.pcap",
     ),
+    everyday=("-i", "-w", "--port", "--speed", "--probe", "--allow-remote"),
 )

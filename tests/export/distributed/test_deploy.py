@@ -48,5 +48,5 @@ def test_every_argument_is_a_string(commands):
 def test_deployment_examples_only_use_options_that_exist(commands):
     for program, subcommand, *arguments in commands:
         if program == "scapy-chitchat":
-            help_text = output_of(subcommand, "-h")
+            help_text = output_of(subcommand, "--help")
             assert [word for word in arguments if word.startswith("-") and word not in help_text] == []

@@ -64,12 +64,13 @@ COMMAND = Command(
     corpus,
     more="""
 Coverage is measured on the node that you specify, so cases that are only useful for another version are removed too.
-Captures that you added yourself are kept. Build the node with
-RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation".
+Captures that you added yourself are kept. So are cases that contain other machines' addresses, which are never sent.
+Build the node with RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation".
 
 Exit codes: 0 success, 2 usage error, 3 the node did not start or answer, 4 an error in scapy-chitchat itself.
 """,
     examples=(
         'scapy-chitchat fuzz corpus cases/ --to 127.0.0.1:7280 \\\n    --spawn "my-node --listen 127.0.0.1:7280"',
+        'scapy-chitchat fuzz corpus cases/ --to 127.0.0.1:7280 --seconds 10m --spawn "my-node --listen {listen}"',
     ),
 )

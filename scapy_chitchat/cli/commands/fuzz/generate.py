@@ -85,4 +85,5 @@ Exit codes: 0 success, 2 usage error, 4 an error in scapy-chitchat itself.
         "scapy-chitchat fuzz generate --seed 7 -c 100 --strategy order --json",
         "scapy-chitchat fuzz generate -c 1000 --strategy mutation \\\n    --capture real.pcap -w mutated.pcapng",
     ),
+    everyday=("--seed", "--strategy", "--capture", "--cluster-id", "-c", "-w", "--json"),
 )

@@ -103,12 +103,14 @@ COMMAND = Command(
     minimize,
     more="""
 Use this when 'fuzz run' ran out of time and marked a finding "cause unknown" or "not fully reduced". The result
-replaces the case in the finding's folder.
-
-Each attempt needs a fresh node, so the fuzzer must be able to start one. Pass --trust to use the start and check
-commands stored in the folder (read them first if someone else sent it to you), or specify your own with --spawn and
---check. Add --to if the node should listen on a different address.
+replaces the case in the finding's folder. Each attempt needs a fresh node, so the fuzzer must be able to start one.
+Pass --trust to use the start and check commands stored in the folder (read them first if someone else sent it to you),
+or specify your own with --spawn and --check. Add --to if the node should listen on a different address.
 """
     + EXIT_CODES,
-    examples=("scapy-chitchat fuzz minimize --trust --seconds 300 \\\n    findings/20260101-120000/01-main.rs-27",),
+    examples=(
+        "scapy-chitchat fuzz minimize --trust --seconds 300 \\\n    findings/20260101-120000/01-main.rs-27",
+        'scapy-chitchat fuzz minimize findings/20260101-120000/01-main.rs-27 --spawn "my-node --listen {listen}"',
+    ),
+    everyday=("--to", "--spawn", "--check", "--trust", "--allow-remote", "--seconds"),
 )

@@ -116,7 +116,11 @@ def _strategy_names() -> list[str]:
 FindingFolder = Annotated[str, Argument("FOLDER", "The finding's folder.", role="updated")]
 Spawn = Annotated[
     str | None,
-    Option("--spawn COMMAND", "Command that starts the node. It runs again after each failure, without a shell."),
+    Option(
+        "--spawn COMMAND",
+        "Command that starts the node. It runs again after each failure, without a shell. "
+        "{listen} is replaced with the node's address.",
+    ),
 ]
 Check = Annotated[
     str | None,

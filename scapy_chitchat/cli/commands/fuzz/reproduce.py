@@ -141,4 +141,5 @@ the folder may have come from someone else. To test a different build, specify y
         "scapy-chitchat fuzz reproduce --to 127.0.0.1:7280 findings/*/01-main.rs-27",
         'scapy-chitchat fuzz reproduce findings/20260101-120000 \\\n    --spawn "my-fixed-node --listen {listen}"',
     ),
+    everyday=("--to", "--spawn", "--check", "--trust", "--allow-remote"),
 )

@@ -248,23 +248,25 @@ def _run_to_end(campaign: Campaign, explorer: Explorer | None) -> tuple[int, str
 COMMAND = Command(
     run,
     more="""
-The test cases corrupt the node's state, so only fuzz a disposable node of your own. With --spawn, the fuzzer starts the
-node, watches its standard output and standard error for panics, and restarts it after each failure. It learns the
-cluster ID and the application's keys from the node. With --check, it waits for that command to pass after each start,
-and reports a finding if the command later keeps failing.
+The test cases corrupt the node's state, so only fuzz a disposable node of your own. A node gossips with every address
+it hears about, and its application may connect to addresses that it finds in values. So messages that contain other
+machines' addresses are not sent unless you add --allow-remote.
+
+With --spawn, the fuzzer starts the node, watches its standard output and standard error for panics, and restarts it
+after each failure. It learns the cluster ID and the application's keys from the node. With --check, it waits for that
+command to pass after each start, and reports a finding if the command later keeps failing.
 
 Each finding is saved in its own folder, with the messages (as pcapng and as Python), the node's log, and the command
 to reproduce it.
-
-A node gossips with every address it hears about, and its application may connect to addresses that it finds in values.
-So messages that contain other machines' addresses are not sent unless you add --allow-remote.
 """
     + EXIT_CODES,
     examples=(
         'scapy-chitchat fuzz run --to 127.0.0.1:7280 --seconds 600 \\\n    --spawn "my-node --listen 127.0.0.1:7280"',
+        'scapy-chitchat fuzz run --to 127.0.0.1:7280 -c 1000 -o results --spawn "my-node --listen {listen}"',
+        "scapy-chitchat fuzz run --to 127.0.0.1:7280 -c 100000 --seed 2 \\\n    --strategy sequences --stop-on-first",
         "scapy-chitchat fuzz run --to 127.0.0.1:7280 --seconds 60 \\\n"
         '    --spawn "my-node --listen 127.0.0.1:7280" \\\n'
         "    --known crate --junit fuzz.xml --sarif fuzz.sarif",
-        "scapy-chitchat fuzz run --to 127.0.0.1:7280 -c 100000 --seed 2 \\\n    --strategy sequences --stop-on-first",
     ),
+    everyday=("--to", "--spawn", "--seconds", "-c", "--stop-on-first", "-o", "--allow-remote", "--seed", "--strategy"),
 )

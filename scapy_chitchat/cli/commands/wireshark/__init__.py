@@ -18,10 +18,10 @@ GROUP = Group(
     },
     examples=(
         "scapy-chitchat wireshark install",
-        "scapy-chitchat wireshark install --profile",
-        "scapy-chitchat wireshark install --compiled",
         "scapy-chitchat wireshark where",
         "scapy-chitchat wireshark generate -o chitchat.lua",
+        "scapy-chitchat wireshark install --profile",
+        "scapy-chitchat wireshark install --compiled",
         "scapy-chitchat wireshark uninstall",
     ),
 )

@@ -47,6 +47,9 @@ def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[
 COMMAND = Command(
     uninstall,
     more="If you've changed the profile since installing it, it's kept unless you add --force.",
-    examples=("scapy-chitchat wireshark uninstall",),
+    examples=(
+        "scapy-chitchat wireshark uninstall",
+        "scapy-chitchat wireshark uninstall --force",
+    ),
     bare=True,
 )
