@@ -48,7 +48,7 @@ def options_in(text):
 
 
 def test_version_prints_the_program_name_and_three_numbers():
-    assert re.fullmatch(r"scapy-chitchat \d+\.\d+\.\d+\n", run("--version").stdout)
+    assert re.fullmatch(r"scapy-chitchat \d+\.\d+\.\d+(\.dev0)?\n", run("--version").stdout)
 
 
 def test_main_help_lists_every_command_in_order_with_its_summary():
