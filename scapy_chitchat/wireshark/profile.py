@@ -22,7 +22,7 @@ NAME = "chitchat"
 """The name of the profile in Wireshark."""
 
 COLUMNS = (
-    ("No.", "%m", 60),
+    ("No.", "%m", 90),
     ("Time", "%t", 115),
     ("Source", "%s", 95),
     ("Source node", "%Cus:chitchat.src:1:R", 200),

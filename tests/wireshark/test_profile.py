@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests how the chitchat profile is installed next to the user's own settings, updated and removed."""
 
+import re
+
 import pytest
 
 from scapy_chitchat.wireshark import install, profile
@@ -43,6 +45,25 @@ def test_install_and_uninstall_only_touch_the_chitchat_profile(settings):
 
     assert f"{folder} removed" in output_of("wireshark", "uninstall")
     assert files_in(settings) == before
+
+
+@pytest.mark.parametrize("options", [(), ("--force",)])
+def test_uninstall_folder_only_removes_what_is_in_that_folder(settings, tmp_path, options):
+    output_of(*INSTALL, "--colors")
+    before = files_in(tmp_path)
+    other = tmp_path / "other"
+    output_of("wireshark", "install", "--folder", other)
+
+    output = output_of("wireshark", "uninstall", "--folder", other, *options)
+
+    assert output.splitlines() == [f"{other / install.FILE_NAME} removed"]
+    assert files_in(tmp_path) == before
+
+
+def test_frame_number_column_has_room_for_six_digits(installed_profile):
+    """Wireshark also draws the marks for related packets in this column."""
+    width = re.search(r'"%m", (\d+)', (installed_profile / "recent").read_text("utf-8"))[1]
+    assert int(width) >= 90
 
 
 def test_second_install_says_that_the_profile_is_up_to_date(installed_profile):

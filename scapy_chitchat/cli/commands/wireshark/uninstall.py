@@ -16,12 +16,15 @@ def uninstall(place: PluginFolder, force: Force = False) -> None:
     found = setup.folders()
     folder = place.path(found)
     files = place.dissectors(found, force)
-    rules = found.configuration / setup.COLOURS_NAME
-    removed, kept = _remove_profile(found.configuration, force)
-    if rules.is_file() and (force or profiles.is_as_written(rules)):
-        files.append(rules)
-    elif rules.exists():
-        kept.append(f"{rules} kept: it differs from what scapy-chitchat wrote; use --force to remove it")
+    removed: list[Path] = []
+    kept: list[str] = []
+    if place.folder is None:  # the profile and the rules are in the user's settings, not in a plugin folder
+        removed, kept = _remove_profile(found.configuration, force)
+        rules = found.configuration / setup.COLOURS_NAME
+        if rules.is_file() and (force or profiles.is_as_written(rules)):
+            files.append(rules)
+        elif rules.exists():
+            kept.append(f"{rules} kept: it differs from what scapy-chitchat wrote; use --force to remove it")
     for path in files:
         remove(path)
     lines = [f"{path} removed" for path in removed + files] + kept
