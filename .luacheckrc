@@ -6,5 +6,5 @@ read_globals = { -- Wireshark's
   "Address", "ByteArray", "DissectorTable", "ENC_UTF_8", "Listener", "MENU_TOOLS_UNSORTED", "NSTime", "Pref", "Proto",
   "ProtoExpert", "TextWindow", "TreeItem", "Tvb", "TvbRange", "UInt64", "all_field_infos", "apply_filter", "expert",
   "register_menu", "register_postdissector", "register_stat_cmd_arg", "report_failure", "retap_packets", "set_filter",
-  "get_filter", "set_plugin_info",
+  "Dissector", "Field", "get_filter", "get_version", "set_plugin_info",
 }

@@ -69,7 +69,8 @@ def dissector_of(layer: type[Packet], name: str = "", ports: Ports | None = None
     try:
         if getattr(layer, "is_wire_layer", False):  # a WirePacket, as chitchat's layers are
             udp = ",".join(map(str, ports.udp))
-            return Written(lua(DissectedProtocol(layer, name, title, name, udp, written_by)), ports, [], name, title)
+            protocol = DissectedProtocol(layer, name, title, name, udp, written_by, one_way_ports=ports.one_way_udp)
+            return Written(lua(protocol), ports, [], name, title)
         made = StockDissector(layer, name)
         made.write_layers()
         return Written(made.text(written_by, ports), ports, made.not_expressed(), name, title)

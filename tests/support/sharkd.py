@@ -2,7 +2,7 @@
 """Reads captures with sharkd, Wireshark's daemon, which is several times quicker than starting tshark for each one.
 
 One sharkd opens capture after capture, as the Wireshark GUI does, and shows each of them as it looks after two passes.
-Use tshark for anything else, such as a single pass, a preference or a display filter.
+Use tshark for anything else, such as a single pass or a display filter.
 """
 
 from __future__ import annotations
@@ -53,19 +53,28 @@ class Sharkd:
         (chitchat,) = (protocol for protocol in tree if protocol.get("f") == "chitchat")
         return _labels(chitchat)
 
+    def set_preference(self, name: str, value: str) -> None:
+        """Change a preference for the rest of this session. Don't do this to the shared ``sharkd`` fixture."""
+        self._start()
+        self._request("setconf", name=name, value=value)
+        self._loaded = b""
+
     def close(self) -> None:
         if self._process:
             with self._process:
                 self._process.terminate()
         self._stderr.close()
 
-    def _load(self, capture: Path) -> None:
+    def _start(self) -> None:
         if self._process is None or self._process.poll() is not None:  # so that a crash only fails one test
             command = [*self._tshark.quick_command("sharkd"), "-"]
             self._process = subprocess.Popen(
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr
             )
             self._loaded = b""
+
+    def _load(self, capture: Path) -> None:
+        self._start()
         content = capture.read_bytes()
         if content != self._loaded:
             assert self._request("load", file=self._tshark.path_of(capture)) == {"status": "OK"}

@@ -34,13 +34,15 @@ expert = { group = with_every_key(name_itself), severity = with_every_key(name_i
 ENC_UTF_8, ENC_ASCII, ENC_NA, ENC_BIG_ENDIAN, ENC_LITTLE_ENDIAN, MENU_TOOLS_UNSORTED = 2, 0, 0, 0, 0x80000000, 0
 set_plugin_info, register_menu, register_stat_cmd_arg, gui_enabled = nothing, nothing, nothing, nothing
 register_postdissector = nothing
+function get_version() return "4.6.0" end
 Dissector = { get = nothing }
 Pref = with_every_key(function() return function(_, default) return default end end)
 ProtoField = with_every_key(function(kind) return function(name) return { name = name, kind = kind } end end)
 ProtoExpert = { new = function(name) return { name = name } end }
 
 local protocol -- set when the dissector registers for its ports
-DissectorTable = { get = function() return { add = function(_, _, added) protocol = added end, remove = nothing } end }
+local udp_ports = { add = function(_, _, added) protocol = added end, remove = nothing, get_dissector = function() return nil end }
+DissectorTable = { get = function() return udp_ports end }
 
 local inits = {} -- Wireshark calls every function that was ever assigned to `init`
 function Proto(name)

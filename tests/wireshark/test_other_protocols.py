@@ -13,8 +13,14 @@ from tests.support.tsharks import current_lua_dissector, every_dissector
 
 
 def test_lua_dissector_does_not_use_functions_that_affect_other_plugins():
-    """All Lua plugins share one interpreter, and an extractor (Field.new) slows down every dissection."""
-    assert re.findall(r"collectgarbage|os\.exit|Field\.new\(", current_lua_dissector().read_text("utf-8")) == []
+    """All Lua plugins share one interpreter."""
+    assert re.findall(r"collectgarbage|os\.exit", current_lua_dissector().read_text("utf-8")) == []
+
+
+def test_lua_dissector_only_creates_an_extractor_if_it_took_a_port_from_another_plugin():
+    """An extractor (Field.new) slows down every dissection."""
+    (line,) = (line for line in current_lua_dissector().read_text("utf-8").splitlines() if "Field.new(" in line)
+    assert "next(ORIGINAL_OWNERS) and Field.new(" in line
 
 
 @every_dissector

@@ -14,7 +14,7 @@ functions are static. Each file can use whatever comes before it, in this order:
 - speakers.c, names.c and restarts.c work out who sent it.
 - checks.c, computed.c and summary.c check and describe it.
 - flows.c, pairing.c, verdicts.c and conversation.c relate it to other messages.
-- older.c, fragments.c and dissector.c are what Wireshark calls. Read ``dissect()`` in dissector.c first.
+- older.c, fragments.c, ports.c and dissector.c are what Wireshark calls. Read ``dissect()`` in dissector.c first.
 
 How it runs
 -----------

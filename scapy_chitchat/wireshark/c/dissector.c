@@ -5,10 +5,6 @@
  * Start reading here. __init__.py explains how the files fit together, and follows one message through them.
  */
 
-static dissector_handle_t handle;
-static range_t *default_ports; /* other protocols use these too */
-static range_t *ports;
-static range_t *registered_ports;
 static unsigned skip_bytes;
 
 /* Applies the skip_bytes preference. Returns NULL if that leaves nothing. */
@@ -17,17 +13,6 @@ static tvbuff_t *skip_prefix(tvbuff_t *tvb)
     if (skip_bytes == 0)
         return tvb;
     return tvb_captured_length(tvb) > skip_bytes ? tvb_new_subset_remaining(tvb, (int)skip_bytes) : NULL;
-}
-
-/* Whether to leave a datagram to other dissectors. On the default ports, we only claim datagrams that start with the
- * magic number. If the user has chosen the ports, we claim everything. */
-static bool is_foreign(tvbuff_t *tvb, const packet_info *pinfo)
-{
-    if (!ranges_are_equal(ports, default_ports))
-        return false;
-    const bool is_on_default_port
-        = value_is_in_range(default_ports, pinfo->srcport) || value_is_in_range(default_ports, pinfo->destport);
-    return is_on_default_port && !has_magic(tvb);
 }
 
 static void show_trailing_bytes(const reader_t *reader)
@@ -63,17 +48,17 @@ static void read_message(message_t *message)
         report(message, CODE_CUT, NULL, wmem_strdup_printf(pinfo->pool, "%u bytes were captured", captured.size));
 }
 
-static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *data _U_)
+static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *data)
 {
     tvbuff_t *inside = skip_prefix(tvb);
     if (!inside)
-        return 0;
+        return pass_on(tvb, pinfo, tree, data);
     if (!has_magic(inside) && is_from_older_release(inside)) {
         show_older_release(inside, pinfo, tree);
         return (int)tvb_captured_length(tvb);
     }
-    if (is_foreign(inside, pinfo))
-        return 0;
+    if (!has_magic(inside) && is_shared_port(pinfo))
+        return pass_on(tvb, pinfo, tree, data);
     has_message = true;
     col_set_str(pinfo->cinfo, COL_PROTOCOL, PROTOCOL_NAME);
     message_t message = {
@@ -98,17 +83,6 @@ static ws_bool_t dissect_heuristic(tvbuff_t *tvb, packet_info *pinfo, proto_tree
     conversation_set_dissector(find_or_create_conversation(pinfo), handle);
     dissect(tvb, pinfo, tree, data);
     return true;
-}
-
-static void register_ports(void)
-{
-    if (registered_ports && ranges_are_equal(ports, registered_ports))
-        return;
-    if (registered_ports)
-        dissector_delete_uint_range("udp.port", registered_ports, handle);
-    wmem_free(wmem_epan_scope(), registered_ports);
-    registered_ports = range_copy(wmem_epan_scope(), ports);
-    dissector_add_uint_range("udp.port", registered_ports, handle);
 }
 
 static void register_preferences(void)
@@ -153,7 +127,7 @@ static void register_protocol(void)
 
 static void register_handoff(void)
 {
-    register_ports();
+    set_up_ports();
     heur_dissector_add(
         "udp", dissect_heuristic, PROTOCOL_NAME " over UDP", PROTOCOL_FILTER "_udp", protocol, HEURISTIC_ENABLE);
 }

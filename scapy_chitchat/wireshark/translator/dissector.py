@@ -15,8 +15,8 @@ The finished file has the declarations, then reading.lua, one function per layer
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -60,19 +60,33 @@ class Ports:
 
     udp: Sequence[int] = ()
     tcp: Sequence[int] = ()
+    one_way_udp: Mapping[int, str] = field(default_factory=dict)
+    """The UDP ports that are only bound in one direction, each with "sport" or "dport"."""
+    one_way_tcp: Mapping[int, str] = field(default_factory=dict)
+    """The TCP ports that are only bound in one direction, each with "sport" or "dport"."""
 
 
 def bound_ports(layer: type[Packet]) -> Ports:
     """Return the ports that a layer is bound to in Scapy."""
-    return Ports(udp=_ports_on(UDP, layer), tcp=_ports_on(TCP, layer))
+    udp = _bound_sides(UDP, layer)
+    tcp = _bound_sides(TCP, layer)
+    return Ports(sorted(udp), sorted(tcp), _one_way(udp), _one_way(tcp))
 
 
-def _ports_on(transport: type[Packet], layer: type[Packet]) -> list[int]:
-    ports: set[object] = set()
-    for values, payload in transport.payload_guess:
-        if payload is layer:
-            ports.update(values.values())
-    return sorted(port for port in ports if isinstance(port, int))
+def _bound_sides(transport: type[Packet], layer: type[Packet]) -> dict[int, set[str]]:
+    """Return each port that a layer is bound to, with "sport", "dport" or both."""
+    bindings = [values for values, payload in transport.payload_guess if payload is layer]
+    sides: dict[int, set[str]] = {}
+    for values in bindings:
+        for side in ("sport", "dport"):
+            port = values.get(side)
+            if isinstance(port, int):
+                sides.setdefault(port, set()).add(side)
+    return sides
+
+
+def _one_way(bound_sides: Mapping[int, set[str]]) -> dict[int, str]:
+    return {port: next(iter(sides)) for port, sides in bound_sides.items() if len(sides) == 1}
 
 
 class StockDissector:
@@ -204,7 +218,9 @@ class StockDissector:
         out.add(f"local PROTOCOL = Proto({quoted(self.names.abbreviation)}, {quoted(title)})")
         self._declare_fields(out)
         self._declare_experts(out)
-        out.add(f'local PORTS = {{ ["udp.port"] = {literal(ports.udp)}, ["tcp.port"] = {literal(ports.tcp)} }}')
+        with out.block("local PORTS = {", "}"):
+            out.add(f"udp = {{ all = {literal(ports.udp)}, one_way = {literal(ports.one_way_udp)} }},")
+            out.add(f"tcp = {{ all = {literal(ports.tcp)}, one_way = {literal(ports.one_way_tcp)} }},")
         self._declare_layers(out)
 
         out.section("Reading (hand-written)")
@@ -256,8 +272,8 @@ class StockDissector:
 
 
 def _describe(note: Note) -> str:
-    field = note.field or "payload"
-    line = f"{note.layer.__name__}.{field} {note.reason}"
+    part = note.field or "payload"
+    line = f"{note.layer.__name__}.{part} {note.reason}"
     if note.ends:
         line += "; the rest of the layer is shown as bytes"
     return line

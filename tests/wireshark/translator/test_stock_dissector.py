@@ -202,7 +202,9 @@ def test_randomly_damaged_messages_cause_no_lua_error(tshark, tmp_path):
 
 
 def test_bound_ports_finds_the_udp_and_tcp_bindings_of_a_layer():
-    assert bound_ports(KitchenSink) == Ports(udp=[PORT], tcp=[PORT + 1])
+    assert bound_ports(KitchenSink) == Ports(
+        udp=[PORT], tcp=[PORT + 1], one_way_udp={PORT: "dport"}, one_way_tcp={PORT + 1: "sport"}
+    )
 
 
 # --- fields that depend on an enclosing layer ---
