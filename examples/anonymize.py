@@ -3,9 +3,9 @@
 
     python examples/anonymize.py gossip.pcapng -o public.pcapng [--keep readiness]
 
-Every message is rebuilt from scratch, but timestamps, ports, lengths, heartbeats and versions are preserved. Before you
-publish the result, read what it still reveals in docs/anonymizing.md. Keep the printed list of aliases private. With
--o -, that list goes to standard error.
+Every message is rebuilt from scratch, but timestamps, ports, heartbeats and versions are preserved, and so are sizes
+where possible. Before you publish the result, read what it still reveals in docs/anonymizing.md. Keep the printed list
+of aliases private. With -o -, that list goes to standard error.
 """
 
 from __future__ import annotations
@@ -17,22 +17,95 @@ import string
 import sys
 import zlib
 from bisect import bisect_left
-from collections.abc import Collection, Iterable
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pkgutil import resolve_name
 from typing import Any
 
 from msgspec.structs import asdict
 
-from scapy_chitchat import CaptureError, Message, encode, read_messages, sent_messages
-from scapy_chitchat.capture import Counters, expand, notes
+from scapy_chitchat import CaptureError, SynRecord, decode, encode, read_messages, sent_messages
+from scapy_chitchat.capture import Counters, Datagram, expand, notes
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 
 PREFIXES = {"value": "v", "key": "k", "cluster_id": "cluster", "node_id": "node"}
-LARGEST_PAYLOAD = {4: 65_507, 6: 65_527}
-NOISE = string.ascii_letters + string.digits + string.punctuation
+MAX_MESSAGE_SIZE = 65_507
+MAX_SMALL_SIZE = 1200
+"""Messages up to this size fit in any MTU, so their exact size doesn't matter to `diagnose`."""
+
+NAME_NOISE = string.ascii_letters + string.digits
+VALUE_NOISE = NAME_NOISE + string.punctuation
+NOISE_LEVELS = [step / 256 for step in range(3 * 256 + 1)]
+"""Noise is random padding that keeps an alias from compressing too well. A higher level makes messages larger."""
+
+
+def noise(seed: str, alphabet: str, length: int) -> str:
+    """Return random text. The seed must never depend on anything private, which could be guessed from the result."""
+    return "".join(random.Random(seed).choices(alphabet, k=length))
+
+
+class TextAlias:
+    """Replaces a string with a numbered name, padded to the same length with noise and underscores."""
+
+    def __init__(self, field: str, number: int, original: bytes) -> None:
+        self.number = number
+        self.name = f"{PREFIXES.get(field, 'text')}{number}"
+        self.length = len(original)
+        # This much noise compresses to about the size that the original does, since a character has 6.5 random bits.
+        self.noise_length = min(len(zlib.compress(original)) * 8 / 6.5, self.length)
+        alphabet = NAME_NOISE if field == "node_id" else VALUE_NOISE
+        self.shared_noise = noise(field, alphabet, self.length)
+        self.own_noise = noise(self.name, alphabet, self.length)
+        self.set_level(0)
+
+    def set_level(self, level: float) -> None:
+        """Choose the padding.
+
+        Up to level 1, it gains noise that other aliases share. That imitates similar values, which are large on their
+        own but compress well together. By level 2, all of its noise is unique, and level 3 has twice as much.
+        """
+        self.level = level
+        rounding = self.number % 16 / 16  # otherwise, all the aliases of one length would grow in a single large step
+        shared = int(self.noise_length * min(level, 1) + rounding)
+        own = int(self.noise_length * max(level - 1, 0) + rounding)
+        padded = f"{self.name}_{self.own_noise[:own]}{self.shared_noise[own:shared]}"
+        # The final underscore keeps `diagnose` from mistaking the noise for the random end of a pod's name.
+        self.text = padded[: max(self.length - 1, len(self.name))].ljust(self.length, "_")
+
+    def shorten(self) -> None:
+        """Switch to a less readable name if the usual one is longer than the original string."""
+        if len(self.name) > self.length:
+            self.name = f"{self.number:X}"
+            self.set_level(self.level)
+
+
+class IpAlias:
+    """Replaces an address with one of the same kind, such as loopback, since `diagnose` checks the kind."""
+
+    def __init__(self, number: int, original: IPv4Address | IPv6Address) -> None:
+        if isinstance(original, IPv4Address):
+            base = "127.198.0.0" if original.is_loopback else "239.198.0.0" if original.is_multicast else "198.18.0.0"
+        else:
+            base = "ff0e::db8:0:0" if original.is_multicast else "2001:db8::"
+        self.address = ip_address(base) + number
+        self.set_level(0)
+
+    def set_level(self, level: float) -> None:
+        """Put up to 64 random bits in the middle of an IPv6 address. Like a string, it has them all at level 2."""
+        self.level = level
+        has_room = self.address.version == 6 and not self.address.is_multicast
+        bits = int(64 * min(level - 1, 1)) if has_room and level > 1 else 0
+        self.text = str(self.address + (random.Random(int(self.address)).getrandbits(bits) << 32))
+
+    def shorten(self) -> None:
+        """Do nothing, because an address has a fixed length."""
+
+
+Alias = TextAlias | IpAlias
 
 
 class Aliases:
@@ -41,54 +114,45 @@ class Aliases:
     def __init__(self, kept_keys: Collection[str]) -> None:
         self.kept_keys = kept_keys
         self.unused_keys = set(kept_keys)
-        self.given: dict[str, dict[str, str]] = {field: {} for field in ("ip", *PREFIXES)}
-        self._new: list[tuple[str, str]] = []
-        """The keys and values first seen in the current message, as (field, string) pairs."""
+        self.given: dict[str, dict[str, Alias]] = {field: {} for field in ("ip", *PREFIXES)}
+        self._used: set[Alias] = set()
 
-    def rebuilt(self, message: Message, size: int) -> bytes:
-        """Encode a message with aliases, adding random padding to new keys and values to keep it near ``size``."""
-        self._new.clear()
-        data = encode(self.record(message))
-        paddings = [(field, text, self.given[field][text].rstrip("_")) for field, text in self._new]
-        noise = "".join(random.choices(NOISE, k=sum(len(text.encode()) for _, text in self._new)))
+    def rebuilt(self, payload: bytes) -> bytes:
+        """Return the anonymized bytes of a valid message."""
+        return encode(self.record(decode(payload)))
 
-        def with_noise(percent: int) -> bytes:
-            """Encode the message, padding each new string with ``percent`` % of its compressed size in random text."""
-            at = 0
-            for field, text, name in paddings:
-                length = len(text.encode())
-                count = len(zlib.compress(text.encode())) * percent // 100
-                padding = f"_{noise[at : at + count]}".ljust(length, "_")
-                self.given[field][text] = name + padding[: max(length - len(name), 0)]
-                at += length
-            return encode(self.record(message))
-
-        if paddings and len(data) < size:
-            too_much = bisect_left(range(150), size + 1, lo=1, key=lambda percent: len(with_noise(percent)))
-            return with_noise(too_much - 1)
-        return data
+    def used_in(self, payload: bytes) -> set[Alias]:
+        """Return the aliases that a message needs, assigning any that are new."""
+        self._used.clear()
+        self.record(decode(payload))
+        return self._used.copy()
 
     def text(self, field: str, text: str) -> str:
-        """Return a string's alias, padded to the original length so that a large digest stays large."""
+        """Return a string's alias. An empty string stays empty."""
+        if not text:
+            return text
         given = self.given.setdefault(field, {})
-        if text and text not in given:
-            given[text] = f"{PREFIXES.get(field, 'text')}{len(given) + 1}".ljust(len(text.encode()), "_")
-            self._new += [(field, text)] if field in ("key", "value") else []
-        return text and given[text]
+        if text not in given:
+            given[text] = TextAlias(field, len(given) + 1, text.encode())
+        self._used.add(given[text])
+        return given[text].text
 
     def ip(self, text: str) -> str:
-        """Return an alias of the same kind, such as loopback, since `diagnose` checks what kind a node advertises."""
-        ip = ip_address(text)
-        if isinstance(ip, IPv6Address) and ip.ipv4_mapped:
-            return f"::ffff:{self.ip(str(ip.ipv4_mapped))}"
-        if ip.is_unspecified or text == "::1":
-            return text
-        if isinstance(ip, IPv4Address):
-            first = "127.198.0.1" if ip.is_loopback else "239.198.0.1" if ip.is_multicast else "198.18.0.1"
-        else:
-            first = "ff0e::db8:0:1" if ip.is_multicast else "2001:db8::1"
+        """Return an IP address's alias."""
         given = self.given["ip"]
-        return given.setdefault(text, str(ip_address(first) + len(given)))
+        if text not in given:
+            ip = ip_address(text)
+            if isinstance(ip, IPv6Address) and ip.ipv4_mapped:
+                return f"::ffff:{self.ip(str(ip.ipv4_mapped))}"
+            if ip.is_unspecified or text == "::1":
+                return text
+            given[text] = IpAlias(len(given) + 1, ip)
+        self._used.add(given[text])
+        return given[text].text
+
+    def endpoints(self, old: Datagram) -> Endpoints:
+        """Return a datagram's anonymized source and destination."""
+        return Endpoints(self.ip(old.source), old.source_port, self.ip(old.destination), old.destination_port)
 
     def record(self, record: Any) -> Any:
         """Return an anonymized message, digest entry or operation. Even unknown string fields get an alias."""
@@ -114,18 +178,78 @@ def digest_order(entry: Any) -> tuple[str, int, int, int, int]:
     return entry.node_id, entry.generation_id, ip.version, int(ip), entry.port
 
 
-def anonymize(messages: Iterable[Any], writer: CaptureWriter, aliases: Aliases) -> int:
-    """Write the anonymized messages, and return how many were dropped because they couldn't be rebuilt."""
-    dropped = 0
+def match_sizes(payloads: Iterable[bytes], aliases: Aliases, fields: Collection[str]) -> None:
+    """Add noise to the aliases of some fields, so that the messages compress to about their original sizes.
+
+    An alias must be the same in every message, so the largest message that uses it decides its noise level.
+    """
+
+    def size_at(level: float, payload: bytes, adjustable: Iterable[Alias]) -> int:
+        for alias in adjustable:
+            alias.set_level(level)
+        return len(aliases.rebuilt(payload))
+
+    undecided = {alias for field in fields for alias in aliases.given[field].values()}
+    for payload in sorted(payloads, key=len, reverse=True):
+        if not undecided:
+            break
+        if adjustable := aliases.used_in(payload) & undecided:
+            size = partial(size_at, payload=payload, adjustable=adjustable)
+            too_high = bisect_left(NOISE_LEVELS, len(payload) + 1, lo=1, key=size)
+            for alias in adjustable:
+                alias.set_level(NOISE_LEVELS[too_high - 1])
+            undecided -= adjustable
+
+
+def shrink_to_fit(payload: bytes, aliases: Aliases) -> bool:
+    """Shrink a message's aliases until it fits in a datagram, if that is possible. Return whether any changed."""
+    before = {alias: alias.text for alias in aliases.used_in(payload)}
+    for alias in before:
+        alias.shorten()
+    while len(aliases.rebuilt(payload)) > MAX_MESSAGE_SIZE and any(alias.level for alias in before):
+        for alias in before:
+            alias.set_level(max(alias.level - 0.02, 0))
+    return any(alias.text != text for alias, text in before.items())
+
+
+def rebuild_all(payloads: Sequence[bytes], aliases: Aliases) -> list[bytes]:
+    """Return the anonymized bytes of each message, as close to its original size as the aliases allow."""
+    # Only V1 compresses its digests. They are measured on their own, so that names don't make up for a delta's size.
+    v1_messages = (message for message in map(decode, payloads) if message.version == 1)
+    digests = (encode(SynRecord(version=1, digest=getattr(message, "digest", ()))) for message in v1_messages)
+    match_sizes(digests, aliases, ("node_id", "ip"))
+    match_sizes(payloads, aliases, ("key", "value"))
+    while True:  # shrinking one message changes all the others that use its aliases
+        rebuilt = list(map(aliases.rebuilt, payloads))
+        too_large = [old for old, new in zip(payloads, rebuilt, strict=True) if len(new) > MAX_MESSAGE_SIZE]
+        changed = [shrink_to_fit(payload, aliases) for payload in too_large]
+        if not any(changed):
+            return rebuilt
+
+
+def anonymize(messages: Iterable[Any], writer: CaptureWriter, aliases: Aliases) -> Counter[str]:
+    """Write the anonymized messages. Return how many were "invalid", became "too large" or were "resized"."""
+    counts: Counter[str] = Counter()
+    valid = []
     for captured in sent_messages(messages):
-        old = captured.datagram
-        data = aliases.rebuilt(captured.message, len(old.data)) if captured.message else b""
-        if 0 < len(data) <= LARGEST_PAYLOAD[ip_address(old.source).version]:
-            ends = Endpoints(aliases.ip(old.source), old.source_port, aliases.ip(old.destination), old.destination_port)
-            writer.datagram(ends, data, captured.nanoseconds)
+        if captured.message:
+            valid.append((captured.datagram, captured.nanoseconds))
+            # Assign the aliases now, so that they are numbered in order of appearance.
+            aliases.record(captured.message)
+            aliases.endpoints(captured.datagram)
         else:
-            dropped += 1
-    return dropped
+            counts["invalid"] += 1
+
+    rebuilt = rebuild_all([datagram.data for datagram, _ in valid], aliases)
+    for (datagram, nanoseconds), data in zip(valid, rebuilt, strict=True):
+        if len(data) > MAX_MESSAGE_SIZE:
+            counts["too large"] += 1
+            continue
+        writer.datagram(aliases.endpoints(datagram), data, nanoseconds)
+        old_size, new_size = len(datagram.data), len(data)
+        if max(old_size, new_size) > MAX_SMALL_SIZE and abs(new_size - old_size) > old_size / 10:
+            counts["resized"] += 1
+    return counts
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -166,13 +290,18 @@ def main() -> None:
             on_error=troubles.append,
         )
         with CaptureWriter(arguments.output) as writer:  # with -o -, this redirects print() to standard error
-            dropped = anonymize(messages, writer, aliases)
+            counts = anonymize(messages, writer, aliases)
     except (CaptureError, OSError) as error:
         sys.exit(str(error))
-    for field, given in aliases.given.items():
+    for given in aliases.given.values():
         for text, alias in given.items():
-            print(f"{alias if field == 'ip' else alias.partition('_')[0]} is {text!r}")
+            print(f"{alias.text.partition('_')[0]} is {text!r}")
+    dropped = counts["invalid"] + counts["too large"]
     print(f"Messages written: {writer.packets:,}. Dropped, because they could not be rebuilt: {dropped:,}.")
+    if counts["resized"]:
+        print(f"Large messages whose size changed by more than 10%: {counts['resized']:,}. This can hide MTU problems.")
+    if counts["too large"]:
+        troubles.append(f"Valid messages dropped, because the aliases made them too large: {counts['too large']:,}.")
     for note in notes(counters):
         print(note)
     if not writer.packets:
@@ -181,7 +310,8 @@ def main() -> None:
             with suppress(FileNotFoundError):
                 os.unlink(arguments.output)
     else:
-        troubles += [f"--keep {key}: no message has this key." for key in sorted(aliases.unused_keys)]
+        for key in sorted(aliases.unused_keys):  # this isn't an error, because nodes only send a key when it changes
+            print(f"--keep {key}: no message has this key.", file=sys.stderr)
     if troubles:
         sys.exit("\n".join(map(str, troubles)))
 

@@ -5,10 +5,12 @@ import json
 import random
 import re
 import runpy
+import string
 import subprocess
 import sys
 from collections import defaultdict
 from ipaddress import ip_address
+from itertools import islice, product
 from unittest.mock import patch
 
 import pytest
@@ -83,6 +85,24 @@ def ipv6_pcap(tmp_path):
         truncated_frame = bytes(headers / syn)[:-30]
         writer.write(truncated_frame, 9 * 10**9)
     return path
+
+
+def write_messages(folder, messages):
+    return write_datagrams(folder / "original.pcap", list(map(encode, messages)))
+
+
+def syn_listing(node_ids, version=0, make_address=lambda: "10.91.92.93:7280"):
+    digest = (NodeDigest(node_id, 1, make_address(), 1, 0, 0) for node_id in sorted(node_ids))
+    return Syn(version=version, cluster_id="payments", digest=tuple(digest))
+
+
+def ack_setting(values):
+    changes = (KeyValueOp(f"schema:{version}", value, version, "Set") for version, value in enumerate(values, 1))
+    return Ack(delta=(NodeOp("billing", 1, "10.91.92.93:7280", last_gc_version=0, from_version_excluded=0), *changes))
+
+
+def sizes(capture):
+    return [len(message.data) for message in read_messages(capture)]
 
 
 # --- searching for leaks ---
@@ -212,6 +232,44 @@ def test_messages_keep_their_size_however_well_their_values_compress(tmp_path, o
     assert new_sizes == pytest.approx(original_sizes, rel=0.05, abs=60)
 
 
+@pytest.mark.parametrize("random_part", ["name", "address"])
+def test_compressed_digest_keeps_its_size_without_leaking(random_part, tmp_path, output):
+    rng = random.Random(1)
+    if random_part == "name":
+        syn = syn_listing([rng.randbytes(18).hex() for _ in range(80)], version=1)
+    else:
+        names = [f"web-{number}" for number in range(150)]
+        syn = syn_listing(names, version=1, make_address=lambda: f"[fd12::{rng.randbytes(8).hex(':', 2)}]:7280")
+    original = write_messages(tmp_path, [syn])
+    assert sizes(anonymize(original, output)) == pytest.approx(sizes(original), rel=0.05)
+    assert leaks(original, output) == set()
+
+
+def test_similar_values_keep_their_size_both_alone_and_together(tmp_path, output):
+    schema = random.Random(1).randbytes(2500).hex()
+    values = [f"{tenant} {schema}" for tenant in range(40)]
+    original = write_messages(tmp_path, [*(ack_setting([value]) for value in values), ack_setting(values)])
+    assert sizes(anonymize(original, output)) == pytest.approx(sizes(original), rel=0.15)
+
+
+def test_message_that_would_outgrow_a_datagram_is_kept_with_the_same_aliases(tmp_path, output):
+    """Each similar value gets unique noise from a larger message, which is too much when they are sent together."""
+    rng = random.Random(1)
+    schema = rng.randbytes(2500).hex()
+    values = [f"{tenant} {schema}" for tenant in range(30)]
+    filler = rng.randbytes(30_000).hex()
+    original = write_messages(tmp_path, [*(ack_setting([value, filler]) for value in values), ack_setting(values)])
+    *separate, together = (captured.message for captured in read_messages(anonymize(original, output)))
+    assert [change.value for change in together.delta[1:]] == [ack.delta[1].value for ack in separate]
+
+
+def test_full_digest_with_short_names_is_kept(tmp_path, output):
+    original = write_messages(tmp_path, [syn_listing(f"n{number}" for number in range(1430))])
+    assert sizes(anonymize(original, output)) == pytest.approx(sizes(original), abs=20)
+    [captured] = read_messages(output)
+    assert len({entry.node_id for entry in captured.message.digest}) == 1430
+
+
 def problem_kinds(capture):
     return {json.loads(line)["kind"] for line in run("diagnose", "--json", capture).stdout.splitlines()}
 
@@ -264,9 +322,22 @@ def test_input_without_readable_messages_is_an_error_and_writes_no_file(ipv6_pca
     assert list(tmp_path.iterdir()) == [ipv6_pcap]
 
 
-def test_keep_option_with_a_key_that_never_occurs_is_an_error(ipv6_pcap, output):
-    with pytest.raises(SystemExit, match="--keep misspelled"):
-        anonymize(ipv6_pcap, output, "--keep", "misspelled")
+def test_keep_option_with_a_key_that_never_occurs_is_only_a_warning(ipv6_pcap, output, capsys):
+    anonymize(ipv6_pcap, output, "--keep", "misspelled")
+    assert "--keep misspelled" in capsys.readouterr().err
+
+
+def test_large_message_whose_size_cannot_be_kept_is_reported(tmp_path, output, capsys):
+    anonymize(write_messages(tmp_path, [syn_listing(string.ascii_letters)]), output)
+    assert "changed by more than 10%: 1." in capsys.readouterr().out
+
+
+def test_valid_message_that_cannot_fit_with_aliases_is_an_error(tmp_path, output):
+    two_letter_names = map("".join, product(string.ascii_letters, repeat=2))
+    original = write_messages(tmp_path, [syn_listing(islice(two_letter_names, 1520)), Ack()])
+    with pytest.raises(SystemExit, match="too large: 1"):
+        anonymize(original, output)
+    assert len(sizes(output)) == 1
 
 
 def anonymize_in_a_pipe(capture, stderr):
