@@ -18,7 +18,7 @@ from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.util.output_files import UNFINISHED
 
 NULL = "__HIVE_DEFAULT_PARTITION__"
-"""Stands for null in the name of a folder. Every reader of such folders knows it."""
+"""Stands for null in the name of a folder. pandas can't read such folders without ``partitioning=None``."""
 
 NOWHERE = f"cluster={NULL}/hour={NULL}"
 """The folder of rows without cluster and hour."""

@@ -168,7 +168,7 @@ def _exporter(writer: Writer, files: Sequence[str], options: ExportOptions, exit
 COMMAND = Command(
     export,
     more="""
-Each table is a folder, partitioned by cluster and hour, that DuckDB, Polars and Spark can read directly.
+Each table is a folder, partitioned by cluster and hour, that DuckDB and Polars can read directly.
 
 The messages table has one row per message, digest_entries has one per node in a digest, and operations has one per
 key-value or other part of a delta. The findings table lists anything invalid or unusual in a message, and events holds
