@@ -43,6 +43,8 @@ MAX_REMEMBERED = 200_000
 _SECOND = 10**9
 _MAX_CANDIDATES = 64
 """Limits the work per message. A fuzzer's capture can have thousands of generations at one address."""
+_MAX_REPEATS = 5
+"""How many digests may repeat their sender's heartbeat. Only the Syns of one round do that."""
 _LONGEST_TURN = 30
 """A node that sends this many digests in a row, which takes several rounds, no longer shares its address."""
 _PLAUSIBLE_STARTS = range(1_420_070_400 * _SECOND, 4_102_444_800 * _SECOND)
@@ -90,8 +92,12 @@ class _Address:
     """The generation that sent the last digest from here. It finishes its handshakes whatever other nodes say."""
     digests_in_a_row: int = 0
     """How many digests ``sender`` has sent since another generation sent one."""
+    repeats: int = 0
+    """How many truncated digests in a row have had the same heartbeat for their apparent sender."""
     is_contested: bool = False
     """Whether more than one generation advertises it."""
+    generations: list[_Generation] = field(default_factory=list)
+    """All the generations that advertise it, including those that have exited."""
     candidates: list[_Generation] = field(default_factory=list)
     """The generations that may be running here: the last known sender, and any that have turned up since."""
 
@@ -237,6 +243,7 @@ class AddressOwners:
         is_new_address = advertised not in self._addresses
         address = self._addresses.setdefault(advertised, _Address())
         generation = self._generations[member] = _Generation(member.node_id, member.generation_id, address)
+        address.generations.append(generation)
         address.add_candidate(generation)
         if is_new_address:
             address.owner = generation
@@ -330,7 +337,14 @@ def _sender_of_partial_digest(
     """Choose the sender of a digest that may be missing the sender's own entry. Return None if we can't tell."""
     shown = {generation: heartbeats[position] for position, generation in entries}
     if all(candidate in shown for candidate in address.candidates):
-        return _likeliest_sender(address, entries, heartbeats)
+        sender = _likeliest_sender(address, entries, heartbeats)
+        is_repeat = sender is not None and shown[sender] == sender.own_heartbeat
+        address.repeats = address.repeats + 1 if is_repeat else 0
+        if address.repeats <= _MAX_REPEATS:
+            return sender
+        # It is only being quoted. Any node that has had this address may be back, as a generation that we can't see.
+        address.candidates = address.generations[-_MAX_CANDIDATES:]
+        return None
 
     running = [
         generation

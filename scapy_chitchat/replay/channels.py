@@ -11,7 +11,7 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Callable
-from functools import cached_property, lru_cache
+from functools import lru_cache
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.writing import CaptureWriter
@@ -78,6 +78,8 @@ class ToNode:
         # A node that listens on all addresses may answer from a different one, which a connected socket doesn't hear.
         self._listener = listener_beside(self.socket)
         self._descriptors = [opened.fileno() for opened in (self.socket, self._listener) if opened]
+        self._answering_address: Address | None = None
+        self._unconfirmed: list[tuple[bytes, Address]] = []  # one datagram for each failed attempt to find that address
         self._window = window
         self._address = self.socket.getpeername()
         self._is_here = is_here(self._address)
@@ -173,15 +175,24 @@ class ToNode:
                 data, sender = listener.recvfrom(MAX_DATAGRAM + 1)
             except BlockingIOError:
                 return
-            # The port alone proves nothing, because all the nodes of a cluster tend to use the same one.
-            has_same_port = sender[1] == self._address[1]
-            if has_same_port and sender == self._answering_address:
-                self._count_answer(data, sender)
+            if sender[1] == self._address[1]:
+                self._count_if_from_node(data, sender)
 
-    @cached_property
-    def _answering_address(self) -> Address | None:
-        """Where the node's answers come from. Finding out takes an extra Syn, so we only do it when it matters."""
-        return answering_address(self._address, cluster_id_in(self.tally.answered_syn) or "")
+    def _count_if_from_node(self, data: bytes, sender: Address) -> None:
+        """Count a datagram that has the node's port but another IP address, if that is where the node answers from.
+
+        The port alone proves nothing, because all the nodes of a cluster tend to use the same one. Finding out takes
+        an extra Syn and holds up the replay, so we don't ask until it matters.
+        """
+        if len(self._unconfirmed) >= _MAX_LOOKUPS:
+            return
+        self._unconfirmed.append((data, sender))
+        if self._answering_address is None:
+            self._answering_address = answering_address(self._address, cluster_id_in(self.tally.answered_syn) or "")
+        while self._answering_address and self._unconfirmed:
+            data, sender = self._unconfirmed.pop(0)
+            if sender == self._answering_address:
+                self._count_answer(data, sender)
 
     def _count_answer(self, data: bytes, sender: Address) -> None:
         self.tally.count_answer(data)
@@ -210,6 +221,9 @@ class ToNode:
             if self._listener:
                 self._listener.close()
 
+
+_MAX_LOOKUPS = 3
+"""How many times we try to find out which address a node answers from."""
 
 _READ_ANSWERS_EVERY = 32
 """Answers are read after this many messages, even if we never have to wait."""

@@ -268,9 +268,18 @@ def test_no_successor_is_assumed_without_proof_that_the_other_node_never_heard_o
 def test_truncated_digests_that_only_show_an_earlier_generation_keep_its_name(gossip):
     restarted = ScriptedNode(2, generation=2, name="old")
     gossip.snap_length = FIRST_ENTRY_ONLY
-    for heartbeat in range(1, 5):
+    for heartbeat in range(1, 10):
         assert gossip.syn(restarted, PEER, {OLD: 7, restarted: heartbeat}).sender == "old"
         gossip.wait(milliseconds=5000)
+
+
+def test_earlier_owner_may_be_back_if_truncated_digests_only_quote_its_successor(gossip):
+    back = ScriptedNode(2, generation=2, name="old")
+    gossip.syn(OLD, PEER, {OLD: 5})
+    gossip.syn(NEW, PEER, {NEW: 3})
+    gossip.snap_length = FIRST_ENTRY_ONLY
+    senders = [gossip.syn(back, PEER, {NEW: 3, OLD: 5, back: heartbeat}).sender for heartbeat in range(1, 9)]
+    assert senders == ["new"] * 5 + [EITHER] * 3
 
 
 def test_truncated_digest_that_shows_neither_candidate_may_be_from_either(gossip):
