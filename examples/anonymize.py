@@ -15,7 +15,6 @@ import os
 import random
 import string
 import sys
-import zlib
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
@@ -25,6 +24,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from pkgutil import resolve_name
 from typing import Any
 
+import zstandard
 from msgspec.structs import asdict
 
 from scapy_chitchat import CaptureError, SynRecord, decode, encode, read_messages, sent_messages
@@ -56,7 +56,7 @@ class TextAlias:
         self.name = f"{PREFIXES.get(field, 'text')}{number}"
         self.length = len(original)
         # This much noise compresses to about the size that the original does, since a character has 6.5 random bits.
-        self.noise_length = min(len(zlib.compress(original)) * 8 / 6.5, self.length)
+        self.noise_length = min(len(zstandard.compress(original)) * 8 / 6.5, self.length)
         alphabet = NAME_NOISE if field == "node_id" else VALUE_NOISE
         self.shared_noise = noise(field, alphabet, self.length)
         self.own_noise = noise(self.name, alphabet, self.length)
@@ -228,17 +228,23 @@ def rebuild_all(payloads: Sequence[bytes], aliases: Aliases) -> list[bytes]:
 
 
 def anonymize(messages: Iterable[Any], writer: CaptureWriter, aliases: Aliases) -> Counter[str]:
-    """Write the anonymized messages. Return how many were "invalid", became "too large" or were "resized"."""
+    """Write the anonymized messages. Return how many were "invalid", became "too large" or were "resized".
+
+    Ctrl-C ends the input, and is counted as "interrupted".
+    """
     counts: Counter[str] = Counter()
     valid = []
-    for captured in sent_messages(messages):
-        if captured.message:
-            valid.append((captured.datagram, captured.nanoseconds))
-            # Assign the aliases now, so that they are numbered in order of appearance.
-            aliases.record(captured.message)
-            aliases.endpoints(captured.datagram)
-        else:
-            counts["invalid"] += 1
+    try:
+        for captured in sent_messages(messages):
+            if captured.message:
+                # Assign the aliases now, so that they are numbered in order of appearance.
+                aliases.record(captured.message)
+                aliases.endpoints(captured.datagram)
+                valid.append((captured.datagram, captured.nanoseconds))
+            else:
+                counts["invalid"] += 1
+    except KeyboardInterrupt:
+        counts["interrupted"] = 1
 
     rebuilt = rebuild_all([datagram.data for datagram, _ in valid], aliases)
     for (datagram, nanoseconds), data in zip(valid, rebuilt, strict=True):
@@ -302,6 +308,8 @@ def main() -> None:
         print(f"Large messages whose size changed by more than 10%: {counts['resized']:,}. This can hide MTU problems.")
     if counts["too large"]:
         troubles.append(f"Valid messages dropped, because the aliases made them too large: {counts['too large']:,}.")
+    if counts["interrupted"]:
+        troubles.append("Interrupted: the output only has the messages that were read so far.")
     for note in notes(counters):
         print(note)
     if not writer.packets:

@@ -316,6 +316,16 @@ def test_truncated_input_is_reported_after_writing_its_complete_messages(ipv6_pc
     assert len(list(read_messages(output))) == 4
 
 
+def test_ctrl_c_keeps_the_messages_that_were_read(output):
+    def interrupted(messages):
+        yield from islice(messages, 3)
+        raise KeyboardInterrupt
+
+    with patch("scapy_chitchat.sightings.sent_messages", interrupted), pytest.raises(SystemExit, match="Interrupted"):
+        anonymize(QUICKWIT_PCAP, output)
+    assert len(sizes(output)) == 3
+
+
 def test_input_without_readable_messages_is_an_error_and_writes_no_file(ipv6_pcap, output, tmp_path):
     with pytest.raises(SystemExit, match="nothing was written"):
         anonymize(ipv6_pcap, output, "--skip-bytes", "1")

@@ -34,15 +34,14 @@ local LEAKS_EXCEPTIONS = string.find(get_version(), "^4%.[0-3]%.")
 local GENERATED = package.loaded.generated_from_scapy or {}
 package.loaded.generated_from_scapy = GENERATED
 
--- Hands a message to the dissector that had its port before us. Returns its size, or 0 if Wireshark should try others.
+-- Hands a message to the dissector that had its port before us, or else shows it as Data. If we declined it instead, a heuristic
+-- dissector could claim the whole conversation, including our own direction.
 local function pass_on(ports, tvb, pinfo, tree)
-  local owner = ports.taken[pinfo.match_uint].previous_owner
-  if not owner then
-    return 0
-  end
+  local data = Dissector.get("data")
+  local owner = ports.taken[pinfo.match_uint].previous_owner or data
   if not GENERATED[tostring(owner)] then
     if ports == PORTS.tcp then
-      return 0 -- Lua can't pass on TCP's details of the segment, and some of Wireshark's dissectors crash without them
+      owner = data -- Lua can't pass on TCP's details of the segment, and some of Wireshark's dissectors crash without them
     elseif LEAKS_EXCEPTIONS then
       tvb = tvb():tvb()
     end

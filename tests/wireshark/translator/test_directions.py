@@ -93,3 +93,11 @@ def test_builtin_dissector_gets_the_other_direction_over_udp_but_not_over_tcp(pr
     bind_bottom_up(TCP, Question, dport=21)  # FTP
     packets = both_ways(UDP, DNS(), server=53) + both_ways(TCP, b"220 Hello\r\n", server=21)
     assert protocols([dissector_of(Question)], packets) == ["QUESTION", "DNS", "QUESTION", "TCP"]
+
+
+@pytest.mark.long
+def test_heuristic_does_not_take_over_the_conversation_after_a_reply(protocols):
+    bind_bottom_up(UDP, Question, dport=SERVER)
+    stun = bytes.fromhex("0001 0000 2112a442") + bytes(12)
+    question, reply = UDP(sport=CLIENT, dport=SERVER) / stun, UDP(sport=SERVER, dport=CLIENT) / stun
+    assert protocols([dissector_of(Question)], [question, reply, question]) == ["QUESTION", "UDP", "QUESTION"]

@@ -49,7 +49,10 @@ def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[
 
 COMMAND = Command(
     uninstall,
-    more="If you've changed the profile since installing it, it's kept unless you add --force.",
+    more="""
+If you've changed the profile since installing it, it's kept unless you add --force. With --folder, only the dissector
+in that folder is removed.
+""",
     examples=(
         "scapy-chitchat wireshark uninstall",
         "scapy-chitchat wireshark uninstall --force",
