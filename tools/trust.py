@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Judge ``diagnose`` on random stories of real nodes in simulated time. Needs tests/peer built.
+"""Check the cluster tools against random stories, which real nodes play out in simulated time. Build tests/peer first.
 
     python -m tools.trust 1 1000
     python -m tools.trust 1 100 --blips
-    python -m tools.trust 17 --keep wrong
+    python -m tools.trust 1 30 --healthy --outputs
 
-Each seed gives four diagnoses: of the whole network, of one host, of three hosts with their own clocks and rotated
-files, and of a part. Each wrong one is printed with the truth and with a command that repeats it, and the exit code is
-1. tests/support/trust/stories.py makes the stories, and tests/support/trust/judge.py says what is right.
+By default, ``diagnose`` is judged four times per seed: on the whole network, on one host, on three hosts with their own
+clocks and rotated files, and on part of a capture. Each wrong result is printed along with what really happened, and
+makes the exit code 1. The stories and the judges are in tests/support/trust.
 """
 
 from __future__ import annotations
@@ -22,7 +22,8 @@ from functools import partial
 from pathlib import Path
 
 from tests.support.peers import peer_skip_reason
-from tests.support.trust.stories import ShortFaultsStory, Story
+from tests.support.trust.outputs import OUTPUTS
+from tests.support.trust.stories import HealthyStory, ShortFaultsStory, Story
 from tests.support.trust.trial import try_seed
 
 
@@ -31,26 +32,29 @@ def main() -> int:
     parser.add_argument("first", type=int, help="the first seed")
     parser.add_argument("last", type=int, nargs="?", help="the last seed")
     default = Path(tempfile.gettempdir()) / "chitchat-trust"
-    parser.add_argument("--keep", type=Path, default=default, help=f"the folder for wrong stories; else {default}")
+    parser.add_argument("--keep", type=Path, default=default, help=f"where to save failures (default: {default})")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of processes")
-    parser.add_argument("--blips", action="store_true", help="stories of short faults that repeat, on several nodes")
+    stories = parser.add_mutually_exclusive_group()
+    choose = partial(stories.add_argument, dest="kind", action="store_const", default=Story)
+    choose("--blips", const=ShortFaultsStory, help="use stories with short, recurring faults on several nodes")
+    choose("--healthy", const=HealthyStory, help="use stories of 3 to 50 healthy nodes, half of them with a rollout")
+    parser.add_argument("--outputs", nargs="*", choices=OUTPUTS, help="judge these outputs instead (default: all)")
     options = parser.parse_args()
     if why := peer_skip_reason():
         sys.exit(why)
-    diagnoses = wrong = 0
+    outputs = OUTPUTS if options.outputs == [] else options.outputs
+    judged = wrong = 0
     by_check: Counter[str] = Counter()
     with ProcessPoolExecutor(options.jobs) as pool:
         seeds = range(options.first, (options.last or options.first) + 1)
-        for results in pool.map(
-            partial(try_seed, keep=options.keep, kind=ShortFaultsStory if options.blips else Story), seeds
-        ):
-            diagnoses += len(results)
+        for results in pool.map(partial(try_seed, keep=options.keep, kind=options.kind, outputs=outputs), seeds):
+            judged += len(results)
             for result in results:
                 if result.mistakes:
                     wrong += 1
                     by_check.update({name for name, _ in result.mistakes})
                     print(result, flush=True)
-    print(f"{wrong:,} of {diagnoses:,} diagnoses are wrong ({wrong / diagnoses:.1%})")
+    print(f"{wrong:,} of {judged:,} results are wrong ({wrong / judged:.1%})")
     for name, count in by_check.most_common():
         print(f"{count:6,}  {name}")
     return 1 if wrong else 0

@@ -366,6 +366,28 @@ class ShortFaultsStory(Story):
         return [(since, since + rng.uniform(6, 12)) for since in starts if since < self.end - 20]
 
 
+class HealthyStory(Story):
+    """A story about 3 to 50 nodes without any faults. It has a clean rollout if its seed is odd."""
+
+    def _build(self):
+        rng = self._rng
+        size = rng.choice([3, 3, 4, 5, 7, 10, 20, 50])
+        self.has_large_keys = False
+        if size >= 20:  # judging such a cluster takes a long time
+            self.end = WARM_UP + 180
+        namings = {"metastore": "deployment", "indexer": "stateful", "searcher": rng.choice(["stateful", "deployment"])}
+        for role in ["metastore", *rng.choices(["indexer", "searcher"], k=size - 1)]:
+            machine = self._new_machine(role, {"ecs": "task", "plain": "fixed"}.get(self.platform, namings[role]))
+            self._start(machine, rng.uniform(0, 5))
+
+    def _kinds_of_faults(self):
+        return []
+
+    def _add_routine(self):
+        if self.seed % 2:
+            self._roll_out(self.machines, WARM_UP + self._rng.uniform(15, 40))
+
+
 class AddressTakeoverStory(Story):
     """A story in which a node crashes, and a node with another name gets its address."""
 

@@ -25,6 +25,7 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support.commands import run
 from tests.support.trust.judge import Judge, View, disagreements
+from tests.support.trust.outputs import mistakes_in
 from tests.support.trust.simulation import Simulation, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP, Story
 from tests.support.watching import last_watch_snapshot
@@ -47,15 +48,17 @@ class Result(NamedTuple):
         )
 
 
-def try_seed(seed, keep: Path, kind=Story, *, stop_at=None) -> list[Result]:
+def try_seed(seed, keep: Path, kind=Story, *, stop_at=None, outputs=()) -> list[Result]:
     """Judge four diagnoses of a story. If any is wrong, copy the captures to a folder under ``keep``.
 
-    If ``stop_at`` is the name of a check, the remaining diagnoses are skipped once that check has failed.
+    If ``stop_at`` is the name of a check, the remaining diagnoses are skipped once that check has failed. If you
+    name some ``outputs``, those are judged instead, on captures of the whole network and of one host.
     """
     with TemporaryDirectory() as temporary:
         results = []
         try:
-            for result in _Trial(kind(seed), Path(temporary)).results():
+            trial = _Trial(kind(seed), Path(temporary))
+            for result in trial.output_results(outputs) if outputs else trial.results():
                 results.append(result)
                 if any(check == stop_at for check, _ in result.mistakes):
                     break
@@ -107,6 +110,17 @@ class _Trial:
         else:
             yield self._part(several, self.folder / "hosts")
 
+    def output_results(self, outputs):
+        story = self.story
+        host = self.rng.choice([machine for machine in story.machines if machine.pods[0].since < WARM_UP])
+        for name, machine in (("network", None), ("host", host)):
+            view = View([machine] if machine else story.machines)
+            capture = write_simulated_capture(self.folder / f"{name}.pcap", self.simulation.captured(machine))
+            truth = self._truth(view, [*story.faults, *story.routine])
+            for output in outputs:
+                mistakes = mistakes_in(output, self.simulation, view, capture)
+                yield Result(story.seed, f"{output} of the {name}", mistakes, [str(capture)], truth)
+
     def _part(self, whole, capture):
         """Judge a random period of a capture, and compare that with the judgement of the ``whole`` of it."""
         since = self.rng.randint(WARM_UP + 10, self.story.end - 70)
@@ -124,13 +138,17 @@ class _Trial:
         has_gap = result.returncode == 1 and not judge.verdicts and len(view.machines) == 1 and self.story.faults
         if result.returncode != (3 if judge.verdicts else 0) and not has_gap:
             mistakes.append(("exit code", f"{result.returncode}: {result.stderr}"))
+        truth = self._truth(view, judge.incidents)
+        return Result(self.story.seed, name, mistakes, list(map(str, arguments)), truth), judge
+
+    def _truth(self, view, incidents):
         truth = [
             f"{self.story.platform}, {self.story.end - WARM_UP} s, grace period {self.story.grace} s",
-            *map(str, judge.incidents),
+            *map(str, incidents),
         ]
         if len(view.machines) < len(self.story.machines):
             truth.append(f"captured on {', '.join(machine.pods[0].name for machine in view.machines)}")
-        return Result(self.story.seed, name, mistakes, list(map(str, arguments)), truth), judge
+        return truth
 
 
 def _commands_without_output(entries):
