@@ -27,6 +27,7 @@ from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import NoSuchHostError, addresses_of
 from scapy_chitchat.net.udp import MACOS_DATAGRAM_LIMIT, Address, Line
 from scapy_chitchat.node.cluster_guard import TIMEOUT, TRIES
+from scapy_chitchat.node.heartbeat_wait import HeartbeatWait
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
 from scapy_chitchat.node.requests import VERSIONS, ask, empty_syn_ack, syn
@@ -121,6 +122,22 @@ def probe(
     Raises ProbeError if the node doesn't answer as expected, and ValueError if the address is invalid or not allowed.
     """
     check_type("target", target, str, 'a string such as "127.0.0.1:7280"')
+    return probe_target(
+        target, cluster_id, version=version, timeout=timeout, tries=tries, watch=watch, allow_remote=allow_remote
+    )
+
+
+def probe_target(
+    target: str,
+    cluster_id: str,
+    *,
+    version: int | None,
+    timeout: float,
+    tries: int,
+    watch: float | HeartbeatWait,
+    allow_remote: bool,
+) -> Answer:
+    """Do the work of ``probe``. The command calls this directly, so that it can wait for as long as it has to."""
     versions = VERSIONS[::-1] if version is None else (ProtocolVersion(version),)
     try:
         addresses = addresses_of(target, UDP_PORTS[0], allow_remote=allow_remote)
@@ -205,8 +222,8 @@ class _Probe:
         self.invalid_answer = ""  # what was wrong with it
         self.other_sender = ""  # the address that answered instead of the one we asked
 
-    def run(self, watch: float) -> Answer:
-        """Fetch everything. Unless ``watch`` is 0, ask again after that many seconds to see who is alive."""
+    def run(self, watch: float | HeartbeatWait) -> Answer:
+        """Fetch everything. Unless ``watch`` is 0, wait and ask again to see who is alive."""
         try:
             with Line(self.address) as self.line:
                 trouble = self._fetch_and_watch(watch)
@@ -225,6 +242,8 @@ class _Probe:
             members = self.collected.members(watched=watched > 0)
         except ValueError as error:
             raise NotChitchatError(f"{self.name} does not answer like a chitchat node: {error}") from None
+        if isinstance(watch, HeartbeatWait):
+            watch.withdraw_early_verdicts(members)
         cluster = Membership(self.cluster_id, cast("list[Member]", members))
         return Answer(
             address=self.name,
@@ -237,16 +256,24 @@ class _Probe:
             trouble=trouble,
         )
 
-    def _fetch_and_watch(self, watch: float) -> str:
+    def _fetch_and_watch(self, watch: float | HeartbeatWait) -> str:
         """Send all the requests of the probe. Return why the result is incomplete, or _NO_TROUBLE."""
         self._ask_first()
         trouble = self._fetch_rest()
         if not watch or not self.digest_times:  # without a digest, there are no heartbeats to compare
             return trouble
-        time.sleep(watch)
-        if self._request_with_retries(_RequestType.SYN) is not None:
+        if isinstance(watch, HeartbeatWait):
+            is_answering = watch.run(self.collected, self._refresh_digest)
+        else:
+            time.sleep(watch)
+            is_answering = self._refresh_digest()
+        if is_answering:
             return self._fetch_rest()
         return _STOPPED if trouble == _NO_TROUBLE else trouble
+
+    def _refresh_digest(self) -> bool:
+        """Ask for the node's digest again. Return False if it doesn't answer."""
+        return self._request_with_retries(_RequestType.SYN) is not None
 
     def _ask_first(self) -> None:
         """Get a first answer, falling back to a SynAck if the node ignores Syns. Raises ProbeError."""

@@ -22,6 +22,8 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, reached, sections
 from scapy_chitchat.wire.protocol import DeletionStatus
 
+_State = Literal["alive", "silent", "ghost"]
+
 
 class ToldMember(Member):
     """A cluster member as reported by the probed node."""
@@ -208,18 +210,26 @@ class CollectedAnswers:
 
         ``watched``: True if the node sent digests at two different times, so that their heartbeats show who is alive.
         """
-        newest = {identity.node_id: identity for identity in sorted(self._members)}
-        living = {identity.node_id for identity, known in self._members.items() if known.rise > 0}
+        states = self.states()
         members = []
         for identity, known in self._members.items():
             member = known.member()
             if watched:
                 member.heartbeat_rise = known.rise
-                if known.rise > 0:
-                    member.state = "alive"
-                elif identity != newest[identity.node_id] or identity.node_id in living:
-                    member.state = "ghost"
-                else:
-                    member.state = "silent"
+                member.state = states[identity]
             members.append(member)
         return members
+
+    def states(self) -> dict[ChitchatId, _State]:
+        """Return what the digests so far say about whether each member is running."""
+        newest = {identity.node_id: identity for identity in sorted(self._members)}
+        living = {identity.node_id for identity, known in self._members.items() if known.rise > 0}
+        states: dict[ChitchatId, _State] = {}
+        for identity, known in self._members.items():
+            if known.rise > 0:
+                states[identity] = "alive"
+            elif identity != newest[identity.node_id] or identity.node_id in living:
+                states[identity] = "ghost"
+            else:
+                states[identity] = "silent"
+        return states

@@ -141,7 +141,8 @@ def probe() -> Keys:
             told_up_to="The probed node has sent all of the member's changes up to this version.",
             complete="True if it has sent every change, so that `told_up_to` equals `max_version`.",
             state="""`alive` if the heartbeat increased. If it didn't, the state is `ghost` when another generation of
-                the node is newer or alive, and `silent` otherwise. Null if the probed node sent only one digest.""",
+                the node is newer or alive, and `silent` otherwise. Null if the probed node sent only one digest, or if
+                the default wait ended before the member had been watched for long enough.""",
         ),
         **described(KeyValue, "members[].key_values[]."),
         "untold": "The members for which none of the keys were sent. Deprecated: use `told_up_to` instead.",

@@ -19,9 +19,9 @@ from scapy_chitchat.cli.printing.terminal_width import Fit, Row
 from scapy_chitchat.deprecated import untold
 from scapy_chitchat.diagnosis.problem import names
 from scapy_chitchat.net.targets import TargetError
+from scapy_chitchat.node.heartbeat_wait import MAX_SECONDS, HeartbeatWait
 from scapy_chitchat.node.members import FORMAT, KeyValue
-from scapy_chitchat.node.probe import Answer, ProbeError
-from scapy_chitchat.node.probe import probe as ask
+from scapy_chitchat.node.probe import Answer, ProbeError, probe_target
 from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.node.requests import VERSIONS
 from scapy_chitchat.util.text import harmless_json, matches, printable
@@ -66,14 +66,14 @@ class QueryOptions:
     ] = 0.5
     tries: Annotated[int, Option("--tries N", "Send each request at most N times.", min=1, max=MAX_OPTION_VALUE)] = 4
     watch: Annotated[
-        float,
+        float | None,
         Option(
             "--watch SECONDS",
-            "Query the node again after this long, to see which members are alive. Use 0 to skip the second query.",
+            "Wait exactly this long to see which members are alive, instead of as long as needed. 0 skips the check.",
             min=0,
             max=MAX_OPTION_VALUE,
         ),
-    ] = 1.0
+    ] = None
     allow_remote: AllowRemote = False
 
     @property
@@ -99,21 +99,26 @@ def probe(
     ] = 200,
 ) -> int:
     """Ask the node at ``target`` about its cluster, print the matching members and keys, and return the exit code."""
+
+    def is_wanted(node_id: str) -> bool:
+        return not node or matches(node, node_id)
+
+    wait = HeartbeatWait(is_wanted, _announce_wait)
     try:
-        answer = ask(
+        answer = probe_target(
             target,
             query.cluster,
             version=query.version,
             timeout=query.timeout,
             tries=query.tries,
-            watch=query.watch,
+            watch=wait if query.watch is None else query.watch,
             allow_remote=query.allow_remote,
         )
     except TargetError as error:
         raise WrongUsage(str(error)) from None
     except ProbeError as error:
         raise CommandFailed(printable(str(error))) from None
-    chosen = [member for member in answer.members if not node or matches(node, member.node_id)]
+    chosen = [member for member in answer.members if is_wanted(member.node_id)]
     shown = _with_key(chosen, key) if key else chosen
     if json:
         _print_json(answer, shown)
@@ -122,7 +127,13 @@ def probe(
     if answer.members and not shown:
         known = names(sorted({member.node_id for member in answer.members}), most=20)
         complain(f"no member or key matches --node and --key; the members are {known}")
+    if wait.interrupt:
+        raise wait.interrupt
     return _report_missing(answer, [member for member in chosen if not member.complete])
+
+
+def _announce_wait(node_ids: list[str]) -> None:
+    complain(f"waiting up to {MAX_SECONDS:g} s for a heartbeat from {names(node_ids, most=MAX_NAMES)}")
 
 
 def _with_key(members: Sequence[ToldMember], pattern: Sequence[str]) -> list[ToldMember]:
@@ -208,7 +219,7 @@ def _earlier_generation_marker(members: Sequence[ToldMember]) -> Callable[[Row],
 
 
 def _member_row(member: ToldMember) -> list[str]:
-    state = [] if member.state is None else [_STATES[member.state].format(member.heartbeat_rise)]
+    state = [] if member.heartbeat_rise is None else [_STATES[member.state].format(member.heartbeat_rise)]
     numbers = (
         member.generation_id,
         member.heartbeat,
@@ -220,7 +231,7 @@ def _member_row(member: ToldMember) -> list[str]:
     return [printable(member.node_id), member.gossip_advertise_addr, *state, *map(str, numbers)]
 
 
-_STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost (other generation)"}
+_STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost (other generation)", None: "unknown"}
 
 
 def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]:
@@ -274,13 +285,14 @@ def _names(members: Sequence[ToldMember]) -> str:
 
 COMMAND = Command(
     probe,
-    more="""
+    more=f"""
 The node answers with everything that it knows. Probing doesn't add a member, or change anything on the node except its
 own heartbeat. If the node can't send something, such as a value that is too large to fit in a datagram, probe reports
 what is missing and exits with code 1.
 
-To find out which members are alive, probe queries the node again a second later and checks whose heartbeats have
-increased. If the cluster is large, or its gossip interval is more than a second, use --watch to wait longer.
+To find out which members are alive, probe repeats its query every second until all their heartbeats have increased. A
+member whose heartbeat hasn't moved after {MAX_SECONDS:g} seconds is silent. If your gossip interval is several seconds,
+use --watch to wait longer.
 """,
     examples=(
         "scapy-chitchat probe 127.0.0.1:7280 --cluster-id prod",
