@@ -80,7 +80,7 @@ def to_time_series(scraped: Iterable[list[Family]], instance: str = "host-1", mi
                     value = 1 + (value - first_message_time) * SCRAPE_INTERVAL  # 0 would mean "never"
                 elif family.type in ("counter", "histogram"):
                     value *= SCRAPE_INTERVAL
-                values = series[_series_name(sample, instance)]
+                values = series[series_name(sample, instance)]
                 values += [MISSING] * (scrape_number - len(values))
                 values.append(value)
 
@@ -91,16 +91,19 @@ def to_time_series(scraped: Iterable[list[Family]], instance: str = "host-1", mi
     return series
 
 
-def _series_name(sample: Sample, instance: str) -> str:
+def series_name(sample: Sample, instance: str) -> str:
     labels = {**sample.labels, "instance": instance, "job": "chitchat"}
     selector = ",".join(f"{name}={value!r}" for name, value in sorted(labels.items()))
     return f"{sample.name}{{{selector}}}"
 
 
+def is_increasing(name: str) -> bool:
+    return name.partition("{")[0].endswith(("_total", "_bucket", "_count", "_sum", LAST_MESSAGE))
+
+
 def _extrapolate(name: str, values: list[float], length: int) -> None:
     """Extend a series. One that only increases continues at the average rate of its last three intervals."""
-    is_increasing = name.partition("{")[0].endswith(("_total", "_bucket", "_count", "_sum", LAST_MESSAGE))
-    step = (values[-1] - values[-4]) / 3 if is_increasing and len(values) > 3 else 0
+    step = (values[-1] - values[-4]) / 3 if is_increasing(name) and len(values) > 3 else 0
     values += [values[-1] + step * number for number in range(1, length - len(values) + 1)]
 
 

@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Judges the alerts and the dashboard's stat panels.
+
+The exporter is scraped on the story's own clock. Some alerts wait for longer than a story lasts, so we try three
+endings: everything stays as it was in the last minute, the traffic stops, or the exporter stops.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+from scapy_chitchat import read_messages
+from scapy_chitchat.capture import Counters
+from scapy_chitchat.metrics.families import families
+from scapy_chitchat.metrics.tally import Tally
+from scapy_chitchat.sightings import Sightings
+from tests.support.alerts import LAST_MESSAGE, SECOND, is_increasing, series_name
+from tests.support.prometheus import STEP, screens
+from tests.support.trust.judge import CAUSES, MARGIN, Judge
+from tests.support.trust.stories import EPOCH, LINK_FAULTS, WARM_UP
+
+ENDING = 17 * 60
+"""How many seconds each ending lasts. The slowest alert waits for 15 minutes."""
+MAX_AGE = 120
+"""After this many seconds without traffic or scrapes, the panels must have stopped showing their values."""
+MAX_DELAY = 240
+"""After this many seconds without traffic or scrapes, an alert must have said so."""
+
+ALERT_CAUSES = {
+    "ChitchatSplit": CAUSES["split"],
+    "ChitchatMemberDead": CAUSES["unreachable"],
+    "ChitchatMemberStaysDead": CAUSES["unreachable"],
+    "ChitchatNotReady": CAUSES["not-ready"],
+    "ChitchatFlapping": CAUSES["paused"],
+    "ChitchatRestarting": CAUSES["restarted"] | CAUSES["removed"],
+    "ChitchatSameName": CAUSES["same-name"],
+    "ChitchatSlow": CAUSES["slow"],
+    "ChitchatNotRead": CAUSES["lossy"],
+    "ChitchatBehind": CAUSES["behind"],
+}
+"""The faults that each alert counts as reporting."""
+
+
+def mistakes(simulation, view, capture):
+    story = simulation.story
+    end = story.end - WARM_UP
+    interval = 60 if story.seed % 3 == 0 else 15  # Prometheus's default, and the most common setting
+    scrapes = dict(_scrapes(capture, range(interval, end + ENDING + 1, interval)))
+    in_story = {second: scrape for second, scrape in scrapes.items() if second <= end}
+    later = [second for second in scrapes if second > end]
+
+    def watch(ending, seconds):
+        return screens(capture.parent, _series(in_story | ending), seconds)
+
+    continued = {second: _extrapolated(in_story, end, second) for second in later}
+    seen = watch(continued, [*range(STEP, end, STEP), *range(end, end + ENDING, 5 * STEP)])
+    yield from _false_alarms(story, seen)
+    yield from _missed_faults(Judge(simulation, view, []), seen)
+    yield from _wrong_member_counts(story, view, seen)
+
+    checks = [end + MAX_AGE, end + MAX_DELAY, end + ENDING]
+    yield from _stale_values("ChitchatSilent", *watch(scrapes, checks).values())
+    yield from _stale_values("ChitchatExporterGone", *watch({second: {} for second in later}, checks).values())
+
+
+# --- what Prometheus stores ---
+
+
+def _scrapes(capture, seconds):
+    """Yield each of these seconds of a capture, with the value of every series at that time."""
+    sightings, tally, start = Sightings(live=True), Tally(), EPOCH + WARM_UP
+    waiting = deque(read_messages(capture))
+    for second in seconds:
+        now = (start + second) * SECOND
+        messages = []
+        while waiting and waiting[0].nanoseconds <= now:
+            messages += sightings.take(waiting.popleft())
+        for message in (*messages, *sightings.release(now)):
+            tally.take(message)
+        scrape = {}
+        for family in families(tally, Counters(), 0, now):
+            for sample in family.samples:
+                offset = start if sample.name == LAST_MESSAGE else 0
+                scrape[series_name(sample, "host-1")] = sample.value - offset
+        yield second, scrape
+
+
+def _extrapolated(scrapes, end, second):
+    """Return a scrape after the ``end``, in which gauges have kept their values and counters have kept their rates."""
+    scrape = dict(scrapes[end])
+    for name in filter(is_increasing, scrape):
+        rate = (scrape[name] - scrapes[end - 60].get(name, 0)) / 60
+        if name.startswith(LAST_MESSAGE):
+            rate = 1
+        scrape[name] += rate * (second - end)
+    return scrape
+
+
+def _series(scrapes):
+    """Convert scrapes to promtool's notation. Prometheus marks a series as stale when it's missing from a scrape."""
+    steps = [scrapes.get(second) for second in range(0, max(scrapes) + 1, STEP)]
+    return {
+        name: " ".join("_" if scrape is None else str(scrape.get(name, "stale")) for scrape in steps)
+        for name in set().union(*scrapes.values())
+    }
+
+
+# --- the rules ---
+
+
+def _false_alarms(story, seen):
+    """Until the first fault or scale-down, no alert may fire and no panel may be red."""
+    incidents = [*story.faults, *(work for work in story.routine if work.kind == "scale-down")]
+    first_seen = {}
+    for second, screen in seen.items():
+        if any(incident.spans[0][0] <= WARM_UP + second for incident in incidents):
+            break
+        for alert in screen.alerts:
+            first_seen.setdefault(("false alert", alert), second)
+        for stat in screen.stats:
+            if stat.color == "red":
+                first_seen.setdefault(("red when healthy", stat.title), second)
+    for (check, name), second in first_seen.items():
+        yield check, f"{name} at {second} s"
+
+
+def _missed_faults(judge, seen):
+    """A lasting fault must fire one of its alerts, and show in the Problems panel."""
+    for fault in judge.story.faults:
+        if not _is_lasting(fault, judge.story) or not judge.is_obvious(fault) or judge.is_hidden(fault):
+            continue
+        afterward = [screen for second, screen in seen.items() if WARM_UP + second > fault.spans[0][0]]
+        alerts = {alert for screen in afterward for alert in screen.alerts}
+        if not any(fault.kind in ALERT_CAUSES.get(alert, ()) for alert in alerts):
+            yield "missed alert", f"{fault}, which only fired {sorted(alerts)}"
+        colors = {stat.color for screen in afterward for stat in screen.stats if stat.title == "Problems"}
+        if colors.isdisjoint({"red", "orange"}):
+            yield "green despite a fault", str(fault)
+
+
+def _is_lasting(fault, story):
+    since, until = fault.spans[-1]
+    if until >= story.end:
+        return story.end - since >= 60
+    return fault.kind not in LINK_FAULTS and until - since >= 195  # alerts about links wait for up to ten minutes
+
+
+def _wrong_member_counts(story, view, seen):
+    """ChitchatMembersLost must fire if over 30% of the nodes are gone at the end, and not if they never were."""
+    if any(fault.directions or fault.kind == "pause" for fault in story.faults):
+        return  # a node that is cut off or stalled is still running, but may look lost
+    if not any(machine.pod_at(story.end) for machine in view.machines):
+        return
+    sizes = [sum(bool(machine.pod_at(time)) for machine in story.machines) for time in range(WARM_UP, story.end)]
+    has_fired = any("ChitchatMembersLost" in screen.alerts for screen in seen.values())
+    if has_fired and min(sizes) >= 0.7 * max(sizes):
+        yield "false alert", f"ChitchatMembersLost with {min(sizes)} to {max(sizes)} nodes"
+    initial, final = min(sizes[:60]), max(sizes[-MARGIN:])  # the first scrape may take a minute
+    if not has_fired and final < 0.7 * initial:
+        yield "missed alert", f"ChitchatMembersLost with {final} of {initial} nodes"
+
+
+def _stale_values(expected_alert, soon, later, last):
+    """Without traffic or scrapes, no panel may be green or keep its value, and no old alert may keep firing."""
+    for stat in dict.fromkeys([*soon.stats, *last.stats]):
+        if stat.color == "green" or (stat.value is not None and stat.title != "Last message"):
+            yield "old value shown", f"{stat} despite {expected_alert}"
+    if expected_alert not in later.alerts & last.alerts:
+        yield "silence not reported", expected_alert
+    for alert in sorted(last.alerts - {expected_alert, "ChitchatMembersLost"}):
+        yield "old alert", f"{alert} despite {expected_alert}"
