@@ -52,7 +52,7 @@ _METRICS = (
         "chitchat_propagation_seconds",
         "histogram",
         _CLUSTER,
-        "Time taken for a change to reach all live nodes.",
+        "Time until this exporter saw that a change had reached all live observers.",
     ),
     # calculated when Prometheus asks
     Metric(
@@ -97,7 +97,7 @@ _METRICS = (
         "chitchat_predicted_ratio",
         "gauge",
         _CLUSTER,
-        "Fraction of digest entries that were predicted correctly. Below 0.99, the other metrics are less reliable.",
+        "Fraction of digest entries that were predicted correctly. A low value is normal on a single host.",
     ),
     Metric("chitchat_clusters", "gauge", (), "Number of clusters seen."),
     Metric("chitchat_last_message_timestamp_seconds", "gauge", (), "Time of the last message."),

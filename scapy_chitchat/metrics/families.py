@@ -28,9 +28,10 @@ from scapy_chitchat import __version__
 from scapy_chitchat.capture import Counters
 from scapy_chitchat.cluster import ClusterFigures, Coverage, NodeFigures
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.nodes.liveness_rules import Votes, is_dead_in_metrics
+from scapy_chitchat.cluster.nodes.liveness_rules import Votes, counts_in_summaries, is_dead_in_metrics
 from scapy_chitchat.cluster.traffic.digests import FOREVER
 from scapy_chitchat.diagnosis import KINDS, Problem
+from scapy_chitchat.diagnosis.assessment import Assessment
 from scapy_chitchat.metrics.definitions import BUCKETS, TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import EVENT_METRICS, DurationHistogram, Tally, label
 from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
@@ -47,6 +48,10 @@ _REFUSALS = [(name,) for name, code in CODES.items() if code.severity == "error"
 _SEVERITIES = ("problem", "warning")
 """The severities that are counted. Notes are not."""
 
+_MAX_SILENCE = 60 * SECOND
+"""How long after a cluster's last message we still report its condition. Leaving a problem out resets its alert's
+timer, so this has to outlast a restart of the local node. ChitchatSilent starts counting at the same point."""
+
 _REQUEST_TYPES = (MessageType.Syn.name, MessageType.SynAck.name)
 """The message types that expect an answer."""
 
@@ -59,13 +64,18 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
     """
     label_of = tally.labels.of
     clusters = [(label_of(cluster.cluster_id), cluster) for cluster in tally.cluster.figures(now)]
-    problems = [(label_of(problem.cluster_id or ""), problem) for problem in _current_problems(tally, now)]
+    assessment = tally.diagnosis.assess(now, with_dropped=False)
+    active_ids = _active_cluster_ids(assessment, now)
+    active = [(name, cluster) for name, cluster in clusters if cluster.cluster_id in active_ids]
+    problems = [(label_of(problem.cluster_id or ""), problem) for problem in _current_problems(assessment, active_ids)]
+    coverage = [(label_of(part.cluster_id), part) for part in tally.cluster.coverage() if part.cluster_id in active_ids]
     result = [
         *_traffic(tally, counters, dropped),
         *_event_counters(tally),
-        *_cluster_gauges(clusters, now),
-        _problem_gauge(clusters, problems),
-        *_captured([(label_of(part.cluster_id), part) for part in tally.cluster.coverage()]),
+        *_member_gauges(clusters, now),
+        *_cluster_gauges(active),
+        _problem_gauge(active, problems),
+        *_captured(coverage),
         _family("chitchat_digest_limit_bytes", {(): MAX_DATAGRAM}),
         _family("chitchat_clusters", {(): len(clusters)}),
         _family("chitchat_last_message_timestamp_seconds", {(): tally.last / 1e9}),
@@ -161,8 +171,19 @@ def _propagation_histogram(tally: Tally) -> Family:
 # --- gauges ---
 
 
-def _current_problems(tally: Tally, now: int) -> list[Problem]:
-    problems = tally.diagnosis.problems(now, with_dropped=False)
+def _active_cluster_ids(assessment: Assessment, now: int) -> set[str]:
+    """Return the clusters that have gossiped recently. What we know about the others is out of date."""
+    active = set()
+    for cluster in assessment.clusters:
+        reach = cluster.facts.reach
+        # Observers count for longer than _MAX_SILENCE if the gossip interval is very long.
+        if now - reach.ended <= _MAX_SILENCE or counts_in_summaries(reach.ended, now, reach.interval):
+            active.add(reach.cluster_id)
+    return active
+
+
+def _current_problems(assessment: Assessment, cluster_ids: set[str]) -> list[Problem]:
+    problems = [problem for problem in assessment.problems if problem.cluster_id in cluster_ids]
     return [problem for problem in problems if problem.until is None and problem.severity in _SEVERITIES]
 
 
@@ -195,20 +216,28 @@ def state_of(node: NodeFigures, now: int = FOREVER, interval: int = 0) -> str:
     return "dead" if is_dead_in_metrics(votes, now - node.heard, interval) else "alive"
 
 
-def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]], now: int) -> Iterator[Family]:
-    """Yield the cluster-wide gauges. ``clusters`` pairs each cluster's label with its figures.
-
-    If clusters share a label, their members, observers and missing versions are added up. The other gauges, such as
-    the largest phi, show the worst value among them.
-    """
-    by_label: defaultdict[str, list[ClusterFigures]] = defaultdict(list)
+def _member_gauges(clusters: list[tuple[str, ClusterFigures]], now: int) -> Iterator[Family]:
+    """Yield the numbers of members and observers. These drop to 0 for a quiet cluster, so that alerts can notice it."""
+    observers: Counter[str] = Counter()
     states: Counter[tuple[str, str]] = Counter()
     for name, cluster in clusters:
-        by_label[name].append(cluster)
+        observers[name] += cluster.observers
         interval = round(cluster.interval * SECOND)
         for node in cluster.nodes:
             states[name, state_of(node, now, interval)] += 1
-    yield _family("chitchat_members", _from_zero(product(by_label, ("alive", "dead", "unknown")), states))
+    yield _family("chitchat_members", _from_zero(product(observers, ("alive", "dead", "unknown")), states))
+    yield _by_cluster("chitchat_observers", observers)
+
+
+def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]]) -> Iterator[Family]:
+    """Yield the gauges in _CLUSTER_GAUGES. ``clusters`` pairs each cluster's label with its figures.
+
+    If clusters share a label, their missing versions are added up. The other gauges, such as the largest phi, show the
+    worst value among them.
+    """
+    by_label: defaultdict[str, list[ClusterFigures]] = defaultdict(list)
+    for name, cluster in clusters:
+        by_label[name].append(cluster)
     for metric, value_of in _CLUSTER_GAUGES.items():
         yield _by_cluster(metric, {name: value_of(group) for name, group in by_label.items()})
 
@@ -230,7 +259,6 @@ def _min_predicted(clusters: list[ClusterFigures]) -> float | None:
 
 
 _CLUSTER_GAUGES: dict[str, Callable[[list[ClusterFigures]], float | None]] = {
-    "chitchat_observers": lambda clusters: sum(cluster.observers for cluster in clusters),
     "chitchat_digest_bytes": lambda clusters: max(cluster.digest_bytes for cluster in clusters),
     "chitchat_versions_behind": lambda clusters: sum(node.behind_in_all for node in _nodes(clusters)),
     "chitchat_versions_behind_max": lambda clusters: max((node.behind for node in _nodes(clusters)), default=0),

@@ -268,6 +268,34 @@ def test_observers_stop_counting_after_a_minute_without_messages(tally_after_c_h
     assert scrape.value("chitchat_members", cluster="c", state="alive") == 0
 
 
+def test_problem_survives_a_short_gap_in_the_traffic(tally_after_c_has_died):
+    scrape = Scrape(tally_after_c_has_died, now=tally_after_c_has_died.last + 45 * SECOND)
+    assert sum(scrape.values_by("chitchat_problems", "kind", "severity").values()) == 1
+
+
+def test_gauges_of_a_quiet_cluster_are_left_out_until_it_gossips_again():
+    script = ScriptedTally()
+
+    def gossip(cluster_id, first, second, heartbeats):
+        for heartbeat in heartbeats:
+            digest = dict.fromkeys((first, second), Entry(heartbeat=heartbeat))
+            script.syn(first, second, digest, cluster_id=cluster_id)
+            script.syn(second, first, digest, cluster_id=cluster_id)
+            script.wait(1000)
+
+    def gauges_of(cluster_id):
+        names = {sample.name for sample in Scrape(script.tally).samples if sample.labels.get("cluster") == cluster_id}
+        return {name for name in names & TABLE.keys() if not name.endswith("_total")}
+
+    gossip("quiet", A, B, range(2, 20))
+    gossip("busy", C, ScriptedNode(4), range(2, 70))
+    assert gauges_of("quiet") == {"chitchat_members", "chitchat_observers"}
+    assert "chitchat_problems" in gauges_of("busy")
+
+    gossip("quiet", A, B, range(20, 22))
+    assert "chitchat_problems" in gauges_of("quiet")
+
+
 def test_running_nodes_in_a_partition_are_not_counted_as_dead():
     *_, last_scrape = scrape_capture(read_messages(DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"))
     samples = {family.name: family.samples for family in last_scrape}
