@@ -5,6 +5,8 @@
 groups:
   - name: chitchat-problems
     # What `scapy-chitchat diagnose` finds, too. A split explains most other problems, so they wait until it is over.
+    # If we only looked once a minute, the short outages in a rolling restart could look like one long outage.
+    interval: 15s
     rules:
       - alert: ChitchatSplit
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="split"}) > 0
@@ -16,15 +18,17 @@ groups:
           summary: "The network has partitioned {{ or $labels.exported_cluster $labels.cluster }} into groups of nodes that cannot reach each other. Do not restart any nodes: check the firewalls, routes and links between the groups. Run scapy-chitchat diagnose to see which nodes are in each group."
       - alert: ChitchatMembersLost
         # Only a warning: a large scale-down looks the same.
+        # A rollout adds nodes for a while, so we compare with the largest size that lasted for 15 minutes.
+        # "> 0" skips the first seconds after the exporter starts, when it doesn't know who is alive yet.
         expr: >-
           max by (cluster, exported_cluster) (chitchat_members{state="alive"})
-          < 0.7 * max by (cluster, exported_cluster) (max_over_time(chitchat_members{state="alive"}[1h]))
+          < 0.7 * max_over_time(min_over_time((max by (cluster, exported_cluster) (chitchat_members{state="alive"}) > 0)[15m:15s])[1h:15s])
           unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (chitchat_problems{kind="split"}) > 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "Only {{ $value }} nodes in {{ or $labels.exported_cluster $labels.cluster }} are alive, which is less than 70% of the peak in the last hour. If you did not remove the others, look for something they have in common, such as a host, a zone or an update."
+          summary: "Only {{ $value }} nodes in {{ or $labels.exported_cluster $labels.cluster }} are known to be alive, which is less than 70% of its size earlier in the last hour. If you did not remove the others, look for something they have in common, such as a host, a zone or an update. If the number is 0, check whether any exporter still sees the cluster."
       - alert: ChitchatMemberDead
         expr: >-
           max by (cluster, exported_cluster) (chitchat_problems{kind=~"dead|unreachable"}) > 0
@@ -150,8 +154,12 @@ groups:
     # Measurements that no single problem explains.
     rules:
       - alert: ChitchatPropagationSlow
+        # An exporter only learns that a node has a change when it next hears from that node. On one host of a large
+        # cluster, that alone can take 30 seconds, so we ignore exporters that don't keep hearing from nearly all nodes.
         expr: >-
-          max by (cluster, exported_cluster) (histogram_quantile(0.95, sum by (cluster, exported_cluster, le, job, instance) (rate(chitchat_propagation_seconds_bucket[10m]))) >= 0) > 30
+          max by (cluster, exported_cluster) (histogram_quantile(0.95, sum by (cluster, exported_cluster, le, job, instance) (rate(chitchat_propagation_seconds_bucket[10m]))) >= 0
+          unless on (cluster, exported_cluster, job, instance)
+          avg_over_time(chitchat_observers[10m]) < ignoring (state) 0.95 * avg_over_time(chitchat_members{state="alive"}[10m])) > 30
         for: 10m
         labels:
           severity: warning
@@ -184,7 +192,8 @@ groups:
           summary: "Prometheus cannot reach any chitchat exporter, so no other alert can fire. Check that scapy-chitchat sniff --metrics is running, and check the scrape configuration."
       - alert: ChitchatSilent
         # One host of many may have no node, so one exporter that gets messages is enough. Before the first message the time stamp is 0.
-        expr: time() - max by (job, cluster) (chitchat_last_message_timestamp_seconds) > 60
+        # With time() instead of timestamp(), the time since the last scrape would count as silence.
+        expr: min by (job, cluster) (timestamp(chitchat_last_message_timestamp_seconds) - chitchat_last_message_timestamp_seconds) > 60
         for: 1m
         labels:
           severity: critical

@@ -2,5 +2,6 @@
 rule_files: [../../dashboards/alerts.yml]
 scrape_configs:
   - job_name: chitchat
+    scrape_interval: 15s
     static_configs:
       - targets: ["127.0.0.1:9117"]

@@ -157,8 +157,8 @@ def test_flapping_alert_resolves_when_the_stalls_stop(tmp_path):
     ("capture", "expected"),
     [
         long(PCAPS / "quickwit-healthy.pcap.gz", set(), id="healthy"),
-        # Several pods are down at once for a few seconds, which are minutes for Prometheus.
-        long(PCAPS / "quickwit-rolling-restart.pcap.gz", {"ChitchatMembersLost"}, id="rolling restart"),
+        # Old and new pods overlap, so the seven nodes briefly become eleven.
+        long(PCAPS / "quickwit-rolling-restart.pcap.gz", set(), id="rolling restart"),
         pytest.param(HERE / "quickwit-scaled-down.pcap.xz", {"ChitchatMemberDead"}, id="scale-down"),
     ],
 )

@@ -16,7 +16,7 @@ from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.sightings import Sightings
 from tests.support.alerts import LAST_MESSAGE, SECOND, is_increasing, series_name
 from tests.support.prometheus import STEP, screens
-from tests.support.trust.judge import CAUSES, MARGIN, Judge
+from tests.support.trust.judge import CAUSES, MARGIN, OFTEN, Judge
 from tests.support.trust.stories import EPOCH, LINK_FAULTS, WARM_UP
 
 ENDING = 17 * 60
@@ -116,12 +116,19 @@ def _false_alarms(story, seen):
         if any(incident.spans[0][0] <= WARM_UP + second for incident in incidents):
             break
         for alert in screen.alerts:
+            if alert == "ChitchatRestarting" and _looks_like_crash_loop(story, WARM_UP + second):
+                continue
             first_seen.setdefault(("false alert", alert), second)
         for stat in screen.stats:
             if stat.color == "red":
                 first_seen.setdefault(("red when healthy", stat.title), second)
     for (check, name), second in first_seen.items():
         yield check, f"{name} at {second} s"
+
+
+def _looks_like_crash_loop(story, time):
+    """Gossip doesn't show why a node exits, so the manual says that three rollouts in a row fire an alert."""
+    return any(sum(pod.until <= time for pod in machine.pods) >= OFTEN for machine in story.machines)
 
 
 def _missed_faults(judge, seen):
