@@ -57,6 +57,9 @@ class MetricsExporter:
         self._server.questions.answer(lambda: self._current_families(dropped(), now))
 
     def _current_families(self, dropped: int, now: int) -> list[Family]:
+        # Sightings removes clock jumps from the times of the messages, so we have to remove them from ours too.
+        self._tally.clock_ahead = self._sightings.clock_ahead()
+        now -= self._tally.clock_ahead
         for message in self._sightings.release(now):
             self._tally.take(message)
         self._tally.copies = self._sightings.copies()

@@ -78,7 +78,7 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
         *_captured(coverage),
         _family("chitchat_digest_limit_bytes", {(): MAX_DATAGRAM}),
         _family("chitchat_clusters", {(): len(clusters)}),
-        _family("chitchat_last_message_timestamp_seconds", {(): tally.last / 1e9}),
+        _family("chitchat_last_message_timestamp_seconds", {(): (tally.last + tally.clock_ahead) / 1e9}),
         _family("chitchat_begun_anew_total", {(): tally.begun_anew}),
         _family("chitchat_exporter_info", {(__version__,): 1}),
     ]

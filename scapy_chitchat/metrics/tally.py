@@ -129,6 +129,8 @@ class Tally:
         """By cluster."""
         self.copies = 0
         """Copies of messages, which are not counted as messages."""
+        self.clock_ahead = 0
+        """How many nanoseconds the host's clock is ahead of the corrected times of the messages."""
         self.begun_anew = 0
         """The number of times that the engine was replaced by an empty one."""
         self.poll: Callable[[Cluster], list[Event]] | None = None

@@ -137,6 +137,11 @@ class Sightings:
         """Return how many captured messages were skipped because they are copies."""
         return self._copies.count
 
+    def clock_ahead(self) -> int:
+        """Return how many nanoseconds we subtract from the newest timestamps. This isn't part of the public API."""
+        capture = max(self._last_times, key=self._last_times.__getitem__, default=0)
+        return self._clocks.ahead.get(capture, 0)
+
     def corrections(self) -> list[str]:
         """Return one line for each capture error that has been corrected so far, such as a wrong clock."""
         lines = [*self._clocks.corrections(), *self._endpoints.corrections()]

@@ -8,12 +8,11 @@ endings: everything stays as it was in the last minute, the traffic stops, or th
 from __future__ import annotations
 
 from collections import deque
+from unittest.mock import Mock
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
-from scapy_chitchat.metrics.families import families
-from scapy_chitchat.metrics.tally import Tally
-from scapy_chitchat.sightings import Sightings
+from scapy_chitchat.metrics.exporter import MetricsExporter
 from tests.support.alerts import LAST_MESSAGE, SECOND, is_increasing, series_name
 from tests.support.prometheus import STEP, screens
 from tests.support.trust.judge import CAUSES, MARGIN, OFTEN, Judge
@@ -68,17 +67,14 @@ def mistakes(simulation, view, capture):
 
 def _scrapes(capture, seconds):
     """Yield each of these seconds of a capture, with the value of every series at that time."""
-    sightings, tally, start = Sightings(live=True), Tally(), EPOCH + WARM_UP
+    exporter, start = MetricsExporter(Mock(), Counters(), print), EPOCH + WARM_UP
     waiting = deque(read_messages(capture))
     for second in seconds:
         now = (start + second) * SECOND
-        messages = []
         while waiting and waiting[0].nanoseconds <= now:
-            messages += sightings.take(waiting.popleft())
-        for message in (*messages, *sightings.release(now)):
-            tally.take(message)
+            exporter.take(waiting.popleft())
         scrape = {}
-        for family in families(tally, Counters(), 0, now):
+        for family in exporter._current_families(0, now):
             for sample in family.samples:
                 offset = start if sample.name == LAST_MESSAGE else 0
                 scrape[series_name(sample, "host-1")] = sample.value - offset
