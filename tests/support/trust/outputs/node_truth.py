@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Looks up what the nodes in a simulation really did, thought and knew. Times are seconds from its start."""
+
+from bisect import bisect_left
+from collections import defaultdict
+
+from scapy_chitchat.records.codec import decode
+from tests.support.trust.simulation import address_of
+
+
+class NodeTruth:
+    """Answers from the story, the nodes' own views and their datagrams, without using the cluster engine."""
+
+    def __init__(self, simulation):
+        self._views = simulation.views
+        self.pods = [pod for machine in simulation.story.machines for pod in machine.pods]
+        self._sent = defaultdict(list)
+        for datagram in sorted(simulation.datagrams):
+            self._sent[address_of(datagram.source)].append(datagram)
+
+    def named(self, name):
+        return [pod for pod in self.pods if pod.name == name]
+
+    def running(self, since, until):
+        """Return the pods that ran for the whole of a period."""
+        return [pod for pod in self.pods if pod.since <= since and until < pod.until]
+
+    def sent_by(self, pod, since, until):
+        sent = self._sent[pod.host]
+        return sent[bisect_left(sent, (max(since, pod.since),)) : bisect_left(sent, (min(until, pod.until),))]
+
+    def holders(self, verdict, name, since, until):
+        """Return the other pods that considered a node "alive" or "dead" at some point in a period."""
+        # Views only have names, so they don't show that one generation is dead while another is alive.
+        has_other_generation = sum(pod.since < until for pod in self.named(name)) > 1
+        holders = []
+        for pod in self.pods:
+            if pod.until < since or until < pod.since or (pod.name == name and not has_other_generation):
+                continue
+            views = [view for view in self._views[pod.host] if pod.since <= view["at"] <= min(until, pod.until)]
+            earlier = sum(view["at"] < since for view in views)
+            held = {"alive" if name in view["live"] else "dead" for view in views[max(earlier - 1, 0) :]}
+            if verdict in held or (verdict == "dead" and has_other_generation):
+                holders.append(pod)
+        return holders
+
+    def is_missing(self, pod, name, version, time):
+        """Return whether a pod's next digest shows that it doesn't have a version of a node's keys."""
+        for datagram in self.sent_by(pod, time, time + 2):
+            if digest := getattr(decode(datagram.payload), "digest", None):
+                return not any(entry.node_id == name and entry.max_version >= version for entry in digest)
+        return False
