@@ -27,6 +27,7 @@ from scapy_chitchat.cluster.inference.propagation import Propagation
 from scapy_chitchat.cluster.inference.timing import Timing
 from scapy_chitchat.cluster.inference.verdicts import Verdicts
 from scapy_chitchat.cluster.nodes.life import Life
+from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_summaries
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.nodes.replica_model import SectionEffect
@@ -106,7 +107,9 @@ class Tracker:
         """Report what is only known after the last message."""
         self.clock.capture_ended()
         for observer in self.observers.values():
-            self.verdicts.round_ended(observer)
+            # The events get the current time, which would be wrong for a node that stopped long ago.
+            if counts_in_summaries(observer.last_digest_at, self.time, self.interval):
+                self.verdicts.round_ended(observer)
         self.splits.update(self.time)
 
     # --- digests: what their senders have read, and which replicas they have ---

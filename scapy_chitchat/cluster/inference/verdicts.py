@@ -15,7 +15,7 @@ from scapy_chitchat.cluster.base.clock import ClusterClock
 from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.inference.propagation import Propagation
 from scapy_chitchat.cluster.inference.timing import Timing
-from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT
+from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT, pause_threshold
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.digests import Digest
@@ -79,7 +79,7 @@ class Verdicts:
         if is_alive:
             # Don't revive a subject on the strength of a heartbeat that the observer may never have read.
             was_read = subject in digest and digest.heartbeat_of(subject) >= observer.replicas.heartbeat_of(subject)
-            if was_read and not window.alive:
+            if was_read and not window.alive and self._may_be_alive(observer, subject):
                 window.live()
                 self._emit("alive", subject, observer.generation, phi=window.phi(now, settings))
             return
@@ -91,6 +91,11 @@ class Verdicts:
             silence = self._proven_silence(subject, now)
             self._owners.report_silence(subject, silence, observer.generation, observer.rounds.pause_before, now)
         window.die(now)
+
+    def _may_be_alive(self, observer: Observer, subject: int) -> bool:
+        """Return False for a silent subject whose last heartbeat only looks new because we rarely see the observer."""
+        silence = self._clock.time - self._owners.lives[subject].last_rise
+        return silence <= pause_threshold(self._timing.interval) or self._has_traffic_of(observer.generation)
 
     def _proven_silence(self, generation: int, now: int) -> int:
         """Return how long a generation has shown no sign of life, or 0 if the capture doesn't prove it silent."""

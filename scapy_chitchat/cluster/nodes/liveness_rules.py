@@ -106,6 +106,17 @@ def counts_in_state(last_digest_at: int, now: int, interval: int) -> bool:
     return now - last_digest_at <= pause_threshold(interval)
 
 
+def is_plausible(is_alive: bool, silence: int, interval: int) -> bool:
+    """Return whether to trust a verdict that we calculated for an observer whose traffic wasn't captured.
+
+    Its digests only reveal a few of the heartbeats that it reads, and reveal them late. Our model of its failure
+    detector therefore lags far behind the real one, so the verdict must fit how long the subject has been silent.
+    """
+    if is_alive:
+        return silence <= absence_threshold(interval)
+    return silence > pause_threshold(interval)
+
+
 def counts_in_summaries(last_digest_at: int, now: int, interval: int) -> bool:
     """Return whether an observer counts in metrics, in live views and in a diagnosis."""
     return now - last_digest_at <= max(_MIN_SUMMARY_SILENCE, ROUNDS_UNTIL_SILENT * interval)

@@ -23,7 +23,7 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.delta_rules import identify_version
 from scapy_chitchat.cluster.nodes.key_history import NO_GAPS, Gaps, History
 from scapy_chitchat.cluster.nodes.life import Life
-from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
+from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state, is_plausible
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.phi_window import Window
 from scapy_chitchat.cluster.nodes.version_ranges import Ranges
@@ -220,6 +220,10 @@ def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[R
     observer, replicas, gaps, unproven = presumed
     is_sending = counts_in_state(observer.last_digest_at, time, tracker.interval)
     windows = observer.detector.windows if is_sending else {}
+    if not tracker.losses.has_traffic_of(observer.generation):
+        windows = {
+            subject: window for subject, window in windows.items() if _is_trusted(tracker, subject, window, time)
+        }
     states = []
     for subject in _sorted_by_name(tracker, replicas):
         is_dropped = subject in observer.dropped
@@ -238,6 +242,16 @@ def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[R
             )
         )
     return states
+
+
+def _is_trusted(tracker: Tracker, subject: int, window: Window, time: int) -> bool:
+    """Return whether to show a verdict that was only inferred from an observer's digests."""
+    life = tracker.lives.get(subject)
+    if life is None or window.alive is None:
+        return False
+    # The window has the time at which we learned of a heartbeat, which may be long after the subject stopped.
+    last_heard = min(life.last_rise, window.last or time)
+    return is_plausible(window.alive, time - last_heard, tracker.interval)
 
 
 def _verdict(
