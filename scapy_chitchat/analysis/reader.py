@@ -9,12 +9,26 @@ from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.times import Clock, TimeRange, Zone, date_text
 from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.analysis.window import ReadingWindow
-from scapy_chitchat.capture import CapturedMessage, notes
+from scapy_chitchat.capture import CapturedMessage, Counters, notes
 from scapy_chitchat.capture.counters import unknown_headers_to
-from scapy_chitchat.cluster import ClusterState, Event
+from scapy_chitchat.cluster import Cluster, ClusterState, Event
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.headers import has_unknown_header
+
+
+def why_no_digests(cluster: Cluster, counters: Counters, messages: int) -> str:
+    """Explain why the engine has found no usable digest in this many messages, or return "" if it has found one."""
+    if cluster.has_digests:
+        if cluster.runs():
+            return ""
+        extent = counted(messages, "message")
+        return f"nodes are mentioned, but their cluster is unknown, because there is no valid Syn in {extent}"
+    if counters.cut:
+        return "all digests in this capture are truncated, so the cluster state is unknown"
+    if cluster.refused:
+        return "no valid message has a digest, so the cluster state is unknown: run read --findings to see why"
+    return "this capture has no digests, so the cluster state is unknown: capture the Syns and SynAcks too"
 
 
 class EngineReader:
@@ -147,14 +161,8 @@ class EngineReader:
         return f"{refused:,} of {counted(self._feed.messages, 'message')} could not be decoded: {advice}"
 
     def why_no_digests(self) -> str:
-        """Return the reason why the captures have no digests, so that no node is known; empty if they have some."""
-        if self.cluster.has_digests:
-            return ""
-        if self._source.captures.counters.cut:
-            return "all digests in this capture are truncated, so the cluster state is unknown"
-        if self.cluster.refused:
-            return "no valid message has a digest, so the cluster state is unknown: run read --findings to see why"
-        return "this capture has no digests, so the cluster state is unknown: capture the Syns and SynAcks too"
+        """Return the reason why the captures have no usable digests, so that no node is known; empty if they do."""
+        return why_no_digests(self.cluster, self._source.captures.counters, self.messages)
 
     def clock(self, zone: Zone) -> Clock:
         """Return the clock that converts times in these captures to text. ``zone``: "utc", "local" or "start"."""
