@@ -54,12 +54,12 @@ def test_merging_a_real_captures_events_halves_their_number_and_loses_none():
 
 def test_dead_verdicts_about_one_node_are_merged():
     [entry] = entries_for(event("dead", "a", observer=f"n{second}", second=second) for second in range(3))
-    assert together(entry.events) == "a is considered dead by 3 nodes: n0, n1, n2"
+    assert together(entry.events) == "a is considered dead by at least 3 nodes: n0, n1, n2"
 
 
 def test_dead_verdicts_by_one_observer_are_merged():
     [entry] = entries_for(event("dead", node_id, observer="x") for node_id in "abc")
-    assert together(entry.events) == "x considers 3 nodes dead: a, b, c"
+    assert together(entry.events) == "x considers at least 3 nodes dead: a, b, c"
 
 
 def test_entry_about_one_observer_does_not_take_another_observers_verdict():
@@ -86,10 +86,10 @@ def test_repeated_event_is_counted_without_moving_its_entry():
     assert [(entry.events[0].event, entry.times) for entry in entries] == [("unanswered", 4), ("joined", 1)]
 
 
-def test_entry_moves_to_the_end_when_it_gains_a_different_event():
+def test_entry_keeps_its_start_time_when_it_gains_a_different_event():
     entries = entries_for([unanswered("a", second=1), event("joined", "c"), unanswered("d", second=2)])
-    assert [entry.events[0].event for entry in entries] == ["joined", "unanswered"]
-    assert together(entries[-1].events) == "b:1 did not answer 2 nodes: a, d"
+    assert [(entry.events[0].event, entry.time) for entry in entries] == [("unanswered", SECOND), ("joined", SECOND)]
+    assert together(entries[0].events) == "b:1 did not answer 2 nodes: a, d"
 
 
 def test_log_keeps_max_entries_and_drops_the_topics_of_older_ones():
@@ -98,3 +98,9 @@ def test_log_keeps_max_entries_and_drops_the_topics_of_older_ones():
         log.add(event("dead", f"a{number}", observer=f"x{number}", second=10 * number))
     assert len(log.entries()) == MAX_ENTRIES
     assert len(log._latest) == 2 * MAX_ENTRIES  # a verdict has two topics: its subject and its observer
+
+
+def test_verdict_is_not_merged_into_an_entry_from_before_the_opposite_verdict():
+    verdicts = [("alive", "y"), ("dead", "x"), ("alive", "x")]
+    entries = entries_for(event(kind, "a", observer=observer) for kind, observer in verdicts)
+    assert [entry.events[0].event for entry in entries] == ["alive", "dead", "alive"]

@@ -122,5 +122,10 @@ def test_list_of_nodes_that_does_not_fit_gets_its_own_column():
         rows.EventRows().rows(deaths, cluster, Clock("start", 0), width, NodeNames()) for width in (80, 500)
     )
     narrow, wide = cells_by_heading(rows.EVENTS, narrow), cells_by_heading(rows.EVENTS, wide)
-    assert wide["what happened"] == f"{narrow['what happened']}: {narrow['nodes']}"
+    assert wide["what happened"] == narrow["what happened"].replace(" nodes", f" nodes: {narrow['nodes']}")
     assert wide["nodes"] == ""
+
+
+def test_each_readiness_change_has_its_own_entry():
+    entries = [entry for entry in watch_snapshot_at(ROLLOUT_PCAP).events if entry.events[0].key == "readiness"]
+    assert {(entry.events[0].value, entry.times) for entry in entries} == {("READY", 1), ("NOT_READY", 1)}

@@ -90,8 +90,8 @@ async def test_search_filter_and_sort_act_on_the_focused_table():
     async with paused_watch(THREE_NODES_PCAP, at_second=1) as pilot:
         members, events = table_widget(pilot, "members"), table_widget(pilot, "events")
         await pilot.press("tab")
-        await answer_prompt(pilot, "slash", "first time")
-        assert "first time" in events.current.text
+        await answer_prompt(pilot, "slash", "appeared")
+        assert "appeared" in events.current.text
 
         await answer_prompt(pilot, "f", "joined")
         assert column(pilot, "events", "event") == ["joined"] * 3

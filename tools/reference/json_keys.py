@@ -208,7 +208,7 @@ def timeline() -> Keys:
         phi="The failure detector's suspicion level when the observer decided, or null if it is unknown.",
         earlier="The key's previous value, or null if it is unknown or there wasn't one.",
         version="The version of the change that the event is about.",
-        seconds="""How long the change took to reach every node, or how long the node sent nothing. For `restarted`, it
+        seconds="""How long the change took to reach `last`, or how long the node sent nothing. For `restarted`, it
             is the time since the earlier generation was last seen. That is longer than the downtime that `diagnose`
             prints, because the event isn't reported until the earlier generation has definitely stopped.""",
         first="The first observer to receive the version.",
@@ -266,7 +266,9 @@ EVENTS = {
     "changed": EventKind("A new value is seen for a key. This includes a new key's first value.", _CHANGE),
     "deleted": EventKind("The deletion of a key is seen for the first time.", _CHANGE),
     "collected": EventKind("A node garbage-collects one of its deleted or expired keys.", "key value version status"),
-    "propagated": EventKind("The last live observer has received a version.", "version seconds first last"),
+    "propagated": EventKind(
+        "A version has reached every observer, except those that a peer declared dead.", "version seconds first last"
+    ),
     "reset": EventKind("An observer discards its copy of the node's state and starts again.", _SECTION),
     "gap": EventKind("An observer ignores a delta section because it is missing earlier versions.", _SECTION),
     "inapplicable": EventKind("An observer ignores a delta section that contains nothing new.", _SECTION),

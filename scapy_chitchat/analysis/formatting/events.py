@@ -15,12 +15,13 @@ from scapy_chitchat.util.text import counted, printable
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 STYLES = {
-    **dict.fromkeys(("dead", "split", "same-name", "stuck"), "red"),
+    **dict.fromkeys(("split", "same-name", "stuck"), "red"),
     **dict.fromkeys(("contradiction", "contested", "oversized-answer", "odd-address"), "red"),
     **dict.fromkeys(
         ("restarted", "address-taken", "reset", "gap", "bad-cluster", "silent", "not-read", "digest-near-limit"),
         "yellow",
     ),
+    "dead": "yellow",  # every node that a rollout replaces is declared dead
     **dict.fromkeys(("alive", "joined"), "green"),
     **dict.fromkeys(("unanswered", "not-captured", "inapplicable", "collected", "propagated"), "dim"),
 }
@@ -66,13 +67,20 @@ def _collected(event: Event) -> str:
     return f"{printable(event.key)} garbage-collected; it {reason} at version {event.version}"
 
 
+def _propagated(event: Event) -> str:
+    # Don't say "all nodes". The engine stops waiting for a node that any peer considers dead, as in a partition.
+    first, last = printable(event.first), printable(event.last)
+    receivers = last if first == last else f"{first} first and {last} last,"
+    return f"version {event.version} reached {receivers} after {event.seconds:.3f} s"
+
+
 def _silent(event: Event) -> str:
     result = "so others consider it dead" if event.silent == "subject" else "and now considers others dead"
     return f"sent nothing for {event.seconds:.1f} s, {result}"
 
 
 SENTENCES: dict[str, Callable[[Event], str]] = {
-    "joined": lambda event: "was seen for the first time",
+    "joined": lambda event: f"appeared, with generation {generation_text(event.generation_id or 0)}",
     "restarted": lambda event: f"restarted; earlier generation: {generation_text(event.earlier_generation_id or 0)}",
     "same-name": lambda event: f"is the name of two live nodes, at {_addresses(event)}",
     "address-taken": lambda event: f"took over the address {_addresses(event)} from {printable(event.earlier_node_id)}",
@@ -83,10 +91,7 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
     "changed": _change,
     "deleted": lambda event: f"{printable(event.key)} deleted at version {event.version}",
     "collected": _collected,
-    "propagated": lambda event: (
-        f"version {event.version} reached all nodes after {event.seconds:.3f} s: first {printable(event.first)}, "
-        f"last {printable(event.last)}"
-    ),
+    "propagated": _propagated,
     "reset": lambda event: f"had its copy reset: {_section(event)}",
     "gap": lambda event: f"had an update rejected because of a version gap: {_section(event)}",
     "inapplicable": lambda event: f"had nothing new in an update: {_section(event)}",
@@ -183,23 +188,32 @@ def together(events: Sequence[Event]) -> str:
         sources = _names(event.source for event in events)
         return f"{subject} did not read messages from {sources}: {NOT_READ}"
     if first.event == "bad-cluster":
-        return f"{subject} contacted {observers}, in another cluster{_other(first)}"
+        return f"{subject} contacted {_rejecting_nodes(events)}"
     if first.event == "propagated":
         versions_of: dict[str, list[str]] = {}
         for event in events:
             versions_of.setdefault(printable(event.node_id), []).append(str(event.version))
         versions = ", ".join(f"{name} {' '.join(numbers)}" for name, numbers in versions_of.items())
-        return f"{len(events):,} versions reached all nodes, last {printable(first.last)}: {versions}"
+        return f"{len(events):,} versions reached {printable(first.last)}: {versions}"
     is_about_one_node = any(event.observer != first.observer for event in events)
     subjects = ", ".join(printable(event.node_id) for event in events)
     if first.event in ("alive", "dead"):
+        # These are only the new verdicts. Other nodes may have come to the same one earlier.
         if is_about_one_node:
-            return f"{subject} is considered {first.event} by {observers}"
-        return f"{_observer(first)} considers {len(events):,} nodes {first.event}: {subjects}"
+            return f"{subject} is considered {first.event} by at least {observers}"
+        return f"{_observer(first)} considers at least {len(events):,} nodes {first.event}: {subjects}"
     one, many = _VERDICTS[first.event]
     if is_about_one_node:
         return f"{subject} {one} [seen by {observers}]"
     return f"{len(events):,} nodes {many} [seen by {_observer(first)}]: {subjects}"
+
+
+def _rejecting_nodes(events: Sequence[Event]) -> str:
+    """Describe who answered with BadCluster. A node's name and cluster may only be known from its later events."""
+    latest = {event.to: event for event in events}.values()
+    nodes = _names(event.observer.node_id if event.observer else event.to for event in latest)
+    cluster, *other_clusters = set(map(_other, latest))
+    return f"{nodes}, outside its own cluster" if other_clusters else f"{nodes}, in another cluster{cluster}"
 
 
 def _names(names: Iterable[object]) -> str:

@@ -4,15 +4,15 @@
 from __future__ import annotations
 
 import sys
-from collections import Counter
+from collections import Counter, OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
-from typing import Annotated, ClassVar, get_args
+from typing import Annotated, ClassVar, NamedTuple, get_args
 
 from msgspec import UNSET
 
-from scapy_chitchat.analysis.event_log import MERGED_WITHIN, Entry, Log
+from scapy_chitchat.analysis.event_log import MERGED_WITHIN, Log
 from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.events import NOT_READ, STYLES, sentence
 from scapy_chitchat.analysis.formatting.nodes import lacks
@@ -103,8 +103,13 @@ def timeline(files: Files, options: TimelineOptions) -> int:
     """Print the events in the clusters of captures. Return the exit code."""
     source = FileInput(files, options, silent=options.summary)
     period = TimeRange(options.since, options.until, source.captures.files)
-    reader = EngineReader(source, EngineFeed(Cluster(options.settings())), ReadingWindow(period))
     printer: _EventPrinter
+    reader = EngineReader(
+        source,
+        EngineFeed(Cluster(options.settings())),
+        ReadingWindow(period),
+        on_message=lambda message: printer.time_passed(message.datagram.nanoseconds),
+    )
     if options.summary:
         printer = _CountPrinter()
     elif options.json:
@@ -149,6 +154,9 @@ class _EventPrinter:
         """Print an event, or keep it until ``finish``."""
         sys.stdout.buffer.write(event.as_json() + b"\n")
 
+    def time_passed(self, now: float) -> None:
+        """Print the kept events that no event from ``now`` on could affect."""
+
     def finish(self) -> None:
         """Print the events that ``show`` has kept."""
         sys.stdout.flush()
@@ -172,20 +180,31 @@ class _CountPrinter(_EventPrinter):
             print_fitted(console(), table("Events", ["kind", "node"], ["events"], cells))
 
 
+class _Line(NamedTuple):
+    """A line that hasn't been printed yet."""
+
+    event: Event
+    text: str
+    held_until: float = -inf
+    """Until this time, a similar event may still replace the line."""
+    hidden: int = 0
+    """How many lines it has replaced."""
+
+
 class _LinePrinter(_EventPrinter):
     """Prints one line per event, but collapses repetitive ones in two ways.
 
     Consecutive "not-read" events that were noticed at the same moment share a line. For the kinds in COLLAPSED_KINDS,
     ``Log`` groups similar events. We print the first few of a group right away, and its last one once the group has
-    ended, with the number of events hidden in between.
+    ended, with the number of events hidden in between. Later lines wait for that one, so that all stay in order.
     """
 
     def __init__(self, options: TimelineOptions, reader: EngineReader) -> None:
         self.options = options
         self.reader = reader
         self.log = Log()
-        self.hidden: dict[int, tuple[Entry, Event]] = {}
-        """The groups with unprinted events, and the last event of each. The least recently updated comes first."""
+        self.waiting: OrderedDict[object, _Line] = OrderedDict()
+        """The unprinted lines, in order. The last line of a group has the group's number as its key."""
         self.clusters: set[str | None] = set()
         self.out = console()
         self.width = terminal_width()
@@ -194,44 +213,42 @@ class _LinePrinter(_EventPrinter):
 
     def show(self, event: Event) -> None:
         if self.unread and not self._continues_unread(event):
-            self._print_unread()
-        self._print_finished_groups(event.time)
+            self._queue_unread()
         if event.event == "not-read":
             self.unread.append(event)
+        else:
+            self._queue(event)
+        self.time_passed(event.time)
+
+    def _queue(self, event: Event) -> None:
+        group = self.log.add(event) if event.event in COLLAPSED_KINDS and not self.options.all else None
+        if group is None or group.times <= REPEATS_SHOWN:
+            self.waiting[object()] = _Line(event, sentence(event))
             return
-        if event.event in COLLAPSED_KINDS and not self.options.all:
-            group = self.log.add(event)
-            if group.times > REPEATS_SHOWN:
-                self.hidden.pop(group.number, None)  # so that it moves to the end
-                self.hidden[group.number] = group, event
-                return
-        self._print_line(event, sentence(event))
+        replaced = self.waiting.pop(group.number, None)
+        hidden = replaced.hidden + 1 if replaced else 0
+        self.waiting[group.number] = _Line(event, sentence(event), event.time + MERGED_WITHIN[event.event], hidden)
 
     def _continues_unread(self, event: Event) -> bool:
         return event.event == "not-read" and _origin(event) == _origin(self.unread[0])
 
     def finish(self) -> None:
-        self._print_unread()
-        self._print_finished_groups(inf)
+        self._queue_unread()
+        self.time_passed(inf)
 
-    def _print_finished_groups(self, now: float) -> None:
-        """Print the last event of each group that ended before ``now``, with the number of events hidden."""
-        while self.hidden:
-            number, (entry, last) = next(iter(self.hidden.items()))
-            if now - last.time <= MERGED_WITHIN[last.event]:
-                return
-            del self.hidden[number]
-            between = entry.times - REPEATS_SHOWN - 1
-            more = f" ({counted(between, 'similar event')} hidden; use --all to see them)" if between else ""
-            self._print_line(last, sentence(last) + more)
+    def time_passed(self, now: float) -> None:
+        while self.waiting and next(iter(self.waiting.values())).held_until < now:
+            _, line = self.waiting.popitem(last=False)
+            more = f" ({counted(line.hidden, 'similar event')} hidden; use --all to see them)" if line.hidden else ""
+            self._print_line(line.event, line.text + more)
 
-    def _print_unread(self) -> None:
+    def _queue_unread(self) -> None:
         if not self.unread:
             return
         events = self.unread
         self.unread = []
         text = sentence(events[0]) if len(events) == 1 else _unread_sentence(events)
-        self._print_line(events[0], text)
+        self.waiting[object()] = _Line(events[0], text)
 
     def _print_line(self, event: Event, text: str) -> None:
         self.clusters.add(event.cluster_id)
@@ -264,7 +281,7 @@ def _unread_sentence(events: list[Event]) -> str:
 COMMAND = Command(
     timeline,
     more="""
-Typical events are a node joining, restarting or being considered dead, a key changing, a change reaching all nodes, and
+Typical events are a node joining, restarting or being considered dead, a key changing, a change spreading, and
 a message being lost.
 
 Each node decides for itself which of its peers are dead. If you see a "silent" event together with "dead" events, look

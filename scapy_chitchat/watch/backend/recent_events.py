@@ -27,7 +27,7 @@ class RecentEvents:
 
     def __init__(self) -> None:
         self._routine = Log()
-        self._notable = Log()
+        self._notable = Log(merges_changes=False)  # READY mustn't hide the NOT_READY just before it
 
     def add(self, event: Event) -> None:
         """Add an event to the log for its kind."""
@@ -37,4 +37,4 @@ class RecentEvents:
     def entries(self) -> tuple[Entry, ...]:
         """Return the entries of both logs, oldest first."""
         entries = (*self._routine.entries(), *self._notable.entries())
-        return tuple(sorted(entries, key=lambda entry: entry.events[-1].time))
+        return tuple(sorted(entries, key=lambda entry: entry.time))

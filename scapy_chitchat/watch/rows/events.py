@@ -109,7 +109,7 @@ def _former_generations(cluster: ClusterView) -> _Former:
 
 
 def _event_row(entry: Entry, clock: Clock, context: _Context) -> TableRow:
-    event = entry.events[-1]
+    event = entry.events[0]
     sentence = together([_with_generation_marked(event, context) for event in entry.events])
     text = sentence
     if event.event in ("unanswered", "not-read"):  # these identify the other node by its address
@@ -118,16 +118,17 @@ def _event_row(entry: Entry, clock: Clock, context: _Context) -> TableRow:
     if isinstance(event.key, str):
         key = printable(event.key)
         text = text.replace(key, without_middle(key, _LONGEST_KEY + max(0, context.width - 80)))
-    is_repeated = entry.times > len(entry.events)
-    if is_repeated:
+    if entry.times > len(entry.events) and event.event != "changed":
         text = f"{entry.times:,} times: {text}"
     text, nodes = _split_off_nodes(text, room=context.width - _BEFORE_SENTENCE)
-    if is_repeated:
-        text += f" (until {clock.text(entry.until)})"
+    if entry.times > 1 and event.event == "changed":
+        text += f" ({entry.times:,} changes since {clock.text(entry.since)})"
+    elif clock.text(entry.until) != clock.text(entry.since):
+        text += f" (last at {clock.text(entry.until)})"
 
     kind, style = _kind_and_style(entry, context.former)
     row_key = is_routine(event), entry.number  # each log numbers its own entries
-    cells = time_cell(event.time, clock), kind, text, nodes, frame_cell(event.frame)
+    cells = time_cell(entry.time, clock), kind, text, nodes, frame_cell(event.frame)
     return row(row_key, *cells, style=style, unshortened=one_line(sentence))
 
 

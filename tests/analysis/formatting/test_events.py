@@ -68,3 +68,14 @@ def test_together_names_each_node_of_several_events_exactly_once(events):
     text = together(events)
     assert sorted(names_in(text)) == ["anna", "bert", "carl"], text
     assert "None" not in text
+
+
+def test_propagated_sentence_only_claims_the_receivers_that_it_knows():
+    propagated = event("propagated", "anna", version=3, seconds=0.5, first="bert", last="bert")
+    assert sentence(propagated) == "anna version 3 reached bert after 0.500 s"
+
+
+def test_rejecting_node_is_counted_once_if_its_name_is_only_learned_later():
+    unnamed = event("bad-cluster", "anna", to="b:1")
+    named = event("bad-cluster", "anna", to="b:1", observer="bert", other_cluster="prod")
+    assert together([unnamed, named]) == "anna contacted bert, in another cluster: prod"

@@ -92,6 +92,13 @@ def test_timeline_shows_the_first_three_and_the_last_of_repeated_events(argument
     assert output_lines("timeline", *arguments) == [*all_lines[:3], last_line]
 
 
+def test_timeline_keeps_the_last_of_repeated_events_in_order():
+    lines = output_lines("timeline", "--until", "+1.5", BAD_CLUSTER_PCAP)
+    lines = [line.split()[:3] for line in lines]
+    complete = iter(line.split()[:3] for line in output_lines("timeline", "--all", "--until", "+1.5", BAD_CLUSTER_PCAP))
+    assert [line for line in lines if line not in complete] == []
+
+
 def test_timeline_json_does_not_hide_repeated_events():
     events = json_output_of("timeline", "--kind", "bad-cluster", BAD_CLUSTER_PCAP)
     assert len(events) == BAD_CLUSTER_EVENTS
