@@ -7,6 +7,8 @@ import asyncio
 
 from textual.binding import Binding
 
+from scapy_chitchat.watch.backend.snapshot import ClusterView
+from scapy_chitchat.watch.backend.verdict import Level
 from scapy_chitchat.watch.screens.base import TableScreen
 from scapy_chitchat.watch.screens.help import Help
 from scapy_chitchat.watch.screens.host import ScreenHost
@@ -14,6 +16,11 @@ from scapy_chitchat.watch.screens.node import NodeScreen, OneNode
 from scapy_chitchat.watch.screens.overview import Overview
 from scapy_chitchat.watch.screens.problems import Problems
 from scapy_chitchat.watch.style import colors
+
+
+def _urgency(cluster: ClusterView) -> tuple[bool, int]:
+    """Rank clusters in trouble first, and then larger ones, so that a stray node doesn't hide the real cluster."""
+    return cluster.verdict.level in (Level.PROBLEM, Level.WARNING), len(cluster.state.nodes)
 
 
 class WatchApp(ScreenHost):
@@ -30,6 +37,7 @@ class WatchApp(ScreenHost):
         Binding("ctrl+c", "quit", priority=True),
         Binding("question_mark", "help"),
     ]
+    _has_user_chosen_cluster = False
 
     def on_mount(self) -> None:
         """Open the first screen. Textual also calls the base class's handler."""
@@ -46,7 +54,14 @@ class WatchApp(ScreenHost):
     def show(self) -> None:
         """Draw the top screen again, with the current snapshot."""
         if self.is_running and isinstance(self.screen, TableScreen) and self.screen.is_mounted:
+            if self.is_on_first_screen and not self._has_user_chosen_cluster:
+                self._switch_to_worst_cluster()
             self.screen.refresh_rows()
+
+    def _switch_to_worst_cluster(self) -> None:
+        if current := self.cluster:
+            worst = max(current, *self.snapshot.clusters, key=_urgency)  # in a tie, the current one stays
+            self.cluster_id = worst.state.cluster_id
 
     def needs_steps(self) -> bool:
         """Return whether the top screen shows how keys spread."""
@@ -92,6 +107,7 @@ class WatchApp(ScreenHost):
         if len(cluster_ids) < 2:
             self.say("No other cluster has been seen.")
             return
+        self._has_user_chosen_cluster = True
         self.cluster_id = cluster_ids[(cluster_ids.index(self.cluster_id) + 1) % len(cluster_ids)]
         while any(isinstance(screen, NodeScreen) for screen in self.screen_stack):
             self.pop_screen()

@@ -12,6 +12,7 @@ import pytest
 
 from scapy_chitchat.analysis.formatting.nodes import key_count
 from scapy_chitchat.analysis.formatting.times import Clock
+from scapy_chitchat.analysis.formatting.views import without_overdue_verdicts
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables
 from scapy_chitchat.diagnosis.problem import side
 from scapy_chitchat.report.texts import member_rows
@@ -129,7 +130,7 @@ def test_watch_lists_the_members_with_problems_first(path):
 def unsteady_state():
     """The final state of a cluster whose nodes have stalled, restarted and deleted keys."""
     (state,) = cached_engine_run(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz").cluster.at()
-    return state
+    return without_overdue_verdicts(state, threshold=8)
 
 
 def test_state_watch_and_report_show_the_same_figures_for_each_node(unsteady_state):

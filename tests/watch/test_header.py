@@ -11,9 +11,11 @@ from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend import model
 from scapy_chitchat.watch.backend.verdict import Level, verdict_on
-from scapy_chitchat.watch.screens import header
+from scapy_chitchat.watch.screens import header, status
+from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.style.names import NodeNames
 from tests.support.capture_files import write_payloads
 from tests.support.commands import run
@@ -107,6 +109,28 @@ def test_there_is_no_all_clear_if_many_messages_are_invalid(tmp_path):
     truncated_syns = [(syn_bytes(f"cluster-{number}")[:-1], "10.0.0.1", "10.0.0.2") for number in range(100)]
     watch_model, end = healthy_model(read_messages(write_payloads(tmp_path / "invalid.pcap", truncated_syns)))
     assert level_of(watch_model.snapshot(now=end)) is Level.NO_VERDICT
+
+
+def test_all_clear_is_withdrawn_once_peers_consider_a_silent_member_dead():
+    watch_model = model.WatchModel(Settings(initial_interval=1), capture_names=["capture"])
+    messages = list(read_messages(METASTORE_KILLED_PCAP))
+    now = messages[0].nanoseconds + 16 * SECOND
+    for message in messages:
+        if message.nanoseconds < now:
+            watch_model.message_captured(message)
+    (cluster,) = watch_model.snapshot(now).clusters
+    assert cluster.verdict.level is Level.NO_VERDICT
+    assert rows.members(cluster, NodeNames())[0].style == colors.AMBER
+
+
+def test_skipped_duplicates_do_not_take_up_a_line_of_every_screen():
+    watch_model = model.WatchModel(Settings(), capture_names=["capture"])
+    for message in read_messages(HEALTHY_PCAP):
+        watch_model.message_captured(message)
+        watch_model.message_captured(message)
+    snapshot = watch_model.snapshot(message.nanoseconds)
+    assert status.capture_notices(snapshot) == []
+    assert "duplicate" in snapshot.corrections[0]
 
 
 def test_warning_that_is_over_makes_the_verdict_recovered():

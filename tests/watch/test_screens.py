@@ -12,6 +12,7 @@ from scapy_chitchat.watch.screens.problems import Problems
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.table import HEADER_HEIGHT
 from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
+from tests.support.commands import run
 from tests.support.watching import (
     app_of,
     async_test,
@@ -106,13 +107,13 @@ async def test_question_mark_opens_the_help_and_q_closes_it():
 
 
 @async_test
-async def test_c_cycles_through_the_clusters():
+async def test_overview_opens_on_the_cluster_in_trouble_and_c_cycles_through_the_others():
     async with paused_watch(TWO_CLUSTERS_PCAP, at_second=3) as pilot:
-        assert column(pilot, "members", "node") == ["node-0", "node-1"]
-        await pilot.press("c")
         assert column(pilot, "members", "node") == ["node-2"]
         await pilot.press("c")
         assert column(pilot, "members", "node") == ["node-0", "node-1"]
+        await pilot.press("c")
+        assert column(pilot, "members", "node") == ["node-2"]
 
 
 @pytest.mark.long
@@ -126,3 +127,24 @@ async def test_c_switches_the_cluster_from_other_screens(key, expected_screen):
         await pilot.press(key, "c")
         assert app_of(pilot).cluster_id != first_cluster
         assert isinstance(pilot.app.screen, expected_screen)
+
+
+@async_test
+async def test_events_title_says_that_only_the_older_routine_events_are_hidden():
+    async with paused_watch(THREE_NODES_PCAP, at_second=2, size=(80, 24)) as pilot:
+        assert "older routine hidden" in screen_text(pilot)
+
+
+@pytest.mark.parametrize(
+    ("types", "reason"), [("SynAck,Ack", "there is no valid Syn"), ("Ack", "no valid Syn|no digests")]
+)
+@async_test
+async def test_watch_and_timeline_explain_a_capture_without_syns_as_state_does(tmp_path, types, reason):
+    capture = tmp_path / "partial.pcap"
+    run("read", "--type", types, "-w", capture, THREE_NODES_PCAP)
+    explanation = run("state", capture).stderr
+    assert re.search(reason, explanation)
+    assert run("timeline", capture).stderr == explanation
+    async with running_watch(capture, size=(200, 24)) as pilot:
+        await pilot.press("e")
+        await wait_in_app(pilot, lambda: explanation.removeprefix("scapy-chitchat: ") in screen_text(pilot))

@@ -49,7 +49,7 @@ class ViewsInWords(Views):
             return "-", ""
         if max_lag == 0:
             return "0", ""
-        seen = self.of[id_of(node)]
+        seen = self.recent_replicas(node)
         behind = [observer.node_id for observer, replica in seen if self.lacks(replica) == max_lag]
         return f"{max_lag:,}", _among(behind, len(seen))
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 
+from msgspec.structs import replace
+
 from scapy_chitchat.cluster import ClusterState, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.cluster.inference.propagation import Why
-from scapy_chitchat.cluster.nodes.liveness_rules import Votes, is_dead_in_state
+from scapy_chitchat.cluster.nodes.liveness_rules import Votes, counts_in_summaries, is_dead_in_state
 from scapy_chitchat.records.identity import ChitchatId, id_of
 
 WHY_BEHIND: dict[Why | None, str] = {
@@ -21,6 +23,21 @@ WHY_BEHIND: dict[Why | None, str] = {
 """The wording for each reason why an observer is missing a version."""
 
 
+def without_overdue_verdicts(state: ClusterState, threshold: float) -> ClusterState:
+    """Return a copy of a state in which an "alive" verdict is unknown if its phi has since passed the threshold.
+
+    The observer has either stopped, or is about to change its mind.
+    """
+    observers = []
+    for observer in state.observers:
+        replicas = [
+            replace(replica, alive=None, phi=None) if replica.alive and (replica.phi or 0) > threshold else replica
+            for replica in observer.replicas
+        ]
+        observers.append(replace(observer, replicas=replicas))
+    return replace(state, observers=observers)
+
+
 class Views:
     """The replicas and verdicts that observers have of each generation. Replaced and dead nodes observe nothing."""
 
@@ -31,6 +48,12 @@ class Views:
         """The generations that haven't been replaced by a newer one."""
         current = {id_of(node) for node in self.current}
         self.observers = {id_of(observer): observer for observer in state.observers if id_of(observer) in current}
+        self._quiet = {
+            id(observer)
+            for own, observer in self.observers.items()
+            if not counts_in_summaries(self.nodes[own].last_spoke or 0, state.time, interval=0)
+        }
+        """The ``id()`` of each observer that hasn't sent a digest lately, and may have caught up since."""
         self.of = self._replicas()
         """The replicas of each generation, with their observers. The generation itself is left out."""
         dead = {generation for generation in current if self.is_dead(self.nodes[generation])}
@@ -64,9 +87,20 @@ class Views:
         node = self.nodes.get(id_of(replica))
         return max(0, node.max_version - replica.max_version) if node else 0
 
+    def recent_replicas(self, node: NodeState) -> list[tuple[ObserverState, ReplicaState]]:
+        """Return the replicas of a node whose observers still send digests, which all those with a verdict do."""
+        seen = self.of[id_of(node)]
+        if not self._quiet:
+            return seen
+        return [
+            (observer, replica)
+            for observer, replica in seen
+            if replica.alive is not None or id(observer) not in self._quiet
+        ]
+
     def max_versions_behind(self, node: NodeState) -> int | None:
         """Return how many of a node's versions the furthest-behind observer is missing, or None without observers."""
-        return max((self.lacks(replica) for _, replica in self.of[id_of(node)]), default=None)
+        return max((self.lacks(replica) for _, replica in self.recent_replicas(node)), default=None)
 
     def largest_phi(self, node: NodeState) -> float | None:
         """Return the largest phi that an observer has for a node; None if none is known."""

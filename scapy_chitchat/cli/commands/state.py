@@ -18,7 +18,7 @@ from typing import Annotated, ClassVar, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from scapy_chitchat.analysis.conditions import Condition, Members, members_by_cluster
+from scapy_chitchat.analysis.conditions import Condition, Members, Status, members_by_cluster
 from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.nodes import (
     EARLIER,
@@ -30,6 +30,7 @@ from scapy_chitchat.analysis.formatting.nodes import (
     start_text,
 )
 from scapy_chitchat.analysis.formatting.times import Clock, TimeRange
+from scapy_chitchat.analysis.formatting.views import without_overdue_verdicts
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.window import ReadingWindow
 from scapy_chitchat.cli.common import complain, console, counted
@@ -76,7 +77,7 @@ class StateOptions(FileOptions, Subjects, Times, DetectorOptions):
     observer: Observer = ()
     keys: Annotated[bool, Option("--keys", "Also print keys and values.")] = False
     differences: Annotated[bool, Option("--differences", "Only show what the nodes disagree on.")] = False
-    wide: Annotated[bool, Option("--wide", "Print all columns.")] = False
+    wide: Annotated[bool, Option("--wide", "Print all columns and notes.")] = False
     json: Json = False
 
 
@@ -104,6 +105,8 @@ def state(files: Files, options: StateOptions) -> int:
         reader.read()
     states = []
     for unfiltered in reader.states(options.cluster, period):
+        if not options.json:  # which has each observer's last verdict
+            unfiltered = without_overdue_verdicts(unfiltered, cluster.settings.threshold)
         if filtered := narrowed(unfiltered, options):
             states.append(_StatePair(filtered, unfiltered))
     with only_printing(source.exit_code):
@@ -174,10 +177,8 @@ def _print_clusters(
 
 
 def _why_nothing(reader: EngineReader, options: StateOptions) -> str:
-    """Return why there is nothing to show. ``finish`` has its own explanation if no message mentions any node."""
+    """Return why there is nothing to show. ``finish`` has its own explanation if there are no usable digests."""
     states = reader.states(())
-    if not states:
-        return "nodes are mentioned, but their cluster is unknown, because there is no valid Syn"
     if not options.cluster and not any(state.nodes for state in states):
         return "nodes are mentioned, but their state is unknown, because no sender could be identified"
     filters = {"cluster": options.cluster, "node": options.node, "key": options.key, "observer": options.observer}
@@ -231,6 +232,15 @@ def _selected(generations: list[_Generation], options: StateOptions) -> list[_Ge
 
 def _by_name(generations: Iterable[_Generation]) -> list[_Generation]:
     return sorted(generations, key=lambda generation: natural_order(generation.node_id))
+
+
+def _style_of(status: Status) -> str:
+    """Return the style of a member's row. As in ``watch``, trouble stands out and former members fade."""
+    if status.condition is Condition.RETIRED:
+        return "dim"
+    if not status.is_trouble or status.is_majority:
+        return ""
+    return "red" if status.condition in (Condition.GONE, Condition.STALLED, Condition.CUT_OFF) else "yellow"
 
 
 def _mark_earlier(row: Row) -> Row:
@@ -305,14 +315,16 @@ class StateTables:
                 self._print_keys(f"Keys in cluster {self.cluster} at {self.time}", self.filtered.nodes)
         self._print_notes()
 
-    def _print_rows(self, title: str, words: list[str], numbers: list[str], rows: Iterable[Row]) -> None:
+    def _print_rows(
+        self, title: str, words: list[str], numbers: list[str], rows: Iterable[Row], styles: Sequence[str] = ()
+    ) -> None:
         """Print the text columns ``words`` and the numeric columns ``numbers``. Other cells in ``rows`` are ignored."""
         columns = words + numbers
         cells = [[row[column] for column in columns] for row in rows]
         if self.options.wide:
-            print_table(self.out, title, words, numbers, cells, _WIDE_FIT)
+            print_table(self.out, title, words, numbers, cells, _WIDE_FIT, styles)
         else:
-            print_lines(self.out, title, words, numbers, cells, _FIT)
+            print_lines(self.out, title, words, numbers, cells, _FIT, styles)
 
     def _generation_cells(self, generation: NodeState | ReplicaState) -> Row:
         """Return the cells that the node table and the replica table have in common."""
@@ -338,7 +350,9 @@ class StateTables:
         else:
             words = ["node", "condition", "address"]
             numbers = ["considered alive by", "versions behind", "phi", "max version", "keys"]
-        self._print_rows(title, words, numbers, map(self._node_row, _by_name(self.filtered.nodes)))
+        nodes = _by_name(self.filtered.nodes)
+        styles = [_style_of(self.members.status_of_generation(node)) for node in nodes]
+        self._print_rows(title, words, numbers, map(self._node_row, nodes), styles)
 
     def _node_row(self, node: NodeState) -> Row:
         alive, dead = self.views.alive(node)
@@ -435,7 +449,9 @@ class StateTables:
         if not self.options.observer:
             rows += self._unknown_node_rows()
         if not rows:
-            self.out.print(f"All observers in cluster {self.cluster} agree at {self.time}.")
+            self.out.print(
+                f"As far as the capture shows, the observers in cluster {self.cluster} agree at {self.time}."
+            )
             return
         rows.sort(key=lambda row: [natural_order(cell) for cell in row])
         title = f"Differences between observers in cluster {self.cluster} at {self.time}"
@@ -464,12 +480,13 @@ class StateTables:
         return rows
 
     def _print_notes(self) -> None:
-        """Print how many digest entries were predicted correctly, the estimated settings, and what is uncertain."""
+        """Print how accurate the state is, and which keys are unknown. ``--wide`` adds settings and message counts."""
         notes = [confidence(self.unfiltered, self.estimates)]
-        estimated = list(guesses(self.estimates)) if self.estimates else []
+        details = self.estimates if self.options.wide else None
+        estimated = list(guesses(details)) if details else []
         if estimated:
             notes.append(f"estimated from the traffic: {'; '.join(estimated)}")
-        notes += [f"note: {doubt}" for doubt in doubts(self.unfiltered, self.estimates)]
+        notes += [f"note: {doubt}" for doubt in doubts(self.unfiltered, details)]
         for note in notes:
             self.out.print(wrapped(note, terminal_width(), 0), soft_wrap=True)
         self.out.print()

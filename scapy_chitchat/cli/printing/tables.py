@@ -36,7 +36,13 @@ SHORTEST_NAME = 12
 
 
 def print_table(
-    out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]], fit: Fit = Fit()
+    out: Console,
+    title: str,
+    words: list[str],
+    numbers: list[str],
+    rows: list[list[str]],
+    fit: Fit = Fit(),
+    styles: Sequence[str] = (),
 ) -> None:
     """Print a table. ``words`` are the titles of the text columns, and ``numbers`` those of the numeric ones.
 
@@ -57,11 +63,17 @@ def print_table(
             lines = [row[0], *(f"  {name}: {cell}" for name, cell in others if cell)]
             stacked.append(["\n".join(lines), *row[len(words) :]])
         shown = table(title, words[:1], numbers, stacked, pad=0)
-    print_fitted(out, shown, fit)
+    print_fitted(out, shown, fit, styles)
 
 
 def print_lines(
-    out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]], fit: Fit = Fit()
+    out: Console,
+    title: str,
+    words: list[str],
+    numbers: list[str],
+    rows: list[list[str]],
+    fit: Fit = Fit(),
+    styles: Sequence[str] = (),
 ) -> None:
     """Print a table like ``print_table``, but shorten the names in the first column instead of stacking cells."""
     numbers = _break_titles(numbers)
@@ -72,7 +84,7 @@ def print_lines(
         longest = max((len(row[0]) for row in rows), default=0)
         names = short_names([row[0] for row in rows], max(SHORTEST_NAME, longest - overflow))
         shown = table(title, words, numbers, [[names[row[0]], *row[1:]] for row in rows], pad=0)
-    print_fitted(out, shown, fit)
+    print_fitted(out, shown, fit, styles)
 
 
 def _break_titles(titles: list[str]) -> list[str]:

@@ -28,6 +28,7 @@ from scapy_chitchat.util.text import one_line
 
 if TYPE_CHECKING:
     from rich.console import Console
+    from rich.style import StyleType
     from rich.table import Table
 
 Row: TypeAlias = dict[str, str]
@@ -65,11 +66,14 @@ class Fit:
     """
 
 
-def print_fitted(out: Console, table: Table, fit: Fit = Fit()) -> None:
+def print_fitted(out: Console, table: Table, fit: Fit = Fit(), styles: Sequence[str] = ()) -> None:
     """Print a table. If the terminal is too narrow for it, shrink it as far as ``fit`` allows.
 
-    Names are never truncated, so a line may still be too long. The terminal then wraps it.
+    Names are never truncated, so a line may still be too long. The terminal then wraps it. ``styles`` has a style for
+    each row, if any are needed.
     """
+    for row, style in zip(table.rows, styles, strict=False):
+        row.style = style
     if out.file.isatty() and full_width(table, out) > out.width:
         _NarrowTable(out, table, fit).print()
     else:
@@ -194,15 +198,18 @@ class _NarrowTable:
                 row[title] = line
         return [self._format_row(row, widths) for row in rows]
 
-    def _format_body(self, widths: Mapping[str, int]) -> list[str]:
+    def _format_body(self, widths: Mapping[str, int]) -> list[tuple[str, StyleType | None]]:
+        """Return each line below the header, with its style."""
+
         def heading_of(row: Row) -> str:
             return "  ".join(row[title] for title in self.heading_columns)
 
-        lines = []
+        lines: list[tuple[str, StyleType | None]] = []
+        styles = (row.style for row in self.table.rows)
         for heading, rows in groupby(self._shown_rows(), heading_of):
             if self.heading_columns:
-                lines.append(f" {heading}")
-            lines += [self._format_row(row, widths).rstrip() for row in rows]
+                lines.append((f" {heading}", None))
+            lines += [(self._format_row(row, widths).rstrip(), next(styles)) for row in rows]
         return lines
 
     def _describe_losses(self, widths: Mapping[str, int], lines: list[str]) -> str:
@@ -230,10 +237,12 @@ class _NarrowTable:
 
         dash = "-" if self.out.options.ascii_only else "─"
         table_width = min(len(header[-1]), self.out.width)
-        lines = [" " + dash * (table_width - 1), *self._format_body(widths)]
-        self.out.print("\n".join(lines), end="\n\n", soft_wrap=True)
+        lines = [(" " + dash * (table_width - 1), None), *self._format_body(widths)]
+        for line, style in lines:
+            self.out.print(line, style=style, soft_wrap=True)
+        self.out.print()
 
-        if losses := self._describe_losses(widths, lines):
+        if losses := self._describe_losses(widths, [line for line, _ in lines]):
             redirection = "2>&1 " if self.out.stderr else ""
             self.out.print(f"{losses}. For the full table, add {redirection}{PAGER}", style="dim", end="\n\n")
 

@@ -10,13 +10,15 @@ from typing import Generic, TypeVar
 
 from scapy_chitchat.analysis.conditions import members_by_cluster
 from scapy_chitchat.analysis.feed import EngineFeed, Poll
-from scapy_chitchat.capture import CapturedMessage, Frame
+from scapy_chitchat.analysis.formatting.views import without_overdue_verdicts
+from scapy_chitchat.analysis.reader import why_no_digests
+from scapy_chitchat.capture import CapturedMessage, Counters, Frame
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.watch.backend.recent_events import RecentEvents
 from scapy_chitchat.watch.backend.snapshot import ClusterView, Snapshot
-from scapy_chitchat.watch.backend.verdict import verdict_on
+from scapy_chitchat.watch.backend.verdict import suspects_in, verdict_on
 
 RECENT_MESSAGES = 5000
 """The maximum number of recent messages in a snapshot."""
@@ -102,6 +104,12 @@ class WatchModel:
         """Forget the generations and problems that ended before a time."""
         self._feed.forget(before)
 
+    def why_no_cluster(self, counters: Counters) -> str:
+        """Explain why the messages so far don't reveal any cluster, or return "" if there haven't been any."""
+        if not self.messages:
+            return ""
+        return why_no_digests(self._feed.cluster, counters, self.messages)
+
     def frames(self) -> list[Frame]:
         """Return the latest frames, as many as fit into KEPT_BYTES."""
         return [frame for frames in self._frames.items() for frame in frames]
@@ -119,7 +127,7 @@ class WatchModel:
 
     def _new_snapshot(self, now: int, states_at: int | None, with_steps: bool) -> Snapshot:
         engine = self._feed.cluster
-        states = engine.states(states_at)
+        states = [without_overdue_verdicts(state, engine.settings.threshold) for state in engine.states(states_at)]
         assessment = self._diagnosis.assess(now)
         members = members_by_cluster(assessment, self._feed)
         missing_traffic = {coverage.cluster_id: coverage.text for coverage in engine.coverage()}
@@ -128,8 +136,11 @@ class WatchModel:
         for state, assessed in zip(states, assessment.clusters, strict=True):
             reach = assessed.facts.reach
             problems = [problem for problem in assessment.problems if problem.cluster_id == reach.cluster_id]
-            verdict = verdict_on(reach, problems, self._feed, now, missing_traffic.get(reach.cluster_id, ""))
-            clusters.append(ClusterView(state, members[reach.cluster_id], problems, verdict, reach.interval, now))
+            suspects = suspects_in(state, members[reach.cluster_id], reach.interval)
+            verdict = verdict_on(reach, problems, self._feed, now, missing_traffic.get(reach.cluster_id, ""), suspects)
+            clusters.append(
+                ClusterView(state, members[reach.cluster_id], problems, verdict, reach.interval, now, suspects)
+            )
         return Snapshot(
             clusters=tuple(clusters),
             problems=tuple(assessment.problems),
@@ -138,5 +149,5 @@ class WatchModel:
             steps=tuple(engine.followed()) if with_steps else None,
             messages=self.messages,
             now=now,
-            losses=tuple(self._sightings.corrections()),
+            corrections=tuple(self._sightings.corrections()),
         )

@@ -35,6 +35,8 @@ class ClusterView(NamedTuple):
     """Its gossip interval in nanoseconds, or 0 if that is unknown."""
     now: int
     """The time of the diagnosis. The state may be slightly older, as the engine gets each message a little late."""
+    suspects: Sequence[NodeState] = ()
+    """The members that some peers consider dead, but that haven't been silent for long enough to count as gone."""
 
     def status_of(self, node: NodeState) -> Status:
         """Return the status to show for a generation."""
@@ -50,6 +52,8 @@ class Snapshot(NamedTuple):
     """The state of all clusters at one moment. Times are nanoseconds since 1970."""
 
     clusters: tuple[ClusterView, ...] = ()
+    why_no_cluster: str = ""
+    """Why there are no clusters, although there have been messages."""
     problems: tuple[Problem, ...] = ()
     """All problems, including past ones, worst first."""
     events: tuple[Entry, ...] = ()
@@ -64,7 +68,9 @@ class Snapshot(NamedTuple):
     now: int = 0
     """The time that the snapshot shows."""
     losses: tuple[str, ...] = ()
-    """One line for each thing that was lost or corrected before the engine got the messages."""
+    """One line for each thing that was lost before the engine got the messages."""
+    corrections: tuple[str, ...] = ()
+    """One line for each flaw in the captures that has been corrected, such as duplicates or a wrong clock."""
     dropped: int = 0
     """The number of frames that the kernel dropped."""
     playing: bool = True

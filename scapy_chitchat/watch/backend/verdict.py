@@ -7,11 +7,14 @@ from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple
 
+from scapy_chitchat.analysis.conditions import Condition, Members
 from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.formatting.views import Views
+from scapy_chitchat.cluster import ClusterState, NodeState
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Problem, caveats
-from scapy_chitchat.diagnosis.problem import duration
+from scapy_chitchat.diagnosis.problem import duration, names
 from scapy_chitchat.util.text import counted
 
 
@@ -36,14 +39,43 @@ class Verdict(NamedTuple):
     """What the capture doesn't show."""
 
 
-def verdict_on(reach: Reach, problems: Sequence[Problem], feed: EngineFeed, now: int, missing_traffic: str) -> Verdict:
+def suspects_in(state: ClusterState, members: Members, interval: int) -> list[NodeState]:
+    """Return the members that have fallen silent and that a peer considers dead, but that aren't diagnosed yet."""
+    cutoff = state.time - pause_threshold(interval)
+    silent = {
+        name for name, member in members.by_name.items() if member.last_heard and member.last_heard.last <= cutoff
+    }
+    undecided = [
+        node
+        for node in state.nodes
+        if node.node_id in silent and members.status_of_generation(node).condition is Condition.UNKNOWN
+    ]
+    if not undecided:
+        return []
+    views = Views(state)
+    suspects = []
+    for node in undecided:
+        alive, judged = views.verdicts(node)
+        if alive < judged:
+            suspects.append(node)
+    return suspects
+
+
+def verdict_on(
+    reach: Reach,
+    problems: Sequence[Problem],
+    feed: EngineFeed,
+    now: int,
+    missing_traffic: str,
+    suspects: Sequence[NodeState] = (),
+) -> Verdict:
     """Judge a cluster, given all its ``problems`` so far. ``missing_traffic`` describes what the capture leaves out."""
     reported = [problem for problem in problems if problem.severity != "note"]
     ongoing = {problem.severity for problem in reported if problem.until is None}
     if ongoing:
         level = Level.PROBLEM if "problem" in ongoing else Level.WARNING
         return Verdict(level, _silence(reach, now), missing_traffic)
-    if why_not := _silence(reach, now) or _why_not_judged(reach, feed):
+    if why_not := _silence(reach, now) or _why_not_judged(reach, feed) or _suspicion(suspects):
         return Verdict(Level.NO_VERDICT, why_not, missing_traffic)
 
     limits = [caveats.unknown_readiness([reach]), missing_traffic]
@@ -72,6 +104,12 @@ def _why_not_judged(reach: Reach, feed: EngineFeed) -> str:
     if not caveats.is_judged(reach):
         return f"{duration(reach.ended - reach.began)} of traffic is not enough to tell which nodes are alive."
     return ""
+
+
+def _suspicion(suspects: Sequence[NodeState]) -> str:
+    if not suspects:
+        return ""
+    return f"Some peers consider {names([node.node_id for node in suspects])} dead, but it's too early to be sure."
 
 
 def _was_or_were(count: int) -> str:

@@ -222,9 +222,10 @@ class Watcher:
             self._model.forget(playback.position - FORGOTTEN_AFTER)
         shown_time = max(idle_time or 0, playback.position)
         snapshot = self._model.snapshot(shown_time, states_at=idle_time, with_steps=self._requests.with_steps)
-        notices = (self._fresh_news(), *notes(self.counters), *snapshot.losses)
+        notices = (self._fresh_news(), *notes(self.counters))
         self.latest = snapshot._replace(
             first=playback.first,
+            why_no_cluster="" if snapshot.clusters else self._model.why_no_cluster(self.counters),
             losses=tuple(filter(None, notices)),
             dropped=self._source.dropped(),
             playing=playback.is_playing,

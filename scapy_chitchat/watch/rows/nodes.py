@@ -57,7 +57,8 @@ def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsI
     """Return a generation's row. ``index`` is its place in the default order, which is also that of the states."""
     status = cluster.status_of(node)
     member = cluster.member_for(node)
-    color = colors.of_status(status)
+    is_suspect = node in cluster.suspects
+    color = colors.AMBER if is_suspect else colors.of_status(status)
     alive_by, dead_by = views.alive(node)
     alive_votes, _ = views.verdicts(node)
     _, who_is_behind = views.lag(node)
@@ -83,7 +84,7 @@ def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsI
         printable(node.gossip_advertise_addr),
         names.within("; ".join(filter(None, details))),
         Cell(start_text(node.generation_id), node.generation_id),
-        style=color if _colors_whole_row(status) else "",
+        style=color if is_suspect or _colors_whole_row(status) else "",
         unshortened=printable(node.node_id),
     )
 

@@ -125,7 +125,7 @@ class TableScreen(KeyBarScreen):
     def _title_text(self, cluster: ClusterView | None) -> Text:
         app, width = self.watch_app, self.size.width
         if cluster is None:
-            return header.title_without_verdict("NO VERDICT", "No Syn has been seen, so no cluster is known.", width)
+            return header.title_without_verdict("NO VERDICT", "No cluster has been seen.", width)
         if app.snapshot.seeking or app.is_input_stalled:
             badge = "SEEKING" if app.snapshot.seeking else "NO NEW DATA"
             reason = f"The screen still shows {app.clock.text(cluster.state.time)}."
@@ -137,8 +137,8 @@ class TableScreen(KeyBarScreen):
         raise NotImplementedError
 
     def clear_contents(self) -> None:
-        """Empty the summary and the tables, because no cluster is known at this time."""
-        self.summary.show([])
+        """Empty the tables, and explain why no cluster is known at this time."""
+        self.summary.show(wrapped(self.watch_app.snapshot.why_no_cluster, colors.TEXT, self.size.width, max_lines=3))
         for table in self.tables.values():
             table.show([], title=table.table.name.capitalize())
 

@@ -89,7 +89,7 @@ def summary(cluster: ClusterView, names: NodeNames, width: int, max_lines: int) 
     """Return at most ``max_lines`` lines about the ongoing problems. The caveats get some of the lines left."""
     verdict = cluster.verdict
     ongoing = [problem for problem in cluster.problems if problem.until is None]
-    lines = wrapped(verdict.explanation, _LEVEL_COLORS[verdict.level], width, max_lines=2)
+    lines = wrapped(names.within(verdict.explanation), _LEVEL_COLORS[verdict.level], width, max_lines=2)
     lines += problem_lines(ongoing, names, width, max_lines - len(lines))
     if verdict.level is not Level.RECOVERED:  # whose explanation already says this
         lines += wrapped(_earlier_trouble(cluster.problems), colors.BLUE, width, min(max_lines - len(lines), 1))

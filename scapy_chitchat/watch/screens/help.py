@@ -47,7 +47,7 @@ _PLAYBACK = {
 _COLORS = {
     "red": (colors.RED, "gone, stalled or cut off"),
     "purple": (colors.PURPLE, "cut off, on another side of a partition (pink is a third)"),
-    "amber": (colors.AMBER, "still gossiping, but part of a problem or a warning"),
+    "amber": (colors.AMBER, "in trouble but still gossiping, or suspected of being dead"),
     "blue": (colors.BLUE, "harmless so far, such as a node that is starting"),
     "green": (colors.GREEN, 'healthy, or "live" if its readiness wasn\'t captured'),
     "gray": (colors.DIM, "unknown, or no longer a member"),

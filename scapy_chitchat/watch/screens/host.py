@@ -123,7 +123,7 @@ class ScreenHost(App[None]):
 
     @property
     def cluster(self) -> ClusterView | None:
-        """The cluster on the screen, which is the busiest one until the user picks another. None if there is none."""
+        """The cluster on the screen, which starts out as the busiest one. None if there is none."""
         clusters = self.snapshot.clusters
         chosen = next((cluster for cluster in clusters if cluster.state.cluster_id == self.cluster_id), None)
         if chosen is None and clusters:

@@ -60,7 +60,7 @@ class Overview(TableScreen):
         shown = entries if wants_all else _without_older_routine(entries, room, routine_rows)
         hidden = len(entries) - len(shown)
         event_rows = self._event_rows.rows(shown, cluster, app.clock, self.size.width, self.names)
-        table.show(event_rows, f"Events ({len(shown):,})", f"{hidden:,} routine hidden" if hidden else "")
+        table.show(event_rows, f"Events ({len(shown):,})", f"{hidden:,} older routine hidden" if hidden else "")
 
     def hints(self) -> list[Hint]:
         """Return the hints for the active table."""

@@ -56,13 +56,12 @@ class Problems(TableScreen):
         self.details.show(Text())
 
     def _about_the_capture(self, cluster: ClusterView) -> Iterator[Text]:
-        """Yield in full what the other screens may have had to truncate."""
+        """Yield in full what the other screens truncate or leave out."""
         verdict = cluster.verdict
         explanation = "" if verdict.level is Level.RECOVERED else verdict.explanation  # that one points to this screen
-        lines = [
-            line for line in (explanation, verdict.caveats, *status.capture_notices(self.watch_app.snapshot)) if line
-        ]
-        if lines:
+        snapshot = self.watch_app.snapshot
+        notes = explanation, verdict.caveats, *status.capture_notices(snapshot), *snapshot.corrections
+        if lines := list(filter(None, notes)):
             yield _section("About the capture", lines, colors.DIM)
 
     def hints(self) -> list[Hint]:

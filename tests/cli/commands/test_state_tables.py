@@ -10,6 +10,10 @@ from msgspec.structs import replace
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowed
+from scapy_chitchat.cluster.base.units import SECOND
+from tests.support.commands import run
+from tests.support.fake_terminal import printed_by_command
+from tests.support.member_views import METASTORE_KILLED_PCAP, ROLLOUT_PCAP
 from tests.support.scripted_messages import A, B, C, Entry, ScriptedNode, Section, engine_after_handshake, kv
 
 
@@ -97,6 +101,28 @@ def test_lag_names_the_observer_that_is_missing_versions(n2_is_behind):
     views = ViewsInWords(n2_is_behind)
     lags = {node.node_id: views.lag(node) for node in n2_is_behind.nodes}
     assert lags == {"n1": ("1", "n2"), "n2": ("0", ""), "n3": ("0", "")}
+
+
+def test_lag_is_unknown_once_the_observers_have_gone_quiet(two_nodes):
+    (later,) = engine_after_handshake().cluster.states(two_nodes.time + 60 * SECOND)
+    assert ViewsInWords(later).lag(later.nodes[0]) == ("-", "")
+
+
+def test_node_that_exited_long_ago_has_no_alive_votes_from_uncaptured_peers():
+    (row,) = (line for line in run("state", ROLLOUT_PCAP).stdout.splitlines() if "searcher-0 (earlier)" in line)
+    assert " 0 of " in row
+
+
+@pytest.mark.parametrize("columns", [80, 200])
+def test_only_the_row_of_the_dead_node_is_red(columns):
+    output = printed_by_command("state", METASTORE_KILLED_PCAP, columns=columns, no_color="")
+    (red_row,) = (line for line in output.splitlines() if "\x1b[31m" in line)
+    assert "metastore" in red_row
+
+
+def test_estimated_settings_are_only_printed_with_wide():
+    assert "gossip interval" not in run("state", ROLLOUT_PCAP).stdout
+    assert "gossip interval" in run("state", "--wide", ROLLOUT_PCAP).stdout
 
 
 def test_key_count_leaves_out_deleted_keys(render, n2_is_behind):
