@@ -118,6 +118,10 @@ class _EventJudge:
             peers = len(truth.running(since - RECENT, until)) - 1
             if int(match[2]) < peers - len(truth.holders("dead", match[1], since - RECENT, until + EARLY)):
                 yield "part as the whole"
+        if match := re.match(r"(\S+)(?: \(.*?\))? is considered (alive|dead) by (?:at least )?(\d+) nodes", text):
+            name, verdict, count = match.groups()
+            if int(count) > len(truth.holders(verdict, name, since - RECENT, until + EARLY)):
+                yield f"false {verdict} verdict"
         if match := re.match(r"(\S+) version (\d+) .*\b(all|every)\b", text):
             pods = truth.running(since - RECENT, until)
             if any(truth.is_missing(pod, match[1], int(match[2]), until + 1) for pod in pods):
@@ -144,6 +148,8 @@ class _EventJudge:
         badges = {time: badge for time, badge in badges.items() if fault.spans[0][0] < time <= self.story.end}
         outages = fault.spans if fault.kind in ("crash", "restart", "pause", "partition", "unplugged") else []
         during = {badges[time] for time in badges for since, until in outages if since + LONG < time < until}
+        if any(work.kind == "scale-up" for work in self.story.routine):
+            during.discard("RECOVERED")  # the new node looks like a replacement
         return bool(during & {"NO PROBLEMS", "RECOVERED"}) or set(badges.values()) <= {"NO PROBLEMS", "NO VERDICT"}
 
     def _check_screen(self, snapshot, cluster):
@@ -153,7 +159,9 @@ class _EventJudge:
 
         badge = cluster.verdict.level.value
         if time < self.healthy_until:
-            if badge not in ("NO PROBLEMS", "NO VERDICT"):
+            alarms = [problem for problem in cluster.problems if problem.severity != "note"]
+            is_excused = alarms and all(self._may_be_crash(problem, time) for problem in alarms)
+            if badge not in ("NO PROBLEMS", "NO VERDICT") and not is_excused:
                 yield "false alarm", f"{when} {badge}: {cluster.problems[0].text}"
             recent = [entry for entry in snapshot.events if snapshot.now - entry.until < EVERY * SECOND]
             for row in self._event_rows(recent, cluster):
@@ -167,8 +175,20 @@ class _EventJudge:
                 yield "stale badge", when
             for member in members:
                 alive, dead = _votes(member)
-                if member["state"] == "unknown" and dead >= max(alive, 1):
+                is_new = any(0 < time - pod.since < EARLY for pod in self.truth.named(member["node"]))
+                if member["state"] == "unknown" and dead >= max(alive, 1) and not is_new:
                     yield "all-clear despite dead verdicts", f"{when} {member['node']}"
+
+    def _may_be_crash(self, problem, time):
+        """A live view can't know that a node will return. Like judge.py, also allow a warning that admits its doubt."""
+        is_unclear = "unknown role" in problem.text and "wasn't a rollout" in problem.check
+        if is_unclear and problem.severity == "warning":
+            return True
+        return problem.until is None and all(self._is_vacant(name, time) for name in problem.nodes)
+
+    def _is_vacant(self, name, time):
+        """Return whether a node has stopped, and nothing has had time to take its place."""
+        return self.story.machine_of(name).pod_at(time - EARLY) is None
 
     def _check_members(self, members, time):
         for member in members:
@@ -182,7 +202,7 @@ class _EventJudge:
     def _check_member(self, member, time):
         name, state = member["node"].removesuffix(" (earlier)"), member["state"]
         alive, dead = _votes(member)
-        if time < self.healthy_until and state not in (*_HARMLESS, *_FORMER):
+        if time < self.healthy_until and state not in (*_HARMLESS, *_FORMER) and not self._is_vacant(name, time):
             yield "false trouble"
         if state in _WELL and not any(self.truth.sent_by(pod, time - RECENT, time) for pod in self.truth.named(name)):
             yield "stale condition"

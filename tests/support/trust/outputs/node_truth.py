@@ -14,6 +14,7 @@ class NodeTruth:
     def __init__(self, simulation):
         self._views = simulation.views
         self.pods = [pod for machine in simulation.story.machines for pod in machine.pods]
+        self._pauses = [fault for fault in simulation.story.faults if fault.kind == "pause"]
         self._sent = defaultdict(list)
         for datagram in sorted(simulation.datagrams):
             self._sent[address_of(datagram.source)].append(datagram)
@@ -40,9 +41,18 @@ class NodeTruth:
             views = [view for view in self._views[pod.host] if pod.since <= view["at"] <= min(until, pod.until)]
             earlier = sum(view["at"] < since for view in views)
             held = {"alive" if name in view["live"] else "dead" for view in views[max(earlier - 1, 0) :]}
-            if verdict in held or (verdict == "dead" and has_other_generation):
+            if has_other_generation or self._may_have_unreported_death(pod, name, since, until):
+                held.add("dead")
+            if verdict in held:
                 holders.append(pod)
         return holders
+
+    def _may_have_unreported_death(self, observer, name, since, until):
+        """Views are reported once a second, so they miss a pod's last round, and the instant after it was paused."""
+        if observer.until < until and not any(pod.name == name for pod in self.running(since, observer.until)):
+            return True
+        pauses = [span for fault in self._pauses if observer in fault.machines[0].pods for span in fault.spans]
+        return any(since <= end <= until for _, end in pauses)
 
     def is_missing(self, pod, name, version, time):
         """Return whether a pod's next digest shows that it doesn't have a version of a node's keys."""
