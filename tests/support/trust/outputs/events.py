@@ -182,6 +182,9 @@ class _EventJudge:
     def _may_be_crash(self, problem, time):
         """A live view can't know that a node will return. Like judge.py, also allow a warning that admits its doubt."""
         is_unclear = "unknown role" in problem.text and "wasn't a rollout" in problem.check
+        is_repeated = any(len(work.spans) > len(work.machines) for work in self.story.routine)
+        if is_repeated and "crashes or rollouts" in problem.text:
+            return True
         if is_unclear and problem.severity == "warning":
             return True
         return problem.until is None and all(self._is_vacant(name, time) for name in problem.nodes)
