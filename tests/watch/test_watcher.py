@@ -144,7 +144,7 @@ async def test_live_status_line_reports_kernel_drops_and_refuses_to_rewind():
     app = live_app(FakeInterface(itertools.chain(frames_of(THREE_NODES_PCAP)[:10], silence()), dropped=17))
     async with app.run_test(size=(200, 24)) as pilot:
         await wait_in_app(pilot, lambda: app.snapshot.messages == 10)
-        assert "dropped 17 frames" in screen_text(pilot)
+        await wait_in_app(pilot, lambda: "dropped 17 frames" in screen_text(pilot))
         await pilot.press("left")
         assert "cannot be rewound" in screen_text(pilot)
     app.watcher.join()
