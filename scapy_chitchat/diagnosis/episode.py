@@ -33,6 +33,8 @@ Span = tuple[int, int]
 """A start and an end time."""
 Period = tuple[float, float]
 """The start and the end of the part of the capture that the user asked about. Either may be infinite."""
+LinkSymptom = Literal["loss", "block", "delay"]
+"""Whether a "lossy" link loses some of its messages, loses all of them, or only delays the large ones."""
 
 
 class Words(NamedTuple):
@@ -95,6 +97,9 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     links: Sequence[tuple[str, str]] = ()
     """The senders and receivers of the failed requests. Only a later answer on these links proves a recovery."""
     failures: Failures | None = None
+    symptom: LinkSymptom = "loss"
+    is_widespread: bool = False
+    """Whether all links fail alike, so that no node is to blame."""
     has_eased: bool = False
     """Whether requests still fail, but too rarely for the rule, so that the figures in ``words`` are out of date."""
 

@@ -21,8 +21,12 @@ def describe(incident: Incident) -> Words:
     sentences = [words.text]
     evidence = list(words.evidence)
 
+    if main.is_widespread:
+        sentences.append("No node or link stands out.")
     if main.has_eased and main.until is None:
-        sentences.append("The rate has since dropped, but not to zero.")
+        # Widespread loss may have been just under the threshold all along.
+        dropped = "may have dropped since" if main.is_widespread else "has since dropped"
+        sentences.append(f"The rate {dropped}, but not to zero.")
 
     for index, other in enumerate(_described_alongside(incident)):
         other_words = other.words(other)

@@ -14,6 +14,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import product
+from operator import attrgetter
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
@@ -66,7 +68,7 @@ class Incident(NamedTuple):
 
 def incidents_of(episodes: Sequence[Episode], now: int, period: Period) -> Iterator[Incident]:
     """Merge episodes into incidents, and yield those that overlap the period."""
-    for group in _group_by_fault(_without_symptoms(episodes)):
+    for group in _group_by_fault(_without_first_impressions(_without_symptoms(episodes))):
         in_period = [episode for episode in group if episode.overlaps(*period)]
         if in_period:
             main = min(in_period, key=_most_important_first)
@@ -153,7 +155,26 @@ def _possible_causes(episode: Episode) -> Sequence[ProblemKind]:
     if episode.kind == "unreachable" and episode.until:
         # A node on the far side of a partition gets no ARP replies, so it can't even send.
         return ("split",)
+    if episode.is_widespread:
+        return ("split",)  # It names every node, but a fault on one of them can't explain it.
     return _CAUSES.get(episode.kind, ())
+
+
+def _without_first_impressions(episodes: Sequence[Episode]) -> list[Episode]:
+    """Keep only the longer-lived explanation for losses that were blamed both on some nodes and on the whole network.
+
+    While there are still few losses, either of these faults can look like the other.
+    """
+    widespread = [episode for episode in episodes if episode.is_widespread]
+    local = [episode for episode in episodes if episode.kind == "lossy" and not episode.is_widespread]
+    superseded = set()
+    for pair in product(widespread, local):
+        shorter, longer = sorted(pair, key=attrgetter("length"))
+        is_within = longer.since - DETECTION_LAG <= shorter.since and shorter.end <= longer.end + DETECTION_LAG
+        is_established = shorter.is_widespread and shorter.length >= _LONG_EPISODE
+        if is_within and shorter.until is not None and not is_established:
+            superseded.add(shorter)
+    return [episode for episode in episodes if episode not in superseded]
 
 
 # --- repeats ---

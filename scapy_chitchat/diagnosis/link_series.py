@@ -11,7 +11,8 @@ For example, in a cluster of five nodes, a to e:
     a-b, a-c, a-d           a        a, because most of its links fail
     a-b                     a        a and b, because the cause could be at either end
 
-Several hubs are merged if they have trouble with the same peers, as the nodes at one remote site would.
+Several hubs are merged if they have trouble with the same peers, as the nodes at one remote site would. If all
+links fail about equally often, the series is *widespread*, and every node counts as a hub.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from typing import NamedTuple
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Link
 from scapy_chitchat.cluster.traffic.requests import Outcome
-from scapy_chitchat.diagnosis.episode import Episode, Failures, Words
+from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode, Failures, Words, union
 from scapy_chitchat.diagnosis.problem import ProblemKind
 
 _MIN_PATIENCE = 10 * SECOND
@@ -33,6 +34,10 @@ _MIN_PATIENCE = 10 * SECOND
 pieces that are too small to report. With more, we are slow to notice a recovery."""
 _PATIENCE_FACTOR = 10
 """Where failures are far apart, as on the quiet links of a large cluster, we wait this many times their average gap."""
+_MIN_FAILURES_ELSEWHERE = 4
+"""How many of a widespread series' failures must be away from its worst node. A capture on one host never has any."""
+_MAX_DEVIATION = 25
+"""A node or a pair of nodes stands out above this chi-square value, which is five standard deviations."""
 
 OutcomeTest = Callable[[Outcome], bool]
 
@@ -65,6 +70,8 @@ class Series(NamedTuple):
     last: int
     """The time of the latest failure."""
     failures: Failures | None = None
+    is_widespread: bool = False
+    """Whether all links fail alike. ``failed`` then also has those that were lucky enough to have no failure."""
 
     @property
     def nodes(self) -> set[str]:
@@ -80,6 +87,10 @@ class Series(NamedTuple):
     def failed_requests(self) -> list[Outcome]:
         """The failed requests on all the links."""
         return [outcome for outcomes in self.failed.values() for outcome in outcomes]
+
+    def is_over(self, now: int) -> bool:
+        """Return whether its last failure was too long ago."""
+        return self.failures is not None and now - self.last > self.failures.patience
 
     def failure_rate(
         self, has_failed: OutcomeTest, among: OutcomeTest | None = None, links: Iterable[Link] | None = None
@@ -123,6 +134,7 @@ class Series(NamedTuple):
             last_evidence=self.last,
             links=self.directions,
             failures=self.failures,
+            is_widespread=self.is_widespread,
             may_be_older=self.since - first_request <= patience,
             words=words,
         )
@@ -139,7 +151,7 @@ def ongoing_series(
     failed = _failed_requests([link for link in links if link.is_troubled], has_failed)
     for group in _group_by_hub(list(failed), links):
         times = sorted(outcome.time for link in group.links for outcome in failed[link])
-        patience = max(_MIN_PATIENCE, _PATIENCE_FACTOR * (times[-1] - times[0]) // len(times))
+        patience = _patience(times)
         since = _start_of_latest_run(times, now, patience)
         failure_count = sum(time >= since for time in times)
         if failure_count < min_failures or times[-1] - since < min_length:
@@ -151,6 +163,57 @@ def ongoing_series(
             if outcomes:
                 recent[link] = outcomes
         yield Series(group.hubs, group.is_hub_to_blame, recent, since, times[-1], Failures(has_failed, patience))
+
+
+def widespread_series(links: Sequence[Link], has_failed: OutcomeTest, *, min_length: int) -> Series | None:
+    """Return the latest series in which all the links failed about equally often, even if it is over."""
+    troubled = [link for link in links if link.is_troubled]
+    if not troubled or frozenset.intersection(*(link.ends for link in troubled)):
+        return None  # This is the usual case, so don't spend time on the outcomes.
+    failed = _failed_requests(troubled, has_failed)
+    times = sorted(outcome.time for outcomes in failed.values() for outcome in outcomes)
+    if not times:
+        return None
+    failures = Failures(has_failed, _patience(times))
+    for since, last in reversed(union(zip(times, times, strict=True), gap=failures.patience)):
+        if last - since < min_length:
+            continue
+        during = {
+            link: [outcome for outcome in failed.get(link, ()) if since <= outcome.time <= last]
+            for link in links
+            if link.outcomes
+        }
+        series = Series(sorted(_count_peers(links)), True, during, since, last, failures, is_widespread=True)
+        if _are_evenly_spread(series.counts()):
+            return series
+    return None
+
+
+def _are_evenly_spread(counts: Sequence[LinkCount]) -> bool:
+    """Return whether chance explains the differences in the failure rates of the nodes, and of the pairs of nodes."""
+    total_failures = sum(count.failed for count in counts)
+    rate = total_failures / sum(count.total for count in counts)
+    failures: Counter[frozenset[str]] = Counter()
+    requests: Counter[frozenset[str]] = Counter()
+    for source, destination, failed, total in counts:
+        for nodes in map(frozenset, ([source], [destination], [source, destination])):
+            failures[nodes] += failed
+            requests[nodes] += total
+    if total_failures < MANY_REQUESTS or total_failures - max(failures.values()) < _MIN_FAILURES_ELSEWHERE:
+        return False
+
+    deviations = []
+    for nodes, total in requests.items():
+        expected = rate * total
+        # Without the 1, a single failure would make a rarely used link stand out.
+        deviations.append((failures[nodes] - expected) ** 2 / (expected + 1))
+    # By chance, they average about 1. Loss between two large sites raises them all, without making any stand out.
+    return max(deviations) <= _MAX_DEVIATION and sum(deviations) <= _MAX_DEVIATION + 1.5 * len(deviations)
+
+
+def _patience(times: Sequence[int]) -> int:
+    """Return how long a gap between failures at these sorted times has to be to end a series."""
+    return max(_MIN_PATIENCE, _PATIENCE_FACTOR * (times[-1] - times[0]) // len(times))
 
 
 def _failed_requests(links: Iterable[Link], has_failed: OutcomeTest) -> dict[Link, list[Outcome]]:

@@ -36,8 +36,10 @@ class Route(NamedTuple):
 
 
 def _where(route: Route) -> str:
-    """Return ``from a to b``, or ``between a and b`` if both directions are affected."""
+    """Return ``from a to b``, ``between a and b`` for both directions, or ``among 5 nodes`` for all their links."""
     hubs = side(route.hubs)
+    if len(route.hubs) > 1 and set(route.hubs) >= route.senders | route.receivers:
+        return f"among {hubs}"
     peers = side(sorted(route.senders | route.receivers))
     if route.senders and route.receivers:
         return f"between {hubs} and {peers}"
@@ -51,6 +53,7 @@ def _with_evidence(text: str, counts: Sequence[LinkCount], failure: str = "got n
     evidence = [
         f"{short(source)} to {short(destination)}: {failed:,} of {total:,} recent requests {failure}"
         for source, destination, failed, total in counts
+        if failed
     ]
     worst = max(counts, key=attrgetter("failed"))
     return Words(text, evidence, read_between(worst.source, worst.destination), check)

@@ -18,13 +18,15 @@ from itertools import pairwise
 from statistics import median_low
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 import scapy_chitchat.diagnosis.link_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Link, Reach
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER, SLOW, Outcome
 from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.link_series import LinkDirection, Series, ongoing_series
+from scapy_chitchat.diagnosis.link_series import LinkDirection, OutcomeTest, Series, ongoing_series, widespread_series
 
 # Lowering any of these thresholds reports milder faults, at the price of more false alarms.
 _MIN_RATE = 0.1
@@ -92,13 +94,26 @@ def _is_majority(count: int, total: int) -> bool:
 # --- lost requests ---
 
 
+def _explanations(
+    links: Sequence[Link], has_failed: OutcomeTest, now: int, *, min_failures: int
+) -> tuple[Series | None, Iterator[Series]]:
+    """Return the ongoing failures both as a widespread series, if they form one, and as a series for each hub."""
+    by_hub = partial(ongoing_series, links, now=now, min_failures=min_failures, min_length=_MIN_LENGTH)
+    everywhere = widespread_series(links, has_failed, min_length=_MIN_LENGTH)
+    if everywhere and everywhere.is_over(now):
+        # Its failures are far apart on any one link, so they would seem to continue there.
+        return None, by_hub(lambda outcome: outcome.time > everywhere.last and has_failed(outcome))
+    return everywhere, by_hub(has_failed)
+
+
 def _too_large(links: Sequence[Link], facts: ClusterFacts) -> _Found:
     """Find the links on which large requests are lost or late, while small ones are answered promptly."""
 
     def has_failed(outcome: Outcome) -> bool:
         return outcome.is_large and _is_held_up(outcome)
 
-    for series in ongoing_series(links, has_failed, facts.now, min_failures=_FEW_REQUESTS, min_length=_MIN_LENGTH):
+    everywhere, by_hub = _explanations(links, has_failed, facts.now, min_failures=_FEW_REQUESTS)
+    for series in [everywhere] if everywhere else by_hub:
         failed = series.failed_requests
         large_rate = series.failure_rate(_is_held_up, among=lambda outcome: outcome.is_large)
         small_rate = series.failure_rate(_is_held_up, among=lambda outcome: not outcome.is_large)
@@ -109,7 +124,8 @@ def _too_large(links: Sequence[Link], facts: ClusterFacts) -> _Found:
         answered = sum(outcome.response_time is not None for outcome in failed)
         is_only_late = _is_majority(answered, len(failed))
         route = _route(series.hubs, series.directions)
-        yield series, series.episode("lossy", partial(wording.too_large, is_only_late, route, series.counts()))
+        episode = series.episode("lossy", partial(wording.too_large, is_only_late, route, series.counts()))
+        yield series, replace(episode, symptom="delay" if is_only_late else "loss")
 
 
 def _is_held_up(outcome: Outcome) -> bool:
@@ -146,17 +162,30 @@ def _lost(links: Sequence[Link], facts: ClusterFacts) -> _Found:
     reach = facts.reach
     captured_fraction = reach.share or 1
     min_rate = max(_MIN_RATE, _CAPTURE_LOSS_FACTOR * (1 - captured_fraction))
-    for series in ongoing_series(links, _is_lost, facts.now, min_failures=MANY_REQUESTS, min_length=_MIN_LENGTH):
-        if _fair_loss_rate(series, links) < min_rate:
-            continue
+    everywhere, by_hub = _explanations(links, _is_lost, facts.now, min_failures=MANY_REQUESTS)
+    serious = (series for series in by_hub if _fair_loss_rate(series, links) >= min_rate)
+    if everywhere:
+        rate = everywhere.failure_rate(_is_lost)
+        # If the overall rate is just under the threshold, some nodes exceed it by chance. They aren't to blame.
+        if rate >= min_rate or any(serious):
+            route = _route(everywhere.hubs, everywhere.directions)
+            yield (
+                everywhere,
+                everywhere.episode("lossy", partial(wording.lost, rate, "lost", route, everywhere.counts())),
+            )
+        return
+
+    for series in serious:
         fate, directions = _common_fate(series, reach)
         blamed: set[str] = set()
         if fate == "large-lost" and not series.is_hub_to_blame:
             # The link doesn't show which end is at fault, but the digests show whose keys aren't getting in or out.
             blamed = {name for name in series.nodes if name in reach.starved or name in reach.lags}
         route = _route(series.hubs, directions)
-        words = partial(wording.lost, series.failure_rate(_is_lost), fate, route, series.counts())
-        yield series, series.episode("lossy", words, blamed)
+        rate = series.failure_rate(_is_lost)
+        episode = series.episode("lossy", partial(wording.lost, rate, fate, route, series.counts()), blamed)
+        is_blocked = fate != "large-lost" and rate >= _NEARLY_ALL and _fair_loss_rate(series, links) >= _NEARLY_ALL
+        yield series, replace(episode, symptom="block" if is_blocked else "loss")
 
 
 def _is_lost(outcome: Outcome) -> bool:

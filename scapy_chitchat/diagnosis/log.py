@@ -107,7 +107,8 @@ def _continued(episode: Episode, facts: ClusterFacts) -> Episode | None:
 
 
 def _links_of(episode: Episode, reach: Reach) -> list[Link]:
-    return [link for link in reach.links if (link.source, link.destination) in episode.links]
+    directions = set(episode.links)
+    return [link for link in reach.links if (link.source, link.destination) in directions]
 
 
 def _closed(episode: Episode, facts: ClusterFacts) -> Episode:

@@ -8,10 +8,13 @@ written as its response time in milliseconds, or LOST.
 from statistics import median_low
 
 import pytest
+from msgspec.structs import replace
 
+from scapy_chitchat.analysis.conditions.faults import _status_of
 from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.results.reachability import Link
 from scapy_chitchat.cluster.traffic.requests import Outcome
+from scapy_chitchat.diagnosis.incidents import incidents_of
 from scapy_chitchat.diagnosis.links import failing_links
 from scapy_chitchat.diagnosis.log import EpisodeLog
 from tests.support.diagnosing import cluster_facts
@@ -132,6 +135,54 @@ def test_late_large_requests_are_lossy_only_if_they_last_8_seconds():
     assert "lossy ab" not in findings(link("ab", for_4_seconds, slow_ones_are_large=True))
     for_12_seconds = [2] + [FAST, FAST, 800] * 5  # an earlier large request still got through in 2 ms
     assert findings(link("ab", for_12_seconds, slow_ones_are_large=True)) == ["lossy ab"]
+
+
+@pytest.mark.parametrize(
+    ("requests", "label"),
+    [([LOST, FAST] * 20, "packet loss"), ([LOST] * 20, "link blocked"), ([FAST, 800] * 20, "messages delayed")],
+)
+def test_loss_a_total_block_and_delay_have_different_labels(requests, label):
+    (episode,) = episodes(link("ab", requests, slow_ones_are_large=True))
+    assert _status_of(episode, "warning").label == label
+
+
+# --- loss on all links ---
+
+LOSSY_MINUTE = [LOST, FAST, FAST] * 20
+
+
+@pytest.mark.parametrize("nodes", ["abc", "abcd", "abcdefghij"])
+def test_equal_loss_on_all_links_is_one_episode_about_all_nodes(nodes):
+    assert findings(*full_mesh(nodes, LOSSY_MINUTE)) == [f"lossy {nodes}"]
+
+
+def test_loss_on_all_links_does_not_linger_on_some_after_it_has_ended():
+    assert findings(*full_mesh("abcd", LOSSY_MINUTE + [FAST] * 10)) == []
+
+
+def test_large_messages_failing_on_all_links_is_one_episode():
+    links = [link(ends, [FAST, 800] * 20, slow_ones_are_large=True) for ends in ("ab", "bc", "ca")]
+    (episode,) = episodes(*links)
+    assert episode.words(episode).text.startswith("Large messages among 3 nodes")
+
+
+def test_bad_node_is_still_blamed_if_all_links_lose_a_little():
+    bad_links = [link(peer + "a", LOSSY_MINUTE) for peer in "wxyz"]
+    assert findings(*bad_links, *full_mesh("wxyz", [*HEALTHY_MINUTE, LOST])) == ["lossy a"]
+
+
+def test_loss_between_two_sites_is_not_blamed_on_the_whole_network():
+    between = [link(near + far, LOSSY_MINUTE) for near in "abcd" for far in "wxyz"]
+    assert findings(*between, *full_mesh("abcd", HEALTHY_MINUTE), *healthy_links()) == ["lossy abcd"]
+
+
+@pytest.mark.parametrize("is_really_widespread", [True, False])
+def test_first_impression_of_a_loss_gives_way_to_the_lasting_one(is_really_widespread):
+    (widespread,) = episodes(*full_mesh("abcde", LOSSY_MINUTE))
+    (local,) = episodes(link("ab", LOSSY_MINUTE))
+    first, lasting = (local, widespread) if is_really_widespread else (widespread, local)
+    both = [replace(first, until=first.since + 10 * SECOND), replace(lasting, last_found=NOW * SECOND)]
+    assert [incident.main.nodes for incident in incidents_of(both, NOW * SECOND, (0, NOW * SECOND))] == [lasting.nodes]
 
 
 # --- when losses begin and end ---

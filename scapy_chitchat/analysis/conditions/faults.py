@@ -116,7 +116,9 @@ class Faults:
             peers[destination].add(source)
         for node_id in episode.nodes:
             detail = status.detail
-            if peers[node_id]:
+            if episode.is_widespread:
+                detail = "all captured links are affected alike"
+            elif peers[node_id]:
                 detail = f"between it and {names(sorted(peers[node_id], key=natural_order), most=3)}"
             yield from ((node_id, span) for span in self._occurrences(episode, status._replace(detail=detail)))
 
@@ -171,6 +173,10 @@ def _status_of(episode: Episode, severity: Severity) -> Status:
         return Status(Condition.CUT_OFF, "ignored by peers", "it keeps sending, but its peers consider it dead")
     if episode.words is wording.ingester_failed:
         return Status(Condition.NOT_READY, "ingester failed")
+    if episode.symptom == "delay":
+        return Status(Condition.DEGRADED, "messages delayed")
+    if episode.symptom == "block":
+        return Status(Condition.DEGRADED, "link blocked")
     if episode.is_starting and severity == "note":
         return STARTING
     if episode.kind == "restarted":
