@@ -109,6 +109,9 @@ class Diagnosis(ProblemsInFigures):
             cluster_id = facts.reach.cluster_id
             self._logs[cluster_id].update(find(facts), facts)
             self._slow_answers[cluster_id] += slow_answers(facts)
+            for split in facts.reach.splits:
+                if split.are_strangers:
+                    facts.events.strangers_noticed.setdefault(split.frame, now)
 
     def problems(
         self,

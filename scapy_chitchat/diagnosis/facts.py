@@ -78,6 +78,8 @@ class KeptEvents:
         """Who has been rejected by whom, as an ordered set. A series of events only has the first and the last."""
         self.startups: dict[Generation, FirstReadiness] = {}
         """An entry for each generation whose ``readiness`` key has been captured."""
+        self.strangers_noticed: dict[int | None, int] = {}
+        """When a poll first found each split between strangers, by the split's frame. These splits have no event."""
 
     def see(self, event: Event) -> bool:
         """Record an event if the rules need it. Return whether the finders should run right away."""

@@ -85,23 +85,28 @@ def splits(facts: ClusterFacts) -> Iterator[Episode]:
             others=largest if is_close else (),
             words=partial(wording.split, split),
         )
-        yield _as_strangers(episode, split, facts.reach) if split.are_strangers else episode
+        yield _as_strangers(episode, split, facts) if split.are_strangers else episode
 
 
-def _as_strangers(episode: Episode, split: Split, reach: Reach) -> Episode:
+def _as_strangers(episode: Episode, split: Split, facts: ClusterFacts) -> Episode:
     """Turn the episode for a split into one for groups of nodes that have never met."""
+    reach = facts.reach
     episode = replace(
         episode, kind="apart", severity="warning", words=partial(wording.strangers, split, reach.cluster_id)
     )
     # It takes two groups to be apart, and the second one may have started during the capture.
-    starts = sorted(_first_start(side, reach) for side in split.sides)
+    noticed = facts.events.strangers_noticed.get(split.frame, facts.now)
+    starts = sorted(_first_start(side, reach, noticed) for side in split.sides)
     if starts[1] > split.since + pause_threshold(reach.interval):
         return replace(episode, since=starts[1], from_start=False)
     return episode
 
 
-def _first_start(node_ids: Collection[str], reach: Reach) -> int:
-    return min((member.started for member in reach.past.members if member.node_id in node_ids), default=0)
+def _first_start(node_ids: Collection[str], reach: Reach, noticed: int) -> int:
+    """Return when a group's first node started. Generations that were gone by ``noticed`` never belonged to it."""
+    members = [member for member in reach.past.members if member.node_id in node_ids]
+    running = [member for member in members if not member.is_gone or member.last >= noticed - reach.silence]
+    return min((member.started for member in running), default=0)
 
 
 def alone(facts: ClusterFacts) -> Iterator[Episode]:

@@ -204,7 +204,7 @@ def test_restarted_quickwit_node_is_starting_until_it_is_ready():
     members, start = members_in(ROLLOUT_PCAP)
     assert history(members, "quickwit-indexer-1", start) == [
         "0 healthy",
-        "15 shutting down",
+        "5 shutting down",
         "21 restarting",
         "21 starting",
         "24 healthy",

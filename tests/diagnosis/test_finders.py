@@ -6,9 +6,10 @@ import pytest
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.results.member_history import Past
+from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.finders import behind, splits
 from tests.support.diagnosing import cluster_facts
-from tests.support.histories import lifetime
+from tests.support.histories import StubEngine, lifetime, restarted_lifetimes
 
 
 @pytest.mark.parametrize(("changes_per_second", "blamed"), [(99, []), (100, [["busy"]])])
@@ -29,3 +30,16 @@ def test_groups_that_never_met_count_as_apart_only_once_both_have_started(b_star
     (episode,) = splits(cluster_facts(splits=[strangers], past=past))
     assert episode.since == b_starts_at * SECOND
     assert episode.from_start == from_start
+
+
+@pytest.mark.parametrize(
+    ("noticed_at", "since"),
+    [pytest.param(57, 42, id="apart after the restart"), pytest.param(15, 0, id="already apart before it")],
+)
+def test_separation_dates_from_a_restart_unless_it_was_noticed_earlier(noticed_at, since):
+    strangers = Split([{0}, {1}], [["a"], ["b"]], since=0, frame=7, from_start=True, are_strangers=True, lost_from=None)
+    engine = StubEngine([lifetime("a"), *restarted_lifetimes("b", (40, 42))])
+    final = engine.facts(with_past=True)["c"]._replace(splits=[strangers])
+    engine.facts = lambda with_past: {"c": final}
+    engine.each_second = lambda poll: poll(noticed_at * SECOND)
+    assert [problem.since for problem in Diagnosis(engine).problems() if problem.kind == "apart"] == [since * SECOND]

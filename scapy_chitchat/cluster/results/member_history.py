@@ -126,8 +126,6 @@ def _lifetime(tracker: Tracker, generation: int, *, is_gone: bool, is_dropped: b
     watched = tracker.owners.idle.watched
     pause = pause_threshold(tracker.interval)
 
-    status = newest_value(tracker, generation, "ingester.status")
-    is_leaving = status.value.lower() in _LEAVING
     fatal_sent_at, fatal = tracker.anomalies.fatal.get(address, (0, ""))
     stopped_at_fatal_message = abs(last - fatal_sent_at) <= pause
     return Lifetime(
@@ -143,11 +141,24 @@ def _lifetime(tracker: Tracker, generation: int, *, is_gone: bool, is_dropped: b
         is_captured=tracker.losses.has_traffic_of(generation),
         absences=[absence for absence in life.absences if _is_real(tracker, absence)],
         services=newest_value(tracker, generation, "enabled_services").value,
-        announced=status.since if is_leaving else 0,
+        announced=_first_announcement(tracker, generation),
         turned_ready=tracker.key_values.turned_ready.get(generation, 0),
         fatal=fatal if stopped_at_fatal_message else "",
         silences=[(since, until) for since, until in life.past_pauses if watched(since, until) > pause],
     )
+
+
+def _first_announcement(tracker: Tracker, generation: int) -> int:
+    """Return when a generation began to shut down, or 0 if it hasn't. It goes through several statuses on the way."""
+    history = tracker.key_values.histories.get(generation)
+    if history is None:
+        return 0
+    times = []
+    status = history.newest("ingester.status")
+    while status is not None and status.value.lower() in _LEAVING:
+        times.append(status.since)
+        status = history.before(status)
+    return min(times, default=0)
 
 
 def _last_sign_of_life(life: Life) -> int:
