@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from math import inf
 from operator import attrgetter
 
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.loss_accounting import MAX_COUNTED
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
@@ -23,23 +24,25 @@ def is_judged(reach: Reach) -> bool:
 
 def proof(clusters: Sequence[Reach], start: float = -inf) -> str:
     """Say what the capture proves about the members of some clusters from ``start`` on, apart from any ``doubts``."""
-    seen = 0
     live = 0
     is_steady = True
     for reach in clusters:
         members = [member for member in reach.past.members if _was_live_after(member, start)]
-        seen += len({member.node_id for member in members})
         live += len({member.node_id for member in members if not member.is_gone})
-        joined_by = max(start, reach.began) + pause_threshold(reach.interval)
+        joined_by = max(start, reach.began + SECOND)
         if any(member.first > joined_by or member.is_gone for member in members):
             is_steady = False
 
-    state = "live and ready" if all(map(_are_all_ready, clusters)) else "live"
-    if not is_steady:
-        return f"{counted(seen, 'member')} {_was(seen)} seen, and {live:,} {_was(live)} {state} at the end"
-    if seen == 1:
-        return f"its only member was {state} throughout"
-    return f"all {seen:,} members were {state} throughout"
+    # We only know each node's latest readiness, so we never claim that it was ready throughout.
+    is_ready = all(map(_are_all_ready, clusters))
+    if is_steady:
+        noun = "member"
+        state = "live throughout, and ready at the end" if is_ready else "live throughout"
+    else:
+        noun = "current member"
+        state = "live and ready at the end" if is_ready else "live at the end"
+    who = f"its only {noun}" if live == 1 else f"all {counted(live, noun)}"
+    return f"{who} {_was(live)} {state}"
 
 
 def _was_live_after(member: Lifetime, start: float) -> bool:

@@ -21,12 +21,18 @@ def facts_with(node):
     ("life", "expected"),
     [
         pytest.param({}, "all 4 members were live throughout", id="no change"),
-        pytest.param({"announced": 45, "until": 50}, "4 members were seen, and 3 were live at the end", id="one left"),
-        pytest.param({"since": 50}, "4 members were seen, and 4 were live at the end", id="one joined"),
+        pytest.param({"announced": 45, "until": 50}, "all 3 current members were live at the end", id="one left"),
+        pytest.param({"since": 50}, "all 4 current members were live at the end", id="one joined"),
+        pytest.param({"since": 3}, "all 4 current members were live at the end", id="one joined early on"),
     ],
 )
-def test_proof_counts_the_members_seen_and_those_live_at_the_end(life, expected):
+def test_proof_counts_the_members_that_are_live_at_the_end(life, expected):
     assert proof([facts_with(lifetime("a", **life))]) == expected
+
+
+def test_proof_only_claims_readiness_for_the_end():
+    quickwit = facts_with(lifetime("a"))._replace(is_quickwit=True)
+    assert proof([quickwit]) == "all 4 members were live throughout, and ready at the end"
 
 
 def test_doubts_mentions_a_silence_that_is_too_short_for_a_warning():

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from scapy_chitchat import read_messages
+from scapy_chitchat import analyze_captures, read_messages
 from scapy_chitchat.cluster.base.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
@@ -42,6 +42,21 @@ def test_output_for_six_faults_fits_in_20_lines_of_100_columns(story_result):
     assert len(lines) <= 20
     # Suggested commands aren't wrapped, so that they can be copied.
     assert [line for line in lines if len(line) > 100 and "scapy-chitchat" not in line] == []
+
+
+def test_time_and_advice_get_their_own_lines_if_there_is_room():
+    *_, when, advice, _command = run("diagnose", PCAPS / "quickwit-metastore-killed.pcap.gz").stdout.splitlines()
+    assert when.strip().startswith("(since +")
+    assert advice.strip().startswith("Check ")
+
+
+def test_capture_without_a_syn_gets_the_same_explanation_everywhere(tmp_path):
+    capture = tmp_path / "answers.pcapng"
+    run("read", "--type", "SynAck,Ack", "-w", capture, THREE_NODES_PCAP)
+    why = analyze_captures(capture).why_not_judged
+    assert "there is no valid Syn" in why
+    for command in (["diagnose"], ["state"], ["timeline"], ["follow", "key"], ["report", "-o", "-"]):
+        assert why in " ".join(run(*command, capture).stderr.split()), command
 
 
 def test_screenshot_in_the_docs_matches_the_current_output(story_result):

@@ -41,5 +41,5 @@ def test_fault_is_reported_with_the_right_nodes_counts_and_direction(name):
 
 def test_copies_of_messages_before_and_after_nat_are_not_counted_as_losses():
     exit_code, output = diagnose("qw-nat-copies-counted-as-losses")
-    assert "4 members were seen" in output
+    assert "all 4 current members were live" in output
     assert exit_code == 0

@@ -62,7 +62,8 @@ def report(files: Files, options: ReportOptions) -> int:
             collector.event(event)
     reader = part.reader
     if not sections:
-        code = finish(source, reader, f"no match for cluster {either(options.cluster)}")
+        why = f"no match for cluster {either(options.cluster)}" if options.cluster else "there is no valid Syn"
+        code = finish(source, reader, why)
         return code or BAD_INPUT  # no page was written, so this is never a success
     with only_printing(source.exit_code):
         write_whole(options.output, _page(sections, part, source, collector, options).encode())

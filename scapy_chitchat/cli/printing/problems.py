@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import fields
+from functools import partial
 from math import ceil
 from textwrap import wrap
 from typing import TYPE_CHECKING, NamedTuple
@@ -76,13 +77,18 @@ def problem_lines(
     a terminal, where a long command still takes up more than one line.
     """
     has_several_clusters = len({problem.cluster_id for problem in problems}) > 1
+    lines_of = partial(_lines_of, clock=clock, width=width, name_cluster=has_several_clusters)
+
+    def height_of(lines: list[StyledLine]) -> int:
+        return sum(ceil(len(line.text) / width) for line in lines) if wraps else len(lines)
+
+    # Separate lines are easier to read, but that isn't worth leaving out a problem for.
+    is_crowded = sum(height_of(lines_of(problem, is_crowded=False)) for problem in problems[:max_lines]) > max_lines
     lines_left = max_lines
     for number, problem in enumerate(problems):
-        lines = _lines_of(problem, clock, width, name_cluster=has_several_clusters)
+        lines = lines_of(problem, is_crowded=is_crowded)
         rest = problems[number:]
-        height = len(lines)
-        if wraps:
-            height = sum(ceil(len(line.text) / width) for line in lines)
+        height = height_of(lines)
         reserved = 1 if len(rest) > 1 else 0  # for the "Not shown" line
         if height > lines_left - reserved:
             yield StyledLine(f"Not shown: {count_by_severity(rest)}. Use --json to see everything.", "dim")
@@ -97,10 +103,13 @@ def count_by_severity(problems: Sequence[Problem]) -> str:
     return ", ".join(counted(counts[severity], severity) for severity in SEVERITIES if counts[severity])
 
 
-def _lines_of(problem: Problem, clock: Clock, width: int, *, name_cluster: bool) -> list[StyledLine]:
+def _lines_of(problem: Problem, clock: Clock, width: int, *, name_cluster: bool, is_crowded: bool) -> list[StyledLine]:
     cluster = f"{printable(problem.cluster_id)}: " if name_cluster else ""
-    text = f"{cluster}{problem.text} ({when(problem, clock)}) {problem.check}"
-    first, *others = wrap(text, max(width, 60) - _INDENT, break_on_hyphens=False)
+    paragraphs = [f"{cluster}{problem.text}", f"({when(problem, clock)})", problem.check]
+    if is_crowded:
+        paragraphs = [" ".join(paragraphs)]
+    room = max(width, 60) - _INDENT
+    first, *others = (line for text in paragraphs for line in wrap(text, room, break_on_hyphens=False))
     return [
         StyledLine(f"{problem.severity:<{_INDENT}}{first}", PROBLEM_STYLES[problem.severity], _INDENT),
         *(StyledLine(" " * _INDENT + line) for line in others),
