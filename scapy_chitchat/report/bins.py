@@ -46,6 +46,12 @@ class Bins(Generic[Bin]):
             self._bins[number] = self._new()
         return self._bins[number]
 
+    def end_at(self, time: int) -> None:
+        """Keep exactly the bins that are complete by this time, even empty ones. Nothing may be added afterwards."""
+        self.at(time)
+        complete = (time - self.start) // self.width
+        self._bins = {number: self._bins.get(number) or self._new() for number in range(complete)}
+
     def _double_width(self) -> None:
         self.width *= 2
         narrow_bins = sorted(self._bins.items())

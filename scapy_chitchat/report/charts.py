@@ -16,7 +16,7 @@ from typing import TypeVar
 
 import msgspec
 
-from scapy_chitchat.analysis.formatting.times import Clock, Place
+from scapy_chitchat.analysis.formatting.times import SECOND, Clock, Place
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND, Views
 from scapy_chitchat.cluster import ClusterState, Step
 from scapy_chitchat.diagnosis.problem import short
@@ -28,7 +28,7 @@ from scapy_chitchat.report.propagation import EDGES, ChangeTimes, Spread
 from scapy_chitchat.report.texts import SHORT_NAME, Names
 from scapy_chitchat.report.timeline import Timeline
 from scapy_chitchat.report.traffic import TYPES, DigestSize
-from scapy_chitchat.util.text import natural_order, short_names
+from scapy_chitchat.util.text import counted, natural_order, short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 MAX_SIDE = 300
@@ -37,6 +37,7 @@ MAX_SIDE = 300
 MAX_LADDERS = 80
 """The maximum number of versions that get their own propagation chart (a *ladder*, with one *rung* per observer)."""
 
+_MAX_ROW_AGE = 10 * SECOND  # since the last digest of an observer in the matrix
 _MAX_RUNGS = 30_000  # in all ladders together
 _MAX_ADDRESSES = 100  # senders, and receivers, in the chart of unanswered messages
 _MAX_PREFIXES = 20  # bars in the chart of bytes by key prefix
@@ -55,7 +56,7 @@ class PhiChart(msgspec.Struct):
     axis: Axis
     threshold: float
     worst: dict[int, list[int | None]]
-    """The largest phi of all observers, by subject."""
+    """The largest phi of the captured observers, by subject. It has a gap while any of them considers it dead."""
     pairs: list[tuple[int, int, list[int | None]]]
     """Observer, subject, and the phi of this pair."""
     all_kept: bool
@@ -87,7 +88,7 @@ class LadderChart(msgspec.Struct):
 
 
 class SpreadingChart(msgspec.Struct):
-    """The chart of how long changes took to reach all nodes, with a LadderChart for each of the slowest versions."""
+    """The chart of how long changes took to spread, with a LadderChart for each of the slowest versions."""
 
     edges: list[float]
     """The upper bound of each bar of the histogram, in seconds."""
@@ -157,7 +158,7 @@ def charts(
         **names.short_labels(),
     }
     phi = _phi(collected.phi, former, names, clock)
-    matrix = _matrix(Views(state), names)
+    matrix = _matrix(state, names)
     spreading = _spreading(collected.spreading, steps, names)
     digest = _digest(collected.traffic.digests, clock)
     return Charts(
@@ -187,7 +188,7 @@ def _phi(phi: PhiSamples, former: Collection[ChitchatId], names: Names, clock: C
             peaks[subject] = max(largest, peaks.get(subject, 0.0))
     worst = {}
     for subject in _largest(peaks, peaks, MAX_SIDE):
-        worst[names.number(subject)] = _tenths(sample.largest.get(subject) for sample in samples)
+        worst[names.number(subject)] = _tenths(sample.highest(subject, phi.phi_threshold) for sample in samples)
     pairs = []
     for observer, kept in phi.pairs.items():
         for subject in kept:
@@ -204,7 +205,8 @@ def _tenths(phis: Iterable[float | None]) -> list[int | None]:
 # --- versions behind ---
 
 
-def _matrix(views: Views, names: Names) -> MatrixChart:
+def _matrix(state: ClusterState, names: Names) -> MatrixChart:
+    views = Views(state)
     behind = {}
     for subject, replicas in views.of.items():
         for observer_state, replica in replicas:
@@ -214,7 +216,9 @@ def _matrix(views: Views, names: Names) -> MatrixChart:
     for (observer, subject), versions in behind.items():
         totals[subject] += versions
         totals[observer] += versions
-    observers = _largest(list(views.observers), totals, MAX_SIDE)
+    # In a capture from one host, a peer that hasn't been in touch lately has probably caught up since.
+    recent = [node for node in views.observers if state.time - (views.nodes[node].last_spoke or 0) <= _MAX_ROW_AGE]
+    observers = _largest(recent, totals, MAX_SIDE)
     subjects = _largest([id_of(node) for node in views.current], totals, MAX_SIDE)
     return MatrixChart(
         observers=[names.number(observer) for observer in observers],
@@ -264,7 +268,8 @@ def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> Sprea
 def _ladder(step: Step, spread: Spread | None, names: Names) -> LadderChart:
     """Return the chart for one version. ``spread`` is what the histogram has counted for it, if anything."""
     times = {rung.observer: rung.time for rung in step.rungs if rung.time is not None}
-    missing = [(names.number(rung.observer), WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None]
+    reasons = WHY_BEHIND | {"silent": "the capture has no recent messages from it"}
+    missing = [(names.number(rung.observer), reasons[rung.why]) for rung in step.rungs if rung.time is None]
     title = f"{names.label(step.subject)}: {short(step.key)}, version {step.version}"
     start, end = step.owner_time, max(times.values(), default=0)
     last_time = next((time for observer, time in times.items() if spread and observer.node_id == spread.last), None)
@@ -273,7 +278,7 @@ def _ladder(step: Step, spread: Spread | None, names: Names) -> LadderChart:
         start, end = last_time - round(spread.seconds * 1e9), last_time
         title += f", {spread.seconds:.2f} s"
     if missing:
-        title += f", {len(missing)} behind"
+        title += f", not seen on {counted(len(missing), 'node')}"
     return LadderChart(
         title,
         there=[(names.number(node), max(0, time - start) / 1e9) for node, time in times.items() if time <= end],

@@ -7,6 +7,8 @@ from collections import Counter
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Event, Exchanges
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.report.bins import FIRST_WIDTH, count_bounded
 from scapy_chitchat.report.phi import PhiSamples
 from scapy_chitchat.report.propagation import ChangeTimes
@@ -17,6 +19,9 @@ MAX_CLUSTERS = 8
 
 _MAX_LEFT_OUT = 256  # names of those other clusters
 _MAX_COUNTED = 100_000  # distinct keys in each counter of ``Collected``
+_MAX_SILENCE = 2 * SECOND
+"""How long after an observer's last message we still sample its phi. The engine keeps calculating for a node that has
+crashed, which would make all its healthy peers look suspect."""
 
 
 class Collected:
@@ -46,6 +51,8 @@ class Collector:
         self._start = 0
         self._next_sample_time = 0
         self._exchanges = Exchanges()
+        self._last_sent: dict[str, int] = {}
+        """When each address last sent a message."""
 
     def _collected(self, cluster_id: str) -> Collected | None:
         """Return the figures of a cluster, or None if there are too many clusters. A new cluster gets empty figures."""
@@ -73,6 +80,9 @@ class Collector:
             collected.traffic.add(message, time, figures)
         if time >= self._next_sample_time:
             self.look(time)
+        source = message.source
+        if source in self._last_sent or len(self._last_sent) < _MAX_COUNTED:
+            self._last_sent[source] = time
 
     def look(self, time: int) -> None:
         """Sample the phi values at a time in nanoseconds since 1970. Call this at the capture's end, too."""
@@ -80,9 +90,14 @@ class Collector:
         for cluster_id, glances in self.cluster.glance().items():
             collected = self._collected(cluster_id)
             if collected is not None:
-                collected.phi.add_sample(time, glances)
+                silent = {observer for observer, _ in glances if self._is_silent(observer, time)}
+                collected.phi.add_sample(time, glances, silent)
                 width = max(width, collected.phi.samples.width)
         self._next_sample_time = time + width - (time - self._start) % width  # the start of the next bin
+
+    def _is_silent(self, observer: ChitchatId, time: int) -> bool:
+        """Return whether an observer has stopped sending. Behind NAT we can't tell, and assume that it hasn't."""
+        return time - self._last_sent.get(observer.gossip_advertise_addr, time) > _MAX_SILENCE
 
     def event(self, event: Event) -> None:
         """Add an event of the engine to the figures of its cluster."""
@@ -100,5 +115,7 @@ class Collector:
         elif event.event == "reset" and event.node_id is not None:
             count_bounded(collected.resets, event.node_id, _MAX_COUNTED)
         elif event.event == "dead" and isinstance(event.phi, float) and event.observer is not None:
+            if self._is_silent(event.observer, event.time):
+                return  # The verdicts from a node's last round only arrive at the end of the capture.
             subject = event.node_id or "", event.generation_id or 0
             collected.phi.record_death(event.observer, subject, event.phi, event.time)

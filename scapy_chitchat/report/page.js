@@ -107,11 +107,11 @@
       const pair = pairs.find(([from, about]) => about === subject && String(from) === observer);
       const values = pair ? pair[2] : worst[subject];
       if (!values) return showText(chart, "phi is unknown: the capture is too short.");
-      const name = pair ? data.names[pair[0]] : "highest across all observers";
+      const name = pair ? data.names[pair[0]] : "highest known phi";
       return draw(chart, [
         {
           type: "scatter", mode: "lines+markers", name: safe(name), line: { color: BLUE, width: 2 }, marker: { size: 4 },
-          connectgaps: true, x: axis.at, y: values.map((tenths) => tenths === null ? null : tenths / 10), hoverinfo: "text",
+          x: axis.at, y: values.map((tenths) => tenths === null ? null : tenths / 10), hoverinfo: "text",
           hovertext: values.map((tenths, at) => `phi ${tenths === null ? "unknown" : (tenths / 10).toFixed(1)} at ${axis.at[at]}`),
         },
         {
@@ -126,7 +126,7 @@
       const { observers, subjects, behind } = data.matrix;
       if (observers.length === 0 || subjects.length < 2) return showText(chart, "Fewer than two nodes.");
       const isUpToDate = (row, at) => row.every((versions, to) => versions === 0 || subjects[to] === observers[at]);
-      if (behind.every(isUpToDate)) return showText(chart, "No observer is behind.");
+      if (behind.every(isUpToDate)) return showText(chart, "No captured observer is behind.");
       /// This is not recursion: it calls the shared heatmap function below CHARTS, which has the same name.
       return matrix(chart, data, {
         rows: observers.map((node) => data.names[node]), columns: subjects.map((node) => data.names[node]),
@@ -136,11 +136,11 @@
       });
     },
 
-    /// A histogram of how long versions took to reach all nodes (SpreadingChart). `edges` has the upper limit of each
+    /// A histogram of how long versions took to spread (SpreadingChart). `edges` has the upper limit of each
     /// bucket in seconds. `counts` has one more element, for everything slower.
     spread(chart, data) {
       const { edges, counts } = data.spread;
-      if (!counts.some((count) => count)) return showText(chart, "No version reached all nodes during the capture.");
+      if (!counts.some((count) => count)) return showText(chart, "No version finished spreading during the capture.");
       const names = counts.map((_, at) => at < edges.length ? `≤ ${edges[at]} s` : `> ${edges[at - 1]} s`);
       return draw(chart, [{
         type: "bar", x: names, y: counts, marker: { color: BLUE }, hoverinfo: "text",
@@ -159,8 +159,10 @@
         summary.textContent = "";
         return showText(chart, "No changes were seen.");
       }
-      const lacking = ladder.lacking.map(([node, reason]) => `${data.names[node]}: ${reason}`);
-      summary.textContent = lacking.length ? `Still behind: ${lacking.join("; ")}.` : "No observer is behind.";
+      const byReason = {};
+      for (const [node, reason] of ladder.lacking) (byReason[reason] ??= []).push(data.names[node]);
+      const lacking = Object.entries(byReason).map(([reason, names]) => `${names.join(", ")} (${reason})`);
+      summary.textContent = lacking.length ? `Not seen on ${lacking.join("; ")}.` : "No captured observer is behind.";
       if (ladder.late.length) summary.textContent += " The gray observers weren't live at the time, so the figures above leave them out.";
       if (data.spread.ladders_left_out) {
         summary.textContent += ` ${counted(data.spread.ladders_left_out, "more change")} not shown; run 'scapy-chitchat follow' to see them all.`;
@@ -174,7 +176,7 @@
         hovertext: there.map(([node, seconds]) => `${safe(data.names[node])} after ${seconds.toFixed(3)} s`),
         text: there.map(([, seconds]) => `${seconds.toFixed(2)} s`), textposition: "auto", constraintext: "none",
       }], {
-        height: 70 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner announced it" } },
+        height: 100 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner announced it" } },
         yaxis: {
           tickvals: there.map((_, at) => at), ticktext: there.map(([node]) => fitted(data.names[node], data)),
           range: [there.length - 0.5, -0.5], showgrid: false, zeroline: false,
@@ -185,6 +187,7 @@
     /// Messages per second, with one line per message type (TrafficChart). `types` has each type's count at each point.
     types(chart, data, picked, block) {
       const { axis, types } = data.load;
+      if (!Object.keys(types).length) return showText(chart, "The capture is too short to show a rate.");
       /// The color and dash pattern for each of the TYPES in traffic.py.
       const lines = { Syn: [BLUE, "solid"], SynAck: [GREEN, "dash"], Ack: [ORANGE, "dot"], BadCluster: [PINK, "dashdot"], cut: [GREY, "dot"], refused: [GREY, "longdash"] };
       return draw(chart, Object.entries(types).map(([kind, counts]) => ({
@@ -214,7 +217,7 @@
     /// A heatmap of unanswered messages (TrafficChart). `senders` and `receivers` are names here, not indices.
     unanswered(chart, data) {
       const { senders, receivers, unanswered } = data.load;
-      if (!senders.length) return showText(chart, "None.");
+      if (!senders.length) return showText(chart, "None were found in this capture.");
       return matrix(chart, data, {
         rows: senders, columns: receivers, values: unanswered,
         hover: (row, column, value) => `${value} unanswered from ${row} to ${column}`,
@@ -228,7 +231,7 @@
       const most = Math.max(...sizes);
       const traces = [{
         type: "scatter", mode: "lines+markers", name: "largest Syn", x: axis.at, y: sizes, line: { color: BLUE, width: 2 },
-        marker: { size: 4 }, hoverinfo: "text", connectgaps: true,
+        marker: { size: 4 }, hoverinfo: "text",
         hovertext: sizes.map((size, at) => `${size} bytes, ${entries[at] ?? "unknown"} entries at ${axis.at[at]}`),
       }, {
         type: "scatter", mode: "lines", name: "nodes can panic above this", x: data.members.range,
@@ -272,14 +275,14 @@
     return draw(chart, [
       { ...shared, z: only((value) => value === 0), colorscale: [[0, zeroGrey], [1, zeroGrey]], showscale: false },
       {
-        ...shared, z: only((value) => value > 0), zmin: 1, zmax: Math.max(2, largest), colorscale: [[0, "#fdd0a2"], [1, ORANGE]],
-        showscale: !hasNumbers,
+        ...shared, z: only((value) => value > 0), zmin: 1, zmax: Math.max(2, largest),
+        colorscale: [[0, style("--few")], [1, style("--many")]], showscale: !hasNumbers,
         colorbar: {
           orientation: "h", x: 1, xanchor: "right", y: 1, yanchor: "bottom", lenmode: "pixels", len: 160, thickness: 10,
           outlinewidth: 0, tickvals: [1, Math.max(2, largest)],
         },
         text: hasNumbers ? values.map((row) => row.map((value) => value ? String(value) : "")) : undefined,
-        texttemplate: hasNumbers ? "%{text}" : undefined, textfont: { color: "#000000", size: 12 },
+        texttemplate: hasNumbers ? "%{text}" : undefined, textfont: { color: style("--on-heat"), size: 12 },
       },
     ], {
       /// Margins, column labels and rows, up to a maximum of 1600 pixels.
@@ -312,6 +315,9 @@
       /// The range of time that the user has zoomed in on, if any.
       this.zoom = null;
       this.zoomable = new WeakSet();
+      for (const chart of element.querySelectorAll("details .chart")) {
+        chart.closest("details").addEventListener("toggle", () => this.draw(chart.dataset.chart));
+      }
       /// The template leaves out the menus of charts that have no data, so any of these can be undefined.
       const { subject, observer, ladder } = this.selects;
       if (ladder) {
@@ -343,11 +349,11 @@
       options(this.selects.observer, [["", "all (highest phi)"], ...kept]);
     }
 
-    /// Draws the chart called `name` with the current menu values, unless the template left it out.
+    /// Draws the chart called `name` with the current menu values, unless the template left it out or it is folded away.
     draw(name) {
       const picked = Object.fromEntries(Object.entries(this.selects).map(([key, select]) => [key, select.value]));
       const chart = this.element.querySelector(`[data-chart=${name}]`);
-      if (!chart) return;
+      if (!chart || chart.closest("details:not([open])")) return;
       CHARTS[name](chart, this.data, picked, this);
       const plot = chart.querySelector(".plot") ?? chart;
       if (TIME_CHARTS.includes(name) && plot.on && !this.zoomable.has(plot)) {
@@ -408,8 +414,11 @@
     resizeTimer = setTimeout(redraw, 150);
   });
   buttons.forEach((button, at) => button.addEventListener("click", () => show(at)));
+  for (const link of document.querySelectorAll("a[href^='#']")) {
+    link.addEventListener("click", () => document.querySelector(link.hash)?.closest("details")?.setAttribute("open", ""));
+  }
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", redraw);
-  /// A printout includes the clusters that were never opened, and the evidence that is folded away.
+  /// A printout includes the clusters that were never opened, and everything that is folded away.
   addEventListener("beforeprint", () => {
     printWidth = 680;
     document.querySelectorAll("details").forEach((details) => { details.open = true; });

@@ -106,6 +106,7 @@ def _cluster_values(
     members = timeline(section.members, facts.first, facts.last, clock)
     current = {member.node_id for member in section.members.current(facts.last)}
     former = {id_of(node) for node in state.nodes if node.run == "earlier" or node.node_id not in current}
+    traffic.types.end_at(facts.last)  # An incomplete interval would look like a drop in traffic.
     figures = charts(state, collected, section.steps, members, former, names, clock)
     return {
         "name": short(state.cluster_id),

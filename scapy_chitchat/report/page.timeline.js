@@ -166,7 +166,11 @@ const timelineLayout = (() => {
     }
 
     const top = frame.narrow ? -0.5 - CAPTION_HEIGHT / 2 / rowHeight : -0.5;
-    const margin = { ...frame.margin, t: frame.narrow ? 4 : 20, b: 44 };
+    /// A tall chart repeats its time axis at the top. Plotly only draws an axis that has a trace.
+    const isTall = rowHeight * rows.length > 400;
+    if (isTall) traces.push({ type: "scatter", xaxis: "x2", x: [frame.range[0]], y: [null], hoverinfo: "skip" });
+    const topAxisHeight = isDated ? 36 : 20;
+    const margin = { ...frame.margin, t: isTall ? topAxisHeight : frame.narrow ? 4 : 20, b: 44 };
     return {
       traces,
       layout: {
@@ -174,6 +178,7 @@ const timelineLayout = (() => {
         height: margin.t + margin.b + rowHeight * rows.length,
         /// Grid lines would run through the captions.
         xaxis: { showgrid: !frame.narrow },
+        xaxis2: { overlaying: "x", side: "top", range: [...frame.range], showgrid: false, zeroline: false },
         yaxis: { visible: false, fixedrange: true, range: [top + rows.length, top] },
       },
     };

@@ -12,6 +12,8 @@ MAX_PAIRS, a new pair only gets a curve if:
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from scapy_chitchat.cluster import Glance
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.report.bins import Bins
@@ -31,6 +33,15 @@ class Sample:
         """The largest phi of any observer, by subject."""
         self.phi_of: dict[tuple[ChitchatId, ChitchatId], float] = {}
         """By pair of observer and subject."""
+        self.given_up: set[ChitchatId] = set()
+        """The subjects that some observer considers dead. It no longer calculates a phi for them."""
+
+    def highest(self, subject: ChitchatId, threshold: float) -> float | None:
+        """Return a subject's highest phi, or None if it would look normal only because an observer has given up."""
+        phi = self.largest.get(subject)
+        if phi is not None and phi < threshold and subject in self.given_up:
+            return None
+        return phi
 
     def merge(self, later: Sample) -> Sample:
         """Merge a later sample into this one, keeping the larger of each phi. Return ``self``."""
@@ -38,6 +49,7 @@ class Sample:
             self.largest[subject] = max(phi, self.largest.get(subject, 0.0))
         for pair, phi in later.phi_of.items():
             self.phi_of[pair] = max(phi, self.phi_of.get(pair, 0.0))
+        self.given_up |= later.given_up
         return self
 
 
@@ -57,15 +69,31 @@ class PhiSamples:
         """True while the cluster is small enough for every pair to have a curve."""
         self._generations: dict[tuple[str, int], ChitchatId] = {}
         """Each subject by its node_id and generation_id, which is all that ``record_death`` is given."""
+        self._dead: dict[ChitchatId, set[ChitchatId]] = {}
+        """The subjects that each observer considered dead in the last sample."""
 
-    def add_sample(self, time: int, glances: list[Glance]) -> None:
-        """Add a sample at ``time``, in nanoseconds since 1970. Each glance has one observer's phi values."""
+    def add_sample(self, time: int, glances: list[Glance], silent: Container[ChitchatId] = ()) -> None:
+        """Add a sample at ``time``, in nanoseconds since 1970. Each glance has one observer's phi values.
+
+        Those of the ``silent`` observers are left out.
+        """
         if self.all_kept and sum(len(glance.judged) for glance in glances) > MAX_PAIRS:
             self._thin_out_pairs()
         sample = Sample()
         for number, glance in enumerate(glances):
-            self._add_glance(sample, glance, number)
+            if glance.observer not in silent:
+                self._add_glance(sample, glance, number)
+        self._dead = {glance.observer: self._dead_subjects(glance) for glance in glances}
+        sample.given_up.update(*self._dead.values())
         self.samples.at(time).merge(sample)
+
+    def _dead_subjects(self, glance: Glance) -> set[ChitchatId]:
+        """Return the subjects that an observer considers dead, including those that it has since stopped listing."""
+        dead = {subject for subject, alive, _ in glance.judged if alive is False}
+        dropped = self._dead.get(glance.observer, set()) - dead
+        if dropped:
+            dropped.difference_update(verdict.subject for verdict in glance.judged)
+        return dead | dropped
 
     def _thin_out_pairs(self) -> None:
         """Switch to the rules for a large cluster. Keep an even spread of the pairs, leaving room for notable ones."""

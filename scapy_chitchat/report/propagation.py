@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Counts how fast the changes of one cluster spread, and which keys and observers were last."""
+"""Counts how fast the changes of one cluster spread, and which keys and observers were last.
+
+The engine stops waiting for a node as soon as any peer considers it dead. So a version that has *spread* may have
+reached only one side of a partition, and the page must not say that it reached all nodes.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ _MAX_RECENT = 5000
 
 
 class Spread(NamedTuple):
-    """How long a version took to reach all live nodes, and the node_id of the last of them."""
+    """How long a version took to spread, and the node_id of the last node to receive it."""
 
     seconds: float
     last: str
@@ -33,7 +37,7 @@ class Spread(NamedTuple):
 
 @dataclass(slots=True)
 class KeyTimes:
-    """How many versions of one key reached all nodes, and the seconds that this took: the total and the longest."""
+    """How many versions of one key have spread, and the seconds that this took: the total and the longest."""
 
     count: int = 0
     total: float = 0.0
@@ -41,7 +45,7 @@ class KeyTimes:
 
 
 class ChangeTimes:
-    """Counts how long the changes of one cluster took to reach all nodes, in total and by key."""
+    """Counts how long the changes of one cluster took to spread, in total and by key."""
 
     def __init__(self) -> None:
         self.counts = [0] * (len(EDGES) + 1)
@@ -51,15 +55,13 @@ class ChangeTimes:
         """By node_id and key."""
         self.last: Counter[str] = Counter()
         """By observer: how often it was the last one to get a version."""
-        self.changes = 0
         self.recent: dict[tuple[str | None, int | None, int], Spread] = {}
-        """The latest versions that reached all nodes, by node_id, generation_id and version."""
+        """The latest versions that have spread, by node_id, generation_id and version."""
         self._keys_by_version: dict[tuple[str | None, int | None], dict[int, str]] = {}
         """The keys of recent versions, by node_id and generation_id."""
 
     def changed(self, event: Event) -> None:
-        """Count a "changed" or "deleted" event, and remember its key: the "propagated" event has only the version."""
-        self.changes += 1
+        """Remember the key of a "changed" or "deleted" event, because the "propagated" event has only the version."""
         if isinstance(event.version, int) and isinstance(event.key, str):
             keys = self._keys_by_version.setdefault((event.node_id, event.generation_id), {})
             keys[event.version] = event.key
@@ -67,7 +69,7 @@ class ChangeTimes:
                 del keys[next(iter(keys))]
 
     def propagated(self, event: Event) -> None:
-        """Count a "propagated" event: a version has reached all nodes."""
+        """Count a "propagated" event: a version has spread."""
         if event.seconds is UNSET or event.version is UNSET:
             return
         seconds = float(event.seconds)
@@ -87,5 +89,5 @@ class ChangeTimes:
 
     @property
     def everywhere(self) -> int:
-        """Return how many versions reached all nodes."""
+        """Return how many versions have spread."""
         return sum(self.counts)

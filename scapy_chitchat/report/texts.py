@@ -23,6 +23,7 @@ SHORT_NAME = 16
 """The maximum length of a name next to a narrow chart."""
 
 _MAX_ROWS = 20
+_MAX_SLOWEST = 5
 _SMALL_DIGEST = 1000
 """Syns below this many bytes compress so differently that they are a poor basis for estimating larger ones."""
 
@@ -100,6 +101,7 @@ def member_rows(state: ClusterState, members: Members, time: int) -> list[Member
     rows = []
     for node in views.current:
         status = members.status_of_generation(node, time)
+        alive, judged = views.verdicts(node)
         row = MemberRow(
             node_id=short(node.node_id),
             status=status,
@@ -108,7 +110,7 @@ def member_rows(state: ClusterState, members: Members, time: int) -> list[Member
             generation=start_text(node.generation_id),
             alive=views.alive(node)[0],
             lag=views.lag(node)[0],
-            phi=views.phi(node),
+            phi=views.phi(node) if alive == judged else "-",  # The observers that have given up have no phi.
             keys=key_count(node),
         )
         rows.append(row)
@@ -116,8 +118,8 @@ def member_rows(state: ClusterState, members: Members, time: int) -> list[Member
 
 
 def key_rows(spreading: ChangeTimes) -> list[list[str]]:
-    """Return rows of the slowest keys: node, key, number of versions, mean and longest time to reach all nodes."""
-    slowest = sorted(spreading.keys.items(), key=lambda item: -item[1].longest)[:_MAX_ROWS]
+    """Return rows of the slowest keys: node, key, number of versions, mean and longest time to spread."""
+    slowest = sorted(spreading.keys.items(), key=lambda item: -item[1].longest)[:_MAX_SLOWEST]
     return [
         [short(node_id), short(key), f"{times.count:,}", f"{times.total / times.count:.2f} s", f"{times.longest:.2f} s"]
         for (node_id, key), times in slowest
@@ -168,10 +170,8 @@ def digest_text(traffic: Traffic) -> str:
 
 
 def spreading_text(spreading: ChangeTimes) -> str:
-    """Return a sentence about how many changes were seen, and how many reached all nodes."""
+    """Return a sentence about how many versions were timed, and how long the slowest took."""
     if not spreading.everywhere:
-        return f"{counted(spreading.changes, 'change')} seen. None reached all nodes during the capture."
-    return (
-        f"{counted(spreading.changes, 'change')} seen; {counted(spreading.everywhere, 'version')} reached all nodes, "
-        f"the slowest after {spreading.longest:.2f} s."
-    )
+        return ""
+    timed = counted(spreading.everywhere, "version was", "versions were")
+    return f"{timed} timed. The last observer received the slowest after {spreading.longest:.2f} s."

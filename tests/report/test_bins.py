@@ -27,3 +27,9 @@ def test_bins_never_exceed_max_bins_and_lose_no_counts():
 
 def test_time_in_the_far_future_does_not_exceed_max_bins():
     assert len(timeline_of([0, 2**62])) <= MAX_BINS
+
+
+def test_end_at_fills_a_final_silence_with_empty_bins():
+    bins = timeline_of([0])
+    bins.end_at(3 * FIRST_WIDTH + 1)
+    assert bins.all() == [[0], [], []]

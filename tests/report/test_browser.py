@@ -6,11 +6,13 @@ import socket
 import pytest
 
 from scapy_chitchat.util.text import printable
+from tests.support import PCAPS
 from tests.support.browser import browser_skip_reason, chromium, open_page
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import output_of
 from tests.support.hostile_strings import HOSTILE_NAMES, write_hostile_capture
-from tests.support.waiting import wait_until_equal
+from tests.support.member_views import RESTARTS_THEN_DEATH_PCAP
+from tests.support.waiting import wait_until, wait_until_equal
 
 pytestmark = pytest.mark.long
 
@@ -25,18 +27,53 @@ def browser():
         yield browser
 
 
+def expand_sections(page):
+    """Expand all the sections of the visible cluster, and wait for the last chart."""
+    cluster = page.locator("section:not([hidden])")
+    cluster.locator("details.panel").evaluate_all("sections => sections.forEach(section => { section.open = true; })")
+    cluster.locator("[data-chart=digest] .main-svg").first.wait_for()
+
+
+def test_healthy_report_fits_on_two_screens_and_a_link_expands_its_section(browser, tmp_path):
+    output_of("report", PCAPS / "quickwit-healthy.pcap.gz", "-o", tmp_path / "report.html")
+    with open_page(browser, tmp_path / "report.html") as tab:
+        assert tab.page.evaluate("document.documentElement.scrollHeight / window.innerHeight") <= 2
+        tab.page.click("a[href='#c0-unknown']")
+        assert tab.page.is_visible("text=To check its accuracy")
+
+
+def test_tall_members_chart_has_a_top_axis_that_follows_the_zoom(browser, tmp_path):
+    output_of("report", RESTARTS_THEN_DEATH_PCAP, "-o", tmp_path / "report.html")
+    with open_page(browser, tmp_path / "report.html") as tab:
+        plot = tab.page.locator("[data-chart=members] .plot")
+        top, bottom = plot.locator(".x2tick").all_text_contents, plot.locator(".xtick").all_text_contents
+        whole_capture = bottom()
+        assert top() == whole_capture
+
+        height = plot.bounding_box()["y"] + 60
+        tab.page.mouse.move(500, height)
+        tab.page.mouse.down()
+        tab.page.mouse.move(700, height, steps=3)
+        tab.page.mouse.up()
+        wait_until(lambda: top() == bottom() != whole_capture, evidence=top)
+        tab.page.mouse.dblclick(600, height)
+        wait_until_equal(lambda: [top(), bottom()], [whole_capture] * 2)
+
+
 @pytest.mark.parametrize(
     ("width", "scheme"), [pytest.param(1280, "light", id="desktop"), pytest.param(390, "dark", id="phone")]
 )
 def test_every_chart_is_drawn_without_errors_or_network_requests(browser, story_report, width, scheme):
     with open_page(browser, story_report, width, scheme) as tab:
         page = tab.page
+        expand_sections(page)
         drawn_charts = page.locator("section:not([hidden]) .chart:has(.main-svg)")
         assert set(drawn_charts.evaluate_all("charts => charts.map(chart => chart.dataset.chart)")) == ALL_CHARTS
         assert page.evaluate("document.documentElement.scrollWidth") <= width
         assert page.locator(".modebar-btn").count() == 0, "a toolbar would cover the legend"
 
         page.click("button[data-cluster='1']")
+        expand_sections(page)
         assert page.is_visible("section[data-cluster='1'] [data-chart=types] .main-svg")
         assert page.is_hidden("section[data-cluster='0']")
         assert tab.errors == []
@@ -46,8 +83,9 @@ def test_every_chart_is_drawn_without_errors_or_network_requests(browser, story_
 def test_dropdowns_redraw_charts_and_hovering_shows_a_tooltip(browser, story_report):
     with open_page(browser, story_report) as tab:
         page = tab.page
+        expand_sections(page)
         phi_legend = "[data-chart=phi] .legendtext"
-        assert page.text_content(phi_legend) == "highest across all observers"
+        assert page.text_content(phi_legend) == "highest known phi"
         page.select_option("select[data-pick=subject] >> nth=0", label="indexer-0")
         page.select_option("select[data-pick=observer] >> nth=0", label="metastore-0")
         assert page.text_content(phi_legend) == "metastore-0"
@@ -71,6 +109,7 @@ def test_time_charts_line_up_and_zoom_together(browser, story_report):
         .map(([axis, left]) => [left + axis._offset, axis._length, ...axis.range])"""
     with open_page(browser, story_report) as tab:
         page = tab.page
+        expand_sections(page)
         whole_capture, *others = page.evaluate(axes)
         assert others == [whole_capture] * 3
 
@@ -104,6 +143,7 @@ def test_hostile_strings_are_shown_as_text(browser, tmp_path):
         "main script:not(.figures), img[src=x], svg[onload], .chart b, [href^='javascript:'], .chart a[href]"
     )
     with open_page(browser, tmp_path / "report.html") as tab:
+        expand_sections(tab.page)
         page_text = tab.page.inner_text("body")
         for name in HOSTILE_NAMES:
             assert printable(name)[:47] in page_text  # the page truncates longer names

@@ -3,6 +3,9 @@
 
 from types import SimpleNamespace
 
+from msgspec.structs import replace
+
+from scapy_chitchat import analyze_captures
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.cluster import Glance, Judged
 from scapy_chitchat.records.identity import ChitchatId
@@ -10,6 +13,7 @@ from scapy_chitchat.report import charts
 from scapy_chitchat.report.collector import Collected
 from scapy_chitchat.report.phi import PhiSamples
 from scapy_chitchat.report.traffic import figures_of
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.scripted_gossip import A, B, ScriptedGossip
 
 ALICE, BOB, CAROL = (ChitchatId(name, 1, "") for name in ("alice", "bob", "carol"))
@@ -35,10 +39,25 @@ def test_phi_chart_uses_tenths_and_leaves_gaps_for_missing_samples():
     assert chart.threshold == PHI_THRESHOLD
 
 
+def test_highest_phi_has_a_gap_while_an_observer_has_given_up_on_the_subject():
+    dead, dropped, alive = [Judged(BOB, False, None)], [], [Judged(BOB, True, 1.0)]
+    phis = PhiSamples(0, PHI_THRESHOLD)
+    for second, verdicts in enumerate([alive, dead, dropped, alive]):
+        phis.add_sample(second * SECOND, [view_of_bob(ALICE, phi=0.5), Glance(CAROL, verdicts)])
+    assert charts._phi(phis, (), NAMES, CLOCK).worst == {"bob": [10, None, None, 10]}
+
+
 def test_phi_chart_lists_the_subjects_that_have_exited():
     phis = PhiSamples(0, PHI_THRESHOLD)
     phis.add_sample(0, [Glance(ALICE, [Judged(BOB, False, 9.0), Judged(CAROL, True, 1.0)])])
     assert charts._phi(phis, {BOB}, NAMES, CLOCK).former == ["bob"]
+
+
+def test_matrix_leaves_out_an_observer_that_has_not_been_heard_from_lately():
+    (state,) = analyze_captures(THREE_NODES_PCAP).states
+    stale, *others = state.nodes
+    state = replace(state, nodes=[replace(stale, last_spoke=state.time - 20 * SECOND), *others])
+    assert charts._matrix(state, NAMES).observers == sorted(node.node_id for node in others)
 
 
 def statistics_with_traffic_at(seconds):

@@ -16,7 +16,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.parametrize(("kind", "seed"), [(Story, 1), (HealthyStory, 3), (LossEverywhereStory, 1)])
+@pytest.mark.parametrize(("kind", "seed"), [(Story, 6), (Story, 32), (HealthyStory, 1), (LossEverywhereStory, 4)])
 def test_report_of_a_random_story_matches_what_really_happened(kind, seed, tmp_path):
     failures = [str(result) for result in try_seed(seed, tmp_path, kind, outputs=["report"]) if result.mistakes]
     assert not failures, "\n".join(failures)

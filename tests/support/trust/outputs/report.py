@@ -131,6 +131,11 @@ def false_alarm(report):
         yield from (f"{row['name']} is {trouble_in(row)}" for row in report.rows if trouble_in(row))
     if not report.story.faults and not report.story.routine and report.charts["load"]["senders"]:
         yield "unanswered messages"
+    if not report.story.faults and not report.story.routine:
+        # A gap means that a node is considered dead, once there has been time to calculate its phi.
+        for subject, curve in report.charts["phi"]["worst"].items():
+            if None in curve[STALE:]:
+                yield f"the phi of {report.charted_pod(subject).name} has a gap"
 
 
 def false_comfort(report):
