@@ -178,7 +178,11 @@ const timelineLayout = (() => {
         height: margin.t + margin.b + rowHeight * rows.length,
         /// Grid lines would run through the captions.
         xaxis: { showgrid: !frame.narrow },
-        xaxis2: { overlaying: "x", side: "top", range: [...frame.range], showgrid: false, zeroline: false },
+        xaxis2: {
+          overlaying: "x", side: "top", range: [...frame.range], showgrid: false, zeroline: false, tickangle: 0,
+          /// At the top, Plotly repeats the date with every time, so fewer labels fit. 0 leaves the number up to it.
+          nticks: isDated ? Math.floor(plotWidth / 90) : 0,
+        },
         yaxis: { visible: false, fixedrange: true, range: [top + rows.length, top] },
       },
     };
