@@ -87,7 +87,9 @@ def _incident(main: Episode, episodes: Sequence[Episode], now: int) -> Incident:
     severity = _incident_severity(main, episodes, spans)
 
     is_ongoing = any(episode.until is None for episode in episodes)
-    will_recur = severity != "note" and is_likely_to_recur(spans, now)
+    # One rollout has a span for each node, so repeated_exits.py decides whether exits are likely to continue.
+    is_exit = main.kind in ("restarted", "removed")
+    will_recur = severity != "note" and not is_exit and is_likely_to_recur(spans, now)
     _, last_end = spans[-1]
     until = None if is_ongoing or will_recur else last_end
     return Incident(main, episodes, spans, severity, until)

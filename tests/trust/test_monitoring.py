@@ -28,7 +28,9 @@ class ZoneFailureStory(HealthyStory):
         self.faults.append(Incident("crash", lost, [(since, inf)]))
 
 
-@pytest.mark.parametrize(("kind", "seed"), [(HealthyStory, 1), (HealthyStory, 6), (Story, 7), (ZoneFailureStory, 4)])
+@pytest.mark.parametrize(
+    ("kind", "seed"), [(HealthyStory, 1), (HealthyStory, 6), (HealthyStory, 7), (Story, 7), (ZoneFailureStory, 4)]
+)
 def test_alerts_and_stat_panels_match_what_really_happened(kind, seed, tmp_path):
     failures = [str(result) for result in try_seed(seed, tmp_path, kind, outputs=["monitoring"]) if result.mistakes]
     assert not failures, "\n".join(failures)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from scapy_chitchat.analysis.conditions import members_by_cluster
 from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.analysis.formatting.views import without_overdue_verdicts
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.verdict import Part, PartVerdict
 from scapy_chitchat.capture import notes
@@ -99,7 +100,7 @@ def _sections(reader: EngineReader, collector: Collector, options: ReportOptions
         if state.cluster_id not in collector.clusters:
             continue
         section = ClusterSection(
-            state=state,
+            state=without_overdue_verdicts(state, reader.cluster.settings.threshold),
             steps=[step for step in steps if step.cluster_id == state.cluster_id],
             coverage=coverage.get(state.cluster_id or "", ""),
             estimates=estimates[state.cluster_id],
