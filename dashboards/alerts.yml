@@ -18,11 +18,11 @@ groups:
           summary: "The network has partitioned {{ or $labels.exported_cluster $labels.cluster }} into groups of nodes that cannot reach each other. Do not restart any nodes: check the firewalls, routes and links between the groups. Run scapy-chitchat diagnose to see which nodes are in each group."
       - alert: ChitchatMembersLost
         # Only a warning: a large scale-down looks the same.
-        # A rollout adds nodes for a while, so we compare with the largest size that lasted for 15 minutes.
+        # A rollout adds nodes for a while, so we compare with the largest size that lasted for nearly all of 15 minutes.
         # "> 0" skips the first seconds after the exporter starts, when it doesn't know who is alive yet.
         expr: >-
           max by (cluster, exported_cluster) (chitchat_members{state="alive"})
-          < 0.7 * max_over_time(min_over_time((max by (cluster, exported_cluster) (chitchat_members{state="alive"}) > 0)[15m:15s])[1h:15s])
+          < 0.7 * max_over_time(quantile_over_time(0.1, (max by (cluster, exported_cluster) (chitchat_members{state="alive"}) > 0)[15m:15s])[1h:15s])
           unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (chitchat_problems{kind="split"}) > 0
         for: 2m
         labels:
@@ -164,7 +164,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "In {{ or $labels.exported_cluster $labels.cluster }}, 5% of changes take more than 30 seconds to reach all nodes. Run scapy-chitchat follow to find out which node receives them late."
+          summary: "In {{ or $labels.exported_cluster $labels.cluster }}, 5% of changes take more than 30 seconds to spread. Run scapy-chitchat follow to find out which node receives them late."
       - alert: ChitchatResets
         expr: max by (cluster, exported_cluster) (sum by (cluster, exported_cluster, job, instance) (increase(chitchat_resets_total[15m]))) > 2 * max by (cluster, exported_cluster) (chitchat_observers)
         labels:
@@ -193,12 +193,18 @@ groups:
       - alert: ChitchatSilent
         # One host of many may have no node, so one exporter that gets messages is enough. Before the first message the time stamp is 0.
         # With time() instead of timestamp(), the time since the last scrape would count as silence.
-        expr: min by (job, cluster) (timestamp(chitchat_last_message_timestamp_seconds) - chitchat_last_message_timestamp_seconds) > 60
+        # The second part notices a quiet cluster while the job still sees another one. A stray node doesn't count as a cluster.
+        expr: >-
+          min by (job, cluster) (timestamp(chitchat_last_message_timestamp_seconds) - chitchat_last_message_timestamp_seconds) > 60
+          or on (job) (
+          max by (job, cluster, exported_cluster) (chitchat_observers) == 0
+          and max by (job, cluster, exported_cluster) (max_over_time(chitchat_members{state="alive"}[1d])) > 1
+          unless max by (job, cluster, exported_cluster) (chitchat_problems))
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "No exporter in the {{ $labels.job }} job has seen a chitchat message for a minute. Either all nodes are down, or the exporters are listening on the wrong interface or port. Check the nodes first, then the -i and --port options."
+          summary: "No exporter in the {{ $labels.job }} job has seen a chitchat message from one of its clusters for a minute. Either all of that cluster's nodes are down, or the exporters are listening on the wrong interface or port. Check the nodes first, then the -i and --port options."
       - alert: ChitchatExporterLoses
         expr: sum by (instance) (rate(chitchat_lost_total{reason=~"kernel|fragments"}[5m])) > 0
         for: 10m

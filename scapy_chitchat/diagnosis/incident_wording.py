@@ -21,7 +21,7 @@ def describe(incident: Incident) -> Words:
     sentences = [words.text]
     evidence = list(words.evidence)
 
-    if main.is_widespread:
+    if main.is_widespread and not main.has_eased:
         sentences.append("No node or link stands out.")
     if main.has_eased and main.until is None:
         # Widespread loss may have been just under the threshold all along.

@@ -88,8 +88,8 @@ def _incident(main: Episode, episodes: Sequence[Episode], now: int) -> Incident:
 
     is_ongoing = any(episode.until is None for episode in episodes)
     # One rollout has a span for each node, so repeated_exits.py decides whether exits are likely to continue.
-    is_exit = main.kind in ("restarted", "removed")
-    will_recur = severity != "note" and not is_exit and is_likely_to_recur(spans, now)
+    are_repeated_exits = main.kind in ("restarted", "removed") and bool(main.spans)
+    will_recur = severity != "note" and not are_repeated_exits and is_likely_to_recur(spans, now)
     _, last_end = spans[-1]
     until = None if is_ongoing or will_recur else last_end
     return Incident(main, episodes, spans, severity, until)
@@ -194,7 +194,9 @@ def _group_by_fault(episodes: Sequence[Episode]) -> Iterable[list[Episode]]:
     for index, episode in enumerate(episodes):
         if episode.spans:
             continue  # Its rule has already added up the repeats.
-        family = "outage" if episode.kind in OUTAGES else episode.kind
+        family: str = "outage" if episode.kind in OUTAGES else episode.kind
+        if episode.is_widespread:
+            family = "widespread"  # It names every node, which would make it look like a repeat of any large fault.
         for nodes in _identifying_nodes(episode):
             node_sets[episode.kind].add(nodes)
             for similar in node_sets[episode.kind].similar_to(nodes):

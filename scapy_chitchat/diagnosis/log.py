@@ -71,6 +71,8 @@ class EpisodeLog:
             if key in ongoing:
                 continue
             is_superseded = not reported_links.isdisjoint(previous.links)
+            if is_superseded and previous.is_widespread:  # One link getting worse doesn't mend the others.
+                is_superseded = not _still_fails_elsewhere(previous, reported_links, facts)
             continued = None if is_superseded else _continued(previous, facts)
             if continued:
                 ongoing[key] = continued
@@ -104,6 +106,16 @@ def _continued(episode: Episode, facts: ClusterFacts) -> Episode | None:
     if longest_gap > patience:
         return None
     return replace(episode, last_evidence=times[-1], last_found=facts.now, has_eased=True)
+
+
+def _still_fails_elsewhere(episode: Episode, explained: set[tuple[str, str]], facts: ClusterFacts) -> bool:
+    """Return whether requests have recently failed on any of an episode's links besides the ``explained`` ones."""
+    if episode.failures is None:
+        return False
+    has_failed, patience = episode.failures
+    links = [link for link in _links_of(episode, facts.reach) if (link.source, link.destination) not in explained]
+    recent = (outcome for link in links for outcome in link.outcomes if facts.now - outcome.time <= patience)
+    return any(map(has_failed, recent))
 
 
 def _links_of(episode: Episode, reach: Reach) -> list[Link]:

@@ -13,6 +13,7 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.server import Server
 from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.sightings import Sightings
+from scapy_chitchat.sightings.reorder_buffer import clock_ahead
 
 
 class MetricsExporter:
@@ -58,7 +59,7 @@ class MetricsExporter:
 
     def _current_families(self, dropped: int, now: int) -> list[Family]:
         # Sightings removes clock jumps from the times of the messages, so we have to remove them from ours too.
-        self._tally.clock_ahead = self._sightings.clock_ahead()
+        self._tally.clock_ahead = clock_ahead(self._sightings)
         now -= self._tally.clock_ahead
         for message in self._sightings.release(now):
             self._tally.take(message)

@@ -137,11 +137,6 @@ class Sightings:
         """Return how many captured messages were skipped because they are copies."""
         return self._copies.count
 
-    def clock_ahead(self) -> int:
-        """Return how many nanoseconds we subtract from the newest timestamps. This isn't part of the public API."""
-        capture = max(self._last_times, key=self._last_times.__getitem__, default=0)
-        return self._clocks.ahead.get(capture, 0)
-
     def corrections(self) -> list[str]:
         """Return one line for each capture error that has been corrected so far, such as a wrong clock."""
         lines = [*self._clocks.corrections(), *self._endpoints.corrections()]
@@ -299,3 +294,9 @@ def sent_messages(sightings: Iterable[CapturedMessage]) -> Iterator[CapturedMess
     yield from buffer.finish()
     if capture_error is not None:
         raise capture_error
+
+
+def clock_ahead(sightings: Sightings) -> int:
+    """Return how many nanoseconds are subtracted from the newest timestamps. As a method, this would be public."""
+    capture = max(sightings._last_times, key=sightings._last_times.__getitem__, default=0)
+    return sightings._clocks.ahead.get(capture, 0)

@@ -19,8 +19,10 @@ from scapy_chitchat.watch.style import colors
 
 
 def _urgency(cluster: ClusterView) -> tuple[bool, int]:
-    """Rank clusters in trouble first, and then larger ones, so that a stray node doesn't hide the real cluster."""
-    return cluster.verdict.level in (Level.PROBLEM, Level.WARNING), len(cluster.state.nodes)
+    """Rank clusters in trouble first, and then larger ones. A node with a wrong cluster ID mustn't take over."""
+    is_stray = len(cluster.state.nodes) == 1 and any(problem.kind == "other-cluster" for problem in cluster.problems)
+    is_in_trouble = cluster.verdict.level in (Level.PROBLEM, Level.WARNING)
+    return is_in_trouble and not is_stray, len(cluster.state.nodes)
 
 
 class WatchApp(ScreenHost):

@@ -185,6 +185,20 @@ def test_first_impression_of_a_loss_gives_way_to_the_lasting_one(is_really_wides
     assert [incident.main.nodes for incident in incidents_of(both, NOW * SECOND, (0, NOW * SECOND))] == [lasting.nodes]
 
 
+def test_loss_on_all_links_is_not_a_repeat_of_an_earlier_fault_on_some():
+    (widespread,) = episodes(*full_mesh("abc", LOSSY_MINUTE))
+    (local,) = episodes(link("ab", LOSSY_MINUTE))
+    earlier = replace(local, since=SECOND, until=10 * SECOND)
+    assert len(list(incidents_of([earlier, widespread], NOW * SECOND, (0, NOW * SECOND)))) == 2
+
+
+def test_loss_on_all_links_continues_when_one_link_gets_worse():
+    links = full_mesh("abcde", LOSSY_MINUTE)
+    facts, log = cluster_facts(links=links), EpisodeLog()
+    log.update(episodes(*links), facts)
+    assert [episode.until for episode in log.episodes(episodes(link("ab", [LOST] * 20)), facts)] == [None, None]
+
+
 # --- when losses begin and end ---
 
 

@@ -40,6 +40,7 @@ def test_extra_nodes_in_a_rollout_do_not_count_as_lost_afterward(tmp_path, alive
         pytest.param("3x8 10x70 6x40", id="after a scale-up"),
         pytest.param("6x20 9x8 4x90", id="during a rollout"),
         pytest.param("6x20 stale _x8 0 3x90", id="while the exporter restarts"),
+        pytest.param("3 10x39 5 10x39 4x40", id="after a few low readings"),
         pytest.param("6x20 0x100", id="all of them"),
     ],
 )
@@ -67,3 +68,10 @@ def test_quiet_cluster_stays_on_the_dashboard_next_to_a_healthy_one(tmp_path):
     stats = screens(tmp_path, series, [300])[300].stats
     assert Stat("Members alive", None, "orange") in stats
     assert Stat("Members alive", 5, "text") in stats
+
+
+@pytest.mark.parametrize(("size", "fires"), [(3, True), (1, False)], ids=["cluster", "stray node"])
+def test_quiet_cluster_fires_the_silent_alert_although_the_job_still_sees_gossip(tmp_path, size, fires):
+    nodes = f"{size}x8 0x30"
+    series = {ALIVE: nodes, 'chitchat_observers{cluster="prod"}': nodes, LAST_MESSAGE: "0+15x40"}
+    assert ("ChitchatSilent" in alerts_within(8, tmp_path, series)) == fires

@@ -107,13 +107,24 @@ async def test_question_mark_opens_the_help_and_q_closes_it():
 
 
 @async_test
-async def test_overview_opens_on_the_cluster_in_trouble_and_c_cycles_through_the_others():
+async def test_c_cycles_through_the_clusters():
     async with paused_watch(TWO_CLUSTERS_PCAP, at_second=3) as pilot:
-        assert column(pilot, "members", "node") == ["node-2"]
-        await pilot.press("c")
         assert column(pilot, "members", "node") == ["node-0", "node-1"]
         await pilot.press("c")
         assert column(pilot, "members", "node") == ["node-2"]
+        await pilot.press("c")
+        assert column(pilot, "members", "node") == ["node-0", "node-1"]
+
+
+@async_test
+async def test_overview_shows_the_cluster_in_trouble_instead_of_a_larger_healthy_one():
+    async with paused_watch(TWO_CLUSTERS_PCAP, at_second=3) as pilot:
+        app = app_of(pilot)
+        healthy, stray = sorted(app.snapshot.clusters, key=lambda cluster: -len(cluster.state.nodes))
+        stray.problems.clear()  # it keeps its verdict, as if it had some other trouble
+        assert app.cluster_id == healthy.state.cluster_id
+        app.show()
+        assert app.cluster_id == stray.state.cluster_id
 
 
 @pytest.mark.long

@@ -115,7 +115,7 @@ def timeline(files: Files, options: TimelineOptions) -> int:
     elif options.json:
         printer = _EventPrinter()
     else:
-        printer = _LinePrinter(options, reader)
+        printer = _LinePrinter(options, reader, is_live=source.captures.has_pipes)
     has_events = False
     with only_printing(source.exit_code):
         with source.until_ctrl_c("interrupted"):
@@ -196,12 +196,14 @@ class _LinePrinter(_EventPrinter):
 
     Consecutive "not-read" events that were noticed at the same moment share a line. For the kinds in COLLAPSED_KINDS,
     ``Log`` groups similar events. We print the first few of a group right away, and its last one once the group has
-    ended, with the number of events hidden in between. Later lines wait for that one, so that all stay in order.
+    ended, with the number of events hidden in between. Later lines wait for that one, so that all stay in order. News
+    from a pipe can't wait, so there we print the group's latest line early instead.
     """
 
-    def __init__(self, options: TimelineOptions, reader: EngineReader) -> None:
+    def __init__(self, options: TimelineOptions, reader: EngineReader, *, is_live: bool = False) -> None:
         self.options = options
         self.reader = reader
+        self.is_live = is_live
         self.log = Log()
         self.waiting: OrderedDict[object, _Line] = OrderedDict()
         """The unprinted lines, in order. The last line of a group has the group's number as its key."""
@@ -223,7 +225,7 @@ class _LinePrinter(_EventPrinter):
     def _queue(self, event: Event) -> None:
         group = self.log.add(event) if event.event in COLLAPSED_KINDS and not self.options.all else None
         if group is None or group.times <= REPEATS_SHOWN:
-            self.waiting[object()] = _Line(event, sentence(event))
+            self._queue_line(_Line(event, sentence(event)))
             return
         replaced = self.waiting.pop(group.number, None)
         hidden = replaced.hidden + 1 if replaced else 0
@@ -248,7 +250,12 @@ class _LinePrinter(_EventPrinter):
         events = self.unread
         self.unread = []
         text = sentence(events[0]) if len(events) == 1 else _unread_sentence(events)
-        self.waiting[object()] = _Line(events[0], text)
+        self._queue_line(_Line(events[0], text))
+
+    def _queue_line(self, line: _Line) -> None:
+        self.waiting[object()] = line
+        if self.is_live:
+            self.time_passed(inf)
 
     def _print_line(self, event: Event, text: str) -> None:
         self.clusters.add(event.cluster_id)

@@ -16,6 +16,7 @@ from scapy_chitchat.capture import CapturedMessage, Counters, Frame
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.sightings import Sightings
+from scapy_chitchat.sightings.reorder_buffer import clock_ahead
 from scapy_chitchat.watch.backend.recent_events import RecentEvents
 from scapy_chitchat.watch.backend.snapshot import ClusterView, Snapshot
 from scapy_chitchat.watch.backend.verdict import suspects_in, verdict_on
@@ -61,7 +62,8 @@ class WatchModel:
 
     def __init__(self, settings: Settings, capture_names: Sequence[str], poll: Poll | None = None) -> None:
         # A single capture has no clock offsets to measure, so its first messages don't have to be held back.
-        self._sightings = Sightings(capture_names, live=len(capture_names) == 1)
+        self._has_one_clock = len(capture_names) == 1
+        self._sightings = Sightings(capture_names, live=self._has_one_clock)
         cluster = Cluster(settings)
         self._diagnosis = Diagnosis(cluster)
         self._feed = EngineFeed(cluster, self._diagnosis, poll)
@@ -85,7 +87,11 @@ class WatchModel:
 
     def time_passed(self, now: int) -> None:
         """Let the engine have the messages that have been held back long enough by ``now``."""
-        self._pass_on(self._sightings.release(now))
+        self._pass_on(self._sightings.release(self._corrected(now)))
+
+    def _corrected(self, time: int) -> int:
+        """Remove the clock jumps that have been removed from the messages. A pause of all nodes looks like one."""
+        return time - clock_ahead(self._sightings) if self._has_one_clock else time
 
     def capture_ended(self) -> None:
         """Let the engine have all messages, and log its final events."""
@@ -102,7 +108,7 @@ class WatchModel:
 
     def forget(self, before: int) -> None:
         """Forget the generations and problems that ended before a time."""
-        self._feed.forget(before)
+        self._feed.forget(self._corrected(before))
 
     def why_no_cluster(self, counters: Counters) -> str:
         """Explain why the messages so far don't reveal any cluster, or return "" if there haven't been any."""
@@ -121,7 +127,8 @@ class WatchModel:
         """
         made_for = (self.messages, now, states_at, with_steps)
         if made_for != self._snapshot_made_for:
-            self._snapshot = self._new_snapshot(now, states_at, with_steps)
+            snapshot = self._new_snapshot(self._corrected(now), states_at and self._corrected(states_at), with_steps)
+            self._snapshot = snapshot._replace(now=now)
             self._snapshot_made_for = made_for
         return self._snapshot
 

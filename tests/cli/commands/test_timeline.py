@@ -99,6 +99,14 @@ def test_timeline_keeps_the_last_of_repeated_events_in_order():
     assert [line for line in lines if line not in complete] == []
 
 
+def test_timeline_of_a_pipe_does_not_hold_news_back_behind_repeated_events(monkeypatch):
+    monkeypatch.setattr(timeline._LinePrinter, "finish", lambda _: None)  # as if the pipe were still open
+    monkeypatch.setattr(timeline, "REPEATS_SHOWN", 0)
+    monkeypatch.setitem(timeline.MERGED_WITHIN, "changed", 3600 * 10**9)
+    result = run("timeline", "--kind", "changed,dead", "-", stdin=CRASH_AND_SPLIT_PCAP.read_bytes())
+    assert " dead " in result.stdout
+
+
 def test_timeline_json_does_not_hide_repeated_events():
     events = json_output_of("timeline", "--kind", "bad-cluster", BAD_CLUSTER_PCAP)
     assert len(events) == BAD_CLUSTER_EVENTS
