@@ -159,7 +159,7 @@ def charts(
     }
     phi = _phi(collected.phi, former, names, clock)
     matrix = _matrix(state, names)
-    spreading = _spreading(collected.spreading, steps, names)
+    spreading = _spreading(collected.spreading, [_without_former(step, former) for step in steps], names)
     digest = _digest(collected.traffic.digests, clock)
     return Charts(
         names=names.labels,
@@ -244,6 +244,12 @@ def _natural_order(name: ChitchatId | str) -> tuple[str | int, ...]:
 # --- propagation ---
 
 
+def _without_former(step: Step, former: Collection[ChitchatId]) -> Step:
+    """Leave out the ``former`` members that never received a version, since nobody expects them to."""
+    rungs = [rung for rung in step.rungs if rung.time is not None or rung.observer not in former]
+    return msgspec.structs.replace(step, rungs=rungs)
+
+
 def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> SpreadingChart:
     def spread_of(step: Step) -> Spread | None:
         return spreading.recent.get((step.subject.node_id, step.subject.generation_id, step.version))
@@ -268,8 +274,7 @@ def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> Sprea
 def _ladder(step: Step, spread: Spread | None, names: Names) -> LadderChart:
     """Return the chart for one version. ``spread`` is what the histogram has counted for it, if anything."""
     times = {rung.observer: rung.time for rung in step.rungs if rung.time is not None}
-    reasons = WHY_BEHIND | {"silent": "the capture has no recent messages from it"}
-    missing = [(names.number(rung.observer), reasons[rung.why]) for rung in step.rungs if rung.time is None]
+    missing = [(names.number(rung.observer), WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None]
     title = f"{names.label(step.subject)}: {short(step.key)}, version {step.version}"
     start, end = step.owner_time, max(times.values(), default=0)
     last_time = next((time for observer, time in times.items() if spread and observer.node_id == spread.last), None)
@@ -278,7 +283,7 @@ def _ladder(step: Step, spread: Spread | None, names: Names) -> LadderChart:
         start, end = last_time - round(spread.seconds * 1e9), last_time
         title += f", {spread.seconds:.2f} s"
     if missing:
-        title += f", not seen on {counted(len(missing), 'node')}"
+        title += f", not confirmed on {counted(len(missing), 'node')}"
     return LadderChart(
         title,
         there=[(names.number(node), max(0, time - start) / 1e9) for node, time in times.items() if time <= end],

@@ -162,13 +162,13 @@
       const byReason = {};
       for (const [node, reason] of ladder.lacking) (byReason[reason] ??= []).push(data.names[node]);
       const lacking = Object.entries(byReason).map(([reason, names]) => `${names.join(", ")} (${reason})`);
-      summary.textContent = lacking.length ? `Not seen on ${lacking.join("; ")}.` : "No captured observer is behind.";
+      summary.textContent = lacking.length ? `Not confirmed on ${lacking.join("; ")}.` : "No captured observer is behind.";
       if (ladder.late.length) summary.textContent += " The gray observers weren't live at the time, so the figures above leave them out.";
       if (data.spread.ladders_left_out) {
         summary.textContent += ` ${counted(data.spread.ladders_left_out, "more change")} not shown; run 'scapy-chitchat follow' to see them all.`;
       }
       const there = [...ladder.there, ...ladder.late];
-      if (!there.length) return showText(chart, "No observer has it.");
+      if (!there.length) return showText(chart, "The capture doesn't confirm that any observer has it.");
       return draw(chart, [{
         type: "bar", orientation: "h", width: 0.7, hoverinfo: "text",
         marker: { color: there.map((_, at) => at < ladder.there.length ? BLUE : GREY) },

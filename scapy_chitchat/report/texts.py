@@ -174,4 +174,4 @@ def spreading_text(spreading: ChangeTimes) -> str:
     if not spreading.everywhere:
         return ""
     timed = counted(spreading.everywhere, "version was", "versions were")
-    return f"{timed} timed. The last observer received the slowest after {spreading.longest:.2f} s."
+    return f"{timed} timed. The slowest took {spreading.longest:.2f} s, not counting nodes that never received it."

@@ -129,3 +129,10 @@ def test_list_of_nodes_that_does_not_fit_gets_its_own_column():
 def test_each_readiness_change_has_its_own_entry():
     entries = [entry for entry in watch_snapshot_at(ROLLOUT_PCAP).events if entry.events[0].key == "readiness"]
     assert {(entry.events[0].value, entry.times) for entry in entries} == {("READY", 1), ("NOT_READY", 1)}
+
+
+def test_count_of_lost_messages_is_a_lower_bound():
+    snapshot = watch_snapshot_at(ROLLOUT_PCAP)
+    table = rows.EventRows().rows(snapshot.events, snapshot.clusters[0], Clock("start", 0), 500, NodeNames())
+    sentences = [cells_by_heading(rows.EVENTS, row)["what happened"] for row in table]
+    assert {text.startswith("at least ") for text in sentences if " times: " in text} == {True}

@@ -316,7 +316,7 @@ WHY = {
     "no-round": "no node has sent it there yet",
     "gap": "the observer is missing earlier versions, so it ignored the change",
     "stuck": "the next key-value is too large for a datagram",
-    "not-read": "it was sent, but not read",
+    "not-read": "it was sent, but the capture doesn't show that it was read",
     "silent": "the observer has stopped sending",
 }
 """The reasons why an observer lacks a version."""

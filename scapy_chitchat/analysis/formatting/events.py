@@ -69,14 +69,14 @@ def _collected(event: Event) -> str:
 
 def _propagated(event: Event) -> str:
     # Don't say "all nodes". The engine stops waiting for a node that any peer considers dead, as in a partition.
-    first, last = printable(event.first), printable(event.last)
-    receivers = last if first == last else f"{first} first and {last} last,"
-    return f"version {event.version} reached {receivers} after {event.seconds:.3f} s"
+    # Don't name the first receiver either, because others may have had the version before any digest listed it.
+    delay = f"within {event.seconds:.3f} s of appearing in its owner's digest"
+    return f"version {event.version} reached {printable(event.last)} {delay}"
 
 
 def _silent(event: Event) -> str:
     result = "so others consider it dead" if event.silent == "subject" else "and now considers others dead"
-    return f"sent nothing for {event.seconds:.1f} s, {result}"
+    return f"sent nothing for at least {event.seconds:.1f} s, {result}"
 
 
 SENTENCES: dict[str, Callable[[Event], str]] = {
@@ -101,7 +101,7 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
     ),
     "unanswered": lambda event: f"got no answer from {printable(event.to)} to its {event.type}",
     "not-read": lambda event: f"did not read the {event.type} from {printable(event.source)}: {NOT_READ}",
-    "not-captured": lambda event: f"read {counted(int(event.count or 0), 'message')} missing from the capture",
+    "not-captured": lambda event: f"read {counted(int(event.count or 0), 'message')} {UNMATCHED}",
     "oversized-answer": lambda event: (
         f"was not seen answering a Syn from {printable(event.to)}: the answer was too large for a datagram, or was lost"
     ),
@@ -124,6 +124,12 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
 
 NOT_READ = "packet loss or a full receive buffer"
 """Why a node did not read a message."""
+
+UNMATCHED = "that could not be matched to captured traffic"
+"""Such a message usually wasn't captured, but it may also have come before the Syn that identifies its cluster."""
+
+AFTERMATH = ("dead", "silent", "dropped", "forgotten")
+"""The kinds of event that follow whenever a generation exits, even if its node is running again."""
 
 LONGEST_VALUE = 80
 """Values are truncated to this many characters."""

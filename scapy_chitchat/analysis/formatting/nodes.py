@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 
-from scapy_chitchat.analysis.formatting.events import NOT_READ
+from scapy_chitchat.analysis.formatting.events import NOT_READ, UNMATCHED
 from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.analysis.formatting.views import Views
 from scapy_chitchat.cluster import ClusterState, Coverage, Estimates, NodeState, ObserverState, ReplicaState
@@ -121,9 +121,9 @@ def doubts(state: ClusterState, estimates: Estimates | None) -> Iterator[str]:
     if estimates is None:
         return
     if estimates.not_captured:
-        yield f"the capture is missing {counted(estimates.not_captured, 'message')} that nodes read"
+        yield f"nodes read {counted(estimates.not_captured, 'message')} {UNMATCHED}"
     if estimates.not_read:
-        yield f"{counted(estimates.not_read, 'message was', 'messages were')} sent but never read: {NOT_READ}"
+        yield f"at least {counted(estimates.not_read, 'message was', 'messages were')} sent but never read: {NOT_READ}"
     if estimates.doubled:
         yield f"ignored {counted(estimates.doubled, 'duplicate message')} in the capture"
     if estimates.unassigned:

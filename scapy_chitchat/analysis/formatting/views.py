@@ -16,11 +16,11 @@ WHY_BEHIND: dict[Why | None, str] = {
     "no-round": "no gossip with a node that has it",
     "gap": "it is missing earlier versions",
     "stuck": "a value is too large for a datagram",
-    "not-read": "sent, but not read",
-    "silent": "it has stopped sending",
+    "not-read": "sent, and may have arrived",
+    "silent": "no recent messages captured",
     None: "not yet",
 }
-"""The wording for each reason why an observer is missing a version."""
+"""The wording for each reason why a version hasn't been seen on an observer."""
 
 
 def without_overdue_verdicts(state: ClusterState, threshold: float) -> ClusterState:

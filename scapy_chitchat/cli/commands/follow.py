@@ -14,7 +14,7 @@ from typing import Annotated, ClassVar
 
 from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.events import quoted
-from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, start_text
+from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, lacks, start_text
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.analysis.reader import EngineReader
@@ -81,6 +81,8 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     if len(steps) > options.last:
         shown = "version" if options.last == 1 else counted(options.last, "version")
         complain_wrapped(f"showing only the last {shown}; increase --last to see more")
+    for line in lacks(reader.cluster.coverage(), options.cluster):
+        complain_wrapped(line)
     code = finish(source, reader, "" if steps else f"no match for key {key!r}", options.node)
     for state in reader.states(options.cluster):
         owners = [node for node in state.nodes if matches(options.node or "*", node.node_id)]
@@ -111,7 +113,7 @@ def print_step(step: Step, clock: Clock) -> bool:
     longest_delay = max(delays, default=0)
     for name, rung in zip(names, step.rungs, strict=True):
         if rung.time is None:
-            delay_text = "behind"
+            delay_text = "not seen"
             last_column = cut(WHY_BEHIND[rung.why], room)
             style = "red"
         else:
@@ -147,8 +149,8 @@ def _bar(delay: int, longest_delay: int, width: int) -> str:
 def _outcome(observers: int, reached: int, longest_delay: int) -> str:
     if not observers:
         return "no other node was there to receive it"
-    if reached < observers:
-        return f"reached {reached:,} of {counted(observers, 'observer')}"
+    if reached < observers:  # The total would be misleading, because it includes nodes that exited long ago.
+        return f"confirmed on {counted(reached, 'observer')}"
     everyone = "the only observer" if reached == 1 else f"all {reached:,} observers"
     return f"reached {everyone} in {longest_delay / SECOND:.3f} s"
 
@@ -186,7 +188,7 @@ COMMAND = Command(
     follow,
     more="""
 For each version of the key, this prints the value, when the key's owner set it, and how many seconds it took to reach
-each of the other nodes. Nodes that still don't have it at the end of the capture are listed last, with the reason.
+each of the other nodes. Nodes that weren't seen to receive it are listed last, with the reason.
 
 A change only shows up in the capture when its owner next sends a message, so the real delays can be up to one gossip
 interval longer.

@@ -10,12 +10,12 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Annotated, ClassVar, NamedTuple, get_args
 
-from msgspec import UNSET
+from msgspec import UNSET, structs
 
 from scapy_chitchat.analysis.event_log import MERGED_WITHIN, Log
 from scapy_chitchat.analysis.feed import EngineFeed
-from scapy_chitchat.analysis.formatting.events import NOT_READ, STYLES, sentence
-from scapy_chitchat.analysis.formatting.nodes import lacks
+from scapy_chitchat.analysis.formatting.events import AFTERMATH, NOT_READ, STYLES, sentence
+from scapy_chitchat.analysis.formatting.nodes import EARLIER, lacks
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.window import ReadingWindow
@@ -120,6 +120,7 @@ def timeline(files: Files, options: TimelineOptions) -> int:
     with only_printing(source.exit_code):
         with source.until_ctrl_c("interrupted"):
             for event in reader.events():
+                printer.note_generation(event)
                 if event.time >= period.start and _is_selected(event, options):
                     printer.show(event)
                     has_events = True
@@ -149,6 +150,9 @@ def _is_selected(event: Event, options: TimelineOptions) -> bool:
 
 class _EventPrinter:
     """Prints each event as a line of JSON. Subclasses implement the other formats."""
+
+    def note_generation(self, event: Event) -> None:
+        """Keep track of restarts. This is called for every event, even those that the filters hide."""
 
     def show(self, event: Event) -> None:
         """Print an event, or keep it until ``finish``."""
@@ -212,8 +216,22 @@ class _LinePrinter(_EventPrinter):
         self.width = terminal_width()
         self.unread: list[Event] = []
         """The "not-read" events that are waiting to be printed on one line."""
+        self.current: dict[tuple[str | None, str | None], int] = {}
+        """Each node's current generation_id, by cluster_id and node_id."""
+
+    def note_generation(self, event: Event) -> None:
+        node, generation_id = (event.cluster_id, event.node_id), event.generation_id or 0
+        if event.event == "joined":
+            self.current[node] = max(generation_id, self.current.get(node, 0))
+        elif event.event == "restarted":  # the new generation_id may be lower
+            self.current[node] = generation_id
+        elif event.event == "same-name":  # both generations are running
+            self.current.pop(node, None)
 
     def show(self, event: Event) -> None:
+        current = self.current.get((event.cluster_id, event.node_id), event.generation_id)
+        if event.event in AFTERMATH and event.generation_id != current:
+            event = structs.replace(event, node_id=f"{event.node_id}{EARLIER}")
         if self.unread and not self._continues_unread(event):
             self._queue_unread()
         if event.event == "not-read":
@@ -282,7 +300,7 @@ def _unread_sentence(events: list[Event]) -> str:
     counts = ", ".join(f"{count:,} {printable(name)}" for name, count in types.items())
     senders = counted(len({event.source for event in events}), "node")
     receiver = printable(events[0].node_id)
-    return f"{receiver} did not read {len(events):,} messages from {senders} ({counts}): {NOT_READ}"
+    return f"{receiver} did not read at least {len(events):,} messages from {senders} ({counts}): {NOT_READ}"
 
 
 COMMAND = Command(

@@ -136,9 +136,7 @@ def _sentences(tracker: Tracker, nodes: list[str], captured: list[str], pairs: l
         (only,) = destinations
         yield f"This capture shows only what {printable(only)} received, so there is no way to tell if it answered."
     elif len(captured) < len(nodes) and all_involve_captured_nodes:
-        yield (
-            f"This capture shows the traffic of {len(captured)} of {len(nodes)} nodes. "
-            "Traffic between the other nodes can only be inferred from digests."
-        )
+        yield f"This capture shows the traffic of {len(captured)} of {len(nodes)} nodes. The rest is inferred."
     else:
         yield f"{uncaptured / read:.0%} of the messages that nodes read are not in this capture, or arrived twice."
+    yield "Events may have happened earlier than shown."

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from scapy_chitchat.analysis.conditions import Condition
 from scapy_chitchat.analysis.event_log import Entry
-from scapy_chitchat.analysis.formatting.events import STYLES, together
+from scapy_chitchat.analysis.formatting.events import AFTERMATH, STYLES, together
 from scapy_chitchat.analysis.formatting.nodes import EARLIER
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cluster import Event
@@ -27,7 +27,7 @@ from scapy_chitchat.watch.style.names import NodeNames
 EVENTS = Table(
     "events",
     (
-        TableColumn("time", is_number=True),
+        TableColumn("seen at", is_number=True),
         TableColumn("event"),
         TableColumn("what happened"),
         TableColumn("nodes"),
@@ -42,8 +42,6 @@ _LONGEST_KEY = 24
 _BEFORE_SENTENCE = len("+100.000  unanswered  ")
 """Roughly how many columns the time and the kind of an event take up."""
 _LIST_OF_NODES = re.compile(r"(?:\[seen by )?[\d,]+ nodes(?: alive| dead)?(: )")
-_AFTERMATH = ("dead", "silent", "dropped", "forgotten")
-"""The kinds of event that follow whenever a generation exits, even if its node is running again."""
 
 
 class _Former(NamedTuple):
@@ -58,7 +56,7 @@ class _Former(NamedTuple):
         """Return the mark of the generation whose exit explains an event, or "" if there is none."""
         if event.event == "unanswered":
             return self.by_address.get(str(event.to), "")
-        if event.event in _AFTERMATH:
+        if event.event in AFTERMATH:
             return self.by_generation.get((event.node_id, event.generation_id), "")
         return ""
 
@@ -119,7 +117,7 @@ def _event_row(entry: Entry, clock: Clock, context: _Context) -> TableRow:
         key = printable(event.key)
         text = text.replace(key, without_middle(key, _LONGEST_KEY + max(0, context.width - 80)))
     if entry.times > len(entry.events) and event.event != "changed":
-        text = f"{entry.times:,} times: {text}"
+        text = f"at least {entry.times:,} times: {text}"
     text, nodes = _split_off_nodes(text, room=context.width - _BEFORE_SENTENCE)
     if entry.times > 1 and event.event == "changed":
         text += f" ({entry.times:,} changes since {clock.text(entry.since)})"

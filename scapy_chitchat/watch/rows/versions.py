@@ -79,7 +79,7 @@ def _version_rows(step: Step, clock: Clock, names: NodeNames) -> Iterator[TableR
         key = (step.version, *rung.observer)
         name, full_name = names.of(rung.observer.node_id), printable(rung.observer.node_id)
         if rung.time is None:
-            cells, style = (Cell("behind", inf), Cell(WHY_BEHIND[rung.why], inf)), colors.AMBER
+            cells, style = (Cell("not seen", inf), Cell(WHY_BEHIND[rung.why], inf)), colors.AMBER
         else:
             delay = rung.time - step.owner_time
             bar = "─" * (delay * _LONGEST_BAR // longest) + "●"

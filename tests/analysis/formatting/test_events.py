@@ -72,7 +72,15 @@ def test_together_names_each_node_of_several_events_exactly_once(events):
 
 def test_propagated_sentence_only_claims_the_receivers_that_it_knows():
     propagated = event("propagated", "anna", version=3, seconds=0.5, first="bert", last="bert")
-    assert sentence(propagated) == "anna version 3 reached bert after 0.500 s"
+    assert sentence(propagated) == "anna version 3 reached bert within 0.500 s of appearing in its owner's digest"
+
+
+def test_silence_is_given_as_a_lower_bound():
+    assert "for at least 6.0 s" in sentence(event("silent", "anna", seconds=6.0, silent="subject"))
+
+
+def test_unmatched_message_is_not_said_to_be_missing_from_the_capture():
+    assert "could not be matched" in sentence(event("not-captured", "anna", count=1))
 
 
 def test_rejecting_node_is_counted_once_if_its_name_is_only_learned_later():

@@ -31,6 +31,14 @@ def make_event(kind, node_id):
 # --- filters ---
 
 
+def test_earlier_generation_is_marked_even_if_its_restart_is_filtered_out():
+    capture = PCAPS / "quickwit-rolling-restart.pcap.gz"
+    output = run("timeline", "--kind", "dead,silent,alive", "--node", "*indexer-1", capture).stdout
+    assert "indexer-1 (earlier) dead" in output
+    assert "indexer-1 dead" not in output
+    assert "(earlier) alive" not in output
+
+
 @pytest.mark.parametrize(
     ("options", "is_expected"),
     [

@@ -17,8 +17,7 @@ NODE_1 = "127.0.0.2:7280"
         pytest.param(
             lambda index, message: NODE_1 in (message.source, message.destination),
             1,
-            "This capture shows the traffic of 1 of 5 nodes. "
-            "Traffic between the other nodes can only be inferred from digests.",
+            "This capture shows the traffic of 1 of 5 nodes. The rest is inferred.",
             id="one host",
         ),
         pytest.param(
@@ -47,7 +46,7 @@ def test_partial_capture_is_described_in_the_coverage_and_blames_no_node(is_capt
     assert run.events_of("unanswered", "not-read", "contradiction", "silent", "dead", "restarted") == []
     (coverage,) = run.cluster.coverage()
     assert len(coverage.captured) == covered_nodes
-    assert coverage.text == text
+    assert coverage.text == (f"{text} Events may have happened earlier than shown." if text else "")
 
 
 def test_coverage_has_message_count_share_and_response_time_per_direction():

@@ -126,7 +126,7 @@ class _EventJudge:
             pods = truth.running(since - RECENT, until)
             if any(truth.is_missing(pod, match[1], int(match[2]), until + 1) for pod in pods):
                 yield "part as the whole"
-        if match := re.match(r"(\S+) .*sent nothing for ([\d.]+) s", text):
+        if match := re.match(r"(\S+) .*sent nothing for (?:at least )?([\d.]+) s", text):
             start = until - float(match[2])
             pods = [pod for pod in truth.named(match[1]) if pod.since < start]
             if all(truth.sent_by(pod, start + EARLY, until - EARLY) for pod in pods):
