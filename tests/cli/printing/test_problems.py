@@ -12,7 +12,7 @@ from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util import shell
 
 
-def lines_of_problem(*, from_start=False, until=None):
+def lines_of_problem(*, from_start=False, until=None, max_lines=20):
     """Return the lines for a problem that was first seen one second into the capture."""
     problem = Problem(
         kind="dead",
@@ -25,7 +25,8 @@ def lines_of_problem(*, from_start=False, until=None):
         evidence=[],
         next="scapy-chitchat state FILE",
     )
-    return [line.text for line in problem_lines([problem], Clock("start", 0), width=100, max_lines=20, wraps=False)]
+    lines = problem_lines([problem], Clock("start", 0), width=100, max_lines=max_lines, wraps=False)
+    return [line.text.strip() for line in lines]
 
 
 @pytest.mark.parametrize(
@@ -38,14 +39,13 @@ def lines_of_problem(*, from_start=False, until=None):
         (True, None, "since before the capture"),
     ],
 )
-def test_problem_line_ends_with_its_period(from_start, until, period):
-    description, _command = lines_of_problem(from_start=from_start, until=until)
-    assert description.endswith(f" a is dead ({period})")
+def test_problem_is_followed_by_its_period_and_its_suggested_command(from_start, until, period):
+    lines = lines_of_problem(from_start=from_start, until=until)
+    assert lines == ["problem  a is dead", f"({period})", "scapy-chitchat state FILE"]
 
 
-def test_problem_is_followed_by_its_suggested_command():
-    _description, command = lines_of_problem()
-    assert command.strip() == "scapy-chitchat state FILE"
+def test_problem_shares_a_line_with_its_period_if_it_would_not_fit_otherwise():
+    assert lines_of_problem(max_lines=2) == ["problem  a is dead (since +1.000)", "scapy-chitchat state FILE"]
 
 
 def test_capture_words_quotes_paths_and_replaces_stdin_with_a_placeholder():
