@@ -11,7 +11,7 @@ permissions:
 
 jobs:
   newest:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
       image: rust:1-bookworm

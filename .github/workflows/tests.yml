@@ -26,7 +26,8 @@ jobs:
           - { stage: oldest, image: "python:3.10-bookworm" }
           - { stage: quick, image: "rust:1-bookworm" }
           - { stage: long, image: "rust:1-bookworm" }
-    runs-on: ubuntu-latest
+    # Newer Ubuntu releases may confine tshark with AppArmor, which also applies inside privileged containers.
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
       image: ${{ matrix.image }}
@@ -47,7 +48,7 @@ jobs:
         include:
           - { os: macos-latest, python: "3.12" }
           - { os: windows-latest, python: "3.12" }
-          - { os: ubuntu-latest, python: "3.x" } # the newest Python, and a user who isn't root
+          - { os: ubuntu-24.04, python: "3.x" } # the newest Python, and a user who isn't root
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
