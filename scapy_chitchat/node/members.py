@@ -115,7 +115,7 @@ class Membership(msgspec.Struct):
     def from_json(cls, text: str | bytes) -> Membership:
         """Parse a cluster from ``text``, a string in the format that ``probe --json`` prints.
 
-        Raises ValueError if the JSON is invalid, giving the position of the error.
+        Raises ValueError if the JSON is invalid.
         """
         return msgspec.convert(FORMAT.read_json(text), cls)
 
