@@ -1,19 +1,23 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes wireshark-fields.md from the tables and the source of the dissector."""
+"""Generates wireshark-fields.md, the reference for the dissector's filters, fields, expert items and preferences."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
 
+from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.wireshark.dissector import CHITCHAT, constants, lua
 from scapy_chitchat.wireshark.experts import EXPERTS
 from scapy_chitchat.wireshark.filters import FILTERS
 from scapy_chitchat.wireshark.lua.source import literal
 from scapy_chitchat.wireshark.model.layers import Tables
+from tests.support import ROOT
 from tools.reference.markdown import code, paragraph, table
 
-_TYPES = {"none": "subtree", "request": "framenum", "response": "framenum"}
+_TYPE_NAMES = {"none": "subtree", "request": "framenum", "response": "framenum"}
+"""The field types that the page calls something other than the generator does."""
+_TAGS_PAGE = ROOT / "docs" / "reference" / "wireshark-analysis.md"
 _PREFERENCE = re.compile(r'PREFS\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+),\s*"([^"]+)"')
 
 
@@ -26,35 +30,45 @@ def page() -> Iterator[str]:
     )
     yield "## Filters"
     yield "Here are some useful display filters. If you install the chitchat profile, you get a button for each one."
-    yield table(("filter", "shows"), ((code(each.condition), each.shows) for each in FILTERS))
+    yield table(("filter", "shows"), ((code(button.condition), button.shows) for button in FILTERS))
     yield "## Fields"
-    yield table(("field", "label", "type", "meaning"), _fields())
+    yield table(("field", "label", "type", "meaning"), _field_rows())
     yield "## Expert items"
     yield paragraph(
         """These are the entries that the dissector can add to Expert Information. Each name also works as a display
         filter, which matches the messages that have that entry."""
     )
-    experts = (
-        (code(f"{CHITCHAT.filter}.{name.replace('-', '_')}"), each.severity, each.summary, each.meaning)
-        for name, each in EXPERTS.items()
-    )
-    yield table(("expert item", "severity", "summary", "meaning"), experts)
+    yield table(("expert item", "severity", "summary", "meaning"), _expert_rows())
     yield "## Preferences"
     yield "In Wireshark, set these under *Preferences > Protocols > Chitchat*. With tshark, use `-o NAME:VALUE`."
-    preferences = (
-        (code(f"{CHITCHAT.filter}.{name}"), label, kind, code(default.replace("DEFAULT_PORTS", CHITCHAT.ports)), text)
-        for name, kind, label, default, text in _PREFERENCE.findall(_with_constants(lua()))
-    )
-    yield table(("preference", "label", "type", "default", "meaning"), preferences)
+    yield table(("preference", "label", "type", "default", "meaning"), _preference_rows())
 
 
-def _with_constants(dissector: str) -> str:
-    return re.sub(r"Constants\.(\w+)", lambda found: literal(constants().get(found[1])), dissector)
-
-
-def _fields() -> Iterator[tuple[str, ...]]:
+def _field_rows() -> Iterator[tuple[str, ...]]:
     tables = Tables(CHITCHAT.root, CHITCHAT.filter, CHITCHAT.own_fields)
     for field in tables.shown.values():
         values = ", ".join(f"{number} = {name}" for number, name in tables.names.get(field.value_names_key, {}).items())
         meaning = f"{field.meaning} Values: {values}." if values else field.meaning
-        yield code(field.name), field.label, _TYPES.get(field.type, field.type), meaning
+        yield code(field.name), field.label, _TYPE_NAMES.get(field.type, field.type), meaning
+
+
+def _expert_rows() -> Iterator[tuple[str, ...]]:
+    """Yield a row per expert item. If another page explains the item, the row links to it instead of repeating it."""
+    tags_page = _TAGS_PAGE.read_text("utf-8")
+    for name, expert in EXPERTS.items():
+        display_filter = code(f"{CHITCHAT.filter}.{name.replace('-', '_')}")
+        if name in CODES:
+            meaning = f"See [{code(name)}](findings.md)."
+        elif f"| {display_filter} |" in tags_page:
+            meaning = f"See [Tags]({_TAGS_PAGE.name}#tags)."
+        else:
+            meaning = expert.meaning
+        yield display_filter, expert.severity, expert.summary, meaning
+
+
+def _preference_rows() -> Iterator[tuple[str, ...]]:
+    """Yield a row per preference. They are declared in handwritten Lua, so we read them from the dissector's source."""
+    source = re.sub(r"Constants\.(\w+)", lambda match: literal(constants().get(match[1])), lua())
+    for name, kind, label, default, meaning in _PREFERENCE.findall(source):
+        value = default.replace("DEFAULT_PORTS", CHITCHAT.ports)
+        yield code(f"{CHITCHAT.filter}.{name}"), label, kind, code(value), meaning
