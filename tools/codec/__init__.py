@@ -1,19 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes the fast readers and writers from the Scapy layers. ``python -m tools.regenerate`` runs it first.
+"""Generates the package's fast readers and writers from the Scapy layers. Run ``python -m tools.regenerate codec``.
 
-Scapy reads a packet field by field, which is far too slow for a digest of a thousand nodes. One ``struct`` call can
-read a string and all the numbers after it, but such code would state the format a second time. So it is generated:
+Scapy reads a packet one field at a time, which is far too slow for a digest of a thousand nodes. A single ``struct``
+call can read a string and all the numbers after it, but writing such code by hand would leave us with two definitions
+of the wire format to keep in sync. We generate it instead:
 
     wire/layers.py  ->  values.py  ->  statements.py  ->  packets.py  ->  wire/generated.py
                                                       ->  records.py  ->  records/generated.py
 
-- values.py sorts the fields of a layer into *values*, such as a string with its length. It rejects what the
-  other modules cannot handle, and says what to do.
-- statements.py turns a list of values into the lines that read, skip or write them.
-- packets.py and records.py put these lines into functions, which make Scapy packets or records.
+- values.py groups a layer's fields into *values*, such as a string together with its length.
+- statements.py turns a list of values into the lines of code that read, skip or write them.
+- packets.py and records.py wrap those lines in functions, for Scapy packets and for records respectively.
 
-Read the two generated modules first: they are plain code. They know only what real nodes send, and raise an error for
-anything else. Then wire/lists.py or records/errors.py reads the odd item again, field by field, and says what is wrong.
+The generator is easier to follow once you've read its output. The generated code only handles what real nodes send. If
+it raises an error, wire/lists.py or records/errors.py reads the item again, field by field, to find out what's wrong.
 """
 
 from __future__ import annotations
@@ -31,14 +31,17 @@ PACKAGE = Path(layers.__file__).parents[1]
 
 
 def sources() -> dict[Path, str]:
-    """Return the text of each generated module. Raises UnsupportedError if layers or records need a change first."""
+    """Return the unformatted source of each generated module, by path. May raise UnsupportedError."""
     check_layers()
-    return {PACKAGE / "wire" / "generated.py": packets.module(), PACKAGE / "records" / "generated.py": records.module()}
+    return {
+        PACKAGE / "wire" / "generated.py": packets.module_source(),
+        PACKAGE / "records" / "generated.py": records.module_source(),
+    }
 
 
-def formatted(path: Path, source: str) -> str:
-    """Return a module as ruff formats it. Raises UnsupportedError if ruff is not installed."""
+def format_source(path: Path, source: str) -> str:
+    """Format ``source`` with the ruff settings for ``path``. Raises UnsupportedError if ruff isn't installed."""
     if not find_spec("ruff"):
-        raise UnsupportedError("ruff formats the generated code: install it with pip install -e '.[dev]'")
+        raise UnsupportedError("ruff is needed to format the generated code: install it with pip install -e '.[dev]'")
     command = [sys.executable, "-m", "ruff", "format", "--stdin-filename", str(path)]
     return subprocess.run(command, input=source, capture_output=True, encoding="utf-8", check=True).stdout

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes wire/generated.py, which reads and writes the items of digests and deltas as Scapy packets."""
+"""Generates wire/generated.py, which reads and writes digest entries and delta operations as Scapy packets.
+
+Start at ``module_source``, which fills in the template below with one reader per list and one writer per type of item.
+The examples in the docstrings show the generated code.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +12,11 @@ from typing import Any
 
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wireshark.model.names import snake_case
-from tools.codec.statements import HEAD, Lines, block, by_protocol, constants, list_reader, reading, variable, writing
-from tools.codec.values import DELTA, DIGEST, Value, variants
+from tools.codec import statements
+from tools.codec.statements import FILE_HEADER, Lines, block, branch_on_protocol, define_constants, variable_name
+from tools.codec.values import DELTA, DIGEST, Value, layouts
 
-MODULE = '''\
+MODULE_TEMPLATE = '''\
 {head}
 """Reads and writes the items of digests and deltas as packets, quickly, if they are as a node sends them."""
 
@@ -44,16 +49,16 @@ WRITERS: dict[str, Callable[..., bytes]] = {{{writers}}}
 '''
 
 
-def reading_item(items: Any, layer: Any, values: list[Value]) -> Lines:
-    """Return the lines that read an item.
+def read_item_statements(list_field: Any, layer: Any, values: list[Value]) -> Lines:
+    """Return the lines that read one item and append it to ``items`` as a packet.
 
     ...
     items.append(blank(layers[1], {"key": text(key), "value": text(value), "version": version, ...}))
     """
-    lines = reading(values)
+    lines = statements.read(values)
     fields = {}
     for value in values:
-        name = variable(value.name)
+        name = variable_name(value.name)
         if value.kind == "address":
             ip, port = (field.name for field in value.fields[1:])
             lines.append(f"{ip}, {port} = IPS_AND_PORTS[{name}]")
@@ -65,40 +70,44 @@ def reading_item(items: Any, layer: Any, values: list[Value]) -> Lines:
         elif value.kind != "tag":
             fields[value.name] = name
     pairs = ", ".join(f'"{name}": {expression}' for name, expression in fields.items())
-    return [*lines, f"items.append(blank(layers[{items.layers.index(layer)}], {{{pairs}}}))"]
+    return [*lines, f"items.append(blank(layers[{list_field.layers.index(layer)}], {{{pairs}}}))"]
 
 
-def reader(items: Any) -> str:
-    """Return ``read_digest`` or ``read_delta``."""
+def reader_function(list_field: Any) -> str:
+    """Return the source of ``read_digest`` or ``read_delta``, depending on the field."""
     parameters = "most: int, layers: Any, leniently: bool"
     setup = ["text = utf8_text if leniently else bytes.decode"]
-    return list_reader(items, parameters, setup, lambda layer: by_protocol(layer, partial(reading_item, items, layer)))
+
+    def lines_for(layer: Any) -> Lines:
+        return branch_on_protocol(layer, partial(read_item_statements, list_field, layer))
+
+    return statements.list_reader(list_field, parameters, setup, lines_for)
 
 
-def source(value: Value) -> str:
-    """Return the expression that ``writing`` needs for a value, which is in the writer's parameters."""
+def encode_expression(value: Value) -> str:
+    """Return the code that converts a writer's parameters to the number or bytes to write for a value."""
     if value.kind == "address":
         return f"socket_bytes({value.fields[1].name}, {value.fields[2].name})"
     if value.kind == "text":
-        return f'{variable(value.name)}.encode("utf-8", "surrogateescape")'
-    return variable(value.name)
+        return f'{variable_name(value.name)}.encode("utf-8", "surrogateescape")'
+    return variable_name(value.name)
 
 
 def writer_parameters(layer: Any) -> list[str]:
     """Return a writer's keyword parameters: the layer's fields, apart from its tag and the computed ones."""
     defaults = {}
-    for _protocols, values in variants(layer):
+    for _protocols, values in layouts(layer):
         for value in values:
             if value.kind == "tag":
                 continue
             # If a value has several fields, the first is its length or IP version.
             for field in value.fields[1:] or value.fields:
-                defaults[variable(field.name)] = f" = {field.default!r}" if value.is_conditional else ""
+                defaults[variable_name(field.name)] = f" = {field.default!r}" if value.is_conditional else ""
     return [f"{name}: Any{default}" for name, default in defaults.items()]
 
 
-def writer(layer: Any) -> str:
-    """Return the function that writes an item.
+def writer_function(layer: Any) -> str:
+    """Return the source of the function that serializes one type of item.
 
     def write_set_max_version_op(item: Any, *, max_version: Any) -> bytes:
         return _write_BQ(2, max_version)
@@ -108,16 +117,17 @@ def writer(layer: Any) -> str:
     if parameters:
         signature += ", *, " + ", ".join(parameters)
     lines = [f'"""Return the bytes of a {layer.__name__}."""']
-    if len(variants(layer)) > 1:
+    if len(layouts(layer)) > 1:
         lines += [block("for guard in item.guards:", ["guard.check(item)"]), "protocol = item.protocol_version()"]
-    lines += by_protocol(layer, lambda values: writing(values, source))
+    lines += branch_on_protocol(layer, lambda values: statements.write(values, encode_expression))
     return block(f"def write_{snake_case(layer.__name__)}({signature}) -> bytes:", lines)
 
 
-def module() -> str:
-    """Return the text of wire/generated.py."""
-    functions = "\n\n\n".join([reader(DIGEST), reader(DELTA), *map(writer, layers.ITEMS)])
+def module_source() -> str:
+    """Return the source of wire/generated.py."""
+    functions = "\n\n\n".join([reader_function(DIGEST), reader_function(DELTA), *map(writer_function, layers.ITEMS)])
     writers = ", ".join(f'"{layer.__name__}": write_{snake_case(layer.__name__)}' for layer in layers.ITEMS)
-    return MODULE.format(
-        head=HEAD, checksum=layers.CHECKSUM, constants=constants(functions), functions=functions, writers=writers
+    constants = define_constants(functions)
+    return MODULE_TEMPLATE.format(
+        head=FILE_HEADER, checksum=layers.CHECKSUM, constants=constants, functions=functions, writers=writers
     )
