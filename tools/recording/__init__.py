@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures of real nodes, and the truth beside them: the scenarios, what is done to nodes, and how it is noted."""
+"""The parts of ``python -m tools.record``, which captures the traffic of real nodes. Start with scenario.py."""

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What nodes of a recording change of their own keys: random words, or what a Quickwit node gossips.
+"""Generates the key changes that keep nodes busy during a recording: either random data, or keys like Quickwit's.
 
-The recorder makes the changes, not the nodes, so that each stands in the truth with its time and version. The same
-node_id makes the same changes in every recording.
+The recorder sends each change to its node as a command, so that it can log the time and the resulting version. The
+generators are seeded with the node ID, so a node makes the same changes in every recording.
 """
 
 from __future__ import annotations
@@ -12,69 +12,78 @@ import random
 from collections.abc import Iterator
 from typing import NamedTuple
 
-LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/"
-CROCKFORD = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+BASE64_ALPHABET = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/"
+ULID_ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+ULID_LENGTH = 26
+
 OPERATIONS = ("set", "delete", "set_with_ttl", "delete_after_ttl")
-"""The commands of a node that change a key; the truth names them by their place here."""
+"""The node commands that change a key. Truth files store an index into this tuple, so don't reorder it."""
+OPERATION_WEIGHTS = (80, 8, 6, 6)
+
+KEY_COUNT = 40
+"""The number of random keys. It's small so that the same keys get overwritten, deleted and set again."""
+VALUE_SIZE_LIMIT = 120
+
+QUICKWIT_WEIGHTS = {"readiness": 1, "start task": 3, "end task": 2, "metrics": 3, "positions": 3, "score": 1}
+"""The relative frequency of each kind of change in the Quickwit workload."""
 
 
 class Change(NamedTuple):
-    """One change of a node's own key."""
+    """A change that a node makes to one of its own keys. ``op`` is one of OPERATIONS."""
 
     op: str
     key: str
     value: str = ""
 
 
-def large_value(choice: random.Random, size: int) -> str:
-    """A value of ``size`` bytes that does not compress to less than three quarters."""
-    return "".join(choice.choices(LETTERS, k=size))
+def random_value(rng: random.Random, size: int) -> str:
+    """Return a random string of ``size`` bytes, which compression can shrink by a quarter at most."""
+    return "".join(rng.choices(BASE64_ALPHABET, k=size))
 
 
-def plain(node_id: str) -> Iterator[Change]:
-    """Random values of 40 keys: few enough for keys to be overwritten, deleted and set again."""
-    choice = random.Random(node_id)
+def random_changes(node_id: str) -> Iterator[Change]:
+    """Yield an endless series of random writes and deletions."""
+    rng = random.Random(node_id)
     while True:
-        key = f"key-{choice.randrange(40)}"
-        value = large_value(choice, choice.randrange(120))
-        op = choice.choices(OPERATIONS, weights=(80, 8, 6, 6))[0]
+        key = f"key-{rng.randrange(KEY_COUNT)}"
+        value = random_value(rng, rng.randrange(VALUE_SIZE_LIMIT))
+        op = rng.choices(OPERATIONS, weights=OPERATION_WEIGHTS)[0]
         yield Change(op, key, "" if op.startswith("delete") else value)
 
 
-def quickwit(node_id: str) -> Iterator[Change]:
-    """Readiness that flips, indexing tasks that come and go, metrics and shard positions with a TTL."""
-    choice = random.Random(node_id)
+def quickwit_changes(node_id: str) -> Iterator[Change]:
+    """Yield an endless series of changes like a Quickwit node's, to its readiness, tasks, metrics and shards."""
+    rng = random.Random(node_id)
     tasks: list[str] = []
     ready = False
     while True:
-        kind = choice.choices(("readiness", "task", "end", "metrics", "positions", "score"), (1, 3, 2, 3, 3, 1))[0]
+        kind = rng.choices(list(QUICKWIT_WEIGHTS), weights=list(QUICKWIT_WEIGHTS.values()))[0]
         if kind == "readiness":
             ready = not ready
             yield Change("set", "readiness", "READY" if ready else "NOT_READY")
-        elif kind == "task" or (kind == "end" and not tasks):
-            tasks.append(f"indexer.task:01J{_ulid(choice)[3:]}")
-            yield Change(
-                "set", tasks[-1], f"{_index(choice)}:_ingest-source:{choice.randrange(1 << 32)}:{_ulid(choice)}"
-            )
-        elif kind == "end":
-            yield Change("delete", tasks.pop(choice.randrange(len(tasks))))
+        elif kind == "start task" or (kind == "end task" and not tasks):
+            tasks.append(f"indexer.task:01J{_random_ulid(rng)[3:]}")
+            assignment = f"{_random_index(rng)}:_ingest-source:{rng.randrange(1 << 32)}:{_random_ulid(rng)}"
+            yield Change("set", tasks[-1], assignment)
+        elif kind == "end task":
+            yield Change("delete", tasks.pop(rng.randrange(len(tasks))))
         elif kind == "metrics":
-            pipeline = f"pipeline_metrics:{_index(choice)}:_ingest-source"
-            yield Change("set", pipeline, f"{choice.randrange(4000)}m,{choice.randrange(64)}MiB/s")
+            pipeline = f"pipeline_metrics:{_random_index(rng)}:_ingest-source"
+            yield Change("set", pipeline, f"{rng.randrange(4000)}m,{rng.randrange(64)}MiB/s")
         elif kind == "positions":
-            shard = f"indexer.shard_positions:{_index(choice)}:_ingest-source:{_ulid(choice)}"
-            yield Change("set_with_ttl", shard, f"{choice.randrange(1 << 24):020}")
+            shard = f"indexer.shard_positions:{_random_index(rng)}:_ingest-source:{_random_ulid(rng)}"
+            yield Change("set_with_ttl", shard, f"{rng.randrange(1 << 24):020}")
         else:
-            score = json.dumps({"capacity_score": choice.randrange(10), "open_shard_count": 1}, separators=(",", ":"))
-            yield Change("set", f"ingester.capacity_score:{_index(choice)}:_ingest-source", score)
+            score = json.dumps({"capacity_score": rng.randrange(10), "open_shard_count": 1}, separators=(",", ":"))
+            yield Change("set", f"ingester.capacity_score:{_random_index(rng)}:_ingest-source", score)
 
 
-WORDS = {"plain": plain, "quickwit": quickwit}
-"""What a scenario can have as its ``words``."""
+WORKLOADS = {"plain": random_changes, "quickwit": quickwit_changes}
+"""The generator for each value of ``Scenario.words``."""
 
 
-def quickwit_start(address: str, services: str) -> dict[str, str]:
-    """Return the keys with which Quickwit 0.9.0 starts. ``address``: where it gossips."""
+def initial_quickwit_keys(address: str, services: str) -> dict[str, str]:
+    """Return the keys that a Quickwit 0.9.0 node sets at startup, given its gossip address and enabled services."""
     host = address.rpartition(":")[0]
     keys = {
         "enabled_services": services,
@@ -82,12 +91,14 @@ def quickwit_start(address: str, services: str) -> dict[str, str]:
         "readiness": "NOT_READY",
         "standalone_compactors": "false",
     }
-    return {**keys, "indexing_cpu_capacity": "4000m", "ingester.status": "ready"} if "indexer" in services else keys
+    if "indexer" in services:
+        keys |= {"indexing_cpu_capacity": "4000m", "ingester.status": "ready"}
+    return keys
 
 
-def _index(choice: random.Random) -> str:
-    return choice.choice(("hdfs-logs:01HZ8Q2X4K", "otel-traces:01HZ8Q7M2R", "stackoverflow:01HZ8QB0VN"))
+def _random_index(rng: random.Random) -> str:
+    return rng.choice(("hdfs-logs:01HZ8Q2X4K", "otel-traces:01HZ8Q7M2R", "stackoverflow:01HZ8QB0VN"))
 
 
-def _ulid(choice: random.Random) -> str:
-    return "".join(choice.choices(CROCKFORD, k=26))
+def _random_ulid(rng: random.Random) -> str:
+    return "".join(rng.choices(ULID_ALPHABET, k=ULID_LENGTH))

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a scenario is: nodes, what they change of their keys, and what is done to them at which second.
+"""Defines the format of a scenario for tools.record: which nodes to run, and what to do to them when.
 
-Scenarios are data, so that one recorder runs all of them, and a user's own comes from a JSON file of the same form.
+The built-in scenarios are in scenarios.py. To record your own, write a JSON file with the fields of ``Scenario``.
 """
 
 from __future__ import annotations
@@ -11,96 +11,104 @@ from typing import Any, Literal
 import msgspec
 
 Node = dict[str, Any]
-"""A node as tests/peer/README.md describes it. ``name``: what steps call it, if another node has its node_id."""
+"""A node's settings, as described in tests/peer/README.md. If two nodes share a node_id, give each a ``name``."""
 
 
 def name_of(node: Node) -> str:
-    """What a scenario calls a node."""
+    """Return the name that steps use to refer to a node."""
     return str(node.get("name", node["node_id"]))
 
 
 def host_of(node: Node) -> str:
-    """Return the IP address of a node's host: where the node listens, or what it advertises if it listens anywhere."""
-    listens = str(node["listen"])
-    address = str(node["advertise"]) if listens.startswith("0.0.0.0:") else listens
+    """Return the IP address that a node listens on, or its advertised address if it listens on 0.0.0.0."""
+    listen_address = str(node["listen"])
+    address = str(node["advertise"]) if listen_address.startswith("0.0.0.0:") else listen_address
     return address.rpartition(":")[0].strip("[]")
 
 
-Deed = Literal["start", "kill", "pause", "wake", "cut", "mend", "set", "delete"]
-"""``kill`` ends a node's process, and ``start`` after it is a new run; ``pause`` stops the process where it stands.
-``mend`` ends ``cut``."""
+Action = Literal["start", "kill", "pause", "wake", "cut", "mend", "set", "delete"]
+"""What a step can do to a node.
+
+- ``start`` and ``kill`` start and kill its process.
+- ``pause`` and ``wake`` suspend and resume its process.
+- ``cut`` adds a firewall rule that drops its traffic, and ``mend`` removes the rule.
+- ``set`` and ``delete`` change one of its keys.
+"""
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One thing done to one node."""
+    """An action to perform on one node at a given time."""
 
     at: float
-    """Seconds after the start."""
-    do: Deed
+    """The time in seconds since the start of the recording."""
+    do: Action
     node: str
     direction: Literal["from", "to"] = "from"
-    """``cut``: what the node sends is dropped after it was captured (``from``), or what is sent to it (``to``)."""
+    """For ``cut``, whether to drop packets from the node or to it. Dropped packets still appear in the capture."""
     peer: str = ""
-    """``cut``: between the node and this one only."""
+    """For ``cut``, limits the rule to traffic with this other node."""
     key: str = ""
     value: str = ""
     times: int = 1
-    """``set``: how often the value is repeated."""
+    """For ``set``, how many copies of ``value`` to concatenate, which is a short way to write a large value."""
 
 
 class Scenario(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Nodes, and what happens to them.
+    """A set of nodes, and the steps to perform on them during a recording.
 
-    Those of one end are on a loopback of MTU 1500. Two ends are joined by a veth pair.
+    A single group of nodes shares a loopback interface with an MTU of 1500. Two groups run at opposite ends of a veth
+    pair, and only the traffic between the groups is captured.
     """
 
     ends: list[list[Node]]
-    """By end. Each node starts with the recording, unless a ``start`` step names it."""
+    """One or two groups of nodes. They all start right away, except those whose first step is ``start``."""
     seconds: float = 8
-    """How long it takes, unless the command says otherwise."""
+    """The duration of the recording, unless ``--seconds`` overrides it."""
     steps: list[Step] = []
     changes: float = 2
-    """Changes a second that each node makes to its keys, unless it says itself what it changes (``workload``)."""
+    """The number of key changes per node per second. It doesn't apply to nodes with their own ``workload`` setting."""
     words: Literal["plain", "quickwit"] = "plain"
-    """Which keys and values. ``plain``: random ones. ``quickwit``: all nodes change all of Quickwit's keys, also
-    ``readiness``."""
+    """Whether those changes use random keys and values, or imitate Quickwit's (including ``readiness``)."""
     tunnel: Literal["", "vxlan", "geneve"] = ""
-    """Of two ends: what their gossip travels in, over the veth pair. Captured is the veth, beside it the inside."""
+    """The type of tunnel between the two groups, if any. Traffic is captured both outside and inside it."""
     looks: float = 1
-    """Seconds between two looks at whom each node takes for alive."""
+    """How often to ask each node which members it considers live, in seconds."""
 
     def __post_init__(self) -> None:
-        """Raises ValueError for a tunnel that does not lead from one end to another, and a step that cannot be done.
-
-        Such a step is of a node that is not there then, or not in that state.
-        """
+        """Raise ValueError if the network or a step is impossible, such as waking a node that isn't paused."""
         if len(self.ends) > 2:
-            raise ValueError("a scenario has one end or two")
+            raise ValueError("a scenario can't have more than two ends")
         if self.tunnel and len(self.ends) != 2:
-            raise ValueError("a tunnel wants two ends")
+            raise ValueError("a tunnel needs two ends")
         names = [name_of(node) for end in self.ends for node in end]
-        states = {name: "away" if name in self.late() else "at work" for name in names}
-        for step in sorted(self.steps, key=lambda step: step.at):
-            before, after = _TURNS.get(step.do, ("at work", "at work"))
-            found = states.get(step.node, "no node of this scenario")
-            if found != before and step.do not in _OF_HOSTS:
-                raise ValueError(f"at {step.at} s {step.do} needs {step.node} to be {before}, and it is {found}")
-            states[step.node] = after if step.do in _TURNS else found
+        states = {name: _STOPPED if name in self.late_starters() else _RUNNING for name in names}
+        for step in self._process_steps():
+            required, next_state = _TRANSITIONS[step.do]
+            state = states.get(step.node, "no node of this scenario")
+            if state != required:
+                raise ValueError(f"at {step.at} s, {step.do} needs {step.node} to be {required}, but it is {state}")
+            states[step.node] = next_state
 
-    def late(self) -> set[str]:
-        """The nodes that a step starts: those whose first step that is."""
-        steps = [step for step in self.steps if step.do not in _OF_HOSTS]
-        first = {step.node: step.do for step in sorted(steps, key=lambda step: -step.at)}
-        return {name for name, do in first.items() if do == "start"}
+    def late_starters(self) -> set[str]:
+        """Return the names of the nodes that don't run from the beginning, because their first step is ``start``."""
+        latest_first = sorted(self._process_steps(), key=lambda step: step.at, reverse=True)
+        first_actions = {step.node: step.do for step in latest_first}  # earlier steps overwrite later ones
+        return {name for name, action in first_actions.items() if action == "start"}
+
+    def _process_steps(self) -> list[Step]:
+        """Return the steps that act on a node's process rather than on the firewall, in time order."""
+        steps = [step for step in self.steps if step.do in _TRANSITIONS]
+        return sorted(steps, key=lambda step: step.at)
 
 
-_OF_HOSTS = ("cut", "mend")
-"""Deeds that need a node's host only, not the node."""
+_STOPPED, _RUNNING, _PAUSED = "away", "at work", "asleep"
 
-_TURNS = {
-    "start": ("away", "at work"),
-    "kill": ("at work", "away"),
-    "pause": ("at work", "asleep"),
-    "wake": ("asleep", "at work"),
+_TRANSITIONS = {
+    "start": (_STOPPED, _RUNNING),
+    "kill": (_RUNNING, _STOPPED),
+    "pause": (_RUNNING, _PAUSED),
+    "wake": (_PAUSED, _RUNNING),
+    "set": (_RUNNING, _RUNNING),
+    "delete": (_RUNNING, _RUNNING),
 }
-"""What a node must be for a step, and what it is after it."""
+"""The state that a node's process must be in before each action, and its state afterward."""
