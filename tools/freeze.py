@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Adds today's options, keys, fields and Python names to tests/surface/released.json, so that they must keep working.
+"""Record the current options, keys, fields and Python names as released, so that the tests fail if one of them breaks.
 
     python -m tools.freeze
 
-Only run this when you make a release. Until then, anything new may still be renamed or removed. If something that was
-released before is broken, this lists it, writes nothing, and exits with code 1.
+This adds them to tests/surface/released.json. Only run it when you make a release, since anything new may be renamed or
+removed until then. If an earlier entry is already broken, the tool reports it, writes nothing, and exits with code 1.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from tools.surface.released import FILE, add, broken, load
 
 
 def freeze() -> int:
+    """Add the new entries to released.json and print them. Return the exit code."""
     released = load()
     current = surface(released)
     if problems := list(broken(released, current)):

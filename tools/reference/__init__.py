@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes the pages of docs/reference from the code. ``python -m tools.regenerate`` calls it.
+"""Generates the pages in docs/reference from the code. Run it with ``python -m tools.regenerate reference``.
 
-Each module writes one page. Where the code lacks a text, the module has it in a table, and raises OutOfStepError if the
-table's keys differ from the names in the code.
+Each page has its own module. Descriptions that aren't available from the package are kept in tables in that module. If
+such a table no longer matches the names in the package, the module raises OutOfStepError to say what needs updating.
 """
 
 from __future__ import annotations
@@ -45,5 +45,5 @@ PAGES = {
 
 
 def text_of(name: str) -> str:
-    """Return the page ``name`` as it follows from the code."""
+    """Generate the Markdown for a page, given its file name."""
     return "\n\n".join([FIRST_LINE, *PAGES[name]()]) + "\n"

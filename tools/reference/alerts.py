@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes alerts.md from dashboards/alerts.yml."""
+"""Generates docs/reference/alerts.md from the Prometheus rules. To change an alert, edit dashboards/alerts.yml."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ import yaml
 
 from tools.reference.markdown import code, paragraph, table
 
-FILE = Path(__file__).parents[2] / "dashboards" / "alerts.yml"
+RULES_FILE = Path(__file__).parents[2] / "dashboards" / "alerts.yml"
 
 _PLACEHOLDER = re.compile(r"\{\{ (?:or \S+ )?\$(?:labels\.)?(\w+).*?\}\}")
+"""Matches a template expression such as ``{{ $labels.cluster }}``, and captures the name of the label or variable."""
 
 
 def page() -> Iterator[str]:
@@ -24,11 +25,11 @@ def page() -> Iterator[str]:
         [dashboards/alerts.yml](../../dashboards/alerts.yml). An alert fires once its expression has been true for the
         time in the "for" column. Words in capitals, such as CLUSTER, are filled in when it fires."""
     )
-    for group in yaml.safe_load(FILE.read_text("utf-8"))["groups"]:
+    for group in yaml.safe_load(RULES_FILE.read_text("utf-8"))["groups"]:
         yield f"## {group['name']}"
         yield table(("alert", "severity", "for", "summary"), map(_row, group["rules"]))
 
 
 def _row(rule: dict[str, Any]) -> tuple[str, ...]:
-    summary = _PLACEHOLDER.sub(lambda found: found[1].upper(), rule["annotations"]["summary"])
+    summary = _PLACEHOLDER.sub(lambda match: match[1].upper(), rule["annotations"]["summary"])
     return code(rule["alert"]), rule["labels"]["severity"], rule.get("for", "0s"), summary

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes columns.md from the tables of ``export``."""
+"""Generates docs/reference/columns.md, which lists the columns that ``export`` writes, from export/schema.py."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import get_args
 from scapy_chitchat.export.schema import TABLES, Column, Kind
 from tools.reference.markdown import check_keys, code, paragraph, table
 
-TYPES = {
+PARQUET_TYPES = {
     "u64": "unsigned 64-bit integer",
     "f64": "double",
     "time": "timestamp in nanoseconds, UTC",
@@ -20,7 +20,7 @@ TYPES = {
 }
 """How Parquet stores each type."""
 
-ROWS = {
+INTRODUCTIONS = {
     "messages": "This table has one row per message.",
     "digest_entries": "This table has one row per digest entry.",
     "operations": """This table has one row per delta operation. If a description starts with the name of an operation,
@@ -29,29 +29,30 @@ ROWS = {
     "events": """This table has one row per [event](json.md#kinds-of-events). If a description starts with a list of
         event kinds, the column is null for the other kinds.""",
 }
-"""What a row of each table is."""
+"""The opening paragraph of each table's section."""
 
 
 def page() -> Iterator[str]:
-    check_keys("columns.py, TYPES", TYPES, get_args(Kind))
-    check_keys("columns.py, ROWS", ROWS, TABLES)
+    check_keys("columns.py, PARQUET_TYPES", PARQUET_TYPES, get_args(Kind))
+    check_keys("columns.py, INTRODUCTIONS", INTRODUCTIONS, TABLES)
     yield "# Columns of the exported tables"
     yield paragraph(
         """This page lists the columns of the tables that [`scapy-chitchat export`](../export.md) writes. They are the
         same in Parquet, JSON Lines and CSV, and have the same names as the [JSON keys](json.md) of `read` and
         `timeline`. Each column has one of these types:"""
     )
-    yield table(("type", "in Parquet"), TYPES.items())
-    about_messages = [own for name, own in TABLES.items() if name != "events"]
-    shared = [column for column in about_messages[0] if all(column in own for own in about_messages)]
+    yield table(("type", "in Parquet"), PARQUET_TYPES.items())
+    message_tables = [columns for name, columns in TABLES.items() if name != "events"]
+    shared = [column for column in message_tables[0] if all(column in columns for columns in message_tables)]
     yield "## All tables except events"
     yield "These columns identify the message that a row came from. Frame numbers restart at 1 in each capture file."
     yield _table(shared)
-    for name, own in TABLES.items():
+    for name, columns in TABLES.items():
         yield f"## {name}"
-        yield paragraph(ROWS[name])
-        yield _table(column for column in own if column not in shared or name == "events")
+        yield paragraph(INTRODUCTIONS[name])
+        yield _table(column for column in columns if column not in shared or name == "events")
 
 
 def _table(columns: Iterable[Column]) -> str:
-    return table(("column", "type", "meaning"), ((code(each.name), each.kind, each.meaning) for each in columns))
+    rows = ((code(column.name), column.kind, column.meaning) for column in columns)
+    return table(("column", "type", "meaning"), rows)

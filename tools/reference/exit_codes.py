@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes exit-codes.md."""
+"""Generates docs/reference/exit-codes.md. When you add a command, list it in OWN, even if it has no special codes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ COMMON = {
     2: "An option or argument is invalid.",
     130: "The command was stopped by Ctrl-C, SIGTERM or SIGHUP, or its output was closed while it read endless input.",
 }
-"""The codes of all commands, unless OWN gives them another meaning."""
+"""The exit codes that all commands share."""
 
 _FUZZ = {
     2: "An option or argument is invalid, or refers to a file that can't be read or written.",
@@ -72,7 +72,7 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
         *("wireshark install", "wireshark uninstall", "wireshark where", "wireshark generate", "wireshark build"),
     ): {},
 }
-"""For each group of commands, the codes that it adds, or that have a more exact meaning there."""
+"""For each group of commands, the exit codes that it adds or gives a more specific meaning."""
 
 
 def page() -> Iterator[str]:
@@ -86,8 +86,9 @@ def page() -> Iterator[str]:
     )
     yield "## All commands"
     yield _table(COMMON)
+    without_own_codes = [name for names, meanings in OWN.items() if not meanings for name in names]
     yield paragraph(
-        f"""These commands have no other codes: {code(*(name for names in OWN if not OWN[names] for name in names))}.
+        f"""These commands have no other codes: {code(*without_own_codes)}.
         The tables below show only the codes that a command adds, or gives a more specific meaning."""
     )
     yield paragraph(

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes findings.md from the decoder's table of codes."""
+"""Generates docs/reference/findings.md. To change a finding's description, edit CODES in records/checks.py."""
 
 from __future__ import annotations
 
@@ -17,5 +17,5 @@ def page() -> Iterator[str]:
         `warning` or a `note` is not a reason to drop it. The fuzzer and Wireshark also use the word "finding", but with
         [different meanings](../glossary.md#words-with-several-meanings)."""
     )
-    rows = ((code(name), known.severity, known.text) for name, known in CODES.items())
+    rows = ((code(name), definition.severity, definition.text) for name, definition in CODES.items())
     yield table(("code", "severity", "meaning"), rows)

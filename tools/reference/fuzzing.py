@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes fuzzing.md: what fails a run, how the fuzzer runs a node, and the ways in which a node fails."""
+"""Generates docs/reference/fuzzing.md. Edit the text here, except for the failures in fuzz/failures/catalogue.py."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ KNOWN_ENTRIES = (
     ("The location and the message", "`src/main.rs:* panicked: invalid address*`"),
 )
 
-FIXED = (
+REPEATABILITY = (
     ("`fuzz generate`", "Every byte, on every machine."),
     (
         "`fuzz run --count`",
@@ -68,7 +68,7 @@ BLIND_SPOTS = (
     "During the `keys` strategy, only memory and CPU time are checked.",
 )
 
-HOSTS = (
+HOST_REPLACEMENTS = (
     ("An IP address", "`10.42.3.12`, `2001:db8::7`", "`127.66.3.12`, `::1`"),
     ("A name in a URL or gRPC target", "`https://example.org/a`, `dns:///indexer:7281`", "`localhost` as the name"),
     ("A name with port 80, 443, or 1000 and above", "`db-0.prod:5432`, `3f4e5a6b7c8d:7281`", "`localhost` as the name"),
@@ -126,14 +126,18 @@ scapy-chitchat fuzz corpus cases/ --to 127.0.0.1:7290 --spawn "$NODE"
 ```"""
 
 
-def _failures() -> Iterator[tuple[str, str, str]]:
-    """Yield the kind, the title and the meaning of each failure in the catalogue. Its docstring is the meaning."""
+def _failure_rows() -> Iterator[tuple[str, str, str]]:
+    """Yield the kind, title and docstring of each failure. Python discards those docstrings, so parse the source."""
     statements = ast.parse(inspect.getsource(catalogue)).body
     for statement, docstring in pairwise(statements):
         failure = getattr(catalogue, statement.targets[0].id) if isinstance(statement, ast.Assign) else None
         if isinstance(failure, Failure):
             entry = catalogue.ENTRIES[failure.group]
-            kind = failure.kind + ", by design" * failure.by_design + ", crate" * entry.of_crate
+            kind = failure.kind
+            if failure.by_design:
+                kind += ", by design"
+            if entry.of_crate:
+                kind += ", crate"
             yield kind, entry.title, ast.literal_eval(docstring.value).replace("\n", " ")
 
 
@@ -144,13 +148,13 @@ def page() -> Iterator[str]:
         means. If you haven't used the fuzzer before, start with the [fuzzing guide](../fuzzing.md). On this page, a
         finding is always a failure of the node under test."""
     )
-    yield from _results()
-    yield from _running()
-    yield from _setups()
-    yield from _checks()
+    yield from _sections_on_results()
+    yield from _sections_on_running()
+    yield from _sections_on_setups()
+    yield from _sections_on_checks()
 
 
-def _results() -> Iterator[str]:
+def _sections_on_results() -> Iterator[str]:
     yield "## What fails a run"
     yield table(("Outcome", "Fails the run", "Folder", "Meaning"), OUTCOMES)
     yield paragraph(
@@ -200,7 +204,7 @@ def _results() -> Iterator[str]:
     )
 
 
-def _running() -> Iterator[str]:
+def _sections_on_running() -> Iterator[str]:
     yield "## Starting and stopping the node"
     yield paragraph(
         """If your node listens on `0.0.0.0`, use `--to 127.0.0.1:PORT`. It may advertise any address of this
@@ -230,7 +234,7 @@ def _running() -> Iterator[str]:
         """To keep traffic on your machine, the fuzzer replaces the hosts in the values it has learned. It recognizes
         a host from the value and from its key or JSON field name:"""
     )
-    yield table(("Value", "Examples", "What the node gets"), HOSTS)
+    yield table(("Value", "Examples", "What the node gets"), HOST_REPLACEMENTS)
     yield paragraph(
         """Any other host name looks like an ordinary word and reaches the node unchanged. So does a bare word in one
         of your own cases, such as `api_addr=garbage`."""
@@ -257,7 +261,7 @@ def _running() -> Iterator[str]:
     )
     yield "## Repeating a run"
     yield "The same `--seed` produces the same cases, but a run also depends on timing and on the node's responses:"
-    yield table(("Command", "What stays the same"), FIXED)
+    yield table(("Command", "What stays the same"), REPEATABILITY)
     yield "## The pytest fixture"
     yield paragraph(
         """Set the node's command with `--chitchat-node`, the `chitchat_node` ini option or
@@ -284,7 +288,7 @@ def _running() -> Iterator[str]:
     )
 
 
-def _setups() -> Iterator[str]:
+def _sections_on_setups() -> Iterator[str]:
     yield "## Fuzzing Quickwit"
     yield paragraph(
         """Quickwit needs an empty data directory each time it starts, so you need a small wrapper script. The script
@@ -330,9 +334,9 @@ def _setups() -> Iterator[str]:
     )
 
 
-def _checks() -> Iterator[str]:
+def _sections_on_checks() -> Iterator[str]:
     yield "## Known bugs in the crate"
-    releases = {place.removeprefix("chitchat-").partition("/")[0] for place in PANICS}
+    releases = {location.removeprefix("chitchat-").partition("/")[0] for location in PANICS}
     first, *_, last = sorted(releases, key=lambda release: tuple(map(int, release.split("."))))
     yield paragraph(
         f"""The fuzzer knows the lines where chitchat {first} to {last} can panic, and `--known crate` only accepts
@@ -359,4 +363,4 @@ def _checks() -> Iterator[str]:
         what `--known crate` accepts. To accept any other finding, copy its title into the `--known` file. The last
         seven can only occur with `--nodes`."""
     )
-    yield table(("Kind", "Title", "Meaning"), _failures())
+    yield table(("Kind", "Title", "Meaning"), _failure_rows())

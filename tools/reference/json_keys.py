@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes json.md. Keys and meanings come from the classes that are printed, where there are such classes.
+"""Generates docs/reference/json.md. There is one function per command, which describes the keys of its JSON output.
 
-A text here replaces a docstring that is missing, or that describes the Python value and not the JSON value. For objects
-that commands build by hand, tests/test_reference.py compares the keys with those that the commands print.
+Where a command prints a class, the descriptions come from its fields' docstrings, unless they're overridden here. Where
+it builds the JSON by hand, the keys are listed here, and tests/test_reference.py checks them against the real output.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from tools.reference.json_samples import sample
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 Keys = dict[str, str]
-"""The meaning of each key, by its path."""
+"""Maps the path of a JSON key, such as ``digest[].heartbeat``, to its description."""
 
 SHARED = {
     "cluster_id": "The cluster's name, or null if it is unknown.",
@@ -41,35 +41,37 @@ SHARED = {
     "key": "The key's name.",
     "value": "The key's value.",
     "version": "The version of the key's last change.",
-    "status": f"The key's status: {code(*(each.name for each in DeletionStatus))}.",
+    "status": f"The key's status: {code(*(status.name for status in DeletionStatus))}.",
 }
-"""The meanings of keys that many objects have, for classes without a docstring for them."""
+"""Default descriptions for keys that appear in many objects. A field's own docstring takes precedence."""
 
 
-def described(record: Any, path: str = "", /, **texts: str) -> Keys:
-    """Return the keys of the class ``record``, each behind ``path``. ``texts`` replace the class's docstrings."""
-    fields = [name for name in getattr(record, "__struct_fields__", None) or record._fields if name != "decimals"]
-    known = {**SHARED, **_docstrings(record), **texts}
-    check_keys(f"json_keys.py, {record.__name__}", {*texts, *(name for name in fields if name in known)}, fields)
-    return {path + name: known[name] for name in fields}
+def described(record: Any, prefix: str = "", /, **overrides: str) -> Keys:
+    """Describe a class's fields as JSON keys that start with ``prefix``. Keyword arguments override its docstrings."""
+    all_fields = getattr(record, "__struct_fields__", None) or record._fields
+    fields = [name for name in all_fields if name != "decimals"]  # that field isn't printed
+    descriptions = SHARED | _docstrings(record) | overrides
+    documented = [name for name in fields if name in descriptions]
+    check_keys(f"json_keys.py, {record.__name__}", [*documented, *overrides], fields)
+    return {prefix + name: descriptions[name] for name in fields}
 
 
 def _docstrings(record: type) -> Keys:
-    """Return the docstrings of the fields of a class and of its base classes, in the words of JSON."""
-    found = {}
+    """Return the docstrings of a class's fields, including inherited ones, as Markdown with "null" for "None"."""
+    docstrings = {}
     for base in reversed(record.__mro__):
         if base.__module__.startswith("scapy_chitchat."):
-            for field, text in pairwise(ast.parse(inspect.getsource(base)).body[0].body):
-                if isinstance(field, ast.AnnAssign) and isinstance(text, ast.Expr):
-                    found[field.target.id] = text.value.value.replace("``", "`").replace("None", "null")
-    return found
+            for field, next_node in pairwise(ast.parse(inspect.getsource(base)).body[0].body):
+                if isinstance(field, ast.AnnAssign) and isinstance(next_node, ast.Expr):
+                    docstrings[field.target.id] = next_node.value.value.replace("``", "`").replace("None", "null")
+    return docstrings
 
 
-def _shared(path: str, *names: str) -> Keys:
-    return {path + name: SHARED[name] for name in names}
+def _shared(prefix: str, *names: str) -> Keys:
+    return {prefix + name: SHARED[name] for name in names}
 
 
-_IDENTITY = ("node_id", "generation_id", "gossip_advertise_addr")
+_IDENTITY_KEYS = ("node_id", "generation_id", "gossip_advertise_addr")
 
 
 def read() -> Keys:
@@ -109,15 +111,16 @@ def read() -> Keys:
 
 
 def _operations() -> Keys:
-    """Return the keys of all operations. A meaning names the operations that have the key."""
+    """Describe the keys of the delta operations, and say which operations have each key."""
     keys = {
         "delta[].node_id": "The node that the section is about. Present in every operation.",
         "delta[].generation_id": "That node's generation. Present in every operation.",
     }
-    own = {record.__struct_config__.tag: described(record, "delta[].") for record in get_args(DeltaItem)}
-    for texts in own.values():
-        for name, text in texts.items():
-            keys.setdefault(name, f"{text} Only in {' and '.join(tag for tag in own if name in own[tag])} operations.")
+    keys_by_tag = {record.__struct_config__.tag: described(record, "delta[].") for record in get_args(DeltaItem)}
+    for descriptions in keys_by_tag.values():
+        for name, text in descriptions.items():
+            tags = [tag for tag in keys_by_tag if name in keys_by_tag[tag]]
+            keys.setdefault(name, f"{text} Only in {' and '.join(tags)} operations.")
     return keys
 
 
@@ -319,19 +322,19 @@ WHY = {
     "not-read": "it was sent, but the capture doesn't show that it was read",
     "silent": "the observer has stopped sending",
 }
-"""The reasons why an observer lacks a version."""
+"""The reasons why an observer may not have received a version."""
 
 
 def follow() -> Keys:
     check_keys("json_keys.py, WHY", WHY, get_args(Why))
     reasons = " ".join(f"`{name}`: {text}." for name, text in WHY.items())
     return {
-        **_shared("", "cluster_id", *_IDENTITY, "key", "value", "status"),
+        **_shared("", "cluster_id", *_IDENTITY_KEYS, "key", "value", "status"),
         "version": "The version of this change.",
         "time": "When the node that owns the key first announced this version or a later one.",
         "since": "When the value was first sent.",
         "observers": "All other nodes, in the order in which they received the version.",
-        **_shared("observers[].", *_IDENTITY),
+        **_shared("observers[].", *_IDENTITY_KEYS),
         "observers[].time": "When the observer received the version, or null if it hasn't.",
         "observers[].seconds": "How long the version took to reach the observer, or null if it hasn't.",
         "observers[].why": f"Why the version never reached the observer, or null if it did. {reasons}",
@@ -425,7 +428,7 @@ COMMANDS = {
         depend on the kind of event.""",
     ),
 }
-"""For each command, the function that returns its keys, and the introduction of its section."""
+"""For each command, the function that returns its keys, and the introduction to its section."""
 
 
 def page() -> Iterator[str]:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Makes the sample objects of json.md, by running commands that send nothing.
+"""Generates the sample output in docs/reference/json.md by running each command. json_keys.py adds it to the page.
 
-``probe`` needs a node, so probe.json holds what ``probe --json`` printed for a real one.
+The exception is ``probe``, which needs a running node. Its sample was recorded from a real one, and is in probe.json.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ import json
 import os
 from collections.abc import Iterator
 from pathlib import Path
-from textwrap import fill
 from typing import Any
 
 from tests.support import ROOT
 from tests.support.commands import run
+from tools.reference.markdown import wrap
 
 _CAPTURE = "pcaps/guide.pcapng.gz"
 
@@ -26,54 +26,55 @@ ARGUMENTS = {
     "follow": f"jobs --last 1 {_CAPTURE}",
     "timeline": f"--kind dead {_CAPTURE}",
 }
-"""For each command that is run, the arguments behind ``--json``."""
+"""The arguments to pass to each command, in addition to ``--json``."""
 
 PROBED = Path(__file__).with_name("probe.json")
 
-_LONGEST_TEXT = 100
+_MAX_STRING_LENGTH = 100
 
 
 def sample(command: str) -> Iterator[str]:
-    """Yield the introduction and the block of a command's sample; nothing if the command has no sample."""
+    """Yield a caption and a code block with a command's sample output, or nothing if it has no sample."""
     if command in ARGUMENTS:
-        words = f"{command} --json {ARGUMENTS[command]}"
-        yield f"From `scapy-chitchat {words}`:"
-        yield _block(_first_line(words))
+        command_line = f"{command} --json {ARGUMENTS[command]}"
+        yield f"From `scapy-chitchat {command_line}`:"
+        yield _code_block(_first_line(command_line))
     elif command == "probe":
         yield "From a node that is alone in its cluster:"
-        yield _block(PROBED.read_text("utf-8"))
+        yield _code_block(PROBED.read_text("utf-8"))
 
 
-def _first_line(words: str) -> str:
-    """Return the first line that a command prints in the project's folder. A sample has no path of this machine."""
-    before = Path.cwd()
+def _first_line(command_line: str) -> str:
+    """Return a command's first line of output. It runs in the repository's root, so that any paths are relative."""
+    original_folder = Path.cwd()
     os.chdir(ROOT)
     try:
-        line = run(*words.split()).stdout.splitlines()[0]
+        line = run(*command_line.split()).stdout.splitlines()[0]
     finally:
-        os.chdir(before)
+        os.chdir(original_folder)
     return line.replace("\\\\", "/")  # on Windows, a suggested command may have backslashes
 
 
-def _block(line: str) -> str:
+def _code_block(line: str) -> str:
     """Return a shortened JSON object as a block of code, with line breaks only between its items."""
-    text = json.dumps(shortened(json.loads(line)), ensure_ascii=False, separators=(",\n", ": "))
-    # fill() breaks at blanks, so all others are hidden from it
-    lines = fill(text.replace(" ", "\0"), 120, subsequent_indent=" ", break_long_words=False, break_on_hyphens=False)
+    text = json.dumps(_shorten(json.loads(line)), ensure_ascii=False, separators=(",\n", ": "))
+    # Hide the spaces while wrapping, so that the only places to break are the newlines between items.
+    lines = wrap(text.replace(" ", "\0"), indent=" ")
     return "\n".join(["```json", lines.replace("\0", " "), "```"])
 
 
-def shortened(value: Any) -> Any:
-    """Return a JSON value with rounded fractions, cut texts, and only one item of each shape in its lists."""
+def _shorten(value: Any) -> Any:
+    """Shorten a JSON value by rounding floats, truncating strings, and keeping one list item per set of keys."""
     if isinstance(value, dict):
-        return {key: shortened(each) for key, each in value.items()}
+        return {key: _shorten(item) for key, item in value.items()}
     if isinstance(value, list):
-        first: dict[tuple[str, ...], Any] = {}
+        first_by_shape: dict[tuple[str, ...], Any] = {}
         for item in value:
-            first.setdefault(tuple(item) if isinstance(item, dict) else (), item)
-        return [shortened(item) for item in first.values()]
+            shape = tuple(item.keys()) if isinstance(item, dict) else ()
+            first_by_shape.setdefault(shape, item)
+        return [_shorten(item) for item in first_by_shape.values()]
     if isinstance(value, float):
         return round(value, 3)
-    if isinstance(value, str) and len(value) > _LONGEST_TEXT:
-        return f"{value[: _LONGEST_TEXT // 2]}…"
+    if isinstance(value, str) and len(value) > _MAX_STRING_LENGTH:
+        return f"{value[: _MAX_STRING_LENGTH // 2]}…"
     return value

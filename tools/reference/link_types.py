@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes link-types.md, with one row for each family.
+"""Generates docs/reference/link-types.md, which lists the link types and tunnels that the capture reader supports.
 
-The families are checked against the reader's link types and against the frames that
-tests/capture/headers/test_encapsulations.py reads. ``UNREAD`` in capture/headers/link_types.py says why each of the
-other link types isn't supported.
+To keep the page short, the tables below group them into families. They are checked against the reader and its test
+frames. For the reason why a link type isn't supported, see ``UNREAD`` in capture/headers/link_types.py.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ LINK_FAMILIES = {
     "MPLS": (219,),
     "IP over InfiniBand, Fibre Channel, FireWire, ATM, FDDI or token ring": (6, 10, 11, 100, 106, 122, 123, 138, 242),
 }
-"""The link types of each family. A link type that is in none gets a row of its own."""
+"""The pcap link type numbers in each family. A supported link type that isn't listed here gets its own row."""
 
 TUNNEL_FAMILIES = {
     "VXLAN on any port, VXLAN-GPE, Geneve": ("vxlan", "vxlan-gpe", "geneve"),
@@ -37,18 +36,16 @@ TUNNEL_FAMILIES = {
     "MPLS, including MPLS in UDP, MPLS in IP and pseudowires": ("mpls",),
     "L2TP 2 and 3, PPPoE, PBB": ("l2tp", "pppoe", "pbb"),
 }
-"""The names by which the output shows the tunnels of each family."""
+"""The tunnels in each family, as ``read -v`` names them."""
 
 
 def page() -> Iterator[str]:
     listed = {number for numbers in LINK_FAMILIES.values() for number in numbers}
-    others = {row.linktype: row.name for row in link_type_frames() if row.linktype not in listed}
-    check_keys("link_types.py, LINK_FAMILIES", map(str, listed | others.keys()), map(str, LINKS))
-    check_keys(
-        "link_types.py, TUNNEL_FAMILIES",
-        (name for names in TUNNEL_FAMILIES.values() for name in names),
-        (shown.split()[0] for row in tunnel_frames() for shown in row.tunnel),
-    )
+    unlisted = {frame.linktype: frame.name for frame in link_type_frames() if frame.linktype not in listed}
+    check_keys("link_types.py, LINK_FAMILIES", map(str, listed | unlisted.keys()), map(str, LINKS))
+    listed_tunnels = [name for names in TUNNEL_FAMILIES.values() for name in names]
+    tested_tunnels = [description.split()[0] for frame in tunnel_frames() for description in frame.tunnel]
+    check_keys("link_types.py, TUNNEL_FAMILIES", listed_tunnels, tested_tunnels)
     yield "# Link types and tunnels"
     yield paragraph(
         """Use this page to check whether scapy-chitchat can find the messages in your capture. It applies to every
@@ -56,14 +53,16 @@ def page() -> Iterator[str]:
         supported:"""
     )
     rows = [(family, ", ".join(map(str, numbers))) for family, numbers in LINK_FAMILIES.items()]
-    yield table(("headers", "link types"), [*rows, *((name, str(number)) for number, name in others.items())])
+    rows += [(name, str(number)) for number, name in unlisted.items()]
+    yield table(("headers", "link types"), rows)
     yield paragraph(
         """Frames with any other link type are skipped, and a line at the end of the output tells you which type it was.
         If a file contains nothing else, the exit code is 1. In that case, capture on an interface that carries IP, such
         as an InfiniBand card's IPoIB device or one of a DSA switch's ports."""
     )
     yield paragraph("Messages are also found inside these tunnels, even if they are nested:")
-    yield table(("tunnels", "names in `read -v`"), ((name, code(*shown)) for name, shown in TUNNEL_FAMILIES.items()))
+    rows = [(family, code(*names)) for family, names in TUNNEL_FAMILIES.items()]
+    yield table(("tunnels", "names in `read -v`"), rows)
     yield paragraph(
         """Encrypted tunnels such as IPsec and WireGuard can't be read. To see the gossip, capture it before it is
         encrypted, for example on the WireGuard interface."""

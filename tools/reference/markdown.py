@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What all pages of the reference share: tables, paragraphs, and the check that a table of texts is complete."""
+"""Helpers for the reference pages: Markdown formatting, and a check that everything in the code is documented."""
 
 from __future__ import annotations
 
@@ -7,36 +7,42 @@ import re
 from collections.abc import Iterable, Sequence
 from textwrap import fill
 
+LINE_WIDTH = 120
+
 
 class OutOfStepError(Exception):
-    """A table of texts in tools/reference has other keys than the code has."""
+    """The descriptions in tools/reference no longer match the code. The message says what to update."""
 
 
-def check_keys(what: str, texts: Iterable[str], in_code: Iterable[str]) -> None:
-    """Raise OutOfStepError unless the keys of ``texts`` are the names ``in_code``. ``what``: the table's place."""
-    described, real = set(texts), set(in_code)
-    if described != real:
-        raise OutOfStepError(
-            f"tools/reference/{what}: add texts for {sorted(real - described)}, remove {sorted(described - real)}"
-        )
+def check_keys(location: str, documented: Iterable[str], in_code: Iterable[str]) -> None:
+    """Raise OutOfStepError if the documented names differ from those in the code. ``location`` is the table to fix."""
+    documented, in_code = set(documented), set(in_code)
+    missing, obsolete = sorted(in_code - documented), sorted(documented - in_code)
+    if missing or obsolete:
+        raise OutOfStepError(f"tools/reference/{location}: add texts for {missing}, remove {obsolete}")
 
 
-def escaped(text: str) -> str:
-    """Return a text on one line, with the characters escaped that Markdown would swallow outside of code."""
+def _escape(text: str) -> str:
+    """Join text into one line, and escape ``*`` and ``<`` outside code spans so that they aren't read as markup."""
     parts = " ".join(text.split()).split("`")
-    parts[::2] = [re.sub(r"[*<]", r"\\\g<0>", part) for part in parts[::2]]
+    parts[::2] = [re.sub(r"[*<]", r"\\\g<0>", part) for part in parts[::2]]  # the odd parts are code spans
     return "`".join(parts)
 
 
+def wrap(text: str, indent: str = "") -> str:
+    """Wrap text at whitespace only. ``indent`` is added to every line but the first."""
+    return fill(text, LINE_WIDTH, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+
+
 def paragraph(text: str) -> str:
-    """Return a text in lines of at most 120 characters."""
-    return fill(escaped(text), 120, break_long_words=False, break_on_hyphens=False)
+    """Return text as an escaped and wrapped Markdown paragraph."""
+    return wrap(_escape(text))
 
 
-def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Return a table with the column titles ``head``."""
-    lines = [f"| {' | '.join(map(_cell, row))} |" for row in (head, *rows)]
-    return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])
+def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a Markdown table with the given column headings."""
+    separator = "|---" * len(headings) + "|"
+    return "\n".join([_table_row(headings), separator, *map(_table_row, rows)])
 
 
 def code(*names: object) -> str:
@@ -44,5 +50,6 @@ def code(*names: object) -> str:
     return ", ".join(f"`{name}`" for name in names)
 
 
-def _cell(text: str) -> str:
-    return escaped(text).replace("|", r"\|")
+def _table_row(cells: Sequence[str]) -> str:
+    escaped = [_escape(cell).replace("|", r"\|") for cell in cells]
+    return f"| {' | '.join(escaped)} |"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes metrics.md from the exporter's table of metrics."""
+"""Generates docs/reference/metrics.md. The metrics are described in metrics/definitions.py, and their labels here."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tools.reference.markdown import check_keys, code, paragraph, table
 LABELS = {
     "cluster": "The cluster ID.",
     "node_id": "The name of the node.",
-    "type": f"The message type: {code(*(each.name for each in MessageType))}, or `unreadable`.",
+    "type": f"The message type: {code(*(kind.name for kind in MessageType))}, or `unreadable`.",
     "code": "The code of a [decoder finding](findings.md) with the severity `error`.",
     "reason": "Why something was lost or skipped. The next table lists the reasons.",
     "event": f"The [kind of event](json.md#kinds-of-events): {code(*TROUBLES)}.",
@@ -24,7 +24,7 @@ LABELS = {
     "verdict": "`alive` or `dead`.",
     "version": "The version of scapy-chitchat.",
 }
-"""The values of each label."""
+"""The description of each label."""
 
 REASONS = {
     "chitchat_lost_total": {
@@ -42,19 +42,21 @@ REASONS = {
         "doubled": "The message is a duplicate of an earlier captured message.",
     },
 }
-"""The values of the label ``reason`` of each metric that has it."""
+"""The meaning of each value of the ``reason`` label, by metric."""
 
 
 def page() -> Iterator[str]:
     check_keys("metrics.py, LABELS", LABELS, (label for metric in TABLE.values() for label in metric.labels))
     check_keys("metrics.py, REASONS", REASONS, (name for name, metric in TABLE.items() if "reason" in metric.labels))
-    per_node = [each for each in TABLE.values() if "node_id" in each.labels or each.name == "chitchat_nodes_left_out"]
+    per_node = [
+        metric for name, metric in TABLE.items() if "node_id" in metric.labels or name == "chitchat_nodes_left_out"
+    ]
     yield "# Metrics"
     yield paragraph(
         """`scapy-chitchat sniff --metrics` serves these metrics for Prometheus. If a value is unknown, the metric
         is left out rather than reported as 0."""
     )
-    yield _table(each for each in TABLE.values() if each not in per_node)
+    yield _table(metric for metric in TABLE.values() if metric not in per_node)
     yield paragraph(
         f"""A member is a node that other nodes list in their digests. An observer is a member that has sent a
         message within the last five gossip rounds or the last ten seconds. The histogram's buckets end at
@@ -65,10 +67,10 @@ def page() -> Iterator[str]:
     yield "## Labels"
     yield "Label values are limited to 64 characters. Control characters are escaped, as in `\\x1b`."
     yield table(("label", "values"), ((code(name), text) for name, text in LABELS.items()))
-    rows = ((code(name), code(reason), text) for name, own in REASONS.items() for reason, text in own.items())
+    rows = ((code(name), code(reason), text) for name, reasons in REASONS.items() for reason, text in reasons.items())
     yield table(("metric", "reason", "meaning"), rows)
 
 
 def _table(metrics: Iterable[Metric]) -> str:
-    rows = ((code(each.name), each.kind, code(*each.labels), each.meaning) for each in metrics)
+    rows = ((code(metric.name), metric.kind, code(*metric.labels), metric.meaning) for metric in metrics)
     return table(("metric", "type", "labels", "meaning"), rows)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes options.md from the command line parser."""
+"""Generates docs/reference/options.md from the command-line parser. To change a description, edit the option's help."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ COMPLETION = {
     "--install-completion": "Install tab completion for your shell: bash, zsh, fish or PowerShell.",
     "--show-completion": "Print the tab completion script.",
 }
-"""The help of the options that typer adds. Its own texts depend on its version."""
+"""Descriptions of the options that Typer adds. We use our own, because Typer's vary between versions."""
 
 SHARED = ("Capture", "Reading", "Node settings", "As in tcpdump")
-"""The headings of ``--help`` whose options the page lists once, for all commands that have them."""
+"""The ``--help`` sections that several commands share. The page lists their options only once, at the end."""
 
 _MIN_REPEATED = 4
 """How many rows a command must have in common with ``read`` or ``fuzz run`` before the page refers to that instead."""
 
-_HEAD = ("argument or option", "default", "meaning")
+_COLUMNS = ("argument or option", "default", "meaning")
 
 Row = tuple[str, str, str]
 """The cells of one argument or option."""
@@ -35,14 +35,14 @@ def commands(command: Any = None, name: str = "") -> Iterator[tuple[str, Any]]:
     """Yield the program, its commands and their subcommands, each with its name, such as ``fuzz run``."""
     command = command or get_command(application())
     yield name, command
-    for word, below in getattr(command, "commands", {}).items():
-        if not below.hidden:
-            yield from commands(below, f"{name} {word}".strip())
+    for word, subcommand in getattr(command, "commands", {}).items():
+        if not subcommand.hidden:
+            yield from commands(subcommand, f"{name} {word}".strip())
 
 
 def page() -> Iterator[str]:
-    everything = dict(commands())
-    groups = {heading: _usual_rows(everything, heading) for heading in SHARED}
+    all_commands = dict(commands())
+    shared_rows = {heading: _most_common_rows(all_commands, heading) for heading in SHARED}
     yield "# Commands and options"
     yield paragraph(
         """This page lists every command with its arguments and options. `scapy-chitchat COMMAND --help` prints the
@@ -50,102 +50,103 @@ def page() -> Iterator[str]:
         `500ms`, `40s`, `10m` or `1h`. Options that several commands share are listed
         [once, at the end](#shared-options), and the [exit codes](exit-codes.md) have their own page."""
     )
-    yield paragraph(" · ".join(f"[{name}](#{name})" for name in everything if name and " " not in name))
-    for name, command in everything.items():
+    yield paragraph(" · ".join(f"[{name}](#{name})" for name in all_commands if name and " " not in name))
+    for name, command in all_commands.items():
         yield f"{'###' if ' ' in name else '##'} {name or 'scapy-chitchat'}"
         description = takewhile(lambda text: not text.startswith("Example"), command.help.split("\n\n"))
         yield from (paragraph(text) for text in description if not text.startswith(("Exit codes:", "Run '")))
-        yield from _options(name, everything, groups)
+        yield from _options(name, all_commands, shared_rows)
     yield "## Shared options"
-    for heading, rows in groups.items():
+    for heading, rows in shared_rows.items():
         yield f"### {heading}"
-        yield table(_HEAD, rows)
-    yield from _former_names(everything)
+        yield table(_COLUMNS, rows)
+    yield from _former_names(all_commands)
 
 
 def _rows_under(command: Any, heading: str) -> tuple[Row, ...]:
-    return tuple(_row(each) for each in command.params if each.rich_help_panel == heading and not each.hidden)
+    return tuple(_row(param) for param in command.params if param.rich_help_panel == heading and not param.hidden)
 
 
-def _usual_rows(everything: dict[str, Any], heading: str) -> tuple[Row, ...]:
-    """Return the rows that most commands with this heading have under it."""
-    variants = Counter(filter(None, (_rows_under(command, heading) for command in everything.values())))
+def _most_common_rows(all_commands: dict[str, Any], heading: str) -> tuple[Row, ...]:
+    """Return the most common version of a shared ``--help`` section, since a few commands change or omit options."""
+    variants = Counter(filter(None, (_rows_under(command, heading) for command in all_commands.values())))
     return variants.most_common(1)[0][0]
 
 
-def _options(name: str, everything: dict[str, Any], groups: dict[str, tuple[Row, ...]]) -> Iterator[str]:
+def _options(name: str, all_commands: dict[str, Any], shared_rows: dict[str, tuple[Row, ...]]) -> Iterator[str]:
     """Yield the table of a command's own options, and the links to its shared groups.
 
-    A shared option with another default or meaning is in the command's table, and the link names it as an exception.
+    If the command changes a shared option's default or meaning, that option is listed in its own table instead.
     """
-    command = everything[name]
-    visible = _by_heading([each for each in command.params if not each.hidden])
-    if own := [_row(each) for each in visible if _row(each) not in groups.get(each.rich_help_panel, ())]:
-        model = "fuzz run" if name.startswith("fuzz ") else "read"
-        yield table(_HEAD, own if name == model else _without_repeats(own, model, everything[model]))
+    command = all_commands[name]
+    visible = _in_help_order([param for param in command.params if not param.hidden])
+    own_rows = [_row(param) for param in visible if _row(param) not in shared_rows.get(param.rich_help_panel, ())]
+    if own_rows:
+        base_name = "fuzz run" if name.startswith("fuzz ") else "read"
+        if name != base_name:
+            own_rows = _without_repeats(own_rows, base_name, all_commands[base_name])
+        yield table(_COLUMNS, own_rows)
     links = []
-    for heading, usual in groups.items():
+    for heading, usual in shared_rows.items():
         if rows := _rows_under(command, heading):
-            lacking = ", ".join(row[0] for row in usual if row not in rows)
+            missing = ", ".join(row[0] for row in usual if row not in rows)
             link = f"[{heading}](#{heading.lower().replace(' ', '-')})"
-            links.append(f"{link} (except {lacking})" if lacking else link)
+            links.append(f"{link} (except {missing})" if missing else link)
     if links:
         yield paragraph(f"Shared options: {', '.join(links)}.")
 
 
-def _without_repeats(rows: list[Row], model_name: str, model: Any) -> list[Row]:
-    """Return a command's rows, with the options that another command already describes in one last row."""
-    described = [
-        _row(parameter)
-        for parameter in model.params
-        if parameter.param_type_name == "option" and not parameter.required
-    ]
+def _without_repeats(rows: list[Row], base_name: str, base_command: Any) -> list[Row]:
+    """Replace the rows that a command has in common with ``base_command`` by a single row that links to it."""
+    base_options = [param for param in base_command.params if param.param_type_name == "option"]
+    described = [_row(option) for option in base_options if not option.required]
     repeated = [row for row in rows if row in described]
     if len(repeated) < _MIN_REPEATED:
         return rows
     usages = ", ".join(usage for usage, _, _ in repeated)
-    link = f"[`{model_name}`](#{model_name.replace(' ', '-')})"
+    link = f"[`{base_name}`](#{base_name.replace(' ', '-')})"
     return [*(row for row in rows if row not in repeated), (usages, "", f"See {link}.")]
 
 
-def _by_heading(parameters: list[Any]) -> list[Any]:
+def _in_help_order(params: list[Any]) -> list[Any]:
     """Return the parameters in the order of ``--help``, which puts those with the same heading together."""
-    headings = [None, *(each.rich_help_panel for each in parameters)]
-    return sorted(parameters, key=lambda each: headings.index(each.rich_help_panel))
+    headings = [None, *(param.rich_help_panel for param in params)]
+    return sorted(params, key=lambda param: headings.index(param.rich_help_panel))
 
 
-def _row(parameter: Any) -> Row:
-    if parameter.opts[0] in COMPLETION:
-        return code(parameter.opts[0]), "", COMPLETION[parameter.opts[0]]
-    if parameter.param_type_name == "argument":
-        usage = (parameter.metavar or parameter.name.upper()).rstrip(".") + ("" if parameter.nargs == 1 else "...")
+def _row(param: Any) -> Row:
+    if param.opts[0] in COMPLETION:
+        return code(param.opts[0]), "", COMPLETION[param.opts[0]]
+    if param.param_type_name == "argument":
+        usage = (param.metavar or param.name.upper()).rstrip(".") + ("" if param.nargs == 1 else "...")
     else:
-        usage = ", ".join([*parameter.opts, *parameter.secondary_opts])
-        usage += "" if parameter.is_flag else f" {parameter.metavar or 'VALUE'}"
-    return code(usage), _default(parameter), parameter.help or ""
+        usage = ", ".join([*param.opts, *param.secondary_opts])
+        usage += "" if param.is_flag else f" {param.metavar or 'VALUE'}"
+    return code(usage), _default(param), param.help or ""
 
 
-def _default(parameter: Any) -> str:
-    value = parameter.default
-    if parameter.required:
+def _default(param: Any) -> str:
+    value = param.default
+    if param.required:
         return "required"
-    if isinstance(parameter.show_default, str):
-        return parameter.show_default
-    if not value or not parameter.show_default:
+    if isinstance(param.show_default, str):
+        return param.show_default
+    if not value or not param.show_default:
         return ""
     if isinstance(value, list | tuple):
         return code(*value)
     return code(f"{value:g}" if isinstance(value, float) else getattr(value, "value", value))
 
 
-def _former_names(everything: dict[str, Any]) -> Iterator[str]:
-    """Yield the table of hidden options. The parameter ``former_since`` is a former name of the parameter ``since``."""
+def _former_names(all_commands: dict[str, Any]) -> Iterator[str]:
+    """Yield the section on renamed options. A hidden parameter named ``former_x`` holds the old spelling of ``x``."""
     rows = []
-    for name, command in everything.items():
-        options = {each.name: each.opts for each in command.params}
-        for each in command.params:
-            if each.hidden:
-                rows.append((code(name), code(*each.opts), code(*options[each.name.removeprefix("former_")])))
+    for name, command in all_commands.items():
+        options = {param.name: param.opts for param in command.params}
+        for param in command.params:
+            if param.hidden:
+                current_names = options[param.name.removeprefix("former_")]
+                rows.append((code(name), code(*param.opts), code(*current_names)))
     yield "## Former names"
     yield "These names still work, but the help no longer shows them."
     yield table(("command", "former name", "current name"), rows)

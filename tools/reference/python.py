@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The two pages of the Python API: the names that tools/surface/declared.py lists, with their docstrings."""
+"""Generates the Python API reference: python.md and python-advanced.md in docs/reference.
+
+Each name in tools/surface/declared.py gets an entry with its signature and docstring. The text between the entries
+comes from the Markdown files in this folder.
+"""
 
 from __future__ import annotations
 
@@ -20,42 +24,44 @@ from tools.surface.sources import definitions
 _CONSTANTS = definitions(conditions)
 
 
-def _handwritten(name: str) -> str:
+def _read_markdown(name: str) -> str:
     return Path(__file__).with_name(name).read_text("utf-8").strip()
 
 
-_INTRODUCTIONS = dict(re.findall(r"(?ms)^###? ([^\n]+)\n\n(.+?)\n*(?=^###? |\Z)", _handwritten("python_groups.md")))
+_HEADING_AND_BODY = re.compile(r"(?ms)^###? ([^\n]+)\n\n(.+?)\n*(?=^###? |\Z)")
+_INTRODUCTIONS = dict(_HEADING_AND_BODY.findall(_read_markdown("python_groups.md")))
 """The introduction to each section, and the description of each family of classes, by heading."""
 
 
 def page() -> Iterator[str]:
-    """Yield the page of the everyday names."""
-    yield _handwritten("python_opening.md")
+    """Yield the Markdown blocks of python.md, which covers what most users need."""
+    yield _read_markdown("python_opening.md")
     yield from _sections(EVERYDAY)
 
 
 def advanced_page() -> Iterator[str]:
-    """Yield the page of the other names."""
-    yield _handwritten("python_advanced_opening.md")
+    """Yield the Markdown blocks of python-advanced.md, which covers the lower-level API."""
+    yield _read_markdown("python_advanced_opening.md")
     yield from _sections(ADVANCED)
 
 
-def _sections(jobs: dict[str, list[Name]]) -> Iterator[str]:
-    anchors = [anchor(title) for names in jobs.values() for title, _ in groupby(names, heading)]
-    if shared := {each for each in anchors if anchors.count(each) > 1}:
-        raise OutOfStepError(f"tools/surface/declared.py: headings of one page share the anchors {sorted(shared)}")
-    for job, names in jobs.items():
-        yield f"## {job}"
-        if job in _INTRODUCTIONS:
-            yield _INTRODUCTIONS[job]
+def _sections(sections: dict[str, list[Name]]) -> Iterator[str]:
+    anchors = [anchor(title) for names in sections.values() for title, _ in groupby(names, heading)]
+    if duplicates := {target for target in anchors if anchors.count(target) > 1}:
+        raise OutOfStepError(f"tools/surface/declared.py: headings on one page share the anchors {sorted(duplicates)}")
+    for section, names in sections.items():
+        yield f"## {section}"
+        if section in _INTRODUCTIONS:
+            yield _INTRODUCTIONS[section]
         for name in names:
             _check_importable(name)
         for title, group in groupby(names, heading):
             entry = list(group)
             yield f"### {title}"
-            blocks = _family(entry) if entry[0].family else _description(entry[0])
-            for is_list, run in groupby(blocks, lambda block: block.startswith("- ")):
-                yield with_links(("\n" if is_list else "\n\n").join(run), entry[0])
+            blocks = _family_entry(entry) if entry[0].family else _single_entry(entry[0])
+            for is_list, adjacent in groupby(blocks, lambda block: block.startswith("- ")):
+                separator = "\n" if is_list else "\n\n"  # no blank lines between list items
+                yield with_links(separator.join(adjacent), entry[0])
 
 
 def _check_importable(name: Name) -> None:
@@ -65,37 +71,37 @@ def _check_importable(name: Name) -> None:
         raise OutOfStepError(f"tools/surface/declared.py: {name.path} cannot be imported: {error}") from None
 
 
-def _family(names: list[Name]) -> Iterator[str]:
+def _family_entry(names: list[Name]) -> Iterator[str]:
     """Yield one entry for several records. It only says how they differ from the layers, which have the same fields."""
     constructors = [python_signatures.constructor(name) for name in names if isinstance(name.thing, type)]
-    yield python_signatures.block(*constructors)
+    yield python_signatures.code_block(*constructors)
     yield _INTRODUCTIONS[names[0].family]
 
 
-def _description(name: Name) -> Iterator[str]:
+def _single_entry(name: Name) -> Iterator[str]:
     if name.result_of:
         yield f"You get this from `{name.result_of}`."
     elif name.module != "scapy_chitchat":
         yield f"Module: `{name.module}`"
 
-    thing = name.thing
-    if inspect.isroutine(thing):
-        yield python_signatures.block(python_signatures.of_function(name.name, thing))
-        yield from docstring_blocks(thing.__doc__)
-    elif isinstance(thing, type):
-        yield from _class(name)
+    if inspect.isroutine(name.thing):
+        yield python_signatures.code_block(python_signatures.function_signature(name.name, name.thing))
+        yield from docstring_blocks(name.thing.__doc__)
+    elif isinstance(name.thing, type):
+        yield from _class_entry(name)
     else:
         yield from docstring_blocks(_CONSTANTS[name.name].text)
 
 
-def _class(name: Name) -> Iterator[str]:
+def _class_entry(name: Name) -> Iterator[str]:
     if signature := python_signatures.constructor(name):
-        yield python_signatures.block(signature)
+        yield python_signatures.code_block(signature)
     yield from docstring_blocks(name.thing.__doc__)
     if python_signatures.has_own_init(name.thing):
         yield from docstring_blocks(name.thing.__init__.__doc__)
-    yield from python_attributes.listed(name)
+    yield from python_attributes.attribute_list(name)
     for method in python_attributes.methods_with_entries(name):
         function = getattr(name.thing, method)
-        yield f"#### `{python_signatures.of_function(f'{name.name}.{method}', function)}`"
+        signature = python_signatures.function_signature(f"{name.name}.{method}", function)
+        yield f"#### `{signature}`"
         yield from docstring_blocks(function.__doc__)

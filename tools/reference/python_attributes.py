@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Lists the attributes of a class in the Python reference, without repeating what another entry says."""
+"""Generates each class's attribute list for python.py, linking to other entries instead of repeating them."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from scapy_chitchat.wire.fields import TagField
 from scapy_chitchat.wire.layers import AboutNode
 from tools.reference import json_keys
 from tools.reference.markdown import code, paragraph
-from tools.reference.python_text import heading, item, link, named
-from tools.reference.python_types import INTERNAL, TYPE_NAME, shown_type
+from tools.reference.python_text import find_name, heading, link, list_item
+from tools.reference.python_types import INTERNAL, TYPE_NAME, display_type
 from tools.surface.declared import SHOWN, Name
-from tools.surface.sources import member
+from tools.surface.sources import member_definition
 
 _LAYER_FIELDS = {
     "Chitchat.version": "The protocol version, 0 or 1. Nodes older than chitchat 0.12 only understand 0.",
@@ -38,19 +38,19 @@ _LAYER_FIELDS = {
     "reason": "A sentence saying where dissection stopped, and why.",
     "load": "The bytes that weren't dissected.",
 }
-"""Layer fields that have no ``field_docs``, or that need a different text here than in Wireshark."""
+"""Descriptions for layer fields that have no ``field_docs``, or that need different wording than in Wireshark."""
 
 _COMPUTED = "Filled in for you."
-"""The introduction to the layers explains these fields, so the entries leave them out."""
+"""Marks computed fields such as lengths. The entries leave these out, because the introduction explains them."""
 
-_BY_KIND = "These depend on the kind of event, and are described in the [JSON reference](json.md#timeline)."
-_LIKE_REPORT = "The same as the [keys of the JSON report](json.md#fuzz-run)."
-_SHARED_TEXTS = (_BY_KIND, _LIKE_REPORT)
+_SEE_TIMELINE = "These depend on the kind of event, and are described in the [JSON reference](json.md#timeline)."
+_SEE_JSON_REPORT = "The same as the [keys of the JSON report](json.md#fuzz-run)."
+_SHARED_DESCRIPTIONS = (_SEE_TIMELINE, _SEE_JSON_REPORT)
 """Descriptions that apply to many attributes, which are listed together in one item."""
 
 
 class Attribute(NamedTuple):
-    """A field or a property. The fields of layers have no type."""
+    """A field or property, with its type and description. The type is empty for a Scapy field."""
 
     name: str
     type: str
@@ -66,7 +66,7 @@ def attributes(name: Name) -> list[Attribute]:
 
 
 def methods_with_entries(name: Name) -> list[str]:
-    """Return the methods of a class that have their own headings. Conversions are listed with the attributes."""
+    """Return the methods that get their own headings. The ``as_*`` methods are listed with the attributes instead."""
     return [
         member_name
         for member_name in name.member_names()
@@ -74,28 +74,29 @@ def methods_with_entries(name: Name) -> list[str]:
     ]
 
 
-def listed(name: Name) -> Iterator[str]:
-    """Yield the list of a class's attributes."""
+def attribute_list(name: Name) -> Iterator[str]:
+    """Yield the Markdown that lists a class's attributes, or nothing if it has none."""
     shown = [attribute for attribute in attributes(name) if attribute.text != _COMPUTED]
     if not shown:
         return
     yield "Fields:" if issubclass(name.thing, Packet) else "Attributes:"
 
     shared: list[Attribute] = []
-    if model := _model(name, shown):
-        shared = [attribute for attribute in attributes(model) if attribute in shown]
-        yield item(code(*(attribute.name for attribute in shared)), f"As in {link(heading(model), model, name)}.")
+    if other_entry := _entry_with_same_attributes(name, shown):
+        shared = [attribute for attribute in attributes(other_entry) if attribute in shown]
+        label = code(*(attribute.name for attribute in shared))
+        yield list_item(label, f"As in {link(heading(other_entry), other_entry, name)}.")
 
     for attribute in shown:
-        if attribute in shared or attribute.text in _SHARED_TEXTS:
+        if attribute in shared or attribute.text in _SHARED_DESCRIPTIONS:
             continue
-        label = (
-            f"`{attribute.name}` ({_linked_type(attribute.type, name)})" if attribute.type else f"`{attribute.name}`"
-        )
-        yield item(label, attribute.text)
-    for text in _SHARED_TEXTS:
+        label = code(attribute.name)
+        if attribute.type:
+            label += f" ({_linked_type(attribute.type, name)})"
+        yield list_item(label, attribute.text)
+    for text in _SHARED_DESCRIPTIONS:
         if names := [attribute.name for attribute in shown if attribute.text == text]:
-            yield item(code(*names), text)
+            yield list_item(code(*names), text)
     yield from _conversions(name)
 
     internal = [word for attribute in shown for word in TYPE_NAME.findall(attribute.type) if word in INTERNAL]
@@ -103,7 +104,7 @@ def listed(name: Name) -> Iterator[str]:
         yield paragraph(f"{code(*internal)} {'is' if len(internal) == 1 else 'are'} internal, and may change.")
 
 
-def _model(name: Name, shown: list[Attribute]) -> Name | None:
+def _entry_with_same_attributes(name: Name, shown: list[Attribute]) -> Name | None:
     """Return the entry that already describes several of these attributes: a base class, or an earlier layer."""
     if not issubclass(name.thing, Packet):
         return next((other for other in SHOWN if other.thing in name.thing.__bases__), None)
@@ -120,35 +121,36 @@ def _is_method(cls: type, name: str) -> bool:
 
 
 def _attribute(cls: type, name: str) -> Attribute:
-    annotation, text = member(cls, name)
+    annotation, text = member_definition(cls, name)
     if cls is Event and "UnsetType" in annotation and name in json_keys.timeline():
-        text = _BY_KIND
-    elif cls is Report and name not in ("findings", "trouble"):  # the two that every script has to check
-        text = _LIKE_REPORT
+        text = _SEE_TIMELINE
+    elif cls is Report and name not in ("findings", "trouble"):  # every script needs these two, so describe them
+        text = _SEE_JSON_REPORT
     elif cls is Event and not text:
         text = json_keys.timeline()[name].replace("null", "None").replace("](#", "](json.md#")
-    return Attribute(name, shown_type(annotation, cls), " ".join(text.split()))
+    return Attribute(name, display_type(annotation, cls), " ".join(text.split()))
 
 
 def _layer_fields(layer: type[Packet]) -> Iterator[Attribute]:
     computed = [field.name for field in layer.fields_desc if field.default is None or isinstance(field, TagField)]
-    texts = getattr(layer, "field_docs", {}) | dict.fromkeys(computed, _COMPUTED) | _LAYER_FIELDS
+    descriptions = getattr(layer, "field_docs", {}) | dict.fromkeys(computed, _COMPUTED) | _LAYER_FIELDS
     names = [field.name for field in layer.fields_desc]
     if issubclass(layer, AboutNode):
         names.insert(names.index("port") + 1, "gossip_advertise_addr")
     for name in names:
-        yield Attribute(name, "", texts.get(f"{layer.__name__}.{name}") or texts.get(name, ""))
+        yield Attribute(name, "", descriptions.get(f"{layer.__name__}.{name}") or descriptions.get(name, ""))
 
 
-def _linked_type(shown: str, source: Name) -> str:
+def _linked_type(annotation: str, source: Name) -> str:
     """Return a type as code. If it names a class that has an entry, it links to the first such class."""
-    for word in TYPE_NAME.findall(shown):
-        if target := named(word):
-            return link(code(shown), target, source)
-    return code(shown)
+    for word in TYPE_NAME.findall(annotation):
+        if target := find_name(word):
+            return link(code(annotation), target, source)
+    return code(annotation)
 
 
 def _conversions(name: Name) -> Iterator[str]:
     for member_name in name.member_names():
         if member_name.startswith("as_"):
-            yield item(f"`{member_name}()`", re.sub(r"^Return\b", "Returns", member(name.thing, member_name).text))
+            docstring = member_definition(name.thing, member_name).text
+            yield list_item(f"`{member_name}()`", re.sub(r"^Return\b", "Returns", docstring))

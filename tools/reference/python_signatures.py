@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes the signatures in the Python reference."""
+"""Formats signatures for python.py. They omit most annotations, and show the values of constants used as defaults."""
 
 from __future__ import annotations
 
@@ -19,21 +19,23 @@ from scapy.packet import Packet
 
 from scapy_chitchat.wire.layers import AboutNode
 from scapy_chitchat.wire.protocol import MAGIC
-from tools.reference.python_types import has_entry, shown_type
+from tools.reference.python_types import display_type, has_entry
 from tools.surface.declared import Name
 
 _MEBIBYTE = 2**20
+_LINE_WIDTH = 100
+_CONSTANT_NAME = re.compile(r"\b[A-Z_]{2,}\b")
 
 
-def block(*signatures: str) -> str:
-    """Return signatures as a block of code, in which lines are only broken after commas."""
+def code_block(*signatures: str) -> str:
+    """Return signatures as a Markdown code block. To wrap only after commas, other spaces are temporarily hidden."""
     unbreakable = (re.sub("(?<!,) ", "\0", signature).replace("'", '"') for signature in signatures)
-    lines = "\n".join(fill(text, 100, subsequent_indent="    ", break_on_hyphens=False) for text in unbreakable)
+    lines = "\n".join(fill(text, _LINE_WIDTH, subsequent_indent="    ", break_on_hyphens=False) for text in unbreakable)
     return f"```python\n{lines}\n```".replace("\0", " ")
 
 
 def has_own_init(cls: type) -> bool:
-    """Return True if users call an ``__init__`` that is written in this class."""
+    """Return True if a class defines its own ``__init__``. Exceptions don't count, since users don't create them."""
     return "def __init__" in inspect.getsource(cls) and not issubclass(cls, Exception)
 
 
@@ -41,23 +43,23 @@ def constructor(name: Name) -> str:
     """Return the signature of a class, or an empty string if users don't create it."""
     cls = name.thing
     if issubclass(cls, Packet):
-        parameters = [f"{field.name}={_value(field.default)}" for field in cls.fields_desc]
+        parameters = [f"{field.name}={_format_default(field.default)}" for field in cls.fields_desc]
         if issubclass(cls, AboutNode):
             parameters.append("gossip_advertise_addr=None")
     elif has_own_init(cls):
-        return of_function(name.name, cls.__init__)
+        return function_signature(name.name, cls.__init__)
     elif issubclass(cls, AnsweringMachine):  # Scapy passes the constructor's keywords on to parse_options
         _, *options = inspect.signature(cls.parse_options).parameters.values()
-        parameters = ["*", *(f"{option.name}={_value(option.default)}" for option in options), "**kwargs"]
+        parameters = ["*", *(f"{option.name}={_format_default(option.default)}" for option in options), "**kwargs"]
     elif name.is_input:
-        parameters = list(_fields(cls, name.member_names()))
+        parameters = list(_data_class_parameters(cls, name.member_names()))
     else:
         return ""
     return f"{name.name}({', '.join(parameters)})"
 
 
-def of_function(title: str, function: Any) -> str:
-    """Return the signature of a function. A required parameter shows its type if that has an entry."""
+def function_signature(title: str, function: Any) -> str:
+    """Return a function's signature. A parameter's type is only shown if it's required and the type is documented."""
     (definition,) = ast.parse(dedent(inspect.getsource(function))).body
     arguments = definition.args
     arguments.args = [argument for argument in arguments.args if argument.arg not in ("self", "cls")]
@@ -65,36 +67,37 @@ def of_function(title: str, function: Any) -> str:
     for argument in filter(None, (*arguments.args, *arguments.kwonlyargs, arguments.vararg, arguments.kwarg)):
         annotation = ast.unparse(argument.annotation)
         is_shown = argument in required and has_entry(annotation)
-        argument.annotation = ast.Name(shown_type(annotation, function)) if is_shown else None
+        argument.annotation = ast.Name(display_type(annotation, function)) if is_shown else None
     for defaults in (arguments.defaults, arguments.kw_defaults):
-        for place, default in enumerate(defaults):
-            if default and re.search(r"\b[A-Z_]{2,}\b", source := ast.unparse(default)):  # a private constant
-                defaults[place] = ast.Name(_value(eval(source, inspect.unwrap(function).__globals__)))
+        for index, default in enumerate(defaults):
+            if default and _CONSTANT_NAME.search(ast.unparse(default)):  # readers can't look up a private constant
+                value = eval(ast.unparse(default), inspect.unwrap(function).__globals__)
+                defaults[index] = ast.Name(_format_default(value))
     parameters = ast.unparse(arguments).replace("lambda :", "lambda:")  # Python 3.10 adds the space
     parameters = parameters.replace("'", '"')
-    result = shown_type(ast.unparse(definition.returns), function)
+    result = display_type(ast.unparse(definition.returns), function)
     return f"{title}({parameters}) -> {result}".removesuffix(" -> None")
 
 
-def _fields(of: type, promised: list[str]) -> Iterator[str]:
+def _data_class_parameters(cls: type, public_names: list[str]) -> Iterator[str]:
     """Yield the parameters of a data class, with their defaults."""
     fields: Iterable[Any] = ()
-    if issubclass(of, msgspec.Struct):
-        fields = msgspec.structs.fields(of)
-    elif dataclasses.is_dataclass(of):
-        fields = dataclasses.fields(of)
-    made = {field.name: field.default_factory() for field in fields if callable(field.default_factory)}
-    parameters = [parameter for parameter in inspect.signature(of).parameters.values() if parameter.name in promised]
-    for kind, group in groupby(parameters, lambda parameter: parameter.kind):
+    if issubclass(cls, msgspec.Struct):
+        fields = msgspec.structs.fields(cls)
+    elif dataclasses.is_dataclass(cls):
+        fields = dataclasses.fields(cls)
+    factory_defaults = {field.name: field.default_factory() for field in fields if callable(field.default_factory)}
+    parameters = [param for param in inspect.signature(cls).parameters.values() if param.name in public_names]
+    for kind, group in groupby(parameters, lambda param: param.kind):
         if kind is inspect.Parameter.KEYWORD_ONLY:
             yield "*"
-        for parameter in group:
-            default = made.get(parameter.name, parameter.default)
-            yield parameter.name if default is parameter.empty else f"{parameter.name}={_value(default)}"
+        for param in group:
+            default = factory_defaults.get(param.name, param.default)
+            yield param.name if default is param.empty else f"{param.name}={_format_default(default)}"
 
 
-def _value(default: object) -> str:
-    """Return a default as a program would write it. An object of options is taken to have its own defaults."""
+def _format_default(default: object) -> str:
+    """Return a default value as Python code. An options object such as ``Pace()`` is shown without arguments."""
     if isinstance(default, Enum):
         return repr(default.value)
     if isinstance(default, list):  # a layer's default is an instance of a subclass

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Collects the names that are promised to users, for tests/surface/released.json. Read declared.py first."""
+"""Tracks the *public surface*: the options, keys and names that users rely on. Start with released.py."""

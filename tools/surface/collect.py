@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Collects the public surface: one entry for each thing that a user can write down, with what is to stay the same."""
+"""Collects the working tree's *public surface*: every option, key, field and Python name that users can rely on.
+
+The surface is a dict. Each key identifies one such thing, and its value describes what must not change about it, as in
+``{"command read --json": "flag"}``. The tests and tools.freeze compare it with the released surface (see released.py).
+"""
 
 from __future__ import annotations
 
@@ -19,31 +23,32 @@ from scapy_chitchat.metrics.definitions import TABLE
 from scapy_chitchat.records.checks import CODES
 from tests.support import ROOT
 from tools.surface.commands import exit_codes, json_keys
-from tools.surface.python_names import declared_names, default, python_names
+from tools.surface.python_names import declared_names, describe_default, python_names
 from tools.surface.released import load
 
 
 def surface(released: Collection[str] = ()) -> dict[str, str]:
-    """The surface as it is now. ``released``: entries that count although no page names them any more."""
-    imported = {entry.split()[1] for entry in released if entry.startswith("python scapy_chitchat")}
-    found: dict[str, str] = {}
-    everything = chain(
-        python_names(imported),
-        _options(get_command(application()), "command"),
+    """Collect the current surface. The ``released`` entries are looked up too, even if they're no longer documented."""
+    released_imports = {entry.split()[1] for entry in released if entry.startswith("python scapy_chitchat")}
+    pairs = chain(
+        python_names(released_imports),
+        _command_entries(get_command(application()), "command"),
         exit_codes(),
         json_keys(),
-        _wireshark((ROOT / "lua" / "chitchat.lua").read_text("utf-8")),
-        *([(f"metric {each.name}", each.kind), *_labels(each)] for each in TABLE.values()),
-        ((f"table {table}.{each.name}", str(each.type)) for table, schema in SCHEMAS.items() for each in schema),
+        _wireshark_entries((ROOT / "lua" / "chitchat.lua").read_text("utf-8")),
+        _metric_entries(),
+        ((f"table {table}.{field.name}", str(field.type)) for table, schema in SCHEMAS.items() for field in schema),
         ((f"event {kind}", "") for kind in get_args(Kind)),
-        ((f"finding {code}", known.severity) for code, known in CODES.items()),
+        ((f"finding {code}", definition.severity) for code, definition in CODES.items()),
     )
-    for entry, value in everything:
-        found[entry] = found.get(entry) or value  # of a JSON key that is null at times, the type that it has otherwise
-    read = {entry.removeprefix("json read ").replace("[]", "") for entry in found if entry.startswith("json read ")}
-    read |= {entry.removeprefix("column ") for entry in released if entry.startswith("column ")}
-    found.update((f"column {name}", "") for name in read if _is_column(name))
-    return found
+    entries: dict[str, str] = {}
+    for entry, value in pairs:
+        entries[entry] = entries.get(entry) or value  # if a JSON key is sometimes null, keep its other type
+
+    # The columns of `read --fields` are named after its JSON keys.
+    names = {entry.removeprefix("json read ").replace("[]", "") for entry in entries if entry.startswith("json read ")}
+    names |= {entry.removeprefix("column ") for entry in released if entry.startswith("column ")}
+    return entries | {f"column {name}": "" for name in names if _is_column(name)}
 
 
 @cache
@@ -52,46 +57,50 @@ def current_surface() -> dict[str, str]:
     return surface(load())
 
 
-def promised(now: Mapping[str, str]) -> dict[str, str]:
-    """The surface without the Python names and members that declared.py does not list."""
+def promised(current: Mapping[str, str]) -> dict[str, str]:
+    """Return the entries to freeze at a release, which exclude any Python names that declared.py doesn't list."""
     declared = dict(declared_names())
-    return {entry: value for entry, value in now.items() if entry in declared or not entry.startswith("python ")}
+    return {entry: value for entry, value in current.items() if entry in declared or not entry.startswith("python ")}
 
 
-def _options(command: Any, entry: str) -> Iterator[tuple[str, str]]:
-    """The options and arguments of a command and of those below it; hidden ones too."""
+def _command_entries(command: Any, entry: str) -> Iterator[tuple[str, str]]:
+    """Yield the entries for a command and its arguments, options and subcommands, including hidden ones."""
     yield entry, "command"
-    arguments = 0
-    for each in command.params:
-        value = "required" if each.required else default("" if each.default == () else each.default)  # both: not given
-        if each.param_type_name == "argument":
-            arguments += 1
-            yield f"{entry} <{arguments}>", f"{value}, {'one' if each.nargs == 1 else 'several'}"
+    position = 0
+    for parameter in command.params:
+        default = "" if parameter.default == () else parameter.default  # both mean that no value was given
+        value = "required" if parameter.required else describe_default(default)
+        if parameter.param_type_name == "argument":
+            position += 1
+            yield f"{entry} <{position}>", f"{value}, {'one' if parameter.nargs == 1 else 'several'}"
             continue
-        for name in (*each.opts, *each.secondary_opts):
-            yield f"{entry} {name}", "flag" if each.is_flag else f"takes a value, {value}"
-    for name, below in getattr(command, "commands", {}).items():
-        yield from _options(below, f"{entry} {name}")
+        for name in (*parameter.opts, *parameter.secondary_opts):
+            yield f"{entry} {name}", "flag" if parameter.is_flag else f"takes a value, {value}"
+    for name, subcommand in getattr(command, "commands", {}).items():
+        yield from _command_entries(subcommand, f"{entry} {name}")
 
 
-def _wireshark(dissector: str) -> Iterator[tuple[str, str]]:
-    """The fields, findings, preferences and statistics (``tshark -z``) of the dissector."""
-    for form, name in re.findall(r'ProtoField\.(\w+)\("([\w.]+)"', dissector):
-        yield f"wireshark {name}", form
+def _wireshark_entries(dissector: str) -> Iterator[tuple[str, str]]:
+    """Yield the fields, findings, preferences and ``tshark -z`` statistics that the dissector's Lua source defines."""
+    for type_name, name in re.findall(r'ProtoField\.(\w+)\("([\w.]+)"', dissector):
+        yield f"wireshark {name}", type_name
     for code in re.findall(r'^ +{ code = "([\w-]+)"', dissector, re.MULTILINE):
         yield f"wireshark chitchat.{code.replace('-', '_')}", "finding"
-    for name, form in re.findall(r"PREFS\.(\w+) = Pref\.(\w+)", dissector):
-        yield f"wireshark preference {name}", form
+    for name, type_name in re.findall(r"PREFS\.(\w+) = Pref\.(\w+)", dissector):
+        yield f"wireshark preference {name}", type_name
     for name in re.findall(r'name = "(\w+)", title = ', dissector):
         yield f"wireshark -z chitchat,{name}", "statistic"
 
 
-def _labels(metric: Any) -> Iterator[tuple[str, str]]:
-    yield from ((f"metric {metric.name}{{{label}}}", "label") for label in metric.labels)
+def _metric_entries() -> Iterator[tuple[str, str]]:
+    for metric in TABLE.values():
+        yield f"metric {metric.name}", metric.kind
+        for label in metric.labels:
+            yield f"metric {metric.name}{{{label}}}", "label"
 
 
 def _is_column(name: str) -> bool:
-    """Whether ``read --fields`` takes this name."""
+    """Return True if ``read --fields`` accepts this name."""
     try:
         return bool(columns(name))
     except ValueError:

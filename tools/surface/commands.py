@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Runs commands in this process, and collects what a script sees of them: JSON keys and exit codes."""
+"""Runs our commands to find the JSON keys and exit codes that scripts rely on. collect.py adds them to the surface."""
 
 from __future__ import annotations
 
@@ -20,45 +20,48 @@ from tests.support import PCAPS
 from tests.support.commands import run
 
 STORY = str(PCAPS / "story.pcap.gz")
-RESETS = str(PCAPS / "v0-gc-resets.pcap.gz")
-EMPTIED = str(PCAPS / "v1-emptied-nodes.pcap.gz")
-THREE = str(PCAPS / "v0-three-nodes.pcap")
+GC_RESETS = str(PCAPS / "v0-gc-resets.pcap.gz")
+EMPTIED_NODES = str(PCAPS / "v1-emptied-nodes.pcap.gz")
+THREE_NODES = str(PCAPS / "v0-three-nodes.pcap")
 FAULTS = PCAPS.parent / "tests" / "capture" / "faults"
 
-JSON = (
-    ("read", RESETS),
-    ("read", EMPTIED),
+MAX_DATAGRAM_SIZE = 65535
+
+JSON_COMMANDS = (
+    ("read", GC_RESETS),
+    ("read", EMPTIED_NODES),
     ("read", str(FAULTS / "vxlan4789-inner6.pcap")),
-    ("read", "HOSTILE"),
+    ("read", "FUZZED"),
     ("state", STORY),
     ("timeline", STORY),
-    ("follow", "*", EMPTIED),
+    ("follow", "*", EMPTIED_NODES),
     ("fuzz generate", "-c", "200"),
     ("probe", "NODE", "--cluster", "prod", "--watch", "0.01"),
-    ("replay", "--to", "NODE", "--type", "Syn", "--asap", "--cluster-id", "prod", THREE),
+    ("replay", "--to", "NODE", "--type", "Syn", "--asap", "--cluster-id", "prod", THREE_NODES),
 )
-"""Commands with ``--json``, and what they run on. NODE is a node that answers, HOSTILE a capture of bad messages."""
+"""The commands to run with ``--json``. NODE is replaced by a node's address, and FUZZED by a capture of fuzz cases."""
 
-EXIT_CODES = {
-    "fine": ("read", THREE),
+COMMANDS_BY_OUTCOME = {
+    "fine": ("read", THREE_NODES),
     "bad input": ("read", "no-such-file.pcap"),
     "wrong usage": ("read", "--no-such-option"),
 }
-"""Commands that end with an exit code quickly."""
+"""A quick way to produce each of the common exit codes. The keys appear in released.json, so don't rename them."""
 
 
 @contextmanager
 def answering() -> Iterator[str]:
-    """The address of a node of the cluster prod that answers Syns."""
+    """Run a simulated node that answers Syns for the "prod" cluster on a loopback port, and yield its address."""
     cluster = Membership("prod", [Member("node-0", "127.0.0.1:7280", key_values={"key": "value"})])
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as node:
         node.bind(("127.0.0.1", 0))
 
         def serve() -> None:
-            while data := node.recvfrom(65535):
-                if not data[0]:
+            while True:
+                request, sender = node.recvfrom(MAX_DATAGRAM_SIZE)
+                if not request:  # an empty datagram is the signal to stop
                     return
-                node.sendto(encode(cluster.answer(decode(data[0]))), data[1])
+                node.sendto(encode(cluster.answer(decode(request))), sender)
 
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
@@ -68,40 +71,42 @@ def answering() -> Iterator[str]:
 
 
 def json_keys() -> Iterator[tuple[str, str]]:
-    """Each key of the JSON that commands print, with the type of its value."""
+    """Yield an entry for each JSON key that the commands print, along with the type of its value."""
     with answering() as node, TemporaryDirectory() as folder:
-        hostile = f"{folder}/hostile.pcapng"
-        run("fuzz", "generate", "-c", "50", "-w", hostile)
-        for command, *arguments in JSON:
-            given = [{"NODE": node, "HOSTILE": hostile}.get(each, each) for each in arguments]
-            done = run(*command.split(), *given, "--json")
-            assert done.stdout, done.stderr
-            for line in done.stdout.splitlines():
-                yield from ((f"json {command} {key}", kind) for key, kind in _keys(json.loads(line)))
+        fuzzed_capture = f"{folder}/fuzzed.pcapng"
+        run("fuzz", "generate", "-c", "50", "-w", fuzzed_capture)
+        placeholders = {"NODE": node, "FUZZED": fuzzed_capture}
+        for command, *template in JSON_COMMANDS:
+            arguments = [placeholders.get(word, word) for word in template]
+            result = run(*command.split(), *arguments, "--json")
+            assert result.stdout, result.stderr
+            for line in result.stdout.splitlines():
+                yield from ((f"json {command} {key}", kind) for key, kind in _key_paths(json.loads(line)))
+    # `fuzz run` needs a real node, so take its keys from the report classes instead.
     for prefix, record in (("", Report), ("findings[].", ReportedFinding)):
         yield from ((f"json fuzz run {prefix}{key}", "") for key in record.__struct_encode_fields__)
 
 
-def _keys(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    """The path of each value within a value of JSON, with its type."""
+def _key_paths(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the path and type of everything nested in a JSON value, such as ("digest[].heartbeat", "number")."""
     if path:
         yield path, _TYPES[type(value)]
     if isinstance(value, dict):
-        by_data = path.endswith("key_values")  # its keys are those of the messages
-        for key, each in value.items():
-            yield from _keys(each, f"{path}.{'*' if by_data else key}".lstrip("."))
+        has_arbitrary_keys = path.endswith("key_values")  # these come from the capture, not from our format
+        for key, child in value.items():
+            yield from _key_paths(child, f"{path}.{'*' if has_arbitrary_keys else key}".lstrip("."))
     elif isinstance(value, list):
-        for each in value:
-            yield from _keys(each, f"{path}[]")
+        for child in value:
+            yield from _key_paths(child, f"{path}[]")
 
 
 _TYPES = {dict: "object", list: "list", str: "text", int: "number", float: "number", bool: "boolean", type(None): ""}
 
 
 def exit_codes() -> Iterator[tuple[str, str]]:
-    """The exit code for each way in which a command can end."""
-    for end, words in EXIT_CODES.items():
-        yield f"exit code {end}", str(run(*words).returncode)
+    """Yield an entry for each way that a command can end, along with its exit code."""
+    for outcome, arguments in COMMANDS_BY_OUTCOME.items():
+        yield f"exit code {outcome}", str(run(*arguments).returncode)
     yield "exit code no target to test", str(NO_TARGET)
     yield "exit code error of fuzz itself", str(TOOL_FAILED)
     yield "exit code interrupted", str(INTERRUPTED)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The Python API, grouped by job. docs/reference/python*.md show it, and released.json freezes it.
+"""Lists the public Python API, grouped by task. To make a name, method or attribute public, add it here.
 
-Nothing else is added to released.json. So to promise a name, or a method or attribute of a class, add it here.
+Everything listed is documented in docs/reference/python*.md, and frozen in released.json at the next release.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ class Name(NamedTuple):
     """A function, class or constant of the API."""
 
     path: str
-    """Where it is imported from, below ``scapy_chitchat``."""
+    """Its dotted import path, relative to ``scapy_chitchat``."""
     members: str = ""
-    """The promised members of a class, separated by spaces. ``*`` stands for the fields of a result."""
+    """A class's public members, separated by spaces. ``*`` stands for all the fields of a data class."""
     result_of: str = ""
-    """How users get an instance, if the path is not promised."""
+    """For a class whose import path isn't public, the expression that gives users an instance."""
     is_input: bool = False
-    """Whether users make instances of this data class, so that the reference shows its constructor."""
+    """Whether users create instances of this data class, in which case the reference shows its constructor."""
     family: str = ""
-    """The heading of the entry that it shares with its neighbors in the list, if it has no entry of its own."""
+    """A heading for several adjacent names that the reference describes together."""
 
     @property
     def module(self) -> str:
@@ -36,6 +36,7 @@ class Name(NamedTuple):
 
     @property
     def thing(self) -> Any:
+        """The object that the name refers to."""
         return getattr(import_module(self.module), self.name)
 
     @property
@@ -44,24 +45,24 @@ class Name(NamedTuple):
         return f"python {self.result_of or f'scapy_chitchat.{self.path}'}"
 
     def member_names(self) -> list[str]:
-        of = self.thing
+        """Return the names in ``members``, with ``*`` expanded."""
         fields = (
-            getattr(of, "_fields", ())
-            or getattr(of, "__struct_fields__", ())
-            or getattr(of, "__dataclass_fields__", ())
+            getattr(self.thing, "_fields", ())
+            or getattr(self.thing, "__struct_fields__", ())
+            or getattr(self.thing, "__dataclass_fields__", ())
         )
-        names = (name for word in self.members.split() for name in (fields if word == "*" else [word]))
+        names = self.members.replace("*", " ".join(fields)).split()
         return [name for name in names if not name.startswith("_")]
 
 
-_JSON = "* as_dict as_json"
+_FIELDS_AND_JSON = "* as_dict as_json"
 
-_BODIES = [name for name in LAYER_NAMES if name.startswith("Chitchat")]
-_OPERATIONS = [name for name in LAYER_NAMES if name not in _BODIES]
+_MESSAGE_LAYERS = [name for name in LAYER_NAMES if name.startswith("Chitchat")]
+_OP_LAYERS = [name for name in LAYER_NAMES if name not in _MESSAGE_LAYERS]
 
 EVERYDAY = {
     "Sniff and craft with Scapy": [
-        *map(Name, ("Chitchat", *_BODIES, "NodeDigest", *_OPERATIONS, "Malformed", "NotDissected")),
+        *map(Name, ("Chitchat", *_MESSAGE_LAYERS, "NodeDigest", *_OP_LAYERS, "Malformed", "NotDissected")),
         Name("ChitchatSession", "counters"),
         Name("bind"),
         Name("findings"),
@@ -79,20 +80,15 @@ EVERYDAY = {
         Name("decode"),
         Name("encode"),
         Name("DecodeError", "code offset reason stream partial"),
-        *(
-            Name(f"{name}Record", "* as_dict", is_input=True, family="Message records")
-            for name in ("Syn", "SynAck", "Ack", "BadCluster")
-        ),
+        Name("SynRecord", "* as_dict", is_input=True, family="Message records"),
+        Name("SynAckRecord", "* as_dict", is_input=True, family="Message records"),
+        Name("AckRecord", "* as_dict", is_input=True, family="Message records"),
+        Name("BadClusterRecord", "* as_dict", is_input=True, family="Message records"),
         Name("Message", family="Message records"),
-        *(
-            Name(f"{name}Record", members, is_input=True, family="Digest and delta records")
-            for name, members in (
-                ("NodeDigest", "* ip port"),
-                ("NodeOp", "* ip port"),
-                ("KeyValueOp", "*"),
-                ("SetMaxVersionOp", "*"),
-            )
-        ),
+        Name("NodeDigestRecord", "* ip port", is_input=True, family="Digest and delta records"),
+        Name("NodeOpRecord", "* ip port", is_input=True, family="Digest and delta records"),
+        Name("KeyValueOpRecord", "*", is_input=True, family="Digest and delta records"),
+        Name("SetMaxVersionOpRecord", "*", is_input=True, family="Digest and delta records"),
     ],
     "Replay and probe": [
         Name("replay_captures"),
@@ -111,8 +107,8 @@ EVERYDAY = {
     "Analyze a cluster": [
         Name("analyze_captures"),
         Name("Analysis", "ok *"),
-        Name("diagnosis.Problem", _JSON),
-        Name("cluster.ClusterState", _JSON),
+        Name("diagnosis.Problem", _FIELDS_AND_JSON),
+        Name("cluster.ClusterState", _FIELDS_AND_JSON),
         *(Name(f"cluster.{name}State", "*") for name in ("Node", "KeyValue")),
     ],
     "Answer as a node": [
@@ -134,7 +130,7 @@ EVERYDAY = {
         Name("fuzz.Context", "cluster_id receiver captured", is_input=True),
     ],
 }
-"""The names of python.md."""
+"""The names that most users need, by section of python.md."""
 
 ADVANCED = {
     "Run a fuzzing campaign": [
@@ -148,7 +144,7 @@ ADVANCED = {
     ],
     "Follow a cluster message by message": [
         Name("Cluster", "events feed finish at followed coverage estimates figures glance reach each_second forget"),
-        Name("cluster.Event", f"{_JSON} epoch_seconds"),
+        Name("cluster.Event", f"{_FIELDS_AND_JSON} epoch_seconds"),
         Name("diagnosis.Diagnosis", "see problems forget"),
         Name("sent_messages"),
         Name("sightings.Sightings", "take finish corrections"),
@@ -192,8 +188,10 @@ ADVANCED = {
         ),
     ],
 }
-"""The names of python-advanced.md."""
+"""The lower-level names, by section of python-advanced.md."""
 
 SHOWN = [name for names in (EVERYDAY | ADVANCED).values() for name in names]
+"""Every name in the reference, in page order."""
 
-NAMES = [*SHOWN, Name("KeyValue", "*", result_of="Member.keys")]  # also released as a result
+NAMES = [*SHOWN, Name("KeyValue", "*", result_of="Member.keys")]
+"""Every name to freeze. KeyValue appears twice, because released.json also lists it under ``Member.keys``."""

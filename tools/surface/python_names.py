@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Collects the Python names that users import, with parameters, fields, methods and properties."""
+"""Describes the Python API as entries for released.json, so that the tests can detect incompatible changes.
+
+Every function, class, member, parameter and return type gets an entry. An entry is a key and a description of what must
+not change, such as ``("python scapy_chitchat.decode data", "argument 1, required")``.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records import classes
 from tests.support import ROOT
 from tools.surface.declared import NAMES
-from tools.surface.sources import member
+from tools.surface.sources import member_definition
 
 RESULTS: dict[str, type] = {
     "read_messages()": CapturedMessage,
@@ -36,116 +40,122 @@ _IMPORT = re.compile(r"^(?:>>> )?from (scapy_chitchat[\w.]*) import ([\w, ]+)", 
 
 
 def imported_by_pages() -> set[str]:
-    """The names that README, docs and examples import. The page for contributors shows internal ones."""
+    """Return the names that the manual and examples import. contributing.md is skipped, as it uses internal ones."""
     docs = {*(ROOT / "docs").glob("*.md")} - {ROOT / "docs" / "contributing.md"}
     pages = (ROOT / "README.md", *sorted(docs), *(ROOT / "examples").glob("*.py"))
-    found = (match for page in pages for match in _IMPORT.findall(page.read_text("utf-8")))
-    return {f"{module}.{name.strip()}" for module, names in found for name in names.split(",")}
+    imports = (match for page in pages for match in _IMPORT.findall(page.read_text("utf-8")))
+    return {f"{module}.{name.strip()}" for module, names in imports for name in names.split(",")}
 
 
 def declared_names() -> Iterator[tuple[str, str]]:
-    """The entries of the declared API, with the types of its results. Only these are added to released.json."""
+    """Yield the entries for the API in declared.py, including return types. Only these are added to released.json."""
     for name in NAMES:
-        thing, members = name.thing, name.member_names()
         if name.result_of:
             yield name.entry, "class"
         else:
-            yield from (
-                (key, value) for key, value in _described(name.entry, thing) if key.split()[1] == name.entry.split()[1]
-            )
-        if inspect.isroutine(thing):
-            yield f"{name.entry} ->", thing.__annotations__["return"]
-        yield from _members(name.entry, thing, members)
-        yield from ((f"{name.entry}.{each} ->", member(thing, each).type) for each in members)
+            yield from _object_entries(name.entry, name.thing)
+        if inspect.isroutine(name.thing):
+            yield f"{name.entry} ->", name.thing.__annotations__["return"]
+        yield from _member_entries(name.entry, name.thing, name.member_names())
+        for member in name.member_names():
+            yield f"{name.entry}.{member} ->", member_definition(name.thing, member).type
 
 
 def python_names(released: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """The declared API, and all members of the names that were ``released``, to compare them with that release."""
+    """Yield the entries for the declared API, and for each ``released`` import path with all its public members."""
     yield from declared_names()
     for name in sorted(released):
         module, _, attribute = name.rpartition(".")
         try:
-            thing = getattr(import_module(module), attribute)
+            obj = getattr(import_module(module), attribute)
         except (ImportError, AttributeError):
             continue
-        yield from _described(f"python {name}", thing)
-    for source, record in RESULTS.items():
-        yield from _members(f"python {source}", record, _attributes(record))
-        yield f"python {source}", "class"
-        yield from _parameters(f"python {source}", record)
+        yield from _object_entries(f"python {name}", obj)
+        if _is_class(obj):
+            members = _added_to_scapy(obj) if issubclass(obj, Packet) else _public_members(obj)
+            yield from _member_entries(f"python {name}", obj, members)
+    for expression, cls in RESULTS.items():
+        yield from _member_entries(f"python {expression}", cls, _public_members(cls))
+        yield f"python {expression}", "class"
+        yield from _parameter_entries(f"python {expression}", cls)
 
 
-def _described(entry: str, thing: Any) -> Iterator[tuple[str, str]]:
-    if not isinstance(thing, type) or get_origin(thing):  # of tuple[int, ...], Python 3.10 says that it is a type
-        yield entry, "function" if inspect.isroutine(thing) else "module" if inspect.ismodule(thing) else "value"
-        if inspect.isroutine(thing):
-            yield from _parameters(entry, thing)
-        return
-    yield entry, "class"
-    if issubclass(thing, Packet):
-        yield from ((f"{entry} {field.name}", "field") for field in thing.fields_desc)
-        yield from _members(entry, thing, _added_to_scapy(thing))
-        return
-    if not (issubclass(thing, Exception) and "__init__" not in vars(thing)):
-        yield from _parameters(entry, thing)
-    yield from _members(entry, thing, _attributes(thing))
+def _is_class(obj: Any) -> bool:
+    return isinstance(obj, type) and not get_origin(obj)  # in Python 3.10, an alias like tuple[int, ...] is a type too
 
 
-def _members(entry: str, of: type, names: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """These attributes of a class, and the parameters of those that are methods."""
+def _object_entries(entry: str, obj: Any) -> Iterator[tuple[str, str]]:
+    """Yield the entries for an object and its parameters or Scapy fields, but not for its members."""
+    if inspect.isroutine(obj):
+        yield entry, "function"
+        yield from _parameter_entries(entry, obj)
+    elif _is_class(obj):
+        yield entry, "class"
+        is_plain_exception = issubclass(obj, Exception) and "__init__" not in vars(obj)
+        if issubclass(obj, Packet):
+            yield from ((f"{entry} {field.name}", "field") for field in obj.fields_desc)
+        elif not is_plain_exception:
+            yield from _parameter_entries(entry, obj)
+    else:
+        yield entry, "module" if inspect.ismodule(obj) else "value"
+
+
+def _member_entries(entry: str, cls: type, names: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield the entries for the named members of a class, including the parameters of methods."""
     for name in names:
-        yield f"{entry}.{name}", _kind(of, name)
-        method = getattr(of, name, None)
+        yield f"{entry}.{name}", _describe_member(cls, name)
+        method = getattr(cls, name, None)
         if inspect.isroutine(method):
-            yield from _parameters(f"{entry}.{name}", method)
+            yield from _parameter_entries(f"{entry}.{name}", method)
 
 
 def _added_to_scapy(layer: type[Packet]) -> Iterator[str]:
-    """The methods and properties of a layer that Scapy's packets lack."""
-    for name in _attributes(layer):
+    """Yield the names of the methods and properties that a layer adds to Scapy's Packet."""
+    for name in _public_members(layer):
         member = getattr(layer, name, None)
         if (inspect.isroutine(member) or isinstance(member, property)) and not hasattr(Packet, name):
             yield name
 
 
-def _attributes(of: type) -> list[str]:
-    """The fields, properties and methods that a class has from this package."""
-    ours = {*getattr(of, "__match_args__", ())}
-    for each in of.__mro__:
-        if each.__module__.startswith("scapy_chitchat"):
-            ours |= {*vars(each), *_DOCUMENTED.findall(inspect.getsource(each))}
-    return sorted(name for name in ours if not name.startswith("_"))
+def _public_members(cls: type) -> list[str]:
+    """Return the names of a class's public members, except those that it inherits from other libraries."""
+    names = {*getattr(cls, "__match_args__", ())}
+    for base in cls.__mro__:
+        if base.__module__.startswith("scapy_chitchat"):
+            names |= {*vars(base), *_DOCUMENTED_ATTRIBUTE.findall(inspect.getsource(base))}
+    return sorted(name for name in names if not name.startswith("_"))
 
 
-_DOCUMENTED = re.compile(r'^        self\.([a-z]\w*)(?:: .+?)? = .+\n        """', re.MULTILINE)
-"""An attribute that a method sets, with a string behind it that says what it is."""
+_DOCUMENTED_ATTRIBUTE = re.compile(r'^        self\.([a-z]\w*)(?:: .+?)? = .+\n        """', re.MULTILINE)
+"""Matches an assignment to ``self.name`` that is followed by a docstring."""
 
 
-def _kind(of: type, name: str) -> str:
-    """Of an attribute: ``method``; for a tuple, which is unpacked, its place; otherwise ``attribute``."""
-    if name in getattr(of, "_fields", ()):
-        return f"item {of._fields.index(name)}"  # type: ignore[attr-defined]
-    return "method" if inspect.isroutine(getattr(of, name, None)) else "attribute"
+def _describe_member(cls: type, name: str) -> str:
+    """Return "method" or "attribute". A named tuple's field gets "item N" instead, because users may unpack it."""
+    if name in getattr(cls, "_fields", ()):
+        return f"item {cls._fields.index(name)}"  # type: ignore[attr-defined]
+    return "method" if inspect.isroutine(getattr(cls, name, None)) else "attribute"
 
 
-def _parameters(entry: str, thing: Any) -> Iterator[tuple[str, str]]:
-    """The parameters of a function or class: their places, where they have one, and their defaults."""
-    place = 0
-    for name, each in inspect.signature(thing).parameters.items():
+def _parameter_entries(entry: str, function: Any) -> Iterator[tuple[str, str]]:
+    """Yield an entry for each parameter of a function or constructor, with its position and default."""
+    position = 0
+    for name, parameter in inspect.signature(function).parameters.items():
         if name == "self" or name.startswith("_"):
             continue
-        if each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
-            yield f"{entry} {'*' if each.kind is each.VAR_POSITIONAL else '**'}", "any number"
-        elif each.kind is each.KEYWORD_ONLY:
-            yield f"{entry} {name}", f"by name, {default(each.default)}"
+        if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
+            yield f"{entry} {'*' if parameter.kind is parameter.VAR_POSITIONAL else '**'}", "any number"
+        elif parameter.kind is parameter.KEYWORD_ONLY:
+            yield f"{entry} {name}", f"by name, {describe_default(parameter.default)}"
         else:
-            place += 1
-            yield f"{entry} {name}", f"argument {place}, {default(each.default)}"
+            position += 1
+            yield f"{entry} {name}", f"argument {position}, {describe_default(parameter.default)}"
 
 
-def default(value: Any) -> str:
-    """``required``, or the default of a parameter; without its value where that is no number or text."""
+def describe_default(value: Any) -> str:
+    """Describe a parameter's default as in released.json: "required", "default 5", or just "default" for an object."""
     if value is inspect.Parameter.empty:
         return "required"
     value = value.value if isinstance(value, Enum) else value
-    return f"default {value!r}" if value is None or isinstance(value, (bool, int, float, str)) else "default"
+    is_literal = value is None or isinstance(value, (bool, int, float, str))
+    return f"default {value!r}" if is_literal else "default"

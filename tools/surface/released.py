@@ -14,38 +14,43 @@ from collections.abc import Iterator, Mapping
 from tests.support import ROOT
 
 FILE = ROOT / "tests" / "surface" / "released.json"
-"""The released surface."""
 
 _DEFAULT = re.compile(r"default( ('.*'|[^,]+))?")
+"""Matches the default in a parameter's description, such as "default 5" in "argument 1, default 5"."""
 
 
 def load() -> dict[str, str]:
-    """The released entries, each with what is to stay the same."""
+    """Return the released entries, each with a description of what must not change about it."""
     entries: dict[str, str] = json.loads(FILE.read_text("utf-8"))
     return entries
 
 
-def add(released: Mapping[str, str], now: Mapping[str, str]) -> None:
-    """Write the released surface with the entries that are new."""
-    entries = dict(sorted({**now, **released}.items()))
+def add(released: Mapping[str, str], current: Mapping[str, str]) -> None:
+    """Save released.json with the new entries from ``current``. Entries that were already released stay as they are."""
+    entries = dict(sorted({**current, **released}.items()))
     FILE.write_text(json.dumps(entries, indent=0, ensure_ascii=False) + "\n", "utf-8")
 
 
-def _as_one(value: str) -> str:
-    """An argument that takes several words also takes one."""
-    return value.replace("required, several", "required, one")
+def _is_compatible(old: str, new: str) -> bool:
+    """Return True if an entry's description is unchanged, or has changed in a way that can't break existing users."""
+    was_unspecified = not old
+    became_optional = old == _DEFAULT.sub("required", new)
+    accepts_more_values = old == new.replace("required, several", "required, one")
+    return old == new or was_unspecified or became_optional or accepts_more_values
 
 
-def broken(released: Mapping[str, str], now: Mapping[str, str]) -> Iterator[str]:
-    """One line for each released entry that is gone or that users can no longer use in the same way."""
+def broken(released: Mapping[str, str], current: Mapping[str, str]) -> Iterator[str]:
+    """Yield a message for each difference between ``released`` and ``current`` that could break a user's code."""
     for entry, value in released.items():
-        if entry not in now:
+        if entry not in current:
             yield f"{entry}: removed or renamed"
-        elif value and value not in (now[entry], _DEFAULT.sub("required", now[entry]), _as_one(now[entry])):
-            yield f"{entry}: was {value!r}, is {now[entry]!r}"
-    tuples = {entry.rpartition(".")[0] for entry, value in released.items() if value.startswith("item ")}
-    for entry in now.keys() - released.keys():
-        if "required" in now[entry] and entry.rpartition(" ")[0] in released:
+        elif not _is_compatible(value, current[entry]):
+            yield f"{entry}: was {value!r}, is {current[entry]!r}"
+
+    # Additions can break users too. A parameter's key is "FUNCTION NAME", and a tuple field's is "CLASS.NAME".
+    released_tuples = {entry.rpartition(".")[0] for entry, value in released.items() if value.startswith("item ")}
+    for entry in current.keys() - released.keys():
+        if "required" in current[entry] and entry.rpartition(" ")[0] in released:
             yield f"{entry}: new, but required"
-        if now[entry].startswith("item ") and entry.rpartition(".")[0] in tuples:
+        if current[entry].startswith("item ") and entry.rpartition(".")[0] in released_tuples:
             yield f"{entry}: new, but programs unpack the tuple"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads from the source what Python does not keep: the docstrings of attributes, and types as they are written."""
+"""Finds docstrings and type annotations for the API reference by parsing the source, as Python discards some."""
 
 from __future__ import annotations
 
@@ -12,39 +12,40 @@ from typing import Any, NamedTuple
 
 
 class Definition(NamedTuple):
-    """The type and the docstring of an attribute or constant. Of a function, the type is that of its result."""
+    """The type annotation and docstring of an attribute, constant or function. A function's type is its return type."""
 
     type: str
     text: str
 
 
-def member(of: type, name: str) -> Definition:
+def member_definition(cls: type, name: str) -> Definition:
     """Return the definition of a field, property or method. Raises AttributeError if the class has none."""
-    for base in of.__mro__:
+    for base in cls.__mro__:
         if base.__module__.startswith("scapy_chitchat") and name in definitions(base):
             return definitions(base)[name]
-    raise AttributeError(f"{of.__name__} has no member {name}: see tools/surface/declared.py")
+    raise AttributeError(f"{cls.__name__} has no member {name}: see tools/surface/declared.py")
 
 
 @cache
 def definitions(owner: Any) -> dict[str, Definition]:
-    """Return what a class or module defines, including the attributes that ``__init__`` sets."""
+    """Return the definitions in a class or module by name, including the attributes that ``__init__`` sets."""
     body = ast.parse(dedent(inspect.getsource(owner))).body
     return _defined_in(body if inspect.ismodule(owner) else body[0].body)
 
 
 def _defined_in(body: list[ast.stmt], prefix: str = "") -> dict[str, Definition]:
-    found: dict[str, Definition] = {}
-    for node, following in zip_longest(body, body[1:]):
+    """Return the definitions in a list of statements. Assignments only count if their target starts with ``prefix``."""
+    by_name: dict[str, Definition] = {}
+    for node, next_node in zip_longest(body, body[1:]):
         if isinstance(node, ast.FunctionDef) and node.name == "__init__":
-            found = _defined_in(node.body, "self.") | found
+            by_name = _defined_in(node.body, "self.") | by_name
         elif isinstance(node, ast.FunctionDef):
-            found.setdefault(node.name, Definition(ast.unparse(node.returns), ast.get_docstring(node) or ""))
+            by_name.setdefault(node.name, Definition(ast.unparse(node.returns), ast.get_docstring(node) or ""))
         elif isinstance(node, (ast.Assign, ast.AnnAssign)):
             is_typed = isinstance(node, ast.AnnAssign)
             name = ast.unparse(node.target if is_typed else node.targets[0])
-            has_text = isinstance(following, ast.Expr) and isinstance(following.value, ast.Constant)
-            text = inspect.cleandoc(following.value.value) if has_text else ""
+            has_docstring = isinstance(next_node, ast.Expr) and isinstance(next_node.value, ast.Constant)
+            text = inspect.cleandoc(next_node.value.value) if has_docstring else ""
             if name.startswith(prefix):
-                found[name.removeprefix(prefix)] = Definition(ast.unparse(node.annotation) if is_typed else "", text)
-    return found
+                by_name[name.removeprefix(prefix)] = Definition(ast.unparse(node.annotation) if is_typed else "", text)
+    return by_name
