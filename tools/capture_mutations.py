@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures damaged at random: the reader gives the same frames as Wireshark up to the damage, or says why not.
+"""Checks that our capture reader agrees with Wireshark's on files that have been damaged at random.
 
     python -m tools.capture_mutations [--count 100000] [--seed 1] [--tshark 100]
 
-Small pcap and pcapng files of every kind (both byte orders, micro- and nanoseconds, several sections and interfaces)
-are flipped, cut, doubled and lied to about lengths. Each is read by Wireshark's own library and by the reader of this
-package, which may take 4 MB of memory for it. ``--tshark``: so many of them also go through a real tshark, which must
-say what the library says. Exits with 1 where anything differs, and keeps the file.
+Each input is a small pcap or pcapng file with some bytes changed, added or removed. Our reader must return the same
+frames as Wireshark up to the damage, or else report an error. We call Wireshark's library directly for speed, and run a
+sample of the files through tshark to confirm that the two behave alike.
+
+Files that fail the check are saved in the current folder, and make the exit code 1.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ import tempfile
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import islice
+from itertools import islice, product
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -29,215 +30,188 @@ from tests.support.capture_files import MICROSECOND_MAGIC, NANOSECOND_MAGIC
 from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.wiretap import Libpcap, LibraryFrame, ReadResult, Wiretap
 
-LARGEST_SEED = 4096
-ROOM = 4 << 20
-"""Bytes of memory that reading a capture may take, whatever it says of itself: some buffers."""
-WORDS = (
-    0,
-    1,
-    2,
-    3,
-    6,
-    12,
-    16,
-    28,
-    32,
-    255,
-    65535,
-    65536,
-    262144,
-    262145,
-    1 << 20,
-    1 << 27,
-    2**31 - 1,
-    2**31,
-    2**32 - 1,
-)
+MAX_ORIGINAL_SIZE = 4096
+MAX_EXTRA_MEMORY = 4 << 20
+"""The bytes that our reader may allocate, however large a damaged length field is."""
+
+PCAP_HEADER_SIZE = 24
+RECORD_HEADER_SIZE = 16
+PCAPNG_SIGNATURE = b"\x0a\x0d\x0d\x0a"
+LITTLE_ENDIAN_PCAP_SIGNATURE = b"\xd4\xc3\xb2\xa1"
+PCAP_MAGICS = (MICROSECOND_MAGIC, NANOSECOND_MAGIC, 0xD4C3B2A1, 0x4D3CB2A1)
+BYTE_ORDERS: tuple[Literal["little", "big"], ...] = ("little", "big")
+
+TYPES_AND_SIZES = (0, 1, 2, 3, 6, 12, 16, 28, 32)
+BOUNDARY_VALUES = (255, 65535, 65536, 262144, 262145, 1 << 20, 1 << 27, 2**31 - 1, 2**31, 2**32 - 1)
+
+BYTE_SWAPPED_LINK_TYPES = {149, 189, 220, 227, 239, 258}
+"""Link types whose headers use the capturing host's byte order. Wireshark converts them, but our reader doesn't."""
+UNMODIFIED_LINK_TYPES = {0, 1, 12, 14, 101, 113, 228, 229, 276}
+"""Link types whose frames Wireshark returns unchanged. With other types, it may strip a header."""
+METADATA_ERRORS = ("network type", "option", "savefile version", "sll_protocol", "NRB")
+"""Phrases in a reference reader's error which show that only metadata is damaged, so the frames are still readable."""
 
 
-TURNED = {149, 189, 220, 227, 239, 258}
-"""Link types whose headers are in the byte order of who captured: Wireshark turns them round, the reader does not."""
-
-PLAIN = {0, 1, 12, 14, 101, 113, 228, 229, 276}
-"""Link types whose frames Wireshark leaves as they are."""
-
-
-def seeds() -> list[bytes]:
-    """The captures that are damaged."""
-    files = [each.read_bytes() for each in sorted(UNUSUAL_CAPTURES.glob("*.pcap*"))]
-    small = [data for data in files if len(data) <= LARGEST_SEED]
-    found = [data for data in small if data[:4] == b"\x0a\x0d\x0d\x0a"]
-    for data in small:
-        if data[:4] == b"\xd4\xc3\xb2\xa1":
-            found += [written(data, order, magic) for order in "<>" for magic in (MICROSECOND_MAGIC, NANOSECOND_MAGIC)]
-    return found
+def original_captures() -> list[bytes]:
+    """Return the captures to mutate. Each pcap file is included in both byte orders and both time resolutions."""
+    files = [path.read_bytes() for path in sorted(UNUSUAL_CAPTURES.glob("*.pcap*"))]
+    small_files = [data for data in files if len(data) <= MAX_ORIGINAL_SIZE]
+    pcapngs = [data for data in small_files if data.startswith(PCAPNG_SIGNATURE)]
+    pcaps = [data for data in small_files if data.startswith(LITTLE_ENDIAN_PCAP_SIGNATURE)]
+    variants = product(pcaps, "<>", (MICROSECOND_MAGIC, NANOSECOND_MAGIC))
+    return pcapngs + [convert_pcap(data, byte_order, magic) for data, byte_order, magic in variants]
 
 
-def written(data: bytes, order: str, magic: int) -> bytes:
-    """A little-endian pcap file in another byte order, or with another magic number."""
-    version, minor, zone, sigfigs, snap, network = struct.unpack_from("<HHiIII", data, 4)
-    out = [struct.pack(order + "IHHiIII", magic, version, minor, zone, sigfigs, snap, network)]
-    at = 24
-    while at < len(data):
-        head = struct.unpack_from("<IIII", data, at)
-        out += [struct.pack(order + "IIII", *head), data[at + 16 : at + 16 + head[2]]]
-        at += 16 + head[2]
-    return b"".join(out)
+def convert_pcap(data: bytes, byte_order: str, magic: int) -> bytes:
+    """Rewrite a little-endian pcap file with the given byte order ("<" or ">") and magic number."""
+    _old_magic, *header_fields = struct.unpack_from("<IHHiIII", data)
+    parts = [struct.pack(byte_order + "IHHiIII", magic, *header_fields)]
+    offset = PCAP_HEADER_SIZE
+    while offset < len(data):
+        seconds, fraction, captured_length, wire_length = struct.unpack_from("<IIII", data, offset)
+        parts.append(struct.pack(byte_order + "IIII", seconds, fraction, captured_length, wire_length))
+        offset += RECORD_HEADER_SIZE
+        parts.append(data[offset : offset + captured_length])
+        offset += captured_length
+    return b"".join(parts)
 
 
-ORDERS: tuple[Literal["little"], Literal["big"]] = ("little", "big")
-
-
-class Damage:
-    """Damages captures: the same ones for the same seed."""
+class CaptureMutator:
+    """An endless sequence of damaged captures. The same seed always produces the same sequence."""
 
     def __init__(self, seed: int) -> None:
-        self.choice = random.Random(seed)
-        self.seeds = seeds()
+        self.rng = random.Random(seed)
+        self.originals = original_captures()
 
     def __iter__(self) -> Iterator[bytes]:
-        kinds = (self.flipped, self.flipped, self.lying, self.lying, self.cut, self.doubled, self.removed, self.grown)
+        mutations = [self.replace_byte] * 2 + [self.replace_word] * 2  # twice as likely as the others
+        mutations += [self.truncate, self.duplicate_range, self.delete_range, self.insert_bytes]
         while True:
-            data = self.choice.choice(self.seeds)
-            for _ in range(self.choice.choice((1, 1, 1, 2, 3))):
-                data = self.choice.choice(kinds)(data)
+            data = self.rng.choice(self.originals)
+            for _ in range(self.rng.choice((1, 1, 1, 2, 3))):
+                mutate = self.rng.choice(mutations)
+                data = mutate(data)
             yield data
 
-    def _at(self, data: bytes) -> int:
-        return self.choice.randrange(len(data) + 1)
+    def replace_byte(self, data: bytes) -> bytes:
+        offset = self._random_offset(data)
+        return data[:offset] + self.rng.randbytes(1) + data[offset + 1 :]
 
-    def flipped(self, data: bytes) -> bytes:
-        """A byte is another one."""
-        at = self._at(data)
-        return data[:at] + self.choice.randbytes(1) + data[at + 1 :]
+    def replace_word(self, data: bytes) -> bytes:
+        """Replace an aligned 32-bit word, in the hope of hitting a length or a block type."""
+        offset = self._random_offset(data) & ~3
+        byte_order = self.rng.choice(BYTE_ORDERS)
+        old = int.from_bytes(data[offset : offset + 4], byte_order)
+        nearby_values = [old + step for step in (-16, -4, -1, 1, 4, 16)]
+        new = self.rng.choice((*TYPES_AND_SIZES, *BOUNDARY_VALUES, *nearby_values)) % 2**32
+        return data[:offset] + new.to_bytes(4, byte_order) + data[offset + 4 :]
 
-    def lying(self, data: bytes) -> bytes:
-        """A word, a length perhaps, is another number, or a little more or less than it was."""
-        at, order = self._at(data) & ~3, self.choice.choice(ORDERS)
-        old = int.from_bytes(data[at : at + 4], order)
-        new = self.choice.choice((*WORDS, *(old + more for more in (-16, -4, -1, 1, 4, 16)))) % 2**32
-        return data[:at] + new.to_bytes(4, order) + data[at + 4 :]
+    def truncate(self, data: bytes) -> bytes:
+        return data[: self._random_offset(data)]
 
-    def cut(self, data: bytes) -> bytes:
-        """The end is missing."""
-        return data[: self._at(data)]
-
-    def _piece(self, data: bytes) -> tuple[int, int]:
-        """Of any bytes, or of words."""
-        start, end = sorted((self._at(data), self._at(data)))
-        return (start & ~3, end & ~3) if self.choice.random() < 0.7 else (start, end)
-
-    def doubled(self, data: bytes) -> bytes:
-        """A piece is there twice."""
-        start, end = self._piece(data)
+    def duplicate_range(self, data: bytes) -> bytes:
+        start, end = self._random_range(data)
         return data[:end] + data[start:]
 
-    def removed(self, data: bytes) -> bytes:
-        """A piece is missing."""
-        start, end = self._piece(data)
+    def delete_range(self, data: bytes) -> bytes:
+        start, end = self._random_range(data)
         return data[:start] + data[end:]
 
-    def grown(self, data: bytes) -> bytes:
-        """Something stands where nothing was."""
-        at = self._at(data)
-        return data[:at] + self.choice.randbytes(self.choice.randrange(1, 40)) + data[at:]
+    def insert_bytes(self, data: bytes) -> bytes:
+        offset = self._random_offset(data)
+        return data[:offset] + self.rng.randbytes(self.rng.randrange(1, 40)) + data[offset:]
+
+    def _random_offset(self, data: bytes) -> int:
+        return self.rng.randrange(len(data) + 1)
+
+    def _random_range(self, data: bytes) -> tuple[int, int]:
+        """Return a start and an end offset. They are usually multiples of four, as in pcapng's blocks."""
+        start, end = sorted((self._random_offset(data), self._random_offset(data)))
+        return (start & ~3, end & ~3) if self.rng.random() < 0.7 else (start, end)
 
 
-class Ours(NamedTuple):
-    """What the reader of this package makes of a file."""
+class OurResult(NamedTuple):
+    """The frames that our reader got out of a file, and the error that stopped it, if any."""
 
     frames: list[Frame]
     error: str
 
 
-def ours(path: Path) -> Ours:
-    """Read a file."""
+def read_with_our_reader(path: Path) -> OurResult:
     frames: list[Frame] = []
     try:
         with CaptureFile(path) as file:
             frames.extend(file)
     except CaptureError as error:
-        return Ours(frames, str(error).removeprefix(f"{path}: "))
-    return Ours(frames, "")
+        return OurResult(frames, str(error).removeprefix(f"{path}: "))
+    return OurResult(frames, "")
 
 
-def same(mine: Frame, theirs: LibraryFrame) -> bool:
-    """Whether two readers saw the same frame."""
-    _, _, _, linktype, data, length, _, _ = mine
-    if linktype not in PLAIN:  # Wireshark takes some headers off, and keeps them elsewhere
-        taken = len(data) - len(theirs.data)
-        data, length = data[taken:], length - taken
-    if (mine.number, length, len(data)) != (theirs.number, theirs.length, len(theirs.data)):
+def is_same_frame(ours: Frame, theirs: LibraryFrame) -> bool:
+    """Return whether both readers saw the same frame, allowing for the changes that Wireshark makes."""
+    data, length = ours.data, ours.length
+    if ours.linktype not in UNMODIFIED_LINK_TYPES:
+        stripped = len(data) - len(theirs.data)
+        data, length = data[stripped:], length - stripped
+    if (ours.number, length, len(data)) != (theirs.number, theirs.length, len(theirs.data)):
         return False
-    if data != theirs.data and linktype not in TURNED:
+    if data != theirs.data and ours.linktype not in BYTE_SWAPPED_LINK_TYPES:
         return False
-    nanoseconds = mine.time * 10**9 // 10**mine.decimals
-    # Wireshark has 32 bits for the nanoseconds of a second, and damaged microseconds may be more; of times finer than
-    # nanoseconds it loses the upper bits
-    return (nanoseconds - theirs.nanoseconds) % 2**32 == 0 or mine.decimals > 9
+    if ours.decimals > 9:  # Wireshark loses the upper bits of timestamps that are finer than nanoseconds
+        return True
+    # Wireshark stores the fraction of a second in 32 bits, which a damaged timestamp can overflow.
+    return (ours.nanoseconds - theirs.nanoseconds) % 2**32 == 0
 
 
-ELSEWHERE = ("network type", "option", "savefile version", "sll_protocol", "NRB")
-"""What others stop at though no frame is hurt: link types that they do not know, options, versions, names of hosts."""
+def compare_results(ours: OurResult, theirs: ReadResult) -> str:
+    """Return a verdict on how the two readers handled a file. Verdicts that start with ``!`` are failures."""
+    for our_frame, their_frame in zip(ours.frames, theirs.frames, strict=False):
+        if not is_same_frame(our_frame, their_frame):
+            # The reference reader mistakes a second file header for an empty frame, with the magic number as its time.
+            is_file_header = not their_frame.data and their_frame.nanoseconds // 10**9 in PCAP_MAGICS
+            return "we continued into a concatenated capture" if is_file_header else "! a frame differs"
+    if len(ours.frames) > len(theirs.frames) or (theirs.error and not ours.error):
+        is_harmless = any(phrase in theirs.error for phrase in METADATA_ERRORS)
+        return "we continued past damaged metadata" if is_harmless else "! we continued past the damage"
+    if len(ours.frames) < len(theirs.frames):
+        return "we stopped earlier, with an error" if ours.error else "! frames are missing"
+    if ours.error and not theirs.error:
+        return "the same frames, but only we reported damage"
+    return "the same frames, damage told" if ours.error else "the same frames, no damage reported"
 
 
-PCAP_MAGICS = (MICROSECOND_MAGIC, NANOSECOND_MAGIC, 0xD4C3B2A1, 0x4D3CB2A1)
-"""Seconds of what others take for an empty frame where another capture begins."""
-
-
-def judged(mine: Ours, theirs: ReadResult) -> str:
-    """What is to be said of two readings of one file; what begins with ``!`` is a fault of ours."""
-    common = min(len(mine.frames), len(theirs.frames))
-    for frame, seen in zip(mine.frames, theirs.frames, strict=False):
-        if not same(frame, seen):
-            is_header = not seen.data and seen.nanoseconds // 10**9 in PCAP_MAGICS
-            return "read on in a capture behind the first" if is_header else "! another frame"
-    if len(mine.frames) > common or (theirs.error and not mine.error):
-        harmless = any(each in theirs.error for each in ELSEWHERE)
-        return "read on: the damage hurts no frame" if harmless else "! read on behind the damage"
-    if len(theirs.frames) > common:
-        return "stopped earlier, and said why" if mine.error else "! frames are missing"
-    if mine.error and not theirs.error:
-        return "the same frames, damage told by us alone"
-    return "the same frames, damage told" if mine.error else "the same frames, nothing to tell"
-
-
-class Judges:
-    """Wireshark's library; and tcpdump's for a damaged pcap file that the first takes for a variant of the format."""
+class ReferenceReader:
+    """Reads files with Wireshark's library, or with libpcap if the damage makes Wireshark detect the wrong format."""
 
     def __init__(self) -> None:
-        self._wireshark, self._tcpdump = Wiretap(), Libpcap()
+        self._wireshark, self._libpcap = Wiretap(), Libpcap()
 
     def read(self, path: Path) -> ReadResult:
-        """The frames of a file."""
-        theirs = self._wireshark.read(path)
-        return theirs if theirs.kind in ("", "pcap", "nsecpcap", "pcapng") else self._tcpdump.read(path)
+        result = self._wireshark.read(path)
+        return result if result.kind in ("", "pcap", "nsecpcap", "pcapng") else self._libpcap.read(path)
 
 
-def as_tshark_says(path: Path) -> list[tuple[int, int, int]]:
-    """Number, nanoseconds and length of each frame that a real tshark reads."""
+def tshark_agrees(path: Path, library_result: ReadResult) -> bool:
+    """Return whether tshark prints the same frame numbers, times and lengths as we got from Wireshark's library."""
     fields = ("-T", "fields", "-e", "frame.number", "-e", "frame.time_epoch", "-e", "frame.len")
-    done = subprocess.run(["tshark", "-n", "-r", str(path), *fields], capture_output=True, text=True, check=False)
-    found = []
-    for line in done.stdout.splitlines():
+    tshark = subprocess.run(["tshark", "-n", "-r", str(path), *fields], capture_output=True, text=True, check=False)
+    printed = []
+    for line in tshark.stdout.splitlines():
         number, time, length = line.split("\t")
-        seconds, _, nanoseconds = time.partition(".")  # damaged ones may be more than a second
-        found.append((int(number), int(seconds or 0) * 10**9 + int(nanoseconds or 0), int(length)))
-    return found
-
-
-def as_fields(reading: ReadResult) -> list[tuple[int, int, int]]:
-    """The same of a reading; tshark's fields end at 2^31."""
-    return [(each.number, each.nanoseconds, min(each.length, 2**31 - 1)) for each in reading.frames]
+        seconds, _, nanoseconds = time.partition(".")  # not a float, since a damaged fraction can exceed one second
+        printed.append((int(number), int(seconds or 0) * 10**9 + int(nanoseconds or 0), int(length)))
+    max_length = 2**31 - 1  # tshark doesn't print anything larger
+    expected = [(frame.number, frame.nanoseconds, min(frame.length, max_length)) for frame in library_result.frames]
+    return printed == expected
 
 
 @contextmanager
-def little_memory() -> Iterator[None]:
-    """Meanwhile the process may have ROOM more memory than it has: MemoryError where something wants more."""
-    import resource  # not on Windows, where the tests import this module
+def limited_memory() -> Iterator[None]:
+    """Make the block raise MemoryError if it grows the process by more than MAX_EXTRA_MEMORY."""
+    import resource  # Windows doesn't have it, and the tests import this file there too
 
     size = int(Path("/proc/self/statm").read_text("utf-8").split()[0]) * resource.getpagesize()
-    resource.setrlimit(resource.RLIMIT_AS, (size + ROOM, resource.RLIM_INFINITY))
+    resource.setrlimit(resource.RLIMIT_AS, (size + MAX_EXTRA_MEMORY, resource.RLIM_INFINITY))
     try:
         yield
     finally:
@@ -245,38 +219,42 @@ def little_memory() -> Iterator[None]:
 
 
 def run(count: int, seed: int, tsharks: int, keep: Path) -> Counter[str]:
-    """Read so many damaged captures, and count what is to be said of each. Those that show a fault are kept there."""
-    judges, found = Judges(), Counter[str]()
-    every = max(count // tsharks, 1) if tsharks else 0
-    memory = "/dev/shm" if Path("/dev/shm").is_dir() else None  # a disk would take most of the time
-    with tempfile.TemporaryDirectory(dir=memory) as folder:
+    """Check ``count`` damaged captures, and return how often each verdict occurred.
+
+    About ``tsharks`` of the captures also go through tshark. Failing captures are saved in the ``keep`` folder.
+    """
+    reference_reader = ReferenceReader()
+    verdicts: Counter[str] = Counter()
+    tshark_sample = range(0, count, max(count // tsharks, 1)) if tsharks else ()
+    ram_disk = "/dev/shm" if Path("/dev/shm").is_dir() else None  # otherwise, disk writes take most of the time
+    with tempfile.TemporaryDirectory(dir=ram_disk) as folder:
         path = Path(folder) / "damaged.pcap"
-        for number, data in enumerate(islice(Damage(seed), count)):
+        for number, data in enumerate(islice(CaptureMutator(seed), count)):
             path.write_bytes(data)
-            with little_memory():
-                mine = ours(path)
-            theirs = judges.read(path)
-            verdict = judged(mine, theirs)
-            if every and number % every == 0 and theirs.kind and as_tshark_says(path) != as_fields(theirs):
-                verdict = "! tshark says something else than its library"
-            found[verdict] += 1
+            with limited_memory():
+                ours = read_with_our_reader(path)
+            theirs = reference_reader.read(path)
+            verdict = compare_results(ours, theirs)
+            if number in tshark_sample and theirs.kind and not tshark_agrees(path, theirs):
+                verdict = "! tshark disagrees with its library"
+            verdicts[verdict] += 1
             if verdict.startswith("!"):
-                kept = keep / f"damaged-{seed}-{number}.pcap"
-                kept.write_bytes(data)
-                print(f"{kept}: {verdict[2:]}; {mine.error or 'no trouble'}; {theirs.error or 'no trouble'}")
-    return found
+                saved = keep / f"damaged-{seed}-{number}.pcap"
+                saved.write_bytes(data)
+                print(f"{saved}: {verdict} (ours: {ours.error or 'no error'}; theirs: {theirs.error or 'no error'})")
+    return verdicts
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
-    parser.add_argument("--count", type=int, default=100_000)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--count", type=int, default=100_000, help="the number of damaged captures")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--tshark", type=int, default=100, help="how many of them a real tshark reads, too")
-    given = parser.parse_args()
-    found = run(given.count, given.seed, given.tshark, Path())
-    for verdict, count in found.most_common():
+    parser.add_argument("--tshark", type=int, default=100, help="how many of them to also run through tshark")
+    options = parser.parse_args()
+    verdicts = run(options.count, options.seed, options.tshark, Path())
+    for verdict, count in verdicts.most_common():
         print(f"{count:>9,}  {verdict}")
-    sys.exit(any(verdict.startswith("!") for verdict in found))
+    sys.exit(any(verdict.startswith("!") for verdict in verdicts))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""CPU time and peak memory of commands, compared with an earlier commit in the same run.
+"""Shows whether a change has made our commands slower or increased their memory use, compared with an earlier commit.
 
-python -m tools.cpu_time COMMIT [--times 10] [COMMAND ...]
+    python -m tools.cpu_time HEAD
+    python -m tools.cpu_time 5ba8a69e diagnose "replay -w OUT"
+
+Each command reads the same long capture. The two versions take turns, and we report the fastest run of each.
+
+In a command, OUT is replaced with a temporary file, and NODE with the address of a mock node. There are also two
+special commands, ``dissect`` and ``build``, which measure the Scapy layers.
 """
 
 from __future__ import annotations
@@ -16,65 +22,68 @@ from tests.support import PCAPS
 from tests.support.replaying import mock_node
 from tools.checkouts import checkout, environment
 
-COMMANDS = ["read --json", "replay -w OUT", "replay -w OUT --cluster-id x", "diagnose"]
-"""OUT stands for a file, and NODE for a socket that answers like a node. ``dissect`` and ``build`` use the layers."""
+DEFAULT_COMMANDS = ["read --json", "replay -w OUT", "replay -w OUT --cluster-id x", "diagnose"]
+NORMAL_EXIT_CODES = (0, 3)
+"""``diagnose`` exits with code 3 if it finds a problem in the capture."""
 
-LAYERS = """
+LAYERS_SCRIPT = """
 import sys
 from itertools import islice
 from scapy_chitchat import Chitchat, layers, read_messages
-messages = [each.data for each in islice(read_messages(sys.argv[2]), 20_000)]
+messages = [message.data for message in islice(read_messages(sys.argv[2]), 20_000)]
 if sys.argv[1] == "dissect":
     for data in messages:
         Chitchat(data)
 else:
     packets = [Chitchat(data) for data in messages[:200]]
-    for packet in [*packets, *(eval(each.command(), vars(layers)) for each in packets)] * 50:
+    from_scratch = [eval(packet.command(), vars(layers)) for packet in packets]
+    for packet in (packets + from_scratch) * 50:
         bytes(packet)
 """
 
-MEASURE = """
+MEASURE_SCRIPT = """
 import resource, subprocess, sys
 code = subprocess.call(sys.argv[1:], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 usage = resource.getrusage(resource.RUSAGE_CHILDREN)
 print(code, usage.ru_utime + usage.ru_stime, usage.ru_maxrss)
 """
-"""A small parent for the command, because a process inherits its parent's memory as its first peak."""
+"""Runs a command from a small parent process. If we started it directly, our memory would count toward its peak."""
 
 
-def cost(product: Path, words: list[str]) -> tuple[float, float]:
-    """Return the CPU seconds and the peak megabytes of a command."""
-    command = [
-        sys.executable,
-        *(("-c", LAYERS) if words[0] in ("dissect", "build") else ("-m", "scapy_chitchat")),
-        *words,
-    ]
-    measured = subprocess.check_output([sys.executable, "-c", MEASURE, *command], cwd=product, env=environment(product))
-    code, seconds, kilobytes = measured.split()
-    if int(code) not in (0, 3):
-        sys.exit(f"{' '.join(words)}: exit code {int(code)} in {product}")
+def cost(version_folder: Path, arguments: list[str]) -> tuple[float, float]:
+    """Run a command with the package in ``version_folder``, and return its CPU seconds and peak megabytes."""
+    program = ["-c", LAYERS_SCRIPT] if arguments[0] in ("dissect", "build") else ["-m", "scapy_chitchat"]
+    command = [sys.executable, "-c", MEASURE_SCRIPT, sys.executable, *program, *arguments]
+    output = subprocess.check_output(command, cwd=version_folder, env=environment(version_folder))
+    exit_code, seconds, kilobytes = output.split()
+    if int(exit_code) not in NORMAL_EXIT_CODES:
+        sys.exit(f"{' '.join(arguments)} failed with exit code {int(exit_code)} in {version_folder}")
     return float(seconds), int(kilobytes) / 1024
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commit")
-    parser.add_argument("commands", nargs="*", default=COMMANDS)
-    parser.add_argument("--times", type=int, default=10, help="how often the capture is repeated")
-    parser.add_argument("--runs", type=int, default=5)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("commit", help="the commit to compare with (CHANGELOG.md gives those of earlier releases)")
+    parser.add_argument("commands", nargs="*", default=DEFAULT_COMMANDS, help="the commands to measure, each in quotes")
+    parser.add_argument("--times", type=int, default=10, help="how many times to repeat the traffic in the capture")
+    parser.add_argument("--runs", type=int, default=5, help="how many times to run each command")
     options = parser.parse_intermixed_args()
     old, new = checkout(options.commit), checkout(None)
     with TemporaryDirectory() as folder, mock_node("x") as (node, _):
         capture = f"{folder}/long.pcapng"
         repeat = ["--loop", str(options.times), "--heartbeat-offset", "1000", str(PCAPS / "story.pcap.gz")]
-        cost(new, ["replay", "-w", capture, *repeat])
+        cost(new, ["replay", "-w", capture, *repeat])  # only run to create the capture
         for command in options.commands:
-            words = [*command.replace("OUT", f"{folder}/out").replace("NODE", node).split(), capture]
-            pairs = [(cost(new, words), cost(old, words)) for _ in range(options.runs)]
-            (seconds, megabytes), (other_seconds, other_megabytes) = map(min, zip(*pairs, strict=True))
+            arguments = command.replace("OUT", f"{folder}/out").replace("NODE", node).split()
+            new_costs, old_costs = [], []
+            for _ in range(options.runs):
+                new_costs.append(cost(new, [*arguments, capture]))
+                old_costs.append(cost(old, [*arguments, capture]))
+            new_seconds, new_megabytes = min(new_costs)
+            old_seconds, old_megabytes = min(old_costs)
             print(
-                f"{command:<32} {seconds:.2f} s, {seconds / other_seconds:.2f} times; "
-                f"{megabytes:.0f} MB, the other {other_megabytes:.0f} MB"
+                f"{command:<32} {new_seconds:.2f} s ({new_seconds / old_seconds:.2f} times as long as before), "
+                f"{new_megabytes:.0f} MB (was {old_megabytes:.0f} MB)"
             )
 
 

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The picture of ``diagnose`` in docs/pictures: what a terminal shows of the story's capture, as SVG.
+"""Takes the manual's screenshot of ``diagnose``, and saves it as docs/pictures/diagnose.svg.
 
     python -m tools.diagnose_picture
 
-A test runs the command again, and compares its answer with the text in the picture.
+Run this whenever the command's output changes. A test fails if the text in the picture is out of date.
 """
 
 from __future__ import annotations
@@ -19,21 +19,21 @@ from tests.support.processes import run_on_terminal
 
 PICTURE = ROOT / "docs" / "pictures" / "diagnose.svg"
 COMMAND = ("diagnose", STORY_PCAP.relative_to(ROOT))
-WIDTH = 100
+COLUMNS = 100
 
 
-def picture() -> str:
-    """Return the picture, made anew."""
-    out = Console(record=True, width=WIDTH, file=io.StringIO(), color_system="truecolor", force_terminal=True)
-    words = " ".join(map(str, COMMAND))
-    out.print(Text(f"$ scapy-chitchat {words}", "bold"))
-    out.print(Text.from_ansi(run_on_terminal(WIDTH, *COMMAND).replace("\r", "").rstrip()))
-    return out.export_svg(title="scapy-chitchat diagnose", unique_id="diagnose")
+def take_screenshot() -> str:
+    """Run the command in a terminal, and return an SVG image of the command line and its colored output."""
+    console = Console(record=True, width=COLUMNS, file=io.StringIO(), color_system="truecolor", force_terminal=True)
+    arguments = " ".join(map(str, COMMAND))
+    console.print(Text(f"$ scapy-chitchat {arguments}", "bold"))
+    output = run_on_terminal(COLUMNS, *COMMAND).replace("\r", "").rstrip()
+    console.print(Text.from_ansi(output))
+    return console.export_svg(title="scapy-chitchat diagnose", unique_id="diagnose")
 
 
 def main() -> None:
-    """Write the picture."""
-    PICTURE.write_text(picture())
+    PICTURE.write_text(take_screenshot())
     print(PICTURE)
 
 

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Our decoder and real nodes, side by side on hostile messages: a command, and what its test calls.
+"""Checks that our decoder agrees with the real chitchat crate on mutated messages. Build tests/peer first.
 
     python -m tools.differential --count 1000000 --seed 1
 
-Each input goes to our decoder, to a node of 0.13, and, if it is not of version 1, to one of 0.11. Compared are the
-verdict, what the code of a refusal means, and every value that the node prints; and, where the crate can encode again
-what it read, the bytes. Two kinds of input are counted and not compared: those too large for a datagram, and those
-whose streams grow over our own limit.
+Each input goes to our decoder and to chitchat 0.13, and also to 0.11 unless it uses protocol V1. The decoders must
+either reject it for the same reason, or accept it and return the same values. If the crate can encode the message
+again, our encoder must produce the same bytes. The exit code is 1 if there are any differences.
+
+We skip inputs that are too large for a datagram, or that exceed our own limit on decompressed data.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import re
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, field
 from itertools import islice
@@ -36,30 +37,33 @@ from tests.support.debug_text import CODES_BY_CRATE_ERROR
 from tests.support.mutator import Mutator
 from tests.support.peers import NoPeer, Oracle, peer_program
 
-BATCH = 2000
+BATCH_SIZE = 2000
+MAX_DIFFERENCES_SHOWN = 20
+MAX_DIFFERENCE_LENGTH = 5000
+VERSION_BYTE = slice(2, 3)
 
 
-def means(code: str, reason: str) -> bool:
-    """Whether our code says what the node's reason says."""
-    return any(re.match(words, reason) and code in codes for words, codes in CODES_BY_CRATE_ERROR.items())
+def matches_crate_error(code: str, crate_error: str) -> bool:
+    """Return whether our error code describes the same problem as the crate's error message."""
+    return any(re.match(pattern, crate_error) and code in codes for pattern, codes in CODES_BY_CRATE_ERROR.items())
 
 
-def as_a_node_sends_it(message: Message) -> Message:
-    """The message of what a node holds after it has read this one.
+def normalize(message: Message) -> Message:
+    """Return a message as it would be after the crate has decoded it and encoded it again.
 
-    Of entries of one identity in a digest the last, in ascending order; of a section of a delta the key-values, or the
-    max_version where there are none.
+    The crate sorts the digest, and only keeps the last entry for each member. In the delta, it only writes a member's
+    max_version if that member has no key-values.
     """
     changes: dict[str, object] = {}
     if hasattr(message, "digest"):
-        last = {id_of(each): each for each in message.digest}
-        changes["digest"] = tuple(sorted(last.values(), key=sort_key))
+        last_entries = {id_of(entry): entry for entry in message.digest}
+        changes["digest"] = tuple(sorted(last_entries.values(), key=sort_key))
     if hasattr(message, "delta"):
-        changes["delta"] = tuple(op for section in sections(message.delta) for op in _kept(section))
+        changes["delta"] = tuple(op for section in sections(message.delta) for op in _normalize_section(section))
     return structs.replace(message, **changes)
 
 
-def _kept(section: Section) -> Iterator[DeltaItem]:
+def _normalize_section(section: Section) -> Iterator[DeltaItem]:
     yield section.node
     key_values = [op for op in section.changes if isinstance(op, KeyValueOp)]
     yield from key_values
@@ -67,8 +71,8 @@ def _kept(section: Section) -> Iterator[DeltaItem]:
         yield SetMaxVersionOp(section.reached)
 
 
-def decoded_or_refused(data: bytes) -> Decoded | DecodeError:
-    """What our decoder says."""
+def try_decode(data: bytes) -> Decoded | DecodeError:
+    """Decode a message with our decoder, returning any error instead of raising it."""
     try:
         return decode_whole(data)
     except DecodeError as error:
@@ -77,128 +81,118 @@ def decoded_or_refused(data: bytes) -> Decoded | DecodeError:
 
 @dataclass
 class Tally:
-    """What came of the inputs."""
+    """The statistics of a comparison, and the differences that it found."""
 
     inputs: int = 0
     outcomes: Counter[str] = field(default_factory=Counter)
+    """The number of inputs per error code. Those that our decoder accepted are counted as "taken"."""
     compared: Counter[str] = field(default_factory=Counter)
+    """The number of inputs that went to each chitchat version."""
     reencoded: Counter[str] = field(default_factory=Counter)
+    """The number of inputs that each chitchat version was able to encode again."""
     differences: list[str] = field(default_factory=list)
 
-    def add(self, other: Tally) -> None:
-        """Count what came of others too."""
+    def merge(self, other: Tally) -> None:
         self.inputs += other.inputs
+        self.outcomes += other.outcomes
+        self.compared += other.compared
+        self.reencoded += other.reencoded
         self.differences += other.differences
-        for name in ("outcomes", "compared", "reencoded"):
-            getattr(self, name).update(getattr(other, name))
 
-    def differ(self, what: str, data: bytes, ours: object, theirs: object) -> None:
-        """Keep a difference."""
-        self.differences.append(f"{what}: {data.hex()}\n  ours:   {ours}\n  node's: {theirs}"[:5000])
+    def add_difference(self, what: str, data: bytes, ours: object, theirs: object) -> None:
+        description = f"{what}: {data.hex()}\n  ours:   {ours}\n  theirs: {theirs}"
+        self.differences.append(description[:MAX_DIFFERENCE_LENGTH])
 
 
-class Judge:
-    """Real nodes, and the comparison of what they say with what we say."""
+class CrateComparer:
+    """Runs each version of the crate in a subprocess (an ``Oracle``), and compares its results with ours."""
 
     def __init__(self) -> None:
         self.oracles = {version: Oracle(version, reencode=True) for version in ("0.13", "0.11")}
 
-    def __enter__(self) -> Judge:
+    def __enter__(self) -> CrateComparer:
         return self
 
     def __exit__(self, *exc: object) -> None:
         for oracle in self.oracles.values():
             oracle.__exit__(*exc)
 
-    def judge(self, messages: list[bytes], tally: Tally) -> None:
-        """Compare for each message."""
-        judged = []
+    def compare_batch(self, messages: list[bytes], tally: Tally) -> None:
+        """Run the messages through all the decoders, and record the results in ``tally``."""
+        results = []
         for data in messages:
             tally.inputs += 1
             if len(data) > MAX_DATAGRAM:
                 tally.outcomes["too large for a datagram"] += 1
                 continue
-            ours = decoded_or_refused(data)
+            ours = try_decode(data)
             tally.outcomes["taken" if isinstance(ours, Decoded) else ours.code] += 1
             if not (isinstance(ours, DecodeError) and ours.code == "stream-limit"):
-                judged.append((data, ours))
-        self._compare("0.13", judged, tally)
-        self._compare("0.11", [each for each in judged if each[0][2:3] != b"\x01"], tally)
+                results.append((data, ours))
+        self._compare("0.13", results, tally)
+        without_v1 = [(data, ours) for data, ours in results if data[VERSION_BYTE] != b"\x01"]
+        self._compare("0.11", without_v1, tally)
 
-    def _compare(self, version: str, judged: list[tuple[bytes, Decoded | DecodeError]], tally: Tally) -> None:
-        answers = self.oracles[version].ask([data for data, _ in judged])
-        for (data, ours), answer in zip(judged, answers, strict=True):
+    def _compare(self, version: str, results: list[tuple[bytes, Decoded | DecodeError]], tally: Tally) -> None:
+        answers = self.oracles[version].ask([data for data, _ in results])
+        for (data, ours), answer in zip(results, answers, strict=True):
             assert answer.get("asked", True), answer
             tally.compared[version] += 1
             if isinstance(ours, DecodeError):
-                self._compare_refusal(version, data, ours, answer, tally)
+                self._compare_error(version, data, ours, answer, tally)
             else:
                 self._compare_values(version, data, ours, answer, tally)
 
-    def _compare_refusal(
+    def _compare_error(
         self, version: str, data: bytes, ours: DecodeError, answer: dict[str, Any], tally: Tally
     ) -> None:
         if answer["ok"]:
-            tally.differ(f"verdict of {version}", data, ours, answer["debug"])
-        elif not means(ours.code, answer.get("error") or answer.get("panic") or ""):
-            tally.differ(f"reason of {version}", data, ours, answer)
+            tally.add_difference(f"{version} accepts a message that we reject", data, ours, answer["debug"])
+        elif not matches_crate_error(ours.code, answer.get("error") or answer.get("panic") or ""):
+            tally.add_difference(f"{version} reports a different error", data, ours, answer)
 
     def _compare_values(self, version: str, data: bytes, ours: Decoded, answer: dict[str, Any], tally: Tally) -> None:
         if not answer["ok"]:
-            tally.differ(f"verdict of {version}", data, ours.message, answer)
+            tally.add_difference(f"{version} rejects a message that we accept", data, ours.message, answer)
             return
         text = answer["debug"]
-        theirs = debug_text.parse(text if version == "0.13" else f"ChitchatEnvelope {{ version: V0, message: {text} }}")
-        kept = debug_text.to_debug_form(ours.message.as_dict())
-        if kept != theirs:
-            tally.differ(f"values of {version}", data, kept, theirs)
+        if version == "0.11":  # this release has no envelope around its messages
+            text = f"ChitchatEnvelope {{ version: V0, message: {text} }}"
+        their_values = debug_text.parse(text)
+        our_values = debug_text.to_debug_form(ours.message.as_dict())
+        if our_values != their_values:
+            tally.add_difference(f"{version} decodes different values", data, our_values, their_values)
         elif answer["hex"] is not None:
             tally.reencoded[version] += 1
-            again = encode(as_a_node_sends_it(ours.message)).hex()
-            if again != answer["hex"]:
-                tally.differ(f"encoding of {version}", data, again, answer["hex"])
+            our_hex = encode(normalize(ours.message)).hex()
+            if our_hex != answer["hex"]:
+                tally.add_difference(f"{version} encodes different bytes", data, our_hex, answer["hex"])
 
 
-def batches(messages: Iterable[bytes]) -> Iterator[list[bytes]]:
-    """The messages, some thousands at a time."""
-    waiting = iter(messages)
-    while batch := list(islice(waiting, BATCH)):
-        yield batch
-
-
-def compare(messages: Iterable[bytes]) -> Tally:
-    """Our decoder against real nodes on each message."""
+def compare_seed(seed: int, count: int) -> Tally:
+    """Compare the decoders on the first ``count`` mutated messages that a seed produces."""
+    messages = (data for _strategy, data in islice(Mutator(seed), count))
     tally = Tally()
-    with Judge() as judge:
-        for batch in batches(messages):
-            judge.judge(batch, tally)
+    with CrateComparer() as comparer:
+        while batch := list(islice(messages, BATCH_SIZE)):
+            comparer.compare_batch(batch, tally)
     return tally
 
 
-def mutated(seed: int, count: int) -> Iterator[bytes]:
-    """Hostile messages."""
-    return (data for _, data in islice(Mutator(seed), count))
-
-
-def compare_mutated(seed: int, count: int) -> Tally:
-    """Our decoder against real nodes on ``count`` hostile messages."""
-    return compare(mutated(seed, count))
-
-
 def compare_seeds(seeds: Sequence[int], count: int) -> Tally:
-    """The same for each of these seeds, at the same time."""
-    whole = Tally()
+    """Compare the decoders on ``count`` mutated messages per seed, using one process per seed."""
+    total = Tally()
     with ProcessPoolExecutor(len(seeds)) as pool:
-        for tally in pool.map(compare_mutated, seeds, [count] * len(seeds)):
-            whole.add(tally)
-    return whole
+        for tally in pool.map(compare_seed, seeds, [count] * len(seeds)):
+            total.merge(tally)
+    return total
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--count", type=int, default=1_000_000)
+    parser.add_argument("--count", type=int, default=1_000_000, help="the total number of inputs")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--jobs", type=int, default=1, help="split the count on so many seeds, from --seed on")
+    parser.add_argument("--jobs", type=int, default=1, help="the number of processes, which use consecutive seeds")
     options = parser.parse_args()
     try:
         peer_program()
@@ -208,17 +202,14 @@ def main() -> int:
     started = time.perf_counter()
     tally = compare_seeds(seeds, options.count // options.jobs)
     seconds = time.perf_counter() - started
-    for difference in tally.differences[:20]:
+    for difference in tally.differences[:MAX_DIFFERENCES_SHOWN]:
         print(difference)
     print(
         f"seed {', '.join(map(str, seeds))}: {tally.inputs:,} inputs in {seconds:.0f} s, "
-        f"{tally.inputs / seconds:,.0f} a second: {len(tally.differences)} differences"
+        f"{tally.inputs / seconds:,.0f} per second: {len(tally.differences)} differences"
     )
-    for version in tally.compared:
-        print(
-            f"  chitchat {version}: {tally.compared[version]:,} compared; "
-            f"{tally.reencoded[version]:,} encoded again by it, and by us to the same bytes"
-        )
+    for version, count in tally.compared.items():
+        print(f"  chitchat {version}: compared {count:,} inputs, and re-encoded {tally.reencoded[version]:,} of them")
     for outcome, count in tally.outcomes.most_common():
         print(f"  {outcome:<26} {count:>9,}")
     return 1 if tally.differences else 0

@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A real cluster, sniffed: all that tcpdump saw must be in our output, decoded.
+"""Checks that ``sniff`` captures and decodes every message that tcpdump sees on a real cluster. Build tests/peer first.
 
     sudo python -m tools.live [--seconds 20]
 
-Five real nodes on a loopback of MTU 1500, in a network namespace of their own, with a workload of small changes and of
-large ones, which make messages of 60 KB. ``scapy-chitchat sniff --json`` and tcpdump run beside each other.
+Five real nodes gossip over loopback in a private network namespace. Besides making small changes, they keep setting
+large values. With an MTU of 1500, those messages are fragmented, so ``sniff`` has to reassemble them. The exit code is
+1 if it misses a message or can't decode one.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import json
 import random
 import re
 import signal
+import string
 import sys
 import tempfile
 import time
@@ -30,32 +32,35 @@ from tests.support.waiting import TIMEOUT
 
 NODES = 5
 PORT = 7280
-LARGE = 6
-"""Values of 10 kB that a node sets at once: together they make a message of about 60 KB."""
+LARGE_KEYS = 6
+LARGE_VALUE_LENGTH = 13_300
+"""Each large value compresses to about 10 KB, so changing all the large keys produces a 60 KB message."""
+ALPHABET = string.ascii_letters + string.digits + "+/"
+SECONDS_BETWEEN_CHANGES = 0.3
 
 
 @dataclass
-class Figures:
-    """What came of a run."""
+class Comparison:
+    """How the messages that ``sniff`` printed compare with those that tcpdump captured."""
 
     by_tcpdump: int
-    by_us: int
-    missing: int
-    refused: int
-    largest: int
-    fragments: int
-    dropped: int
+    by_sniff: int
+    missing: int  # messages that only tcpdump saw
+    refused: int  # messages that sniff couldn't decode
+    largest: int  # the size of the largest message, in bytes
+    fragments: int  # IP fragments that sniff received
+    dropped: int  # frames that the kernel dropped before sniff could read them
 
 
-def cluster() -> list[dict[str, Any]]:
-    """Five nodes that know of each other through the first."""
+def node_configs() -> list[dict[str, Any]]:
+    """Return the settings of each node. They alternate between protocols V0 and V1, and the first two are the seeds."""
     return [
         {
             "version": "0.13",
             "protocol": number % 2,
             "node_id": f"node-{number}",
             "listen": f"127.0.0.{number + 1}:{PORT}",
-            "seeds": ["127.0.0.1:7280", "127.0.0.2:7280"],
+            "seeds": [f"127.0.0.1:{PORT}", f"127.0.0.2:{PORT}"],
             "interval": 100,
             "workload": 20,
         }
@@ -63,91 +68,88 @@ def cluster() -> list[dict[str, Any]]:
     ]
 
 
-def large_changes(nodes: RunningNodes, seconds: float) -> None:
-    """Change large keys of one node after the other, with values that do not compress."""
-    choice = random.Random(1)
+def keep_setting_large_values(nodes: RunningNodes, seconds: float) -> None:
+    """Set the large keys on each node in turn. The values are random, so that they stay large when compressed."""
+    rng = random.Random(1)
     deadline = time.monotonic() + seconds
     turn = 0
     while time.monotonic() < deadline:
-        for number in range(LARGE):
-            value = "".join(
-                choice.choices("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/", k=13_300)
-            )
+        for number in range(LARGE_KEYS):
+            value = "".join(rng.choices(ALPHABET, k=LARGE_VALUE_LENGTH))
             nodes.ask(f"node-{turn % NODES}", "set", key=f"large-{number}", value=value)
         turn += 1
-        time.sleep(0.3)
+        time.sleep(SECONDS_BETWEEN_CHANGES)
 
 
-def run(seconds: float, folder: Path) -> Figures:
-    """Run the cluster and both watchers, and compare what they saw."""
-    ours, theirs = folder / "ours.jsonl", folder / "theirs.pcap"
+def run(seconds: float, folder: Path) -> Comparison:
+    """Capture a running cluster with both ``sniff`` and tcpdump, and compare the files that they save in ``folder``."""
+    sniff_output, tcpdump_capture = folder / "sniff_output.jsonl", folder / "tcpdump_capture.pcap"
     with (
         namespace("live") as command_prefix,
-        ours.open("wb") as output,
+        sniff_output.open("wb") as output,
         running_sniff("-i", "lo", "--json", "--stats", command_prefix=command_prefix, output=output) as sniffer,
     ):
         with (
-            running_tcpdump("lo", theirs, command_prefix),
-            running_nodes(*cluster(), command_prefix=command_prefix) as nodes,
+            running_tcpdump("lo", tcpdump_capture, command_prefix),
+            running_nodes(*node_configs(), command_prefix=command_prefix) as nodes,
         ):
-            large_changes(nodes, seconds)
+            keep_setting_large_values(nodes, seconds)
         sniffer.send_signal(signal.SIGTERM)
-        said = sniffer.communicate(timeout=TIMEOUT)[1]
-        assert sniffer.returncode == 0, said
-    return compare(ours, theirs, said)
+        stats = sniffer.communicate(timeout=TIMEOUT)[1]
+        assert sniffer.returncode == 0, stats
+    return compare(sniff_output, tcpdump_capture, stats)
 
 
-def compare(ours: Path, theirs: Path, said: str) -> Figures:
-    """Each message that tcpdump saw, against ours, by everything but its number and time."""
+def compare(sniff_output: Path, tcpdump_capture: Path, stats: str) -> Comparison:
+    """Compare the JSON lines from ``sniff`` with tcpdump's capture. ``stats`` is the output of ``sniff --stats``."""
     seen: Counter[str] = Counter()
     refused = 0
-    with ours.open("rb") as lines:
+    with sniff_output.open("rb") as lines:
         for line in lines:
             message = json.loads(line)
             refused += "error" in message
-            seen[_apart_from_when(message)] += 1
+            seen[_comparison_key(message)] += 1
     expected: Counter[str] = Counter()
     largest = 0
-    for captured in read_messages(theirs):
-        expected[_apart_from_when(json.loads(captured.as_json()))] += 1
+    for captured in read_messages(tcpdump_capture):
+        expected[_comparison_key(json.loads(captured.as_json()))] += 1
         largest = max(largest, len(captured.data))
-    return Figures(
+    return Comparison(
         by_tcpdump=expected.total(),
-        by_us=seen.total(),
+        by_sniff=seen.total(),
         missing=(expected - seen).total(),
         refused=refused,
         largest=largest,
-        fragments=_number(said, "IP fragments"),
-        dropped=_number(said, "lost: frames dropped by the kernel"),
+        fragments=_read_statistic(stats, "IP fragments"),
+        dropped=_read_statistic(stats, "lost: frames dropped by the kernel"),
     )
 
 
-def _number(said: str, name: str) -> int:
-    """A number of the table of ``--stats``."""
-    found = re.search(rf"{name} +([\d,]+)", said)
-    assert found, said
-    return int(found[1].replace(",", ""))
+def _read_statistic(stats: str, name: str) -> int:
+    """Return the number in the named row of the table that ``sniff --stats`` prints."""
+    match = re.search(rf"{name} +([\d,]+)", stats)
+    assert match, stats
+    return int(match[1].replace(",", ""))
 
 
-def _apart_from_when(message: dict[str, Any]) -> str:
+def _comparison_key(message: dict[str, Any]) -> str:
+    """Serialize a message without its frame number and time, which can differ between the two captures."""
     return json.dumps({key: value for key, value in message.items() if key not in ("frame", "time")})
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seconds", type=float, default=20)
+    parser.add_argument("--seconds", type=float, default=20, help="how long to run the cluster")
     seconds = parser.parse_args().seconds
     with tempfile.TemporaryDirectory() as folder:
         try:
-            figures = run(seconds, Path(folder))
-        except NoPeer as missing:
-            sys.exit(str(missing))
-    print(
-        f"{seconds:.0f} s, {NODES} nodes: tcpdump saw {figures.by_tcpdump:,} messages, the largest of "
-        f"{figures.largest:,} bytes; we showed {figures.by_us:,}, of {figures.fragments:,} fragments; missing "
-        f"{figures.missing:,}, not decoded {figures.refused:,}, frames dropped {figures.dropped:,}"
-    )
-    return 1 if figures.missing or figures.refused else 0
+            result = run(seconds, Path(folder))
+        except NoPeer as error:
+            sys.exit(str(error))
+    print(f"tcpdump saw {result.by_tcpdump:,} messages of up to {result.largest:,} bytes in {seconds:.0f} s")
+    print(f"sniff saw {result.by_sniff:,} messages and {result.fragments:,} IP fragments")
+    print(f"{result.missing:,} messages missing, {result.refused:,} not decoded, {result.dropped:,} frames dropped")
+    return 1 if result.missing or result.refused else 0
 
 
 if __name__ == "__main__":

@@ -14,112 +14,114 @@ import argparse
 import sys
 import time
 from collections import Counter
+from itertools import islice
 from typing import Any
 
 from scapy.packet import Packet
 
-from scapy_chitchat import (
-    Chitchat,
-    DecodeError,
-    Malformed,
-    decode,
-    findings,
-)
+from scapy_chitchat import Chitchat, DecodeError, Malformed, Message, decode, findings
 from tests.support.mutator import Mutator
 
+MAX_CPU_SECONDS = 10
+MAX_GROWTH_MEGABYTES = 200
+PROGRESS_INTERVAL = 10_000
+ACCEPTED = "taken"
+"""The outcome of a valid input. For an invalid one, the outcome is its error code."""
 
-def check(data: bytes) -> str:
-    """Run one input. Gives the outcome; raises AssertionError where records and layers disagree."""
+
+def check_input(data: bytes) -> str:
+    """Assert that ``decode``, ``findings`` and the layers agree on one input, and return its outcome."""
     started = time.process_time()
-    found = findings(data)
-    pkt = Chitchat(data)
+    reported = findings(data)
+    packet = Chitchat(data)
     if data:
-        assert bytes(pkt) == data, "the layers do not build what they dissected"
-    message, outcome = outcome_of(data)
-    if message is None:
-        assert [each.code for each in found] == [outcome]
-        if Malformed in pkt and "stream-limit" not in (outcome, *trouble_codes(pkt)):
-            assert pkt[Malformed].code == outcome, "the layers and the records name different errors"
+        assert bytes(packet) == data, "rebuilding the dissected packet gives different bytes"
+    try:
+        message = decode(data)
+    except DecodeError as error:
+        outcome = error.code
+        assert [finding.code for finding in reported] == [outcome]
+        hit_limit = "stream-limit" in (outcome, *layer_error_codes(packet))
+        if Malformed in packet and not hit_limit:
+            assert packet[Malformed].code == outcome, "the layers and decode() report different errors"
     else:
-        assert not any(each.severity == "error" for each in found)
-        compare(message, pkt)
-    assert time.process_time() - started < 10, "took more than ten seconds of CPU time"
+        outcome = ACCEPTED
+        assert not any(finding.severity == "error" for finding in reported)
+        assert_same_message(message, packet)
+    assert time.process_time() - started < MAX_CPU_SECONDS, f"took more than {MAX_CPU_SECONDS} s of CPU time"
     return outcome
 
 
-def trouble_codes(pkt: Packet) -> list[str]:
+def layer_error_codes(packet: Packet) -> list[str]:
     """Return the code of the first error in each layer of a message."""
-    return [layer.trouble.code for layer in pkt.iterpayloads() if getattr(layer, "trouble", None)]
+    return [layer.trouble.code for layer in packet.iterpayloads() if getattr(layer, "trouble", None)]
 
 
-def outcome_of(data: bytes) -> tuple[Any, str]:
-    """The message and ``taken``, or None and the code of the refusal."""
-    try:
-        return decode(data), "taken"
-    except DecodeError as error:
-        return None, error.code
+def displayed_value(packet: Packet, name: str) -> str:
+    """Return a field's value as Scapy displays it. For an enum, this is the name rather than the number."""
+    return packet.get_field(name).i2repr(packet, getattr(packet, name))
 
 
-def compare(message: Any, pkt: Packet) -> None:
-    """The record of a message and its packet must say the same."""
-    assert (message.version, message.type) == (pkt.version, pkt.get_field("type").i2repr(pkt, pkt.type))
-    body = pkt.payload
+def assert_same_message(message: Message, packet: Packet) -> None:
+    """Assert that the record from ``decode`` has the same contents as the Scapy packet."""
+    assert message.version == packet.version
+    assert message.type == displayed_value(packet, "type")
+    body = packet.payload
     if hasattr(message, "cluster_id"):
         assert message.cluster_id == body.cluster_id
     for name in ("digest", "delta"):
         records = getattr(message, name, ())
-        packets = body.getfieldval(name) if records else ()
+        items = body.getfieldval(name) if records else ()
         if body.trouble and body.trouble.code == "stream-limit":
-            continue  # the layers stop earlier: a packet takes many times the memory of a record
-        assert len(records) == len(packets)
-        for record, packet in zip(records, packets, strict=True):
-            compare_item(record, packet)
+            continue  # the layers have a lower limit, because packets need far more memory than records
+        assert len(records) == len(items)
+        for record, item in zip(records, items, strict=True):
+            assert_same_item(record, item)
 
 
-def compare_item(record: Any, packet: Packet) -> None:
-    """A record of an item and its packet must say the same."""
-    carried = {"node_id", "generation_id"} - set(packet.fieldtype)
-    for name in set(record.__struct_fields__) - carried:
-        value = getattr(record, name)
-        shown = packet.get_field("status").i2repr(packet, packet.status) if name == "status" else getattr(packet, name)
-        assert value == shown, name
+def assert_same_item(record: Any, packet: Packet) -> None:
+    """Assert that a digest entry or a delta operation has the same values as a record and as a Scapy packet."""
+    # An operation's record also says which member it belongs to, even if that isn't part of it on the wire.
+    record_only_fields = {"node_id", "generation_id"} - set(packet.fieldtype)
+    for name in set(record.__struct_fields__) - record_only_fields:
+        packet_value = displayed_value(packet, name) if name == "status" else getattr(packet, name)
+        assert getattr(record, name) == packet_value, name
 
 
-def run(count: int, seed: int, *, show: bool = False) -> Counter[tuple[str, str]]:
-    """Check ``count`` inputs. Gives how often each strategy had each outcome."""
+def run(count: int, seed: int, *, show_progress: bool = False) -> Counter[tuple[str, str]]:
+    """Check ``count`` inputs, and return how often each pair of mutation strategy and outcome occurred."""
+    import resource  # Windows doesn't have it, and the tests import this file there too
+
     outcomes: Counter[tuple[str, str]] = Counter()
-    import resource  # not on Windows, where the tests import this module
-
-    before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    for index, (strategy, data) in enumerate(Mutator(seed)):
-        if index == count:
-            break
+    kilobytes_before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+    for index, (strategy, data) in enumerate(islice(Mutator(seed), count)):
         try:
-            outcomes[strategy, check(data)] += 1
+            outcomes[strategy, check_input(data)] += 1
         except Exception:
             print(f"seed {seed}, input {index}, {strategy}: {data.hex()}", file=sys.stderr)
             raise
-        if show and index % 10_000 == 0:
+        if show_progress and index % PROGRESS_INTERVAL == 0:
             print(f"\r{index:,} ", end="", file=sys.stderr, flush=True)
-    grown = (resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before) / 1024
-    assert grown < 200, f"memory grew by {grown:.0f} MB"
+    growth = (resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - kilobytes_before) / 1024
+    assert growth < MAX_GROWTH_MEGABYTES, f"memory use grew by {growth:.0f} MB"
     return outcomes
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--count", type=int, default=1_000_000)
+    parser.add_argument("--count", type=int, default=1_000_000, help="the number of inputs")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
     started = time.perf_counter()
-    outcomes = run(options.count, options.seed, show=True)
+    outcomes = run(options.count, options.seed, show_progress=True)
     seconds = time.perf_counter() - started
     print(f"\rseed {options.seed}: {options.count:,} inputs in {seconds:.0f} s, no disagreement")
     for strategy in sorted({name for name, _ in outcomes}):
-        of_this = {outcome: n for (name, outcome), n in outcomes.items() if name == strategy}
-        total, taken = sum(of_this.values()), of_this.pop("taken", 0)
-        worst = ", ".join(f"{outcome} {n:,}" for outcome, n in Counter(of_this).most_common(5))
-        print(f"  {strategy:<12} {total:>9,}  taken {taken / total:5.0%}  {worst}")
+        counts = Counter({outcome: count for (name, outcome), count in outcomes.items() if name == strategy})
+        total = counts.total()
+        accepted = counts.pop(ACCEPTED, 0)
+        common_errors = ", ".join(f"{code} {count:,}" for code, count in counts.most_common(5))
+        print(f"  {strategy:<20} {total:>9,}  accepted {accepted / total:5.0%}  {common_errors}")
 
 
 if __name__ == "__main__":

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Applies a recipe of docs/extending.md to the files of this checkout.
+"""Applies a recipe, which is one of the example changes from docs/extending.md, to this checkout.
 
-A recipe is a file in tests/recipe. It resembles a diff, but has no line numbers, so that it outlives changes nearby:
-"--- PATH" names a file, and "@@ COMMENT" begins a change, whose old lines must be in that file exactly once.
+    python -m tools.recipe NAME
+
+The recipes are in tests/recipe. They look like diffs, but have no line numbers, so they keep working when nearby code
+changes. "--- PATH" selects a file, and "@@ COMMENT" starts a hunk, whose old lines must occur exactly once in the file.
 """
 
 from __future__ import annotations
@@ -18,13 +20,13 @@ RECIPES = ROOT / "tests" / "recipe"
 
 
 class RecipeError(Exception):
-    """A recipe does not fit the files."""
+    """A recipe can't be applied, because the files don't contain what it expects."""
 
 
 def hunks(recipe: str) -> Iterator[tuple[str, str, str]]:
-    """Yield for each change of a recipe: the file, the lines before, and the lines after."""
-    for file in re.split(r"^--- ", recipe, flags=re.MULTILINE)[1:]:
-        path, *changes = re.split(r"^@@.*\n", file, flags=re.MULTILINE)
+    """Parse a recipe, and yield the file path, the old text and the new text of each hunk."""
+    for section in re.split(r"^--- ", recipe, flags=re.MULTILINE)[1:]:
+        path, *changes = re.split(r"^@@.*\n", section, flags=re.MULTILINE)
         for change in changes:
             lines = change.splitlines(keepends=True)
             before = "".join(line[1:] for line in lines if not line.startswith("+"))
@@ -33,29 +35,30 @@ def hunks(recipe: str) -> Iterator[tuple[str, str, str]]:
 
 
 def apply_recipe(folder: Path, recipe: str) -> list[str]:
-    """Change the project in ``folder`` as the text ``recipe`` says, and return the paths of the changed files.
+    """Apply a recipe's text to the project in ``folder``, and return the paths of the changed files.
 
-    Raises RecipeError, and changes nothing, if a change does not fit.
+    If any hunk doesn't match, this raises RecipeError without changing any files.
     """
-    texts: dict[str, str] = {}
+    contents: dict[str, str] = {}
     for path, before, after in hunks(recipe):
-        if path not in texts:
+        if path not in contents:
             if not (folder / path).is_file():
                 raise RecipeError(f"{path} does not exist")
-            texts[path] = (folder / path).read_text("utf-8")
-        if after in texts[path] and after not in before:
+            contents[path] = (folder / path).read_text("utf-8")
+
+        # If a hunk only removes lines, its new text can be present before it has been applied.
+        if after in contents[path] and after not in before:
             raise RecipeError(f"{path} already has these lines:\n{after}")
-        count = texts[path].count(before)
+        count = contents[path].count(before)
         if count != 1:
             raise RecipeError(f"{path} must have these lines once, but has them {count} times:\n{before}")
-        texts[path] = texts[path].replace(before, after)
-    for path, text in texts.items():
+        contents[path] = contents[path].replace(before, after)
+    for path, text in contents.items():
         (folder / path).write_text(text, "utf-8", newline="\n")
-    return list(texts)
+    return list(contents)
 
 
 def main() -> int:
-    """Apply the recipe that the command line names. The exit code is 1 if it does not fit."""
     names = sorted(file.stem for file in RECIPES.glob("*.diff"))
     parser = argparse.ArgumentParser(
         prog="python -m tools.recipe", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -65,7 +68,7 @@ def main() -> int:
     try:
         changed = apply_recipe(ROOT, recipe.read_text("utf-8"))
     except RecipeError as error:
-        print(f"{recipe.relative_to(ROOT)} does not fit, so no file was changed: {error}".rstrip(), file=sys.stderr)
+        print(f"Can't apply {recipe.relative_to(ROOT)}, so no files were changed: {error}".rstrip(), file=sys.stderr)
         return 1
     for path in changed:
         print(f"{path} changed")

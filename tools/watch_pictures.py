@@ -3,7 +3,7 @@
 
     python -m tools.watch_pictures
 
-A test takes them again, and compares their text with that of the files.
+Run this whenever one of the screens changes. A test fails if the text in the pictures is out of date.
 """
 
 from __future__ import annotations
@@ -17,32 +17,33 @@ from tests.support.captures import STORY_PCAP
 from tests.support.watching import paused_watch, screen_text, table_widget, wait_in_app
 
 PICTURES = ROOT / "docs" / "pictures"
-SIZE = (110, 28)
+TERMINAL_SIZE = (110, 28)
 
 
 async def _screenshot(pilot: Pilot[None], table: str) -> str:
-    """Take a screenshot once a table has rows, and the footer has caught up with the pause."""
+    """Take a screenshot as soon as the table has rows and the footer shows that playback is paused."""
     await wait_in_app(pilot, lambda: table_widget(pilot, table).shown and "resume" in screen_text(pilot))
     return pilot.app.export_screenshot(title="scapy-chitchat watch")
 
 
-def _select(pilot: Pilot[None], table: str, text: str) -> None:
+def _select_row(pilot: Pilot[None], table: str, text: str) -> None:
+    """Move a table's cursor to the first row that contains ``text``."""
     widget = table_widget(pilot, table)
     widget.move(next(index for index, row in enumerate(widget.shown) if text in row.text))
 
 
-async def _screens() -> dict[str, str]:
+async def _take_screenshots() -> dict[str, str]:
     pictures = {}
-    async with paused_watch(PCAPS / "quickwit-metastore-killed.pcap.gz", at_second=60, size=SIZE) as pilot:
+    async with paused_watch(PCAPS / "quickwit-metastore-killed.pcap.gz", at_second=60, size=TERMINAL_SIZE) as pilot:
         pictures["watch-members"] = await _screenshot(pilot, "members")
 
-    async with paused_watch(STORY_PCAP, at_second=50, size=SIZE) as pilot:
-        _select(pilot, "members", "127.0.0.1:7280")
+    async with paused_watch(STORY_PCAP, at_second=50, size=TERMINAL_SIZE) as pilot:
+        _select_row(pilot, "members", "127.0.0.1:7280")
         await pilot.press("enter")
-        _select(pilot, "keys", "ingester.capacity_score")
+        _select_row(pilot, "keys", "ingester.capacity_score")
         pictures["watch-keys"] = await _screenshot(pilot, "propagation")
         await pilot.press("l")
-        _select(pilot, "peers", "indexer-2")
+        _select_row(pilot, "peers", "indexer-2")
         await pilot.press("enter")
         pictures["watch-ladder"] = await _screenshot(pilot, "messages")
     return pictures
@@ -50,11 +51,10 @@ async def _screens() -> dict[str, str]:
 
 def screens() -> dict[str, str]:
     """Take the screenshots, and return the SVG of each by name."""
-    return asyncio.run(_screens())
+    return asyncio.run(_take_screenshots())
 
 
 def main() -> None:
-    """Write the pictures."""
     PICTURES.mkdir(exist_ok=True)
     for name, svg in screens().items():
         path = PICTURES / f"{name}.svg"

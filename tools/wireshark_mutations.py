@@ -1,22 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Hostile messages through tshark: no Lua error, no crash, nothing slow, memory bounded.
+"""Checks that malformed messages can't make the Wireshark dissector crash, run slowly or use too much memory.
 
-    python -m tools.wireshark_mutations [--count 1000000] [--seed 1] [--batch 5000]
-        [--tshark FOLDER ...] [--compiled]
+    python -m tools.wireshark_mutations [--count 1000000] [--seed 1] [--batch 5000] [--tshark FOLDER] [--compiled]
 
-The messages are those of tools/mutations.py, and once in each batch one that is made to be as expensive as a datagram
-can be. Every tshark reads the same batches. Every field is made and labelled, as in the window. Prints the slowest
-message and the largest tshark; exits with 1 when anything went wrong, and keeps the batch. Ctrl-C ends it early, with
-what was found so far.
+tshark fully dissects batches of randomly mutated messages. Each batch also has one message that is designed to be as
+expensive as possible. Batches that fail are saved in the current folder, and make the exit code 1. You can press Ctrl-C
+to stop early and see the results so far.
 
---compiled: the dissector in C, built so that it ends at the first byte read out of place or the first undefined
-behaviour. That makes it slow and large, and it tells of no message's time.
+With --compiled, we test the C plugin instead of the Lua dissector. It's built with sanitizers, which abort on an
+invalid memory access or undefined behavior. They also add overhead, so we allow more memory and don't time messages.
 """
 
 from __future__ import annotations
 
 import argparse
 import itertools
+import math
 import os
 import re
 import subprocess
@@ -31,11 +30,12 @@ from pathlib import Path
 import zstandard
 
 from scapy_chitchat import Block, Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
+from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, MAX_DATAGRAM, BlockType
 from tests.support.capture_files import write_datagrams
 from tests.support.mutator import Mutator
 from tests.support.tsharks import LUA_DISSECTOR, Tshark
 
-TIMER = """
+LUA_TIMER = """
 local slowest, PROTOCOL, dissect = 0, require("fields").PROTOCOL, require("dissector").dissect
 function PROTOCOL.dissector(tvb, pinfo, tree)
   local before = os.clock()
@@ -48,155 +48,174 @@ function PROTOCOL.dissector(tvb, pinfo, tree)
   return read
 end
 """
-"""Appended to the dissector. It reports each new slowest message on standard error."""
+"""Lua code that we append to the dissector. It prints a line to stderr whenever a message is the slowest so far."""
 
-BUG_SIGNS = {False: ("_ws.lua.error", "Error"), True: ("_ws.malformed", "Malformed Packet|Dissector bug")}
-"""For Lua (False) and C (True): the filter for packets that reveal a dissector bug, and a pattern for its lines."""
+MAX_SECONDS_PER_MESSAGE = 1.0
+MAX_MEGABYTES = 1024
+MAX_MEGABYTES_WITH_SANITIZERS = 4096
+MAX_DISSECTOR_ERRORS_SHOWN = 3
+MAX_ERRORS_SHOWN = 5
+BATCHES_PER_PROGRESS_REPORT = 20
 
-SLOW = 1.0
-BIG = 1024 * 1024
+PAYLOAD_SIZE = 60_000
+"""Roughly how many bytes an expensive message takes up in its datagram."""
+MAX_REPEATED_BLOCKS = 2800
 
 
-def bombs() -> list[bytes]:
-    """Messages that ask for as much work as fits in a datagram."""
-    compress = zstandard.ZstdCompressor(level=19).compress
-    of_size = 65535
-    zeros = [Block(type=1, data=compress(bytes(of_size)))]
-    operations = bytes(SetMaxVersionOp(max_version=1)) * (of_size // 9)
-    lowering = b"".join(bytes(SetMaxVersionOp(max_version=9 - index % 9)) for index in range(of_size // 9))
-    keys = bytes(KeyValueOp(key="é", version=1)) * (of_size // 16)
-    node = Block(type=2, data=bytes(NodeOp(node_id="n")))
-    entries = bytes(NodeDigest(node_id="")) * (of_size // 41)
-    last = Block(type=0)
+def repeated_blocks(content: bytes, total_size: int = PAYLOAD_SIZE) -> list[Block]:
+    """Compress ``content`` into a block, and repeat that block to fill up to ``total_size`` bytes."""
+    block = Block(type=BlockType.Compressed, data=zstandard.ZstdCompressor(level=19).compress(content))
+    return [block] * min(MAX_REPEATED_BLOCKS, total_size // len(block))
 
-    def stream(content: bytes, size: int = 60000) -> list[Block]:
-        block = Block(type=1, data=compress(content))
-        return [block] * min(2800, size // len(bytes(block)))
+
+def expensive_messages() -> list[bytes]:
+    """Return messages that give the dissector as much work as a single datagram can."""
+    # Each of these roughly fills a block before compression.
+    operation_size, key_value_size, entry_size = 9, 16, 41
+    operation_count = MAX_BLOCK_OUTPUT // operation_size
+    equal_versions = bytes(SetMaxVersionOp(max_version=1)) * operation_count
+    falling_versions = b"".join(bytes(SetMaxVersionOp(max_version=9 - index % 9)) for index in range(operation_count))
+    key_values = bytes(KeyValueOp(key="é", version=1)) * (MAX_BLOCK_OUTPUT // key_value_size)
+    digest_entries = bytes(NodeDigest(node_id="")) * (MAX_BLOCK_OUTPUT // entry_size)
+
+    zero_blocks = repeated_blocks(bytes(MAX_BLOCK_OUTPUT))
+    node = Block(type=BlockType.Uncompressed, data=bytes(NodeOp(node_id="n")))
+    end = Block(type=BlockType.NoMoreBlocks)
+    syn_ack = ChitchatSynAck(
+        digest_blocks=[*repeated_blocks(digest_entries, PAYLOAD_SIZE // 2), end],
+        delta_blocks=[node, *repeated_blocks(falling_versions, PAYLOAD_SIZE // 2), end],
+    )
+
+    def ack(blocks: list[Block]) -> bytes:
+        return bytes(Chitchat() / ChitchatAck(delta_blocks=[*blocks, end]))
 
     return [
-        bytes(Chitchat() / ChitchatAck(delta_blocks=[*stream(bytes(of_size)), last])),
-        bytes(Chitchat() / ChitchatAck(delta_blocks=[node, *stream(operations), last])),
-        bytes(Chitchat() / ChitchatAck(delta_blocks=[node, *stream(lowering), last])),
-        bytes(Chitchat() / ChitchatAck(delta_blocks=[node, *stream(keys), last])),
-        bytes(
-            Chitchat(version=1)
-            / ChitchatSynAck(
-                digest_blocks=[*stream(entries, 30000), last], delta_blocks=[node, *stream(lowering, 30000), last]
-            )
-        ),
-        bytes(Chitchat() / ChitchatAck(delta_blocks=[*([Block(type=2, data=b"")] * 20000), last])),
-        bytes(Chitchat() / ChitchatAck(delta_blocks=[*([Block(type=1, data=b"")] * 20000), last])),
-        bytes(Chitchat() / ChitchatAck(delta_blocks=[*zeros, last])) + bytes(60000),
+        ack(zero_blocks),
+        ack([node, *repeated_blocks(equal_versions)]),
+        ack([node, *repeated_blocks(falling_versions)]),
+        ack([node, *repeated_blocks(key_values)]),
+        bytes(Chitchat(version=1) / syn_ack),
+        ack([Block(type=BlockType.Uncompressed, data=b"")] * 20_000),
+        ack([Block(type=BlockType.Compressed, data=b"")] * 20_000),
+        ack(zero_blocks[:1]) + bytes(PAYLOAD_SIZE),
     ]
 
 
+def batches(seed: int, size: int) -> Iterator[list[bytes]]:
+    """Yield batches of mutated messages forever, each with an expensive message in the middle."""
+    messages = (data[:MAX_DATAGRAM] for _strategy, data in Mutator(seed))
+    for expensive_message in itertools.cycle(expensive_messages()):
+        batch = list(itertools.islice(messages, size - 1))
+        batch.insert(size // 2, expensive_message)
+        yield batch
+
+
 @dataclass
-class Outcome:
+class BatchResult:
     """The result of running one batch through tshark."""
 
-    complaints: list[str]
-    slowest: float
+    errors: list[str]
+    slowest_seconds: float
     slowest_frame: int
-    kilobytes: int
+    peak_megabytes: float
 
 
-def run_batch(tshark: Tshark, script: Path, capture: Path) -> Outcome:
-    """Run tshark on one batch. It only prints the packets that caused a Lua error, or an exception in C."""
+def run_batch(tshark: Tshark, script: Path, capture: Path) -> BatchResult:
+    """Run tshark on one batch, with a filter that only shows the packets on which the dissector failed."""
+    if tshark.in_c:
+        error_filter, error_pattern = "_ws.malformed", "Malformed Packet|Dissector bug"
+    else:
+        error_filter, error_pattern = "_ws.lua.error", "Error"
     command = [*tshark.command(), *tshark.dissector(script), "-n", "-r", tshark.path_of(capture)]
-    packets, lines = BUG_SIGNS[tshark.in_c]
     with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
-        process = subprocess.Popen([*command, "-V", "-Y", packets], stdout=out, stderr=err)
-        _, status, usage = os.wait4(process.pid, 0)
+        process = subprocess.Popen([*command, "-V", "-Y", error_filter], stdout=out, stderr=err)
+        _, status, usage = os.wait4(process.pid, 0)  # unlike process.wait(), this reports the memory use
         process.returncode = os.waitstatus_to_exitcode(status)
         out.seek(0)
         err.seek(0)
-        printed, said = out.read().decode("utf-8", "replace"), err.read().decode("utf-8", "replace")
-    complaints = [line for line in printed.splitlines() if re.search(lines, line)][:3]
+        stdout, stderr = out.read().decode("utf-8", "replace"), err.read().decode("utf-8", "replace")
+
+    errors = [line for line in stdout.splitlines() if re.search(error_pattern, line)][:MAX_DISSECTOR_ERRORS_SHOWN]
     if process.returncode:
-        complaints.append(f"exit status {process.returncode}")
-    times = [(float(seconds), int(frame)) for seconds, frame in re.findall(r"slowest ([\d.]+) frame (\d+)", said)]
-    complaints += [line for line in said.splitlines() if not re.match(r"slowest|Running as user|\s*$", line)]
-    slowest, frame = max(times, default=(0.0, 0))
-    if not times and not tshark.in_c:
-        complaints.append("the dissector was not called")
-    return Outcome(complaints, slowest, frame, usage.ru_maxrss)
-
-
-def batches(seed: int, size: int) -> Iterator[list[bytes]]:
-    """Batches of hostile messages, each with an expensive one in the middle."""
-    messages = (data[:65507] for _, data in Mutator(seed))
-    for bomb in itertools.cycle(bombs()):
-        batch = list(itertools.islice(messages, size - 1))
-        yield [*batch[: size // 2], bomb, *batch[size // 2 :]]
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
-    parser.add_argument("--count", type=int, default=1_000_000)
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--batch", type=int, default=5000)
-    parser.add_argument(
-        "--tshark", type=Path, action="append", default=[], help="besides the one on PATH, one in a folder of its own"
-    )
-    parser.add_argument("--compiled", action="store_true", help="the dissector in C")
-    given = parser.parse_args()
-    subjects = [Subject(Tshark(folder, given.compiled, given.compiled)) for folder in (None, *given.tshark)]
-    with tempfile.TemporaryDirectory() as folder, suppress(KeyboardInterrupt):
-        run(subjects, given.count, given.seed, given.batch, Path(folder))
-    for subject in subjects:
-        print(subject)
-    sys.exit(any(subject.failed for subject in subjects))
+        errors.append(f"exit status {process.returncode}")
+    errors += [line for line in stderr.splitlines() if not re.match(r"slowest|Running as user|\s*$", line)]
+    timings = [(float(seconds), int(frame)) for seconds, frame in re.findall(r"slowest ([\d.]+) frame (\d+)", stderr)]
+    if not timings and not tshark.in_c:
+        errors.append("the dissector was not called")
+    slowest_seconds, slowest_frame = max(timings, default=(0.0, 0))
+    return BatchResult(errors, slowest_seconds, slowest_frame, usage.ru_maxrss / 1024)
 
 
 @dataclass
-class Subject:
-    """One tshark under test, and its totals over all batches."""
+class TsharkChecker:
+    """Checks batches with one version of tshark, and keeps its totals."""
 
     tshark: Tshark
-    done: int = 0
-    failed: int = 0
-    slowest: float = 0.0
-    kilobytes: int = 0
+    messages: int = 0
+    failed_batches: int = 0
+    slowest_seconds: float = 0.0
+    peak_megabytes: float = 0.0
     seconds: float = 0.0
 
     def __str__(self) -> str:
         return (
-            f"{self.tshark}: {self.done:,} messages in {self.seconds:,.0f} s, {self.failed} batches with trouble; "
-            f"slowest message {self.slowest:.3f} s, largest tshark {self.kilobytes / 1024:,.0f} MB"
+            f"{self.tshark}: {self.messages:,} messages in {self.seconds:,.0f} s, {self.failed_batches} batches failed;"
+            f" slowest message {self.slowest_seconds:.3f} s, peak memory {self.peak_megabytes:,.0f} MB"
         )
 
-    def take(self, script: Path, capture: Path, size: int) -> list[str]:
-        """Run one batch, and return its problems."""
-        start = time.monotonic()
-        outcome = run_batch(self.tshark, script, capture)
-        if outcome.slowest > SLOW:  # the machine may just have been busy, so try again
-            outcome = min(outcome, run_batch(self.tshark, script, capture), key=lambda attempt: attempt.slowest)
-        self.seconds += time.monotonic() - start
-        self.done += size
-        self.slowest = max(self.slowest, outcome.slowest)
-        self.kilobytes = max(self.kilobytes, outcome.kilobytes)
-        wrong = outcome.complaints[:5]
-        if outcome.slowest > SLOW:
-            wrong.append(f"frame {outcome.slowest_frame} took {outcome.slowest:.3f} s")
-        if outcome.kilobytes > (4 if self.tshark.has_sanitizers else 1) * BIG:
-            wrong.append(f"tshark took {outcome.kilobytes / 1024:,.0f} MB")
-        self.failed += bool(wrong)
-        return wrong
+    def check_batch(self, script: Path, capture: Path, message_count: int) -> list[str]:
+        """Run one batch, add it to the totals, and return a description of each problem."""
+        started = time.monotonic()
+        result = run_batch(self.tshark, script, capture)
+        if result.slowest_seconds > MAX_SECONDS_PER_MESSAGE:  # the machine may just have been busy, so try again
+            retry = run_batch(self.tshark, script, capture)
+            result = min(result, retry, key=lambda attempt: attempt.slowest_seconds)
+        self.seconds += time.monotonic() - started
+        self.messages += message_count
+        self.slowest_seconds = max(self.slowest_seconds, result.slowest_seconds)
+        self.peak_megabytes = max(self.peak_megabytes, result.peak_megabytes)
+
+        problems = result.errors[:MAX_ERRORS_SHOWN]
+        if result.slowest_seconds > MAX_SECONDS_PER_MESSAGE:
+            problems.append(f"frame {result.slowest_frame} took {result.slowest_seconds:.3f} s")
+        memory_limit = MAX_MEGABYTES_WITH_SANITIZERS if self.tshark.has_sanitizers else MAX_MEGABYTES
+        if result.peak_megabytes > memory_limit:
+            problems.append(f"tshark used {result.peak_megabytes:,.0f} MB")
+        if problems:
+            self.failed_batches += 1
+        return problems
 
 
-def run(subjects: Sequence[Subject], count: int, seed: int, size: int, folder: Path) -> None:
-    """Run every batch through every tshark, and keep the batches that cause problems."""
+def run(checkers: Sequence[TsharkChecker], count: int, seed: int, batch_size: int, folder: Path) -> None:
+    """Run every batch through every tshark, and save the batches that cause problems."""
     script, capture = folder / "timed.lua", folder / "batch.pcap"
-    script.write_text(LUA_DISSECTOR.read_text("utf-8") + TIMER)
-    for number, batch in enumerate(itertools.islice(batches(seed, size), -(-count // size))):
+    script.write_text(LUA_DISSECTOR.read_text("utf-8") + LUA_TIMER)
+    batch_count = math.ceil(count / batch_size)
+    for number, batch in enumerate(itertools.islice(batches(seed, batch_size), batch_count)):
         write_datagrams(capture, batch)
-        for subject in subjects:
-            if wrong := subject.take(script, capture, len(batch)):
-                kept = Path(f"failed-{seed}-{number}.pcap")
-                kept.write_bytes(capture.read_bytes())
-                print(f"{kept}, {subject.tshark}:", *wrong, sep="\n  ", flush=True)
-        if number % 20 == 19:
-            print(*subjects, sep="\n", flush=True)
+        for checker in checkers:
+            if problems := checker.check_batch(script, capture, len(batch)):
+                saved = Path(f"failed-{seed}-{number}.pcap")
+                saved.write_bytes(capture.read_bytes())
+                print(f"{saved}, {checker.tshark}:", *problems, sep="\n  ", flush=True)
+        if (number + 1) % BATCHES_PER_PROGRESS_REPORT == 0:
+            print(*checkers, sep="\n", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--count", type=int, default=1_000_000, help="the total number of messages")
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--batch", type=int, default=5000, help="the number of messages per batch")
+    parser.add_argument("--tshark", type=Path, action="append", default=[], help="also test the tshark in this chroot")
+    parser.add_argument("--compiled", action="store_true", help="test the C plugin instead of the Lua dissector")
+    options = parser.parse_args()
+    roots = [None, *options.tshark]  # None selects the tshark on PATH
+    checkers = [TsharkChecker(Tshark(root, in_c=options.compiled, has_sanitizers=options.compiled)) for root in roots]
+    with tempfile.TemporaryDirectory() as folder, suppress(KeyboardInterrupt):
+        run(checkers, options.count, options.seed, options.batch, Path(folder))
+    print(*checkers, sep="\n")
+    sys.exit(any(checker.failed_batches for checker in checkers))
 
 
 if __name__ == "__main__":
