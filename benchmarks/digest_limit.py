@@ -1,21 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What nodes of each version do when their own digest nears the size of a datagram, and from which byte on.
+"""Finds the exact digest sizes at which real nodes stop responding or panic, for docs/reference/protocol-details.md.
 
-    python -m benchmarks.digest_limit [--versions 0.9 0.10 …]
+    python -m benchmarks.digest_limit [--versions 0.9 0.10 ...]
 
-Needs tests/peer to be built; takes a few minutes. Each line is one question to a node, with the sizes of the node's own
-digest at which it answers, is silent or panics. The questions are:
+Build tests/peer first, and allow a few minutes. For each size, we start a fresh node and tell it about made-up members
+until its digest is exactly that large. Then we test one of three cases:
 
-- own Syn: does the node send it?
-- newcomer: a Syn with an empty digest
-- member: a Syn with the same digest as the node's own, as from all members that know the same
+- own Syn: Can the node still send a Syn?
+- newcomer: Does it respond to a Syn with an empty digest?
+- member: Does it respond to a Syn with the same digest as its own?
 
-"node" is the protocol version that the node is set to; the Syn names its own. The digest is measured as V1 where both
-are V1, else as V0.
-
-Each size is tried on a fresh node. The node learns the members from SynAcks, which it can answer whatever the size of
-its own digest is. All members have the address of this program, so the node sends nothing to any other address. It has
-no key-values: these make an answer larger.
+Sizes refer to the compressed digest if both the node and the Syn use protocol V1, and to the V0 digest otherwise. All
+the members have our address, so the node never contacts anyone else. It has no key-values to add to its responses.
 """
 
 from __future__ import annotations
@@ -26,8 +22,8 @@ import string
 import subprocess
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
-from typing import NamedTuple
+from itertools import pairwise, product
+from typing import Literal, NamedTuple
 
 from scapy_chitchat.net.udp import Line
 from scapy_chitchat.node.requests import ask, empty_syn_ack, send, syn
@@ -39,128 +35,132 @@ from tests.support.peers import RunningNodes, running_nodes
 from tests.support.waiting import TIMEOUT
 
 VERSIONS = ("0.9", "0.10", "0.11", "0.12", "0.13")
+VERSIONS_WITH_V1 = ("0.12", "0.13")
 CLUSTER = "test"
-NEVER = 3_600_000
-"""Milliseconds between gossip rounds: a node sends nothing by itself."""
+GOSSIP_INTERVAL_MS = 3_600_000
+"""This is so long that after its first round, the node only gossips when we tell it to."""
 
-SIZES = (60_000, *range(65_350, 65_551, 25), 66_000, 70_000)
-"""The search begins here. Between two of these with different outcomes it looks for the exact byte."""
+INITIAL_SIZES = (60_000, *range(65_350, 65_551, 25), 66_000, 70_000)
+"""The sizes that we try first. Where two neighbors have different outcomes, we bisect to find the exact byte."""
 
-REPEATS = 30
-"""A node that is to send a Syn and to read a message begins with either. After so many answers it has done both."""
+MAX_PROBES = 30
+"""How many responses to read while waiting for a node's own Syn. It may handle several of our probes first."""
+PROBE_TIMEOUT = 0.1
+MEMBERS_PER_MESSAGE = 30
+EMPTY_CLUSTER_ID_SIZE = 2
+ROOM_FOR_PADDING = 3000
+MAX_PADDING_CHARACTERS = 4500
 
 
 class Question(NamedTuple):
-    """Something that a node with a large digest has to do."""
+    """One row of the table: a chitchat release, the case to test, and the protocols of the node and the Syn."""
 
     version: str
-    what: str
-    """``own Syn``, ``newcomer`` or ``member``."""
+    what: Literal["own Syn", "newcomer", "member"]
     node_protocol: int = 0
     syn_protocol: int = 0
 
 
 def questions(version: str) -> Iterator[Question]:
-    """All questions to a node of this version."""
-    both = version in ("0.12", "0.13")
-    for node, asker in ((0, 0), (0, 1), (1, 0), (1, 1)) if both else ((0, 0),):
-        if node == asker:
-            yield Question(version, "own Syn", node, asker)
-        yield Question(version, "newcomer", node, asker)
-        yield Question(version, "member", node, asker)
-
-
-# --- a digest of an exact size ---
+    """Yield every combination of case and protocols that a chitchat release supports."""
+    protocols = (0, 1) if version in VERSIONS_WITH_V1 else (0,)
+    for node_protocol, syn_protocol in product(protocols, repeat=2):
+        if node_protocol == syn_protocol:
+            yield Question(version, "own Syn", node_protocol, syn_protocol)
+        yield Question(version, "newcomer", node_protocol, syn_protocol)
+        yield Question(version, "member", node_protocol, syn_protocol)
 
 
 def digest_size(digest: Sequence[NodeDigest], protocol: int) -> int:
-    """The bytes that a digest takes in a message."""
-    return len(syn(protocol, "", digest)) - HEADER_SIZE - 2
+    """Return the number of bytes that a digest takes up in a message."""
+    return len(syn(protocol, "", digest)) - HEADER_SIZE - EMPTY_CLUSTER_ID_SIZE
 
 
-def with_size(digest: list[NodeDigest], size: int, protocol: int) -> NodeDigest:
-    """The entry that makes a digest exactly ``size`` bytes large. It is the last one in a node's order."""
+def padding_entry(digest: list[NodeDigest], size: int, protocol: int) -> NodeDigest:
+    """Return an extra entry whose name is just long enough to bring a digest to exactly ``size`` bytes."""
 
-    def total(entry: NodeDigest) -> int:
+    def size_with(entry: NodeDigest) -> int:
         return digest_size([*digest, entry], protocol)
 
+    address = digest[0].gossip_advertise_addr
     while True:
-        name = "z" + random_text(4500)
-        address = digest[0].gossip_advertise_addr
-        entries = [NodeDigest(name[:length], 1, address, 1, 0, 0) for length in range(1, len(name))]
-        near = bisect_left(entries, size, key=total)
-        for entry in entries[max(near - 20, 0) : near + 20]:  # compressed sizes skip some numbers
-            if total(entry) == size:
+        name = "z" + random_string(MAX_PADDING_CHARACTERS)  # the "z" makes the node sort this entry last
+        candidates = [NodeDigest(name[:length], 1, address, 1, 0, 0) for length in range(1, len(name))]
+        closest = bisect_left(candidates, size, key=size_with)
+        # Compressed sizes don't grow evenly, so try the nearby lengths too, and then another name.
+        for entry in candidates[max(closest - 20, 0) : closest + 20]:
+            if size_with(entry) == size:
                 return entry
 
 
-def random_text(length: int) -> str:
-    """Letters and digits, which hardly compress."""
+def random_string(length: int) -> str:
     return "".join(random.choices(string.ascii_letters + string.digits, k=length))
 
 
-def members(size: int, protocol: int, address: str) -> list[NodeDigest]:
-    """Members whose entries take a little less than ``size`` bytes."""
+def filler_entries(size: int, protocol: int, address: str) -> list[NodeDigest]:
+    """Return entries that add up to a little under ``size`` bytes. Their names are random, so they compress poorly."""
     digest: list[NodeDigest] = []
-    while digest_size(digest, protocol) < size - 3000:
-        digest.append(NodeDigest(f"member-{len(digest):04}-{random_text(1000)}", 1, address, 1, 0, 0))
+    while digest_size(digest, protocol) < size - ROOM_FOR_PADDING:
+        digest.append(NodeDigest(f"member-{len(digest):04}-{random_string(1000)}", 1, address, 1, 0, 0))
     return digest
 
 
-# --- a node with it ---
-
-
-def teach(line: Line, digest: list[NodeDigest]) -> None:
-    """Have a node learn members, without having it send its own digest."""
-    for start in range(0, len(digest), 30):
-        assert ask(line, empty_syn_ack(0, digest[start : start + 30]), TIMEOUT, lambda data, _: data)
+def introduce_members(connection: Line, digest: list[NodeDigest]) -> None:
+    """Tell a node about members. We use SynAcks, because it can respond to those without sending its own digest."""
+    for start in range(0, len(digest), MEMBERS_PER_MESSAGE):
+        syn_ack = empty_syn_ack(0, digest[start : start + MEMBERS_PER_MESSAGE])
+        assert ask(connection, syn_ack, TIMEOUT, lambda data, _: data)
 
 
 def outcome(question: Question, size: int) -> str:
-    """What a fresh node does whose own digest has this size."""
-    node = {"node_id": "a", "generation": 1, "version": question.version, "cluster_id": CLUSTER, "interval": NEVER}
+    """Start a node, grow its digest to ``size`` bytes, and return how it behaves, such as "answers" or "panics"."""
+    node = {"node_id": "a", "generation": 1, "version": question.version, "cluster_id": CLUSTER}
+    node["interval"] = GOSSIP_INTERVAL_MS
     if question.node_protocol:
         node["protocol"] = 1
     with running_nodes(node, stderr=subprocess.DEVNULL) as nodes:
         nodes.wait_for_first_round("a")  # a late one would send us a Syn, which we would mistake for an answer
         host, _, port = nodes.address["a"].rpartition(":")
-        with Line((host, int(port))) as line:
-            return _outcome(question, size, nodes, line)
+        with Line((host, int(port))) as connection:
+            return _run_experiment(question, size, nodes, connection)
 
 
-def _outcome(question: Question, size: int, nodes: RunningNodes, line: Line) -> str:
-    measured_in = min(question.node_protocol, question.syn_protocol)
-    here = "{}:{}".format(*line.own_address)
-    known = members(size, measured_in, here)
-    teach(line, known)
-    # the node's own heartbeat rises with each message: with the last entry, and with the Syn
-    heartbeat = nodes.members_known_to("a")["a"]["heartbeat"] + 1 + (question.what != "own Syn")
-    digest = [NodeDigest("a", 1, nodes.address["a"], heartbeat, 0, 0), *known]
-    last = with_size(digest, size, measured_in)
-    teach(line, [last])
+def _run_experiment(question: Question, size: int, nodes: RunningNodes, connection: Line) -> str:
+    protocol = min(question.node_protocol, question.syn_protocol)
+    our_address = "{}:{}".format(*connection.own_address)
+    filler = filler_entries(size, protocol, our_address)
+    introduce_members(connection, filler)
+    # Each message increases the node's heartbeat. We have yet to send the padding entry, and possibly a Syn.
+    messages_to_come = 1 if question.what == "own Syn" else 2
+    heartbeat = nodes.members_known_to("a")["a"]["heartbeat"] + messages_to_come
+    digest = [NodeDigest("a", 1, nodes.address["a"], heartbeat, 0, 0), *filler]
+    padding = padding_entry(digest, size, protocol)
+    introduce_members(connection, [padding])
+
     if question.what == "own Syn":
-        assert nodes.ask("a", "gossip", peer=here)["ok"]
-        sent = any(isinstance(next_message(nodes, line), Syn) for _ in range(REPEATS))
+        assert nodes.ask("a", "gossip", peer=our_address)["ok"]
+        sent = any(isinstance(next_message(nodes, connection), Syn) for _ in range(MAX_PROBES))
         return "sent" if sent else "not sent"
-    message = syn(question.syn_protocol, CLUSTER, [*digest, last] if question.what == "member" else ())
+    message = syn(question.syn_protocol, CLUSTER, [*digest, padding] if question.what == "member" else ())
     if len(message) > MAX_DATAGRAM:
-        return "no such Syn"
-    send(line, message)
-    answer = next_message(nodes, line)
+        return "Syn too large"
+    send(connection, message)
+    answer = next_message(nodes, connection)
     if isinstance(answer, SynAck):
-        assert digest_size(answer.digest, measured_in) == size
+        assert digest_size(answer.digest, protocol) == size
         return "answers"
     return "silent" if answer else "panics"
 
 
-def next_message(nodes: RunningNodes, line: Line) -> Message | None:
-    """The next message that a node sends; None after a panic, when nothing listens at its port any more.
+def next_message(nodes: RunningNodes, connection: Line) -> Message | None:
+    """Return the node's next message, or None if it has panicked and closed its socket.
 
-    The node is sent a Syn of another cluster, which it answers with BadCluster: that comes where nothing else does.
+    To avoid waiting for a timeout, we probe it with a Syn from another cluster. If it had nothing else to send, the
+    next message is its BadCluster response.
     """
     while True:
         try:
-            data = ask(line, syn(0, "another"), 0.1, lambda data, _: data)
+            data = ask(connection, syn(0, "another"), PROBE_TIMEOUT, lambda data, _: data)
         except ConnectionRefusedError:
             assert nodes.ask("a", "state")["panics"] == 1
             return None
@@ -168,42 +168,37 @@ def next_message(nodes: RunningNodes, line: Line) -> Message | None:
             return decode(data)
 
 
-# --- the table ---
-
-
-def changes(question: Question, low: int, high: int, before: str, after: str) -> Iterator[tuple[int, str]]:
-    """The sizes above ``low`` and up to ``high`` from which on the outcome is another one."""
-    if before == after:
+def find_thresholds(question: Question, low: int, high: int, at_low: str, at_high: str) -> Iterator[tuple[int, str]]:
+    """Bisect between two sizes with known outcomes. Yield each size at which a new outcome starts, and that outcome."""
+    if at_low == at_high:
         return
     if high - low == 1:
-        yield high, after
+        yield high, at_high
         return
     middle = (low + high) // 2
-    between = outcome(question, middle)
-    yield from changes(question, low, middle, before, between)
-    yield from changes(question, middle, high, between, after)
+    at_middle = outcome(question, middle)
+    yield from find_thresholds(question, low, middle, at_low, at_middle)
+    yield from find_thresholds(question, middle, high, at_middle, at_high)
 
 
-def ranges(question: Question) -> str:
-    """The outcomes by size, in words."""
-    found = {size: outcome(question, size) for size in SIZES}
-    steps = [(0, found[SIZES[0]])]
-    for low, high in pairwise(SIZES):
-        steps += changes(question, low, high, found[low], found[high])
-    ends = [f" to {start - 1:,}" for start, _ in steps[1:]]
-    words = [f"{after}{f' {start:,}' * bool(start)}{end}" for (start, after), end in zip(steps, ends, strict=False)]
-    start, after = steps[-1]
-    return "; ".join([*words, f"{after} from {start:,}" if start else after])
+def measure_ranges(question: Question) -> str:
+    """Find the range of sizes for each outcome, and return a summary like "answers to 65,403; panics from 65,404"."""
+    outcomes = {size: outcome(question, size) for size in INITIAL_SIZES}
+    summary = outcomes[INITIAL_SIZES[0]]
+    for low, high in pairwise(INITIAL_SIZES):
+        for size, new_outcome in find_thresholds(question, low, high, outcomes[low], outcomes[high]):
+            summary += f" to {size - 1:,}; {new_outcome} from {size:,}"
+    return summary
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--versions", nargs="+", choices=VERSIONS, default=VERSIONS)
-    print("version  node  Syn                bytes of the node's own digest")
+    print("version  node  Syn                outcome by the size of the node's digest, in bytes")
     for version in parser.parse_args().versions:
         for question in questions(version):
-            syn_of = f"{question.what}, V{question.syn_protocol}"
-            print(f"{version:<9}V{question.node_protocol}    {syn_of:<17}  {ranges(question)}", flush=True)
+            case = f"{question.what}, V{question.syn_protocol}"
+            print(f"{version:<9}V{question.node_protocol}    {case:<17}  {measure_ranges(question)}", flush=True)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""CPU time of ``diagnose`` for five minutes out of 24 rotated files, as a multiple of one file.
+"""Measures how quickly ``diagnose`` can check a five-minute window in a folder of rotated capture files.
 
-python -m benchmarks.rotated [--minutes 10]
+    python -m benchmarks.rotated [--minutes 10]
+
+It shouldn't have to analyze all the files, so we report its CPU time relative to diagnosing just one of them.
 """
 
 from __future__ import annotations
@@ -14,26 +16,38 @@ from tests.support import ROOT
 from tests.support.synthetic_cluster import SyntheticCluster, write_synthetic_capture
 from tools.cpu_time import cost
 
-FILES, NODES = 24, 7
+FILES = 24
+NODES = 7
+WINDOW_SECONDS = 300
+RUNS = 3
+
+
+def diagnose_seconds(*arguments: str) -> float:
+    """Run ``diagnose`` several times, and return the CPU seconds of the fastest run."""
+    seconds, _megabytes = min(cost(ROOT, ["diagnose", *arguments]) for _ in range(RUNS))
+    return seconds
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--minutes", type=int, default=10, help="the length of a file")
-    seconds = 60 * parser.parse_args().minutes
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--minutes", type=int, default=10, help="the minutes of traffic in each file")
+    file_seconds = 60 * parser.parse_args().minutes
     with TemporaryDirectory() as folder:
-        cluster = SyntheticCluster(NODES)
-        for number in range(FILES):
-            write_synthetic_capture(Path(folder, f"gossip{number:02}.pcap"), cluster.rounds(seconds, number * seconds))
+        cluster = SyntheticCluster(NODES)  # it gossips at one round per second
+        paths = [Path(folder, f"gossip{number:02}.pcap") for number in range(FILES)]
+        for number, path in enumerate(paths):
+            write_synthetic_capture(path, cluster.rounds(file_seconds, first=number * file_seconds))
 
-        def least(*words: str) -> float:
-            return min(cost(ROOT, ["diagnose", *words])[0] for _ in range(3))
-
-        one = least(f"{folder}/gossip12.pcap")
-        print(f"one file: {one:.2f} s")
-        for name, start in (("at the start of a file", 12 * seconds), ("at the end of a file", 13 * seconds - 150)):
-            part = least("--since", f"+{start}", "--until", f"+{start + 300}", folder)
-            print(f"five minutes {name}: {part / one:.2f} times")
+        middle = FILES // 2
+        baseline = diagnose_seconds(str(paths[middle]))
+        print(f"one file: {baseline:.2f} s")
+        window_starts = {
+            "at the start of a file": middle * file_seconds,
+            "across the end of a file": (middle + 1) * file_seconds - WINDOW_SECONDS // 2,
+        }
+        for position, start in window_starts.items():
+            seconds = diagnose_seconds("--since", f"+{start}", "--until", f"+{start + WINDOW_SECONDS}", folder)
+            print(f"five minutes {position}: {seconds / baseline:.2f} times as long")
 
 
 if __name__ == "__main__":

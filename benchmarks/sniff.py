@@ -1,21 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Whether ``scapy-chitchat sniff`` keeps up: a sender at a known rate on loopback, tcpdump beside it.
+"""Measures whether ``sniff`` keeps up with a given message rate, and how its CPU time compares with tcpdump's.
 
     sudo python -m benchmarks.sniff [--rate 20000] [--seconds 10] [--options="--json"]
     sudo python -m benchmarks.sniff --hostile [--options="--metrics 9117 --json"]
     sudo python -m benchmarks.sniff --metrics [--rounds 3]
 
-The messages are small real ones. The sniffer has one core to itself; the sender and tcpdump have the others, where
-there are any. Printed is what was offered, what each of the two saw, what the kernel dropped before it, and how much of
-its core each took. Nothing leaves the machine: a socket of our own listens at the port. Run it in another
-checkout to compare with that one, or with --options="--capture-with dumpcap", whose CPU time is then included.
+We send small, real messages between our own sockets on loopback. ``sniff`` gets a core to itself if there is more than
+one, and the exit code is 1 if it misses a message. Its CPU time includes any subprocess, such as dumpcap.
 
-With --hostile 2,000 such messages a second come for 30 seconds, and among them 50 datagrams a second of 65 KB that hold
-140 MB each after decompression. Every ordinary message must be shown.
+With --hostile, we mix in decompression bombs, which expand from 65 KB to 140 MB. ``sniff`` must still show all the
+ordinary messages.
 
-With --metrics 30 clusters of ten nodes gossip at that rate, and are watched by turns without and with
-``sniff --metrics``, which is scraped once a second and whose answers must be valid. What the metrics cost is the ratio
-of the seconds of CPU.
+With --metrics, we measure the extra cost of ``sniff --metrics`` on synthetic clusters, while scraping it once a second.
+The exit code is 1 if a scrape is invalid, or if more frames are dropped with metrics than without.
 """
 
 from __future__ import annotations
@@ -33,7 +30,6 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
 from itertools import cycle, islice
 from pathlib import Path
 from threading import Event, Thread
@@ -51,65 +47,67 @@ from tests.support.synthetic_cluster import FANOUT, PORT, SyntheticCluster, inte
 from tests.support.waiting import poll
 
 CAPTURE = ROOT / "pcaps" / "v0-gc-resets.pcap.gz"
-HOSTILE_RATE = 50
-"""Hostile datagrams a second."""
-SETTLE = 1.0
-"""Seconds without a new line after which the sniffer has read all."""
-
+SMALL_MESSAGE_SIZES = range(100, 260)
+BOMBS_PER_SECOND = 50
+CLUSTERS = 30
+NODES_PER_CLUSTER = 10
+MESSAGES_PER_HANDSHAKE = 3
+IDLE_SECONDS = 1.0
+"""If ``sniff`` prints nothing for this long, we assume that it has caught up."""
+OUTPUT_OPTIONS = ([], ["--fields", "type"], ["--json"], ["--stats"])
+"""The output formats to compare for --metrics. Without any of these options, ``sniff --metrics`` prints no messages."""
 
 Address = tuple[str, int]
 
 
 class Traffic(NamedTuple):
-    """What is sent, again and again, between sockets of our own."""
+    """Messages to send in a loop, each as (source socket, payload, destination). They all go to the same port."""
 
     port: int
-    """Which each message goes to."""
     messages: list[tuple[socket.socket, bytes, Address]]
-    """From where, what, and where to."""
 
 
 @contextmanager
 def small_messages() -> Iterator[Traffic]:
-    """Real messages of 100 to 260 bytes, all from one socket to another."""
-    with socket.socket(type=socket.SOCK_DGRAM) as listening, socket.socket(type=socket.SOCK_DGRAM) as sender:
-        listening.bind(("127.0.0.1", 0))
-        address = listening.getsockname()
-        found = [each.data for each in read_messages(CAPTURE) if 100 <= len(each.data) < 260]
-        yield Traffic(address[1], [(sender, data, address) for data in found])
+    """Open two sockets, and provide small messages from a real capture to send from one to the other."""
+    with socket.socket(type=socket.SOCK_DGRAM) as receiver, socket.socket(type=socket.SOCK_DGRAM) as sender:
+        receiver.bind(("127.0.0.1", 0))
+        host, port = receiver.getsockname()
+        payloads = [message.data for message in read_messages(CAPTURE) if len(message.data) in SMALL_MESSAGE_SIZES]
+        yield Traffic(port, [(sender, data, (host, port)) for data in payloads])
 
 
 @contextmanager
-def hostile_messages(ordinary: int) -> Iterator[Traffic]:
-    """The same, and behind every ``ordinary`` of them one that would take long to read, from another socket."""
+def messages_with_bombs(messages_per_bomb: int) -> Iterator[Traffic]:
+    """Provide one second of small messages, interleaved with decompression bombs from a different socket."""
     with small_messages() as traffic, socket.socket(type=socket.SOCK_DGRAM) as attacker:
-        usual = cycle(traffic.messages)
-        address = traffic.messages[0][2]
+        ordinary = cycle(traffic.messages)
+        _, _, destination = traffic.messages[0]
         mixed = []
-        for number in range(50):
-            mixed += [*islice(usual, ordinary), (attacker, dense_ack(number), address)]
+        for number in range(BOMBS_PER_SECOND):
+            mixed.extend(islice(ordinary, messages_per_bomb))
+            mixed.append((attacker, dense_ack(number), destination))
         yield Traffic(traffic.port, mixed)
 
 
 @contextmanager
-def gossip(count: int) -> Iterator[Traffic]:
-    """``count`` messages of 30 clusters of ten nodes, each between the sockets of its two nodes."""
-    clusters = [SyntheticCluster(10, number, network=127) for number in range(1, 31)]
-    rounds = count // sum(10 * 3 * FANOUT for _ in clusters) + 1
-    with ExitStack() as opened:
-        sockets: dict[str, tuple[socket.socket, Address]] = {}
-        for node in (node for cluster in clusters for node in cluster.nodes):
-            text = node.identity.gossip_advertise_addr
-            address = (text.partition(":")[0], PORT)
-            made = opened.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-            made.bind(address)
-            sockets[text] = made, address
-        packets = interleaved_rounds(clusters, rounds)
-        yield Traffic(PORT, [(sockets[here][0], data, sockets[there][1]) for _, here, there, data in packets])
+def cluster_gossip(count: int) -> Iterator[Traffic]:
+    """Open a socket for each node of the synthetic clusters, and provide about ``count`` messages between them."""
+    clusters = [SyntheticCluster(NODES_PER_CLUSTER, number, network=127) for number in range(1, CLUSTERS + 1)]
+    addresses = [node.identity.gossip_advertise_addr for cluster in clusters for node in cluster.nodes]
+    messages_per_round = len(addresses) * FANOUT * MESSAGES_PER_HANDSHAKE
+    with ExitStack() as stack:
+        sockets = {}
+        for address in addresses:
+            host, _, _ = address.partition(":")
+            sockets[address] = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+            sockets[address].bind((host, PORT))
+        packets = interleaved_rounds(clusters, count // messages_per_round + 1)
+        yield Traffic(PORT, [(sockets[src], data, sockets[dst].getsockname()) for _, src, dst, data in packets])
 
 
 def send(traffic: Traffic, rate: int, seconds: float) -> tuple[int, float]:
-    """Send at this rate, in portions of a millisecond. Gives how many went out, and in how many seconds."""
+    """Send ``rate`` messages per second, in one burst per millisecond. Return the number sent and the time it took."""
     total, sent, messages = int(rate * seconds), 0, traffic.messages
     started = time.perf_counter()
     while sent < total:
@@ -122,71 +120,80 @@ def send(traffic: Traffic, rate: int, seconds: float) -> tuple[int, float]:
     return sent, time.perf_counter() - started
 
 
-@dataclass
-class Seen:
-    """What a watcher saw, and what it took."""
+class CaptureStats(NamedTuple):
+    """How many messages a program captured, how many frames the kernel had to drop, and the program's CPU time."""
 
     messages: int
     dropped: int
-    cpu: float
+    cpu_seconds: float
 
 
-class Watcher:
-    """A process that captures."""
+class RunResult(NamedTuple):
+    sent: int
+    seconds: float
+    sniff: CaptureStats
+    tcpdump: CaptureStats | None  # None if it isn't installed
 
-    def __init__(self, command: list[str], core: int | None, output: Path) -> None:
-        pinned = ["taskset", "-c", str(core), *command] if core is not None and shutil.which("taskset") else command
+
+class CaptureProcess:
+    """Starts ``sniff`` or tcpdump on the given core, and waits until it's capturing."""
+
+    def __init__(self, command: list[str], core: int, output: Path) -> None:
+        pin_to_core = ["taskset", "-c", str(core)] if shutil.which("taskset") else []
         self.output = output.open("wb")
-        self.process = subprocess.Popen(pinned, stdout=self.output, stderr=subprocess.PIPE)
+        self.process = subprocess.Popen([*pin_to_core, *command], stdout=self.output, stderr=subprocess.PIPE)
         if not poll(lambda: has_packet_socket(self.process)):
-            sys.exit(f"{command[0]} does not capture: {self.stop()[0]}")
+            stderr, _ = self.stop()
+            sys.exit(f"{command[0]} didn't start capturing: {stderr}")
 
     def stop(self) -> tuple[str, float]:
-        """End it. Gives what it said, and its seconds of CPU."""
+        """Stop the process, and return its stderr and its CPU seconds."""
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
         self.process.send_signal(signal.SIGINT)
-        said = self.process.communicate(timeout=60)[1].decode()
+        _, stderr = self.process.communicate(timeout=60)
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
         self.output.close()
-        return said, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+        return stderr.decode(), after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
-def count_of(said: str, pattern: str) -> int:
-    """The number in what a watcher said; 0 where it does not say it."""
-    found = re.search(pattern, said)
-    return int(found[1].replace(",", "")) if found else 0
+def find_count(output: str, pattern: str) -> int:
+    """Return the number that a pattern captures in a program's output, or 0 if it doesn't match."""
+    match = re.search(pattern, output)
+    return int(match[1].replace(",", "")) if match else 0
 
 
-def run(
-    traffic: Traffic, rate: int, seconds: float, options: list[str], folder: Path
-) -> tuple[int, float, Seen, Seen | None]:
-    """One run: offered, how fast, and what each saw."""
+def run(traffic: Traffic, rate: int, seconds: float, sniff_options: list[str], folder: Path) -> RunResult:
+    """Send the traffic while both ``sniff`` and tcpdump capture it. Their output files go in ``folder``."""
     cores, port = sorted(os.sched_getaffinity(0)), str(traffic.port)
-    sniffer = Watcher([*SNIFF_COMMAND, "-i", "lo", "--port", port, *options], cores[-1], folder / "sniffed")
-    beside = None
+    sniff_output = folder / "sniff.out"
+    sniff = CaptureProcess([*SNIFF_COMMAND, "-i", "lo", "--port", port, *sniff_options], cores[-1], sniff_output)
+    tcpdump = tcpdump_stats = None
     if shutil.which("tcpdump"):
-        tcpdump = ["tcpdump", "-i", "lo", "-n", "-w", str(folder / "beside.pcap"), "udp", "port", port]
-        beside = Watcher(tcpdump, cores[0], folder / "said")
+        command = ["tcpdump", "-i", "lo", "-n", "-w", str(folder / "tcpdump.pcap"), "udp", "port", port]
+        tcpdump = CaptureProcess(command, cores[0], folder / "tcpdump.out")
+
     if len(cores) > 1:
-        os.sched_setaffinity(0, cores[:-1])
-    sent, took = send(traffic, rate, seconds)
-    size = -1
-    while size != (size := (folder / "sniffed").stat().st_size):
-        time.sleep(SETTLE)
+        os.sched_setaffinity(0, cores[:-1])  # leave the last core to sniff
+    sent, elapsed = send(traffic, rate, seconds)
+    previous_size = None
+    while (size := sniff_output.stat().st_size) != previous_size:
+        previous_size = size
+        time.sleep(IDLE_SECONDS)
     os.sched_setaffinity(0, cores)
-    said, cpu = sniffer.stop()
-    with (folder / "sniffed").open("rb") as lines:
-        shown = sum(1 for _ in lines)
-    ours = Seen(shown, count_of(said, r"(?s).*the kernel\D* dropped +([\d,]+)"), cpu)
-    theirs = None
-    if beside:
-        said, cpu = beside.stop()
-        theirs = Seen(count_of(said, r"(\d+) packets? captured"), count_of(said, r"(\d+) packets? dropped"), cpu)
-    return sent, took, ours, theirs
+
+    stderr, cpu_seconds = sniff.stop()
+    with sniff_output.open("rb") as lines:
+        printed = sum(1 for _ in lines)
+    sniff_stats = CaptureStats(printed, find_count(stderr, r"(?s).*the kernel\D* dropped +([\d,]+)"), cpu_seconds)
+    if tcpdump:
+        stderr, cpu_seconds = tcpdump.stop()
+        captured = find_count(stderr, r"(\d+) packets? captured")
+        tcpdump_stats = CaptureStats(captured, find_count(stderr, r"(\d+) packets? dropped"), cpu_seconds)
+    return RunResult(sent, elapsed, sniff_stats, tcpdump_stats)
 
 
 class Scraper:
-    """Asks for the metrics once a second, and reads them as Prometheus does."""
+    """Fetches the metrics once a second in a background thread, and counts the valid and invalid responses."""
 
     def __init__(self, port: int) -> None:
         self.url = f"http://127.0.0.1:{port}/metrics"
@@ -197,19 +204,21 @@ class Scraper:
 
     def _run(self) -> None:
         while not self._done.wait(1.0):
-            began = time.perf_counter()
+            started = time.perf_counter()
             try:
-                with urlopen(self.url, timeout=10) as answer:
-                    text = answer.read().decode()
+                with urlopen(self.url, timeout=10) as response:
+                    text = response.read().decode()
             except OSError:
-                continue  # it has not begun yet, or is done
-            self.slowest = max(self.slowest, time.perf_counter() - began)
+                continue  # sniff hasn't started yet, or has already exited
+            self.slowest = max(self.slowest, time.perf_counter() - started)
             try:
-                told = {each.name for each in text_string_to_metric_families(text)}
+                names = {family.name for family in text_string_to_metric_families(text)}
             except ValueError:
-                told = set()
-            self.valid += "chitchat_messages" in told
-            self.invalid += "chitchat_messages" not in told
+                names = set()
+            if "chitchat_messages" in names:
+                self.valid += 1
+            else:
+                self.invalid += 1
 
     def __enter__(self) -> Scraper:
         self._thread.start()
@@ -220,66 +229,67 @@ class Scraper:
         self._thread.join()
 
 
-def compare(traffic: Traffic, rate: int, seconds: float, rounds: int) -> int:
-    """``sniff`` without and with metrics by turns, for each way to show messages; gives the exit code."""
-    failed = 0
-    for shown, alone, beside in (
-        ("lines, then none", [], []),
-        ("--fields", ["--fields", "type"], ["--fields", "type"]),
-        ("--json", ["--json"], ["--json"]),
-        ("no lines", ["--stats"], ["--stats"]),
-    ):
-        cpu, dropped, scrapes, slowest = [0.0, 0.0], [0, 0], 0, 0.0
-        for _ in range(rounds):
-            with tempfile.TemporaryDirectory() as folder:
-                ours = run(traffic, rate, seconds, alone, Path(folder))[2]
-            port = free_port()
-            with tempfile.TemporaryDirectory() as folder, Scraper(port) as scraper:
-                metered = run(traffic, rate, seconds, [*beside, "--metrics", str(port)], Path(folder))[2]
-            for place, seen in enumerate((ours, metered)):
-                cpu[place] += seen.cpu
-                dropped[place] += seen.dropped
-            failed += scraper.invalid
-            scrapes, slowest = scrapes + scraper.valid, max(slowest, scraper.slowest)
-        print(
-            f"{shown:<16}  {cpu[0]:6.1f} s alone, {dropped[0]:,} dropped; {cpu[1]:6.1f} s with metrics, "
-            f"{dropped[1]:,} dropped: {cpu[1] / cpu[0]:.2f} times; {scrapes} valid answers, the slowest in "
-            f"{slowest:.2f} s"
-        )
-        failed += dropped[1] > dropped[0]
-    return 1 if failed else 0
+def measure_metrics(traffic: Traffic, rate: int, seconds: float, sniff_options: list[str], rounds: int) -> bool:
+    """Alternate between runs without and with metrics, and print the totals. Return whether the check passed."""
+    baseline, with_metrics, scrapers = [], [], []
+    for _ in range(rounds):
+        with tempfile.TemporaryDirectory() as folder:
+            baseline.append(run(traffic, rate, seconds, sniff_options, Path(folder)).sniff)
+        port = free_port()
+        metrics_options = [*sniff_options, "--metrics", str(port)]
+        with tempfile.TemporaryDirectory() as folder, Scraper(port) as scraper:
+            with_metrics.append(run(traffic, rate, seconds, metrics_options, Path(folder)).sniff)
+        scrapers.append(scraper)
+
+    baseline_cpu = sum(stats.cpu_seconds for stats in baseline)
+    metrics_cpu = sum(stats.cpu_seconds for stats in with_metrics)
+    baseline_drops = sum(stats.dropped for stats in baseline)
+    metrics_drops = sum(stats.dropped for stats in with_metrics)
+    valid_scrapes = sum(scraper.valid for scraper in scrapers)
+    slowest_scrape = max(scraper.slowest for scraper in scrapers)
+    label = " ".join(sniff_options) or "default output"
+    print(
+        f"{label:<16}  {baseline_cpu:6.1f} s without metrics, {baseline_drops:,} dropped; "
+        f"{metrics_cpu:6.1f} s with metrics ({metrics_cpu / baseline_cpu:.2f} times), {metrics_drops:,} dropped; "
+        f"{valid_scrapes} valid scrapes, the slowest took {slowest_scrape:.2f} s"
+    )
+    return metrics_drops <= baseline_drops and not any(scraper.invalid for scraper in scrapers)
+
+
+def measure_throughput(rate: int, seconds: float, sniff_options: list[str], *, hostile: bool) -> bool:
+    """Print how ``sniff`` and tcpdump cope with a message rate, and return whether ``sniff`` kept up."""
+    messages_per_bomb = rate // BOMBS_PER_SECOND
+    source = messages_with_bombs(messages_per_bomb) if hostile else small_messages()
+    total_rate = rate + BOMBS_PER_SECOND if hostile else rate
+    with source as traffic, tempfile.TemporaryDirectory() as folder:
+        sent, elapsed, sniff, tcpdump = run(traffic, total_rate, seconds, sniff_options, Path(folder))
+    bombs = sent // (messages_per_bomb + 1) if hostile else 0
+    print(f"sent            {sent:>9,}  in {elapsed:.1f} s ({sent / elapsed:,.0f} per second), with {bombs:,} bombs")
+    for name, stats in (("scapy-chitchat", sniff), ("tcpdump", tcpdump)):
+        if stats:
+            cpu = f"{stats.cpu_seconds:.1f} s of CPU time ({stats.cpu_seconds / elapsed:.0%} of a core)"
+            print(f"{name:<14}  {stats.messages:>9,}  captured, {stats.dropped:,} dropped; {cpu}")
+    return sniff.messages == sent - bombs and not sniff.dropped
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rate", type=int, help="messages a second; 20,000, or 2,000 with --hostile")
-    parser.add_argument("--seconds", type=float, help="10, or 30 with --hostile")
-    parser.add_argument("--hostile", action="store_true", help="send 50 hostile datagrams a second among the messages")
-    parser.add_argument("--options", default="", help="more options for sniff, as in --options='--json'")
-    parser.add_argument("--metrics", action="store_true", help="compare sniff without and with --metrics")
-    parser.add_argument("--rounds", type=int, default=3, help="with --metrics: how often each is run")
-    chosen = parser.parse_args()
-    chosen.rate = chosen.rate or (2000 if chosen.hostile else 20_000)
-    chosen.seconds = chosen.seconds or (30 if chosen.hostile else 10)
+    parser.add_argument("--rate", type=int, help="messages per second (default: 20,000, or 2,000 with --hostile)")
+    parser.add_argument("--seconds", type=float, help="how long to send (default: 10, or 30 with --hostile)")
+    parser.add_argument("--hostile", action="store_true", help=f"add {BOMBS_PER_SECOND} decompression bombs per second")
+    parser.add_argument("--options", default="", help="extra options for sniff, as in --options='--json'")
+    parser.add_argument("--metrics", action="store_true", help="compare sniff with and without --metrics")
+    parser.add_argument("--rounds", type=int, default=3, help="how many times to repeat each --metrics comparison")
+    args = parser.parse_args()
+    rate = args.rate or (2000 if args.hostile else 20_000)
+    seconds = args.seconds or (30 if args.hostile else 10)
     if os.geteuid() != 0:
-        sys.exit("capturing needs root")
-    if chosen.metrics:
-        with gossip(int(chosen.rate * chosen.seconds)) as traffic:
-            return compare(traffic, chosen.rate, chosen.seconds, chosen.rounds)
-    between = chosen.rate // HOSTILE_RATE
-    traffic_of = hostile_messages(between) if chosen.hostile else small_messages()
-    rate = chosen.rate + HOSTILE_RATE * chosen.hostile
-    with traffic_of as traffic, tempfile.TemporaryDirectory() as folder:
-        sent, took, ours, theirs = run(traffic, rate, chosen.seconds, chosen.options.split(), Path(folder))
-    hostile = sent // (between + 1) if chosen.hostile else 0
-    print(f"offered         {sent:>9,}  in {took:.1f} s: {sent / took:,.0f} a second, {hostile:,} of them hostile")
-    for name, seen in (("scapy-chitchat", ours), ("tcpdump", theirs)):
-        if seen:
-            print(
-                f"{name:<14}  {seen.messages:>9,}  captured, {seen.dropped:,} dropped; {seen.cpu:.1f} s of one core, "
-                f"{seen.cpu / took:.0%}"
-            )
-    return 0 if ours.messages == sent - hostile and not ours.dropped else 1
+        sys.exit("You need to be root to capture packets.")
+    if not args.metrics:
+        return 0 if measure_throughput(rate, seconds, args.options.split(), hostile=args.hostile) else 1
+    with cluster_gossip(int(rate * seconds)) as traffic:
+        passed = [measure_metrics(traffic, rate, seconds, options, args.rounds) for options in OUTPUT_OPTIONS]
+    return 0 if all(passed) else 1
 
 
 if __name__ == "__main__":

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""CPU time for one small and one large real message: the crate's decoder, records and layers.
+"""Compares the speed of our codec and our Scapy layers with that of the chitchat crate, on small and large messages.
 
     python -m benchmarks.speed
 
-The crate needs cargo or a built tests/peer. Times are the best of several runs; compare within one run only.
+Each figure is the CPU time per message, from the fastest of several runs. Timings depend on the machine, so
+only compare figures that were printed together. Measuring the crate requires cargo, or an existing build of tests/peer.
 """
 
 from __future__ import annotations
@@ -20,18 +21,20 @@ from tests.support import PCAPS
 from tests.support.peers import NoPeer, peer_program
 
 SAMPLES = {"v0-gc-resets": range(100, 260), "v0-large-fragmented": range(60_001, 65_536)}
-"""The captures, and the sizes of the messages that are taken from each."""
+"""The captures to take messages from, and the range of message sizes to select in each."""
+RUNS = 5
 
 
-def microseconds(work: Callable[[object], object], inputs: Sequence[object]) -> float:
-    """Return the CPU time of ``work`` for one of the inputs."""
-    timer = timeit.Timer(lambda: [*map(work, inputs)], timer=time.process_time)
-    number, _ = timer.autorange()
-    return min(timer.repeat(5, number)) / number / len(inputs) * 1e6
+def python_microseconds(function: Callable[[object], object], inputs: Sequence[object]) -> float:
+    """Return the average CPU time that ``function`` needs per input."""
+    timer = timeit.Timer(lambda: list(map(function, inputs)), timer=time.process_time)
+    loops, _ = timer.autorange()
+    seconds = min(timer.repeat(RUNS, loops))
+    return seconds / loops / len(inputs) * 1e6
 
 
 def crate_microseconds(messages: list[bytes]) -> float:
-    """Return the time of chitchat 0.11's public decoder for one of these V0 messages; NaN without a real node."""
+    """Return the average time that chitchat 0.11 needs to decode a V0 message, or NaN if tests/peer is unavailable."""
     try:
         program = peer_program()
     except NoPeer:
@@ -39,22 +42,24 @@ def crate_microseconds(messages: list[bytes]) -> float:
     with tempfile.NamedTemporaryFile("w", suffix=".hex") as file:
         file.write("".join(f"{message.hex()}\n" for message in messages))
         file.flush()
-        done = subprocess.run([str(program), "bench", file.name], capture_output=True, text=True, check=True)
-    return float(json.loads(done.stdout)["microseconds_per_message"]["min"])
+        result = subprocess.run([str(program), "bench", file.name], capture_output=True, text=True, check=True)
+    return float(json.loads(result.stdout)["microseconds_per_message"]["min"])
 
 
 def main() -> None:
     for name, sizes in SAMPLES.items():
-        messages = [each.data for each in read_messages(next(PCAPS.glob(f"{name}.pcap*"))) if len(each.data) in sizes]
-        print(f"{len(messages):,} messages of {name}, mean {sum(map(len, messages)) / len(messages):,.0f} bytes")
+        capture = next(PCAPS.glob(f"{name}.pcap*"))
+        messages = [message.data for message in read_messages(capture) if len(message.data) in sizes]
+        mean_size = sum(map(len, messages)) / len(messages)
+        print(f"{len(messages):,} messages from {name}, averaging {mean_size:,.0f} bytes")
         times = {
             "chitchat 0.11": crate_microseconds(messages),
-            "decode": microseconds(decode, messages),
-            "encode": microseconds(encode, [*map(decode, messages)]),
-            "Scapy layers": microseconds(Chitchat, messages),
+            "decode": python_microseconds(decode, messages),
+            "encode": python_microseconds(encode, [decode(data) for data in messages]),
+            "Scapy layers": python_microseconds(Chitchat, messages),
         }
-        for what, each in times.items():
-            print(f"  {what:<16}{each:10,.1f} µs")
+        for label, microseconds in times.items():
+            print(f"  {label:<16}{microseconds:10,.1f} µs")
 
 
 if __name__ == "__main__":

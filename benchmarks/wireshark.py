@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""CPU time and peak memory of tshark with each dissector, beside tshark alone and ``read --key``.
+"""Measures how much CPU time and memory our Lua and C dissectors add to tshark.
 
     python -m benchmarks.wireshark [OTHER.lua ...] [--tshark FOLDER] [--capture FILE]
 
-There are three captures: those of Quickwit in pcaps/ twenty times over, 20,000 synthetic messages of 30 nodes in which
-every digest and delta is compressed, and DNS and TCP without any chitchat. OTHER.lua: other versions of the Lua
-dissector, for comparison. All readers run at the same time on one core, so that noise affects them alike.
+By default, we use three captures: real Quickwit traffic, synthetic traffic in which every digest and delta is
+compressed, and DNS and TCP packets without any chitchat. When filtering by key, we also measure ``read --key``. The
+programs being compared run at the same time on the same core, so that any background load affects them equally.
 """
 
 from __future__ import annotations
@@ -15,10 +15,12 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
+from typing import NamedTuple
 
 from scapy.data import DLT_IPV4
 from scapy.layers.dns import DNS
@@ -30,75 +32,100 @@ from tests.support import PCAPS
 from tests.support.synthetic_cluster import SyntheticCluster, write_synthetic_capture
 from tests.support.tsharks import LUA_DISSECTOR, Tshark
 
-USES = ("list", "filter", "filter -2", "-V")
+USE_CASES = {"list": [], "filter": [], "filter -2": ["-2"], "-V": ["-V"]}
+"""The ways in which we run tshark, and their options. The two "filter" cases also get a display filter."""
+QUICKWIT_KEY = "readiness"
+QUICKWIT_REPETITIONS = 20
+SYNTHETIC_KEY = f"indexer.task:{3:026}"
+SYNTHETIC_NODES = 30
+SYNTHETIC_MESSAGES = 20_000
+PACKETS_PER_OTHER_PROTOCOL = 50_000
 
 
-def costs(commands: Iterable[list[str]]) -> list[tuple[float, float]]:
-    """Run commands side by side on one core. Return the CPU seconds and the peak megabytes of each."""
+class Scenario(NamedTuple):
+    """A capture, the key to filter it by, and the use cases to measure on it."""
+
+    capture: Path
+    key: str = QUICKWIT_KEY
+    use_cases: tuple[str, ...] = tuple(USE_CASES)
+
+
+def default_scenarios(folder: Path) -> Iterator[Scenario]:
+    """Write each of the default captures to ``folder``, and yield its scenario."""
+    quickwit, synthetic, foreign = folder / "quickwit.pcap", folder / "synthetic.pcap", folder / "foreign.pcap"
+    recordings = sorted(PCAPS.glob("quickwit*")) * QUICKWIT_REPETITIONS
+    subprocess.run(["mergecap", "-aFpcap", "-w", quickwit, *recordings], check=True)
+    yield Scenario(quickwit)
+
+    gossip = SyntheticCluster(SYNTHETIC_NODES).rounds(SYNTHETIC_MESSAGES)  # far more rounds than we need
+    write_synthetic_capture(synthetic, islice(gossip, SYNTHETIC_MESSAGES))
+    yield Scenario(synthetic, SYNTHETIC_KEY, use_cases=("filter",))
+
+    ip = IP(src="10.0.0.1", dst="10.0.0.2")
+    wrpcap(str(foreign), [bytes(ip / UDP() / DNS()), bytes(ip / TCP())] * PACKETS_PER_OTHER_PROTOCOL, linktype=DLT_IPV4)
+    yield Scenario(foreign, use_cases=("list",))
+
+
+def run_together(commands: Iterable[list[str]]) -> Iterator[tuple[float, float]]:
+    """Run commands at the same time on one core, and yield the CPU seconds and the peak megabytes of each."""
     on_one_core = ["taskset", "--cpu-list", str(max(os.sched_getaffinity(0)))]
-    quiet = subprocess.DEVNULL
-    processes = [subprocess.Popen([*on_one_core, *command], stdout=quiet, stderr=quiet) for command in commands]
-    return [cost(process) for process in processes]
+    discard = subprocess.DEVNULL
+    processes = [subprocess.Popen([*on_one_core, *command], stdout=discard, stderr=discard) for command in commands]
+    for process in processes:
+        _, status, usage = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        if process.returncode:
+            sys.exit(f"{process.args} failed with exit code {process.returncode}")
+        yield usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
 
 
-def cost(process: subprocess.Popen[bytes]) -> tuple[float, float]:
-    _, status, usage = os.wait4(process.pid, 0)
-    process.returncode = os.waitstatus_to_exitcode(status)
-    if process.returncode:
-        sys.exit(f"{process.args}: exit code {process.returncode}")
-    return usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
+def commands_to_compare(tshark: Tshark, scripts: list[Path], scenario: Scenario, use_case: str) -> dict[str, list[str]]:
+    """Return the commands for one use case, by the name that is printed for each. The first is the baseline."""
+    capture, key = scenario.capture, scenario.key
+    key_filter = f'chitchat.key_value_op.key == "{key}"'
 
+    def tshark_command(program: Tshark, dissector: list[str], display_filter: str) -> list[str]:
+        command = [*program.command(), *dissector, "-n", "-r", program.path_of(capture), *USE_CASES[use_case]]
+        return [*command, "-Y", display_filter] if use_case.startswith("filter") else command
 
-def commands(tshark: Tshark, scripts: list[Path], capture: Path, key: str, use: str) -> dict[str, list[str]]:
-    """Return the command of each reader for one of the USES, that of tshark alone first."""
-
-    def command(of: Tshark, dissector: list[str], wanted: str = f'chitchat.key_value_op.key == "{key}"') -> list[str]:
-        options = use.replace("list", "").replace("filter", "").split() + ["-Y", wanted] * ("filter" in use)
-        return [*of.command(), *dissector, "-n", "-r", of.path_of(capture), *options]
-
-    found = {"tshark alone": command(tshark, [], "udp.port == 1")}
+    commands = {"tshark alone": tshark_command(tshark, [], "udp.port == 1")}  # it has no chitchat fields to filter on
     for script in scripts:
-        found["Lua" if script == LUA_DISSECTOR else str(script)] = command(tshark, tshark.dissector(script))
-    try:
+        name = "Lua" if script == LUA_DISSECTOR else str(script)
+        commands[name] = tshark_command(tshark, tshark.dissector(script), key_filter)
+    with suppress(CannotBuildError):  # skip the C plugin if we can't build it here
         built_for(tshark.command_prefix())
-        found["C"] = command(replace(tshark, in_c=True), [])
-    except CannotBuildError:
-        pass
-    if use == "filter":
-        found["read --key"] = [sys.executable, "-m", "scapy_chitchat", "read", "--key", key, str(capture)]
-    return found
+        commands["C"] = tshark_command(replace(tshark, in_c=True), [], key_filter)
+    if use_case == "filter":
+        commands["read --key"] = [sys.executable, "-m", "scapy_chitchat", "read", "--key", key, str(capture)]
+    return commands
+
+
+def measure(commands: dict[str, list[str]], runs: int) -> None:
+    """Print the cost of each command's fastest run, and how it compares with the first command."""
+    costs_by_run = [list(run_together(commands.values())) for _ in range(runs)]
+    lowest_costs = [min(costs) for costs in zip(*costs_by_run, strict=True)]
+    baseline_seconds, _ = lowest_costs[0]
+    for name, (seconds, megabytes) in zip(commands, lowest_costs, strict=True):
+        print(f"  {name:<16}{seconds:7.2f} s{seconds / baseline_seconds:7.2f} times{megabytes:7.0f} MB", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("others", type=Path, nargs="*")
-    parser.add_argument("--tshark", type=Path, help="a folder with a tshark of its own (get_tshark.sh)")
-    parser.add_argument("--capture", type=Path)
-    parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--use", choices=USES, help="measure only this")
-    given = parser.parse_args()
-    tshark = Tshark(given.tshark)
+    parser.add_argument("others", type=Path, nargs="*", help="other versions of the Lua dissector to compare with")
+    parser.add_argument("--tshark", type=Path, help="use the tshark that tests/wireshark/get_tshark.sh installed here")
+    parser.add_argument("--capture", type=Path, help="use this capture instead of the default ones")
+    parser.add_argument("--runs", type=int, default=3, help="how many times to run each command")
+    parser.add_argument("--use", choices=USE_CASES, help="only measure this use case")
+    options = parser.parse_args()
+    tshark = Tshark(options.tshark)
+    scripts = [LUA_DISSECTOR, *options.others]
     with tempfile.TemporaryDirectory() as folder:
-        quickwit, synthetic = Path(folder, "quickwit.pcap"), Path(folder, "synthetic.pcap")
-        subprocess.run(["mergecap", "-aFpcap", "-w", quickwit, *sorted(PCAPS.glob("quickwit*")) * 20], check=True)
-        write_synthetic_capture(synthetic, islice(SyntheticCluster(30).rounds(20_000), 20_000))
-        foreign, ip = Path(folder, "foreign.pcap"), IP(src="10.0.0.1", dst="10.0.0.2")
-        wrpcap(str(foreign), [bytes(ip / UDP() / DNS()), bytes(ip / TCP())] * 50_000, linktype=DLT_IPV4)
-        usual = [
-            (quickwit, "readiness", USES),
-            (synthetic, f"indexer.task:{3:026}", USES[1:2]),
-            (foreign, "", USES[:1]),
-        ]
-        for capture, key, uses in [(given.capture, "readiness", USES)] if given.capture else usual:
-            for use in (each for each in uses if given.use in (None, each)):
-                print(f"{tshark}, {capture.name}, {use}")
-                readers = commands(tshark, [LUA_DISSECTOR, *given.others], capture, key, use)
-                runs = [costs(readers.values()) for _ in range(given.runs)]
-                best = list(map(min, zip(*runs, strict=True)))
-                for name, (seconds, megabytes) in zip(readers, best, strict=True):
-                    print(
-                        f"  {name:<16}{seconds:7.2f} s{seconds / best[0][0]:7.2f} times{megabytes:7.0f} MB", flush=True
-                    )
+        scenarios = [Scenario(options.capture)] if options.capture else list(default_scenarios(Path(folder)))
+        for scenario in scenarios:
+            for use_case in scenario.use_cases:
+                if options.use in (None, use_case):
+                    print(f"{tshark}, {scenario.capture.name}, {use_case}")
+                    measure(commands_to_compare(tshark, scripts, scenario, use_case), options.runs)
 
 
 if __name__ == "__main__":
