@@ -64,7 +64,7 @@ COMMANDS = (
 )
 """Commands with FILE run once per capture. So does tshark, which loads the Lua dissector of the version under test."""
 
-_IGNORED_TEXT = re.compile(rb"(?<=bytes in )[\d.]+(?= s)|(?<=scapy-chitchat )\d+\.\d+\.\d+")
+_IGNORED_TEXT = re.compile(rb"(?<=bytes in )[\d.]+(?= s)|(?<=scapy-chitchat )\d+\.\d+\.\d+(?:\.dev\d+)?")
 """Matches a replay's duration and our version number, which are expected to differ."""
 
 _MAX_DIFF_LINES = 2000

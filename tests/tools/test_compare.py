@@ -40,6 +40,12 @@ def test_compare_reports_a_difference_in_output_exit_code_or_files(tmp_path, cap
     assert expected_in_diff in capsys.readouterr().out
 
 
+def test_compare_ignores_a_development_version_number(tmp_path):
+    old = fake_version(tmp_path / "old", "print('scapy-chitchat 1.0.0')")
+    new = fake_version(tmp_path / "new", "print('scapy-chitchat 1.1.0.dev0')")
+    assert count_differences(old, new) == {}
+
+
 def test_compare_runs_the_same_version_only_once(tmp_path):
     prints_random_output = fake_version(tmp_path, "print(uuid.uuid4())")
     assert count_differences(prints_random_output, prints_random_output) == {}
