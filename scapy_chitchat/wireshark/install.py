@@ -81,14 +81,21 @@ def folders() -> WiresharkFolders:
 
 def _run_tshark(*arguments: str, stdin: bytes = b"") -> str | None:
     """Return the output of tshark; None if it is not installed or fails."""
+    ran = _tshark_result(*arguments, stdin=stdin)
+    if ran is None or ran.returncode != 0:
+        return None
+    return ran.stdout.decode("utf-8", "replace")
+
+
+def _tshark_result(*arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes] | None:
+    """Run tshark, and return the result whatever its exit code. Return None if it can't be started or hangs."""
     tshark = find_program("tshark")
     if tshark is None:
         return None
     try:
-        ran = subprocess.run([tshark, *arguments], input=stdin, capture_output=True, timeout=60, check=True)
+        return subprocess.run([tshark, *arguments], input=stdin, capture_output=True, timeout=60, check=False)
     except (OSError, subprocess.SubprocessError):
         return None
-    return ran.stdout.decode("utf-8", "replace")
 
 
 def _platform_folders() -> WiresharkFolders:
@@ -195,6 +202,19 @@ def is_loaded(plugin: Path | None = None) -> bool | None:
     fields = ("-T", "fields", "-e", "chitchat.cluster_id", "-e", "_ws.expert.message")
     decoded = _run_tshark("-n", "-r", "-", "-o", "chitchat.skip_bytes:0", *fields, stdin=_probe_capture())
     return "probe\t" in (decoded or "").splitlines()
+
+
+def is_blocked_for_tshark(plugin: Path) -> bool:
+    """Return whether tshark says that it can't open ``plugin``, even though this user can."""
+    if not os.access(plugin, os.R_OK):
+        return False
+    # tshark silently skips a plugin folder that it can't read, but it does say why it can't open a capture.
+    ran = _tshark_result("-n", "-c", "1", "-r", str(plugin))
+    if ran is None:
+        return False
+    errors = [line for line in ran.stderr.decode("utf-8", "replace").splitlines() if plugin.name in line]
+    # Some sandboxes deny access to files, and others hide them.
+    return any("don't have permission" in line or "doesn't exist" in line for line in errors)
 
 
 def retire(plugin: Path) -> bool:

@@ -9,6 +9,8 @@ from functools import cache
 
 import pytest
 
+from tests.support.captures import THREE_NODES_PCAP
+
 _HARMLESS_OPTIONS = {"ip": "-V", "setcap": "-h"}
 """How to try out programs that have no --version. Lua's programs, which also don't, all use -v."""
 
@@ -26,7 +28,19 @@ def program_skip_reason(program: str) -> str:
         result = subprocess.run([program, option], capture_output=True, text=True, timeout=60, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:
         return f"{program} does not work: {error}"
-    return f"{program} does not work: {_first_line(result)}" if result.returncode else ""
+    if result.returncode:
+        return f"{program} does not work: {_first_line(result)}"
+    return _confined_tshark_reason() if program == "tshark" else ""
+
+
+def _confined_tshark_reason() -> str:
+    """Return why tshark can't read our captures, or an empty string. AppArmor may limit it to temporary folders."""
+    command = ["tshark", "-n", "-c", "1", "-r", str(THREE_NODES_PCAP)]
+    result = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=60, check=False)
+    if result.returncode == 0:
+        return ""
+    _warnings, _, error = result.stderr.strip().rpartition("tshark: ")
+    return f"tshark can't read this checkout (see AppArmor in docs/install.md): {error}"
 
 
 def _first_line(result: subprocess.CompletedProcess[str]) -> str:

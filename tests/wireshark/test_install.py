@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``wireshark install``, ``uninstall`` and ``where``, without tshark. See also test_install_with_tshark.py."""
 
+import shlex
 import shutil
 from types import SimpleNamespace
 
@@ -100,6 +101,24 @@ def test_install_into_a_file_instead_of_a_folder_prints_one_error_line(tmp_path)
     not_a_folder.touch()
     (error,) = error_of("wireshark", "install", "--folder", not_a_folder).splitlines()
     assert str(not_a_folder) in error
+
+
+@needs_unix("shell scripts")
+@pytest.mark.parametrize(
+    ("error", "is_confined"),
+    [
+        ("""You don't have permission to read the file "chitchat.lua".""", True),
+        ("""The file "chitchat.lua" doesn't exist.""", True),
+        ("""The file "chitchat.lua" isn't a capture file in a format TShark understands.""", False),
+        ("""You don't have permission to read the file "another.lua".""", False),
+    ],
+)
+def test_install_only_suspects_apparmor_if_tshark_cannot_open_the_dissector(error, is_confined, home, monkeypatch):
+    tshark = home / "tshark"
+    tshark.write_text(f'#!/bin/sh\n[ "$1" = -G ] && exit\necho tshark: {shlex.quote(error)} >&2\nexit 2\n')
+    tshark.chmod(0o755)
+    monkeypatch.setattr(install, "find_program", lambda name: str(tshark))
+    assert ("AppArmor" in output_of("wireshark", "install")) == is_confined
 
 
 # --- finding Wireshark's folders without tshark ---

@@ -124,6 +124,12 @@ def _how_to_check(installed: Path, *, custom: bool) -> list[str]:
     if custom:
         return ["Run `tshark -G folders` to check that Wireshark loads plugins from that folder.", restart]
     loaded = setup.is_loaded(installed)
+    if not loaded and setup.is_blocked_for_tshark(installed):
+        return [
+            f"tshark can't read {installed}, although you can. It's probably confined by a sandbox or a security "
+            'policy, such as AppArmor. To give it access, see "Common problems" in docs/install.md.',
+            restart,
+        ]
     if loaded is None:
         return [
             "Can't check the installation without tshark. In Wireshark, look under Help > About > Plugins.",
