@@ -16,6 +16,7 @@ from scapy_chitchat.analysis.formatting.views import without_overdue_verdicts
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables
 from scapy_chitchat.diagnosis.problem import side
 from scapy_chitchat.report.texts import member_rows
+from scapy_chitchat.util import shell
 from scapy_chitchat.watch.screens import header
 from scapy_chitchat.watch.style.names import NodeNames
 from tests.support import PCAPS
@@ -66,8 +67,7 @@ def test_report_lists_the_same_problems_as_diagnose(path):
     problems, items = diagnose_json(path), report_items(path)
     assert len(items) == len(problems)
     for problem in problems:
-        command_without_file, _, _ = problem["next"].rpartition(" ")
-        command = f"{command_without_file} {path.name}"  # the report leaves out the folder
+        command = problem["next"].replace(shell.join([str(path)]), path.name)  # the report leaves out the folder
         (item,) = [item for item in items if item.text.startswith(problem["text"]) and item.command == command]
         assert item.severity == problem["severity"]
         assert [line for line in problem["evidence"] if line not in item.evidence] == []

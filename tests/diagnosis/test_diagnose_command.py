@@ -12,6 +12,7 @@ import pytest
 
 from scapy_chitchat import analyze_captures, read_messages
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util import shell
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run
@@ -61,7 +62,7 @@ def test_capture_without_a_syn_gets_the_same_explanation_everywhere(tmp_path):
 
 def test_screenshot_in_the_docs_matches_the_current_output(story_result):
     screenshot = "".join(screenshot_text(PICTURE.read_text("utf-8")).split())
-    output = "".join(story_result.stdout.replace(str(STORY_PCAP), "pcaps/story.pcap.gz").split())
+    output = "".join(story_result.stdout.replace(shell.join([str(STORY_PCAP)]), "pcaps/story.pcap.gz").split())
     assert screenshot.endswith(output), "update it with python -m tools.diagnose_picture"
 
 

@@ -36,12 +36,14 @@ class Shell:
 
     def __init__(self, folder, peer):
         self.folder = folder
-        self._real_build_folder = str(peer.parent)
+        build_folder = folder / BUILD_FOLDER
+        build_folder.parent.mkdir(parents=True)
+        build_folder.symlink_to(peer.parent)
 
     def start(self, command, **streams):
         path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
         return subprocess.Popen(
-            ["bash", "-c", command.replace(BUILD_FOLDER, self._real_build_folder)],
+            ["bash", "-c", command],
             cwd=self.folder,
             env={**os.environ, "PYTHONPATH": str(ROOT), "PATH": path},
             text=True,

@@ -5,6 +5,7 @@ README.md says where each sample came from. The samples are older than format ve
 """
 
 import json
+import shlex
 import shutil
 import sys
 
@@ -128,7 +129,7 @@ def test_released_finding_can_still_be_reproduced(tmp_path, private_network):
     """The fuzzer sends to the node's port while it is starting and after it has exited, hence the private network."""
     (tmp_path / "node.py").write_text(FAKE_NODE_SCRIPT)
     port = free_port()
-    node_command = f"{sys.executable} {tmp_path / 'node.py'} {port} exit"
+    node_command = shlex.join([sys.executable, str(tmp_path / "node.py"), str(port), "exit"])
     result = run("fuzz", "reproduce", FINDING, "--to", f"127.0.0.1:{port}", "--spawn", node_command, "-n", "1")
     assert result.returncode == 1
     assert result.stdout.splitlines()[1:] == ["  1 of 1: failed", "  failed 1 of 1 time"]

@@ -163,7 +163,8 @@ def fake_node_command(on_ack: str = "ignore", **options: float) -> str:
 def real_node_command(options: str = "", *, version: str = "0.13", cluster_id: str = "c") -> str:
     """Return a ``--spawn`` command for a real node. ``options`` are described in tests/peer/README.md."""
     placeholders = "--node-id {node_id} --listen {listen}"
-    return f"{peer_program()} node --version {version} {placeholders} --cluster-id={cluster_id} {options}".strip()
+    program = shlex.quote(str(peer_program()))
+    return f"{program} node --version {version} {placeholders} --cluster-id={cluster_id} {options}".strip()
 
 
 def spawn_options(command: str) -> list[str]:

@@ -2,6 +2,7 @@
 """Tests for NodeUnderTest, which is what the ``chitchat_node`` fixture gives to a user's tests."""
 
 import runpy
+import shlex
 import shutil
 
 import pytest
@@ -161,7 +162,7 @@ def test_assert_survives_passes_a_plain_node_if_crate_bugs_are_known(tmp_path, s
 @pytest.mark.long
 @spawns_real_node
 def test_assert_survives_fails_with_the_cause_of_an_application_bug(peer, tmp_path):
-    command = f"{peer.with_name('job-runner')} --listen {{listen}} --interval 100"
+    command = f"{shlex.quote(str(peer.with_name('job-runner')))} --listen {{listen}} --interval 100"
     with NodeUnderTest(command, findings=tmp_path) as node, pytest.raises(AssertionError) as raised:
         node.assert_survives(500, known="crate")
     assert "job-runner.rs" in str(raised.value)

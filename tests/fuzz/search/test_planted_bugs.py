@@ -6,6 +6,7 @@ These take real time. test_culprits.py and its neighbours cover the same search 
 """
 
 import json
+import shlex
 import subprocess
 from pathlib import Path
 from typing import NamedTuple
@@ -31,7 +32,7 @@ class FuzzRun(NamedTuple):
 
 
 def command_of(application):
-    return f"{peer_program().with_name(application)} --listen {{listen}} --interval 100"
+    return f"{shlex.quote(str(peer_program().with_name(application)))} --listen {{listen}} --interval 100"
 
 
 def planted_bugs(application):

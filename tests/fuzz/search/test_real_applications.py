@@ -6,6 +6,7 @@ These take real time. test_culprits.py and its neighbours cover the same search 
 
 import json
 import re
+import shlex
 import sys
 from pathlib import Path
 
@@ -24,7 +25,8 @@ TWO_GENERATIONS = "two generations of a member with the real keys are live at on
 
 def application(bug, status_file=""):
     program = Path(__file__).with_name("buggy_application.py")
-    return f"{sys.executable} -IS {program} {peer_program()} {{listen}} {bug} {status_file}"
+    command = shlex.join([sys.executable, "-IS", str(program), str(peer_program())])
+    return f"{command} {{listen}} {bug} {status_file}"
 
 
 @pytest.fixture

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests for starting and stopping a node, and for making sure that the program on its port really is that node."""
 
+import shlex
 import socket
 import subprocess
 import sys
@@ -153,7 +154,8 @@ signal.pause()
 def test_restart_works_if_the_node_is_not_a_child_of_its_wrapper(tmp_path):
     wrapper = tmp_path / "wrapper.py"
     wrapper.write_text(DOCKER_LIKE_WRAPPER)
-    with started(spawned_target(f"{sys.executable} -IS {wrapper} {fake_node_command()}")) as target:
+    wrapper_command = shlex.join([sys.executable, "-IS", str(wrapper)])
+    with started(spawned_target(f"{wrapper_command} {fake_node_command()}")) as target:
         target.start()
         assert target.failure() is None
     target.launcher._port.require_free()

@@ -6,6 +6,7 @@ a *bystander*: someone else's node, with the same cluster ID. We record every fr
 """
 
 import json
+import shlex
 import socket
 import subprocess
 import sys
@@ -87,7 +88,8 @@ def run_next_to_bystander(folder, *options):
 def fuzz_own_node(folder, *options):
     """Fuzz a node that listens on all interfaces, so that nothing but the fuzzer's guards keeps it to itself."""
     addresses = "--listen 0.0.0.0:7280 --advertise 127.0.0.1:7280"
-    node = f"{peer_program()} node --version 0.13 --node-id own --cluster-id test --interval 10 {addresses}"
+    program = shlex.quote(str(peer_program()))
+    node = f"{program} node --version 0.13 --node-id own --cluster-id test --interval 10 {addresses}"
     known_file = folder / "known.txt"
     known_file.write_text("*\n")  # known findings aren't reduced, which leaves all the time for sending cases
     outcome = run_next_to_bystander(folder, "--to=127.0.0.1:7280", "--spawn", node, "--known", known_file, *options)
