@@ -44,6 +44,18 @@ def test_two_replacement_gaps_of_20_seconds_add_up_to_a_warning():
     assert (problem.severity, problem.nodes) == ("warning", [OLD, NEW])
 
 
+@pytest.mark.parametrize(("gap", "severity"), [(14, "note"), (16, "warning")])
+def test_longest_gaps_of_two_rollouts_add_up_to_a_warning_at_30_seconds(gap, severity):
+    first_rollout = [
+        lifetime(OTHER_OLD, until=50),
+        lifetime(NEW, since=52),  # a short gap, which must not hide the longer one
+        lifetime(OLD, until=100),
+        lifetime(NEWER, since=100 + gap, until=300),
+    ]
+    (problem,) = diagnose_lifetimes(*first_rollout, lifetime(NEWEST, since=300 + gap))
+    assert problem.severity == severity
+
+
 def test_third_quick_replacement_in_a_row_turns_the_note_into_a_warning():
     pods = lifetime(OTHER_OLD), lifetime(OLD, until=100), lifetime(NEW, since=102, until=200)
     assert problem_summaries(*pods, lifetime(NEWER, since=202)) == [f"note removed {OLD},{NEW}"]

@@ -2,8 +2,10 @@
 """Tests that collecting a report's statistics takes bounded memory, and doesn't decode messages twice."""
 
 from collections import Counter
+from unittest.mock import Mock
 
 from scapy_chitchat.cluster import Cluster, Event
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic import cluster_ids, decoding
 from scapy_chitchat.report.collector import MAX_CLUSTERS, Collector
 from scapy_chitchat.report.propagation import ChangeTimes
@@ -32,6 +34,16 @@ def test_collector_ignores_resets_of_new_nodes_once_its_counter_is_full(monkeypa
     for node_id in ("alice", "bob", "bob", "carol", "bob"):
         collector.event(event("reset", node_id=node_id))
     assert count_rows(collector.clusters["prod"].resets) == [["bob", "3"], ["alice", "1"]]
+
+
+def test_collector_samples_phi_once_a_second_and_not_for_every_message():
+    messages = ScriptedGossip().rounds(4)
+    collector = Collector(Cluster())
+    collector.look = Mock(wraps=collector.look)
+    for message in messages:
+        collector.message(message)
+    start = messages[0].datagram.nanoseconds
+    assert [(call.args[0] - start) // SECOND for call in collector.look.call_args_list] == [1, 2, 3]
 
 
 def test_change_times_keeps_2000_keys_but_counts_every_change():

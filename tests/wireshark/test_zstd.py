@@ -182,6 +182,13 @@ def test_frames_of_every_compression_level_round_trip(lua, contents_by_frame):
     assert outcomes == [Outcome(True, content) for content in contents_by_frame.values()]
 
 
+def test_frame_with_only_long_matches_round_trips(lua):
+    """Its table of match lengths starts with over 36 unused codes, and the decoder skips those 36 at a time."""
+    rng = random.Random(1)
+    content = b"".join(rng.randbytes(rng.randint(80, 160)) * 2 for _ in range(200))
+    assert decompress_in_lua(lua, [zstandard.compress(content)]) == [Outcome(True, content)]
+
+
 @pytest.mark.parametrize("count", [20, pytest.param(150, marks=pytest.mark.long)])
 def test_frames_with_many_blocks_and_random_options_are_decoded(lua, count):
     assert assert_matches_libzstd(lua, valid_frames(seed=2, count=count, max_size=NODE_LIMIT)) == [True] * count

@@ -28,6 +28,14 @@ def test_dead_grace_is_not_estimated_from_a_node_that_is_dropped_while_alive():
     assert engine.cluster.estimates()[0].dead_grace is None
 
 
+def test_initial_interval_is_estimated_as_the_roundest_value_within_its_bounds():
+    cluster = engine_after_handshake().cluster
+    assert cluster.estimates()[0].initial_interval is None
+    (tracker,) = cluster._trackers.values()
+    tracker.timing.initial.samples.append((4800 * MILLISECOND, 5400 * MILLISECOND))
+    assert cluster.estimates()[0].initial_interval.seconds == 5.0
+
+
 def test_guess_is_0_without_samples():
     assert Samples().guess == 0
 

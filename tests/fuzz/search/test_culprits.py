@@ -7,11 +7,15 @@ seeds, run ``python -m tests.fuzz.search.test_culprits FIRST LAST [SECONDS]``.
 
 import sys
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 
 from scapy_chitchat.fuzz.findings.trial import Trial
+from scapy_chitchat.fuzz.search import member_tests
 from scapy_chitchat.fuzz.search.controls import Controls
+from scapy_chitchat.fuzz.search.culprits import _BisectionTests
+from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.workflows import reproduction
 from tests.support.model_applications import Application, campaign_findings, minimize, reproduce_outcome, virtual_time
 
@@ -62,6 +66,22 @@ def test_reproduce_only_passes_a_fix_if_the_case_has_failed_before(clock):
     assert reproduce_outcome(application, clock, 1, finding, has_bug=False) == "passes"
     finding.reproduced = 0
     assert reproduce_outcome(application, clock, 1, finding, has_bug=False) == "cannot tell"
+
+
+@pytest.mark.parametrize(
+    ("lag", "expected_wait"),
+    [
+        pytest.param(0.0, 0.3, id="minimum"),
+        pytest.param(2.0, 4.0, id="twice the lag"),
+        pytest.param(9.0, 10.5, id="maximum"),
+    ],
+)
+def test_bisection_waits_twice_as_long_as_the_failure_took_within_limits(lag, expected_wait):
+    tests_run = []
+    tester = SimpleNamespace(usual_wait=0.0, run=tests_run.append)
+    failed = SimpleNamespace(test=member_tests.Test([], LifeStep.DEATH, wait=1.0), lag=lag)
+    _BisectionTests(tester, player=None, original=failed, is_thorough=False).fails([])
+    assert [test.wait for test in tests_run] == [expected_wait]
 
 
 # --- the tests above can fail ---
