@@ -26,7 +26,7 @@ RUNS = 5
 
 
 def python_microseconds(function: Callable[[object], object], inputs: Sequence[object]) -> float:
-    """Return the average CPU time that ``function`` needs per input."""
+    """Return the CPU time that ``function`` needs per input, in the fastest run."""
     timer = timeit.Timer(lambda: list(map(function, inputs)), timer=time.process_time)
     loops, _ = timer.autorange()
     seconds = min(timer.repeat(RUNS, loops))
@@ -34,7 +34,7 @@ def python_microseconds(function: Callable[[object], object], inputs: Sequence[o
 
 
 def crate_microseconds(messages: list[bytes]) -> float:
-    """Return the average time that chitchat 0.11 needs to decode a V0 message, or NaN if tests/peer is unavailable."""
+    """Return chitchat 0.11's decoding time per V0 message in the fastest run, or NaN if tests/peer isn't built."""
     try:
         program = peer_program()
     except NoPeer:

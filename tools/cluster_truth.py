@@ -3,14 +3,22 @@
 
     python -m tools.cluster_truth [FOLDER ...] [--capture NAME] [--variant NAME] [--examples]
 
-This checks every capture in pcaps/ and in the given folders that has a truth file next to it. To record more of them,
-run ``sudo python -m tools.record judged FOLDER``. Each capture is read in full, and then in several variants: with some
-messages missing (always the same ones), starting late, and with only one node's traffic.
+This looks for captures in pcaps/ and the given folders, and checks each one that has a truth file, which is a log of
+what the nodes really did. tools/README.md explains how to record more. Each capture is checked in full, and then again
+with a fixed set of messages removed, with its beginning removed, and with only one node's traffic.
 
-The first table has a row per capture and variant. Its liveness column counts the samples in which the engine has the
-same live and dead peers as the node. The second table counts the differences by their reason. The exit code is 1 if a
-key-value that the engine marks as certain is false, or if the engine reports a contradiction. For the other columns,
-see tests/support/judging/score.py.
+The first table has a row per capture and variant:
+
+    pairs                      how many times one node's copy of another node's state was checked
+    max_version, key-values    how often the engine agreed with that copy
+    certain                    the values that the engine was certain about
+    later, false               how many of those the node had replaced since, and how many were wrong
+    liveness                   how often the engine had the same live and dead peers as the node
+    unexplained                the differences that gaps in the capture can't account for
+    predicted                  the digest entries that the engine had predicted correctly
+
+The second table counts the differences by their reason. The exit code is 1 if a certain value turns out to be wrong, or
+if the engine reports a contradiction.
 """
 
 from __future__ import annotations

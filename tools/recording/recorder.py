@@ -51,6 +51,7 @@ class Recorder:
         self._paused: set[str] = set()
         self._start_time = 0.0
         self._queue: list[tuple[float, int, Callable[[], None]]] = []
+        """A heap of (due time, tiebreaker, callback)."""
         self._tiebreaker = itertools.count()
 
     def run(self, seconds: float) -> None:
@@ -65,7 +66,7 @@ class Recorder:
             self._schedule(step.at, self._perform, step)
         self._schedule(scenario.looks, self._poll_liveness, scenario.looks)
         for name, node in self._nodes.items():
-            if scenario.changes and "workload" not in node:
+            if scenario.changes and "workload" not in node:  # a node with a workload changes its own keys
                 changes = WORKLOADS[scenario.words](name)
                 self._schedule(1 / scenario.changes, self._advance_workload, name, changes)
 

@@ -48,6 +48,8 @@ REASONS = {
 def page() -> Iterator[str]:
     check_keys("metrics.py, LABELS", LABELS, (label for metric in TABLE.values() for label in metric.labels))
     check_keys("metrics.py, REASONS", REASONS, (name for name, metric in TABLE.items() if "reason" in metric.labels))
+
+    # chitchat_nodes_left_out has no node_id label, but it is only exported along with the metrics that do.
     per_node = [
         metric for name, metric in TABLE.items() if "node_id" in metric.labels or name == "chitchat_nodes_left_out"
     ]
