@@ -46,7 +46,7 @@ def test_known_crate_matches_a_panic_in_a_published_release():
         pytest.param("src/state.rs:237", id="no crate"),
         pytest.param("chitchat/src/state.rs:237", id="no release"),
         pytest.param("chitchat-app-0.13.0/src/state.rs:237", id="other crate"),
-        pytest.param("chitchat-0.14.0/src/state.rs:237", id="other release"),
+        pytest.param("chitchat-0.99.0/src/state.rs:237", id="other release"),
         pytest.param("chitchat-0.13.0/src/state.rs:238", id="other line"),
         pytest.param("no longer answers a Syn", id="hang"),
         pytest.param("a message to one node makes another panic that never got it: src/main.rs:3", id="neighbour"),
