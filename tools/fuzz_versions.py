@@ -11,6 +11,7 @@ scapy_chitchat/fuzz/failures/crate_bugs.py. The tool doesn't notice when a liste
 from __future__ import annotations
 
 import argparse
+import shlex
 import sys
 import tempfile
 from contextlib import closing
@@ -25,8 +26,9 @@ VERSIONS = ("0.9", "0.10", "0.11", "0.12", "0.13", "0.13-V1")
 def fuzz_version(version: str, seed: int, seconds: float, nodes: int) -> list[CampaignFinding]:
     """Start nodes of this version, fuzz one of them, and return the findings."""
     release, _, protocol = version.partition("-V")
+    program = shlex.quote(str(peer_program()))
     # Some bugs only show when a node writes to its own keys, so --workload keeps it writing.
-    command = f"{peer_program()} node --version {release} --protocol {protocol or 0} --cluster-id c --workload 20"
+    command = f"{program} node --version {release} --protocol {protocol or 0} --cluster-id c --workload 20"
     command += " --listen {listen} --node-id {node_id} --seed {seed} --interval 100"
     with (
         closing(watched_target(("127.0.0.1", free_port()), command, nodes=nodes)) as target,
