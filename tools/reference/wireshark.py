@@ -6,18 +6,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.wireshark.dissector import CHITCHAT, constants, lua
 from scapy_chitchat.wireshark.experts import EXPERTS
 from scapy_chitchat.wireshark.filters import FILTERS
 from scapy_chitchat.wireshark.lua.source import literal
 from scapy_chitchat.wireshark.model.layers import Tables
-from tests.support import ROOT
 from tools.reference.markdown import code, paragraph, table
 
 _TYPE_NAMES = {"none": "subtree", "request": "framenum", "response": "framenum"}
 """The field types that the page calls something other than the generator does."""
-_TAGS_PAGE = ROOT / "docs" / "reference" / "wireshark-analysis.md"
 _PREFERENCE = re.compile(r'PREFS\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+),\s*"([^"]+)"')
 
 
@@ -36,9 +33,10 @@ def page() -> Iterator[str]:
     yield "## Expert items"
     yield paragraph(
         """These are the entries that the dissector can add to Expert Information. Each name also works as a display
-        filter, which matches the messages that have that entry."""
+        filter, which matches the messages that have that entry. Expand an entry in Wireshark to read what it means, or
+        look it up under [finding codes](findings.md) or [tags](wireshark-analysis.md#tags)."""
     )
-    yield table(("expert item", "severity", "summary", "meaning"), _expert_rows())
+    yield table(("expert item", "severity", "summary"), _expert_rows())
     yield "## Preferences"
     yield "In Wireshark, set these under *Preferences > Protocols > Chitchat*. With tshark, use `-o NAME:VALUE`."
     yield table(("preference", "label", "type", "default", "meaning"), _preference_rows())
@@ -53,17 +51,9 @@ def _field_rows() -> Iterator[tuple[str, ...]]:
 
 
 def _expert_rows() -> Iterator[tuple[str, ...]]:
-    """Yield a row per expert item. If another page explains the item, the row links to it instead of repeating it."""
-    tags_page = _TAGS_PAGE.read_text("utf-8")
     for name, expert in EXPERTS.items():
-        display_filter = code(f"{CHITCHAT.filter}.{name.replace('-', '_')}")
-        if name in CODES:
-            meaning = f"See [{code(name)}](findings.md)."
-        elif f"| {display_filter} |" in tags_page:
-            meaning = f"See [Tags]({_TAGS_PAGE.name}#tags)."
-        else:
-            meaning = expert.meaning
-        yield display_filter, expert.severity, expert.summary, meaning
+        display_filter = f"{CHITCHAT.filter}.{name.replace('-', '_')}"
+        yield code(display_filter), expert.severity, expert.summary
 
 
 def _preference_rows() -> Iterator[tuple[str, ...]]:
