@@ -193,12 +193,14 @@ groups:
       - alert: ChitchatSilent
         # One host of many may have no node, so one exporter that gets messages is enough. Before the first message the time stamp is 0.
         # With time() instead of timestamp(), the time since the last scrape would count as silence.
-        # The second part notices a quiet cluster while the job still sees another one. A stray node doesn't count as a cluster.
+        # The second part notices a quiet cluster while the job still sees another one.
+        # It ignores a stray node, and a cluster that only sent Syns to an address that one of our pods has inherited.
         expr: >-
           min by (job, cluster) (timestamp(chitchat_last_message_timestamp_seconds) - chitchat_last_message_timestamp_seconds) > 60
           or on (job) (
           max by (job, cluster, exported_cluster) (chitchat_observers) == 0
           and max by (job, cluster, exported_cluster) (max_over_time(chitchat_members{state="alive"}[1d])) > 1
+          and max by (job, cluster, exported_cluster) (max_over_time(chitchat_nodes_captured[1d])) > 0
           unless max by (job, cluster, exported_cluster) (chitchat_problems))
         for: 1m
         labels:

@@ -46,7 +46,7 @@ import scapy_chitchat.diagnosis.outage_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
-from scapy_chitchat.diagnosis.episode import Episode, Period
+from scapy_chitchat.diagnosis.episode import Episode, Period, is_likely_to_recur, union
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, possibly_cut_off
 from scapy_chitchat.diagnosis.moves import Moves
@@ -221,8 +221,13 @@ class OutageRules:
             is_uncertain = role == UNKNOWN and not all(outage.member.announced for outage in outages)
             if is_uncertain or is_long(max(map(self._damage.downtime, outages))):
                 bad += outages
-        if bad:
-            yield self._pool.claim_series(bad, wording.replaced, kind="removed", severity="warning")
+        if not bad:
+            return
+        episode = self._pool.claim_series(bad, wording.replaced, kind="removed", severity="warning")
+        # A rollout also replaces one node after another, so only long, unannounced outages suggest that more will come.
+        crashes = [outage for outage in bad if not outage.member.announced and is_long(self._damage.downtime(outage))]
+        spans = union((outage.since, outage.end) for outage in crashes)
+        yield replace(episode, until=None) if is_likely_to_recur(spans, self._now) else episode
 
     def _routine_exits(self) -> Iterator[Episode]:
         """Make one note of all the remaining restarts during the capture, and one of all the replacements."""

@@ -38,6 +38,15 @@ def test_replacement_is_routine_from_2_minutes_before_to_30_seconds_after(new_po
     assert problem_summaries(lifetime(OLD, until=200), lifetime(NEW, since=new_pod_starts)) == [f"{expected} {OLD}"]
 
 
+@pytest.mark.parametrize(("gap", "is_ongoing"), [(60, True), (5, False)])
+def test_pods_that_keep_crashing_in_turn_are_an_ongoing_fault_if_each_is_missed_for_long(gap, is_ongoing):
+    crashes = {"b": 740, "c": 830, "d": 920}
+    old = [lifetime(f"web-5d8f9c7b6-{letter}xxxx", until=time) for letter, time in crashes.items()]
+    new = [lifetime(f"web-5d8f9c7b6-{letter}zzzz", since=time + gap) for letter, time in crashes.items()]
+    (problem,) = diagnose_lifetimes(*old, *new)
+    assert (problem.until is None) == is_ongoing
+
+
 def test_two_replacement_gaps_of_20_seconds_add_up_to_a_warning():
     pods = lifetime(OLD, until=100), lifetime(NEW, since=120, until=300), lifetime(NEWER, since=320)
     (problem,) = diagnose_lifetimes(*pods)

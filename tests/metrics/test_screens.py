@@ -70,8 +70,13 @@ def test_quiet_cluster_stays_on_the_dashboard_next_to_a_healthy_one(tmp_path):
     assert Stat("Members alive", 5, "text") in stats
 
 
-@pytest.mark.parametrize(("size", "fires"), [(3, True), (1, False)], ids=["cluster", "stray node"])
-def test_quiet_cluster_fires_the_silent_alert_although_the_job_still_sees_gossip(tmp_path, size, fires):
+@pytest.mark.parametrize(
+    ("size", "captured", "fires"),
+    [(3, 1, True), (1, 1, False), (3, 0, False)],
+    ids=["cluster", "stray node", "another cluster's Syns to a reused address"],
+)
+def test_quiet_cluster_fires_the_silent_alert_although_the_job_still_sees_gossip(tmp_path, size, captured, fires):
     nodes = f"{size}x8 0x30"
     series = {ALIVE: nodes, 'chitchat_observers{cluster="prod"}': nodes, LAST_MESSAGE: "0+15x40"}
+    series['chitchat_nodes_captured{cluster="prod"}'] = f"{captured}x8 stale"
     assert ("ChitchatSilent" in alerts_within(8, tmp_path, series)) == fires

@@ -16,7 +16,7 @@ WHY_BEHIND: dict[Why | None, str] = {
     "no-round": "no gossip with a node that has it",
     "gap": "it is missing earlier versions",
     "stuck": "a value is too large for a datagram",
-    "not-read": "sent, and may have arrived",
+    "not-read": "sent, but not confirmed",
     "silent": "no recent messages captured",
     None: "not yet",
 }

@@ -201,7 +201,7 @@ class _LinePrinter(_EventPrinter):
     Consecutive "not-read" events that were noticed at the same moment share a line. For the kinds in COLLAPSED_KINDS,
     ``Log`` groups similar events. We print the first few of a group right away, and its last one once the group has
     ended, with the number of events hidden in between. Later lines wait for that one, so that all stay in order. News
-    from a pipe can't wait, so there we print the group's latest line early instead.
+    from a pipe can't wait, so there it overtakes the line that is being held.
     """
 
     def __init__(self, options: TimelineOptions, reader: EngineReader, *, is_live: bool = False) -> None:
@@ -217,14 +217,13 @@ class _LinePrinter(_EventPrinter):
         self.unread: list[Event] = []
         """The "not-read" events that are waiting to be printed on one line."""
         self.current: dict[tuple[str | None, str | None], int] = {}
-        """Each node's current generation_id, by cluster_id and node_id."""
+        """The current generation_id of each node that has restarted, by cluster_id and node_id."""
 
     def note_generation(self, event: Event) -> None:
-        node, generation_id = (event.cluster_id, event.node_id), event.generation_id or 0
-        if event.event == "joined":
-            self.current[node] = max(generation_id, self.current.get(node, 0))
-        elif event.event == "restarted":  # the new generation_id may be lower
-            self.current[node] = generation_id
+        node = event.cluster_id, event.node_id
+        # Only a restart shows which generation is running, because its ID may be lower than that of a dead one.
+        if event.event == "restarted":
+            self.current[node] = event.generation_id or 0
         elif event.event == "same-name":  # both generations are running
             self.current.pop(node, None)
 
@@ -271,9 +270,11 @@ class _LinePrinter(_EventPrinter):
         self._queue_line(_Line(events[0], text))
 
     def _queue_line(self, line: _Line) -> None:
-        self.waiting[object()] = line
         if self.is_live:
-            self.time_passed(inf)
+            self.time_passed(line.event.time)
+            self._print_line(line.event, line.text)
+        else:
+            self.waiting[object()] = line
 
     def _print_line(self, event: Event, text: str) -> None:
         self.clusters.add(event.cluster_id)

@@ -91,7 +91,10 @@ class WatchModel:
 
     def _corrected(self, time: int) -> int:
         """Remove the clock jumps that have been removed from the messages. A pause of all nodes looks like one."""
-        return time - clock_ahead(self._sightings) if self._has_one_clock else time
+        if not self._has_one_clock:
+            return time
+        # The playback position doesn't follow a jump backward, so there is nothing to remove in that case.
+        return time - max(0, clock_ahead(self._sightings))
 
     def capture_ended(self) -> None:
         """Let the engine have all messages, and log its final events."""

@@ -104,4 +104,4 @@ def test_follow_summary_counts_the_observers_reached_if_some_are_behind(capsys):
 
 def test_follow_does_not_call_an_observer_behind_if_the_version_was_just_sent_to_it(capsys):
     row, _summary = lines_below_heading(capsys, Rung(observer("b"), time=None, why="not-read"))
-    assert row.endswith("not seen  sent, and may have arrived")
+    assert row.endswith("not seen  sent, but not confirmed")

@@ -4,6 +4,7 @@
 import time
 
 import pytest
+from msgspec.structs import replace
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cli.commands import timeline
@@ -37,6 +38,19 @@ def test_earlier_generation_is_marked_even_if_its_restart_is_filtered_out():
     assert "indexer-1 (earlier) dead" in output
     assert "indexer-1 dead" not in output
     assert "(earlier) alive" not in output
+
+
+def test_generation_is_not_marked_as_earlier_just_because_a_higher_one_is_listed(monkeypatch):
+    real_events = timeline.EngineReader.events
+
+    def with_higher_generations(reader):
+        for event in real_events(reader):
+            if event.event == "joined":
+                yield replace(event, generation_id=event.generation_id + 1)
+            yield event
+
+    monkeypatch.setattr(timeline.EngineReader, "events", with_higher_generations)
+    assert "considers carol dead" in run("timeline", PCAPS / "guide.pcapng.gz").stdout
 
 
 @pytest.mark.parametrize(
@@ -113,6 +127,13 @@ def test_timeline_of_a_pipe_does_not_hold_news_back_behind_repeated_events(monke
     monkeypatch.setitem(timeline.MERGED_WITHIN, "changed", 3600 * 10**9)
     result = run("timeline", "--kind", "changed,dead", "-", stdin=CRASH_AND_SPLIT_PCAP.read_bytes())
     assert " dead " in result.stdout
+
+
+def test_timeline_hides_the_same_repeats_in_a_pipe_as_in_a_file():
+    capture = PCAPS / "guide.pcapng.gz"
+    from_pipe = run("timeline", "-", stdin=capture.read_bytes()).stdout
+    assert "hidden" in from_pipe
+    assert sorted(from_pipe.splitlines()) == sorted(run("timeline", capture).stdout.splitlines())
 
 
 def test_timeline_json_does_not_hide_repeated_events():
