@@ -184,6 +184,30 @@ class _CountPrinter(_EventPrinter):
             print_fitted(console(), table("Events", ["kind", "node"], ["events"], cells))
 
 
+class _Generations:
+    """Tells a node's earlier generations from its running one. Their IDs don't, because a restart can lower the ID."""
+
+    def __init__(self) -> None:
+        self._restarted_as: dict[tuple[str | None, str | None], int | None] = {}
+        self._seen_alive: dict[tuple[str | None, str | None], set[int | None]] = {}
+
+    def add(self, event: Event) -> None:
+        node = event.cluster_id, event.node_id
+        if event.event == "restarted":
+            self._restarted_as[node] = event.generation_id
+        elif event.event == "same-name":  # both generations are running
+            self._restarted_as.pop(node, None)
+        if event.event in ("alive", "restarted"):
+            self._seen_alive.setdefault(node, set()).add(event.generation_id)
+
+    def is_earlier(self, event: Event) -> bool:
+        node = event.cluster_id, event.node_id
+        if node in self._restarted_as:
+            return event.generation_id != self._restarted_as[node]
+        # If the node restarted before the capture, only its new generation has been seen alive.
+        return node in self._seen_alive and event.generation_id not in self._seen_alive[node]
+
+
 class _Line(NamedTuple):
     """A line that hasn't been printed yet."""
 
@@ -216,20 +240,13 @@ class _LinePrinter(_EventPrinter):
         self.width = terminal_width()
         self.unread: list[Event] = []
         """The "not-read" events that are waiting to be printed on one line."""
-        self.current: dict[tuple[str | None, str | None], int] = {}
-        """The current generation_id of each node that has restarted, by cluster_id and node_id."""
+        self.generations = _Generations()
 
     def note_generation(self, event: Event) -> None:
-        node = event.cluster_id, event.node_id
-        # Only a restart shows which generation is running, because its ID may be lower than that of a dead one.
-        if event.event == "restarted":
-            self.current[node] = event.generation_id or 0
-        elif event.event == "same-name":  # both generations are running
-            self.current.pop(node, None)
+        self.generations.add(event)
 
     def show(self, event: Event) -> None:
-        current = self.current.get((event.cluster_id, event.node_id), event.generation_id)
-        if event.event in AFTERMATH and event.generation_id != current:
+        if event.event in AFTERMATH and self.generations.is_earlier(event):
             event = structs.replace(event, node_id=f"{event.node_id}{EARLIER}")
         if self.unread and not self._continues_unread(event):
             self._queue_unread()

@@ -40,17 +40,13 @@ def test_earlier_generation_is_marked_even_if_its_restart_is_filtered_out():
     assert "(earlier) alive" not in output
 
 
-def test_generation_is_not_marked_as_earlier_just_because_a_higher_one_is_listed(monkeypatch):
-    real_events = timeline.EngineReader.events
-
-    def with_higher_generations(reader):
-        for event in real_events(reader):
-            if event.event == "joined":
-                yield replace(event, generation_id=event.generation_id + 1)
-            yield event
-
-    monkeypatch.setattr(timeline.EngineReader, "events", with_higher_generations)
-    assert "considers carol dead" in run("timeline", PCAPS / "guide.pcapng.gz").stdout
+@pytest.mark.parametrize(("running", "earlier"), [(2, 1), (1, 2)], ids=["higher ID", "lower ID"])
+def test_generation_that_ended_before_the_capture_is_the_one_marked_as_earlier(monkeypatch, running, earlier):
+    story = [("joined", 1), ("joined", 2), ("alive", running), ("forgotten", earlier), ("forgotten", running)]
+    events = [replace(make_event(kind, "a"), generation_id=generation) for kind, generation in story]
+    monkeypatch.setattr(timeline.EngineReader, "events", lambda _: events)
+    lines = run("timeline", "--kind", "forgotten", THREE_NODES_PCAP).stdout.splitlines()
+    assert ["a (earlier)" in line for line in lines] == [True, False]
 
 
 @pytest.mark.parametrize(
