@@ -177,7 +177,7 @@ def compare_results(ours: OurResult, theirs: ReadResult) -> str:
         return "we stopped earlier, with an error" if ours.error else "! frames are missing"
     if ours.error and not theirs.error:
         return "the same frames, but only we reported damage"
-    return "the same frames, damage told" if ours.error else "the same frames, no damage reported"
+    return "the same frames, damage reported" if ours.error else "the same frames, no damage reported"
 
 
 class ReferenceReader:

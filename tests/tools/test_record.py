@@ -81,10 +81,12 @@ class TestWithRealNodes:
 @pytest.mark.parametrize(
     ("steps", "error"),
     [
-        pytest.param([Step(1, "start", "node-0"), Step(2, "start", "node-0")], "node-0 to be away", id="start twice"),
-        pytest.param([Step(1, "wake", "node-0")], "node-0 to be asleep", id="wake without pause"),
         pytest.param(
-            [Step(1, "kill", "node-0"), Step(2, "set", "node-0")], "node-0 to be at work", id="set after kill"
+            [Step(1, "start", "node-0"), Step(2, "start", "node-0")], "node-0 to be stopped", id="start twice"
+        ),
+        pytest.param([Step(1, "wake", "node-0")], "node-0 to be paused", id="wake without pause"),
+        pytest.param(
+            [Step(1, "kill", "node-0"), Step(2, "set", "node-0")], "node-0 to be running", id="set after kill"
         ),
         pytest.param([Step(1, "kill", "nobody")], "no node of this scenario", id="unknown node"),
     ],

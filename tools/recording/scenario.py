@@ -101,7 +101,7 @@ class Scenario(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return sorted(steps, key=lambda step: step.at)
 
 
-_STOPPED, _RUNNING, _PAUSED = "away", "at work", "asleep"
+_STOPPED, _RUNNING, _PAUSED = "stopped", "running", "paused"
 
 _TRANSITIONS = {
     "start": (_STOPPED, _RUNNING),

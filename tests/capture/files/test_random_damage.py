@@ -28,4 +28,4 @@ def test_randomly_damaged_captures_give_the_same_frames_as_in_wireshark(count, t
     our_mistakes = [verdict for verdict in verdicts if verdict.startswith("!")]
     assert our_mistakes == []
     # If most of the damage went unnoticed by both readers, the comparison would prove little.
-    assert verdicts["the same frames, damage told"] > count / 2
+    assert verdicts["the same frames, damage reported"] > count / 2
