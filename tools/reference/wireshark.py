@@ -34,7 +34,7 @@ def page() -> Iterator[str]:
     yield paragraph(
         """These are the entries that the dissector can add to Expert Information. Each name also works as a display
         filter, which matches the messages that have that entry. Expand an entry in Wireshark to read what it means, or
-        look it up under [finding codes](findings.md) or [tags](wireshark-analysis.md#tags)."""
+        look it up under [finding codes](findings.md) or in the [dissector reference](wireshark-analysis.md)."""
     )
     yield table(("expert item", "severity", "summary"), _expert_rows())
     yield "## Preferences"
