@@ -21,6 +21,7 @@ from scapy_chitchat.fuzz import Campaign, CampaignFinding, Known, Plan, watched_
 from tests.support.peers import free_port, peer_program
 
 VERSIONS = ("0.9", "0.10", "0.11", "0.12", "0.13", "0.13-V1")
+"""By default, only the newest release is fuzzed with V1."""
 
 
 def fuzz_version(version: str, seed: int, seconds: float, nodes: int) -> list[CampaignFinding]:
