@@ -14,7 +14,7 @@ from textual.pilot import Pilot
 
 from tests.support import PCAPS, ROOT
 from tests.support.captures import STORY_PCAP
-from tests.support.watching import paused_watch, screen_text, table_widget, wait_in_app
+from tests.support.watching import pause_at, paused_watch, screen_text, table_widget, wait_in_app
 
 PICTURES = ROOT / "docs" / "pictures"
 TERMINAL_SIZE = (110, 28)
@@ -34,7 +34,10 @@ def _select_row(pilot: Pilot[None], table: str, text: str) -> None:
 
 async def _take_screenshots() -> dict[str, str]:
     pictures = {}
-    async with paused_watch(PCAPS / "quickwit-metastore-killed.pcap.gz", at_second=60, size=TERMINAL_SIZE) as pilot:
+    async with paused_watch(PCAPS / "quickwit-metastore-killed.pcap.gz", at_second=61, size=TERMINAL_SIZE) as pilot:
+        # The times of the first events depend on how far the playback got before we paused it. Seeking backward reads
+        # the capture again in one go, which gives the same picture on a slow machine as on a fast one.
+        await pause_at(pilot, 60)
         pictures["watch-members"] = await _screenshot(pilot, "members")
 
     async with paused_watch(STORY_PCAP, at_second=50, size=TERMINAL_SIZE) as pilot:
