@@ -32,6 +32,6 @@ def test_renewed_replaces_outdated_output():
 
 
 def test_renewed_never_runs_a_command_that_could_send(monkeypatch):
-    monkeypatch.setattr(examples, "output", lambda command: pytest.fail(f"tried to run {command}"))
+    monkeypatch.setattr(examples, "run_example", lambda command: pytest.fail(f"tried to run {command}"))
     page = "```\n$ scapy-chitchat probe 127.0.0.1\nhandwritten\n```\n"
     assert examples.renewed(page) == page
