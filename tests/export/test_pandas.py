@@ -5,7 +5,6 @@ import ast
 import re
 from itertools import islice
 
-import pandas as pd
 import pytest
 
 from scapy_chitchat import read_messages
@@ -14,6 +13,8 @@ from scapy_chitchat.export.schema import TABLES
 from tests.support import PCAPS, ROOT
 from tests.support.exports import read_table
 from tests.support.released import RELEASED_FOLDER
+
+pd = pytest.importorskip("pandas")  # it doesn't work under Wine
 
 
 def read_as_documented(folder):

@@ -28,6 +28,8 @@ set_up() {
     fi
     uv pip install -q --link-mode copy --python-platform x86_64-pc-windows-msvc --python-version 3.12 \
         --target "$python/Lib/site-packages" --extra test -r "$project/pyproject.toml" pip setuptools
+    # NumPy calls a C function that Wine doesn't have, and pyarrow imports NumPy whenever it's installed.
+    uv pip uninstall -q --target "$python/Lib/site-packages" numpy pandas
     cat >"$python/Lib/site-packages/sitecustomize.py" <<'END'
 """Works around a function that Windows has, but Wine doesn't."""
 import ctypes
