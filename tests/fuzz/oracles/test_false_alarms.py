@@ -45,8 +45,8 @@ def false_alarms(tmp_path, monkeypatch):
     """A function that sends harmless cases to a target, for some ``seconds`` or ``cases``, and returns the findings."""
     monkeypatch.setitem(STRATEGIES, "harmless", Strategy("harmless", "", share=1, structured=True, make=harmless_case))
 
-    def run(target, **limit):
-        progress = run_plan(target, Plan(strategies=("harmless",), rate=5000, **limit), tmp_path).progress
+    def run(target, rate=5000, **limit):
+        progress = run_plan(target, Plan(strategies=("harmless",), rate=rate, **limit), tmp_path).progress
         assert progress.cases > 50
         return [finding.symptom for finding in progress.findings]
 
@@ -117,7 +117,9 @@ def test_node_paused_by_sigstop_causes_no_findings(false_alarms, running_seconds
 @spawns_real_node
 def test_node_that_restarts_by_itself_causes_no_findings(false_alarms):
     command = f"""sh -c 'while true; do timeout 0.4 "$@"; done' sh {real_node_command(TWO_KEYS)}"""
-    assert false_alarms(spawned_target_with_oracles(command), seconds=10) == []
+    # If replaying the cases takes as long as the node lives, they seem to reproduce its exit, and the fuzzer blames
+    # them. A low rate keeps the replay much shorter than that, even on a busy machine.
+    assert false_alarms(spawned_target_with_oracles(command), rate=200, seconds=10) == []
 
 
 # --- packet loss ---
