@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     )
     from scapy_chitchat.wire.packet import Malformed, NotDissected
 
-__version__ = "1.1.0"
+__version__ = "1.1.1.dev0"
 
 # The module that defines each public name. ``__getattr__`` imports it when the name is first used.
 _HOMES = {
