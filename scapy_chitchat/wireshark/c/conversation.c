@@ -49,7 +49,7 @@ static void learn_from_digest(
     }
     const text_t *cluster = cluster_of(sighting);
     if (cluster && message->error == NO_FINDING)
-        sighting->restarts = note_restarts(digest, cluster, sighting->frame, sighting->from->owner);
+        sighting->restarts = note_restarts(digest, cluster, sighting->order, sighting->from->owner);
     if (own)
         sighting->namesake = note_sender(own->generation, sighting->frame);
 }
@@ -83,6 +83,7 @@ static const sighting_t *sighting_for(const message_t *message)
         sighting->to = speaker_of(&pinfo->dst, pinfo->destport);
         sighting->type = message->values.type;
         sighting->frame = pinfo->num;
+        sighting->order = last_sighting ? last_sighting->order + 1 : 1;
         sighting->time = pinfo->abs_ts;
         sighting->is_truncated = message->error == CODE_CUT;
         p_add_proto_data(wmem_file_scope(), pinfo, protocol, 0, sighting);
@@ -109,7 +110,7 @@ static bool has_frame(const sighting_t *sighting)
 
 static void show_frame(const message_t *message, int field, const sighting_t *other)
 {
-    if (!has_frame(other))
+    if (!other)
         return;
     proto_item *item = proto_tree_add_uint(message->exchange, field, message->tvb, 0, 0, other->frame);
     show_generated(message->exchange, item);
@@ -207,8 +208,10 @@ static void show_exchange(const message_t *message, const sighting_t *sighting, 
     show_text(message, field_src_node, name_at(sighting->from, sighting->frame));
     show_text(message, field_dst_node, name_at(sighting->to, sighting->frame));
     show_frame(message, field_copy_of, copy_of);
-    show_frame(message, field_response_in, links.response);
-    show_frame(message, field_response_to, links.request);
+    if (has_frame(links.response))
+        show_frame(message, field_response_in, links.response);
+    if (has_frame(links.request))
+        show_frame(message, field_response_to, links.request);
     if (links.request) {
         nstime_t response_time;
         nstime_delta(&response_time, &sighting->time, &links.request->time);

@@ -36,6 +36,7 @@ typedef struct sighting {
     speaker_t *to;
     uint64_t type;
     uint32_t frame;
+    uint32_t order; /* its position among all sightings, since the frames that a read filter drops share a number */
     nstime_t time;
     bool has_digest;
     bool is_truncated;
@@ -81,7 +82,7 @@ typedef struct {
         sighting_t *first, *last;
         unsigned count;
     } round; /* the Syns of its latest gossip round */
-    uint32_t last_answered_frame; /* the latest request that it has answered */
+    uint32_t last_answered_order; /* the `order` of the latest request that it has answered */
     silence_t silence; /* counts the requests from all senders */
     wmem_array_t *gaps; /* the answers to this speaker whose requests are missing */
     const sighting_t *first_syn_after_receiving; /* its first Syn whose heartbeat shows that it received a message */

@@ -125,7 +125,7 @@ static bool is_too_old(const sighting_t *request, const sighting_t *newest, cons
     if (is_syn(newest) && (answer->echoes_heartbeat || are_together(newest, answer)))
         return true;
     /* A node reads its socket in order, so it won't go back to a request from before one that it has answered. */
-    return request->frame < peer_of(answer->from)->last_answered_frame;
+    return request->order < peer_of(answer->from)->last_answered_order;
 }
 
 static void find_candidates(const flow_t *flow, const sighting_t *answer, candidates_t *found)
@@ -488,7 +488,7 @@ static void note_oldest_candidate(flow_t *flow, const sighting_t *request, sight
         flow->answered_generation = request->from->owner;
     }
     peer_t *responder = peer_of(answer->from);
-    responder->last_answered_frame = MAX(responder->last_answered_frame, request->frame);
+    responder->last_answered_order = MAX(responder->last_answered_order, request->order);
 }
 
 /* Rules 1, 2 and 4: links an answer to one of its candidates, or else marks whatever it might be for as in doubt. */

@@ -20,7 +20,7 @@ static identity_t node_key(text_t node_id, text_t cluster)
 }
 
 /* Returns a generation's node in its cluster, creating it if necessary. Returns NULL once MAX_KEPT is reached. */
-static node_t *intern_node(const generation_t *generation, uint32_t frame)
+static node_t *intern_node(const generation_t *generation, uint32_t order)
 {
     const identity_t key = node_key(generation->identity.node_id, *generation->cluster);
     node_t *node = (node_t *)wmem_map_lookup(nodes, &key);
@@ -28,7 +28,7 @@ static node_t *intern_node(const generation_t *generation, uint32_t frame)
         return node;
     bytes_kept += sizeof *node;
     node = wmem_new(wmem_file_scope(), node_t);
-    *node = (node_t){ .key = key, .latest_generation_id = generation->identity.generation_id, .latest_since = frame };
+    *node = (node_t){ .key = key, .latest_generation_id = generation->identity.generation_id, .latest_since = order };
     wmem_map_insert(nodes, &node->key, node);
     return node;
 }
@@ -51,9 +51,10 @@ static void add_restart(wmem_array_t **restarts, const identity_t *identity)
         wmem_array_append(*restarts, identity, 1);
 }
 
-/* Assigns a digest's generations to their nodes. Returns the identities of those that reveal a restart, or NULL. */
+/* Assigns a digest's generations to their nodes. Returns the identities of those that reveal a restart, or NULL.
+ * `order` is that of the digest's sighting. */
 static wmem_array_t *note_restarts(
-    const digest_t *digest, const text_t *cluster, uint32_t frame, const generation_t *sender)
+    const digest_t *digest, const text_t *cluster, uint32_t order, const generation_t *sender)
 {
     wmem_array_t *restarts = NULL;
     for (unsigned index = 0; index < digest->count; index++) {
@@ -62,15 +63,15 @@ static wmem_array_t *note_restarts(
         if (is_known || generation == &untracked_generation)
             continue;
         generation->cluster = cluster;
-        node_t *node = intern_node(generation, frame);
+        node_t *node = intern_node(generation, order);
         generation->node = node;
         if (!node || !supersedes_latest(generation, sender))
             continue;
-        /* Generations that first appear in the same frame aren't a restart that we witnessed. */
-        if (node->latest_since < frame)
+        /* Generations that first appear in the same digest aren't a restart that we witnessed. */
+        if (node->latest_since < order)
             add_restart(&restarts, &generation->identity);
         node->latest_generation_id = generation->identity.generation_id;
-        node->latest_since = frame;
+        node->latest_since = order;
     }
     return restarts;
 }

@@ -41,7 +41,7 @@ typedef struct {
 typedef struct node {
     identity_t key; /* see node_key() in restarts.c */
     uint64_t latest_generation_id;
-    uint32_t latest_since; /* the frame in which that generation first appeared */
+    uint32_t latest_since; /* the `order` of the sighting (flows.c) in which that generation first appeared */
     const generation_t *last_sender;
 } node_t;
 

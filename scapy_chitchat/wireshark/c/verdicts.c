@@ -23,7 +23,7 @@ static const sighting_t *gap_near(wmem_array_t *list, const sighting_t *sighting
     int after = count;
     while (after - before > 1) { /* binary search */
         const int middle = (before + after) / 2;
-        if (sorted[middle]->frame <= sighting->frame)
+        if (sorted[middle]->order <= sighting->order)
             before = middle;
         else
             after = middle;
@@ -63,7 +63,9 @@ static const sighting_t *sign_of_capture_loss(const sighting_t *request)
 static const sighting_t *original_of(const sighting_t *sighting, bool is_visited)
 {
     const sighting_t *original = sighting->original;
-    if (!original || original->is_filtered_out)
+    if (!original)
+        return NULL;
+    if (is_visited && original->is_filtered_out) /* the first pass keeps the copy, for the read filter to match */
         return NULL;
     if (is_answer(sighting) || !has_same_ends(original, sighting))
         return original;

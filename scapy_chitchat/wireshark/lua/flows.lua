@@ -29,7 +29,7 @@ local function peer_of(speaker)
     peers[speaker] = {
       flows = {}, -- its outgoing flows, by destination and then by message type
       round = {}, -- the Syns of its latest gossip round
-      last_answered_frame = 0, -- the latest request that it has answered
+      last_answered_order = 0, -- the `order` of the latest request that it has answered
       silence = { count = 0 }, -- its run of unanswered requests from anyone (silence.lua)
       gaps = {}, -- the answers it received to requests that the capture missed (gaps.lua)
     }
@@ -75,7 +75,7 @@ end
 -- Whether a request has left its queue, after which its links can't change.
 local function is_settled(request)
   local oldest = request.flow.waiting[1]
-  return not oldest or oldest.frame > request.frame
+  return not oldest or oldest.order > request.order
 end
 
 -- Removes the oldest `count` requests from the queue, so that no later answer can be linked to them.

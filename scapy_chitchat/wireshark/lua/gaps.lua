@@ -51,7 +51,7 @@ local function gap_near(gaps, sighting, seconds)
   local before, after = 0, #gaps + 1
   while after - before > 1 do
     local middle = floor((before + after) / 2)
-    if gaps[middle].frame <= sighting.frame then
+    if gaps[middle].order <= sighting.order then
       before = middle
     else
       after = middle

@@ -119,12 +119,12 @@ local function count_too_old(waiting, last, answer, echoed)
   -- An old Syn may have been sent before any node ran at that address, so it only counts if there is nothing else to go on.
   local only_recent = newest.kind == SYN and (echoed or newest_is_recent)
   local responder = answer.flow.sender
-  local last_answered_frame = responder.last_answered_frame
+  local last_answered_order = responder.last_answered_order
 
   for index = last, 1, -1 do
     local request = waiting[index]
     local is_old = answer.time - request.time > BURST_WINDOW
-    local was_overtaken = request.frame < last_answered_frame -- a node reads its messages in order
+    local was_overtaken = request.order < last_answered_order -- a node reads its messages in order
     if is_old and (only_recent or was_overtaken) then
       return index
     end
@@ -419,7 +419,7 @@ local function note_oldest_candidate(request, flow, answer, echoed)
     flow.answered_generation = request.from.owner
   end
   local responder = answer.flow.sender
-  responder.last_answered_frame = max(responder.last_answered_frame, request.frame)
+  responder.last_answered_order = max(responder.last_answered_order, request.order)
 end
 
 -- Finds the requests that an answer may be for, and links them or marks them as in doubt.
@@ -490,9 +490,10 @@ end
 local function note_message(message, from, to, time, heartbeat)
   local kind = message.values.type
   local flow = flow_of(from, to, kind)
+  local order = last_sighting and last_sighting.order + 1 or 1
   -- The flow's metatable supplies `kind`, `from`, `to` and `flow`, which are the same for all its sightings.
   -- `response = nil` reserves a slot, so that the table doesn't have to grow later.
-  local sighting = setmetatable({ frame = message.frame, time = time, response = nil }, flow.sighting_metatable)
+  local sighting = setmetatable({ frame = message.frame, order = order, time = time, response = nil }, flow.sighting_metatable)
   if kind == SYN then
     sighting.heartbeat = heartbeat
   end

@@ -3,6 +3,8 @@
 -- Stores the sightings by frame number. A *sighting* is what the first pass remembers about one message:
 --
 --   frame, time          its frame number, and the seconds since the start of the capture
+--   order                its position among all sightings. Use this to tell which came first, because the frames that a read
+--                        filter rejects share a number. It isn't kept when a handshake is packed.
 --   kind                 its message type
 --   from, to, flow       its two speakers (names.lua) and its flow (flows.lua)
 --   request, response    the sightings that it is linked with

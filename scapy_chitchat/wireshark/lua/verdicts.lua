@@ -26,7 +26,9 @@ local FINDING_CODES = { -- by outcome
 -- Returns the sighting that this one should be shown as a copy of, or nil.
 local function original_of(sighting, is_visited)
   local original = sighting.original
-  if not original or original.is_filtered_out then
+  if not original then
+    return nil
+  elseif is_visited and original.is_filtered_out then -- the first pass keeps the copy, for the read filter to match
     return nil
   end
   -- A node may really send the same Syn twice. Then both get an answer or neither does, so we only call the second a copy
