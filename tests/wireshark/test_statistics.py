@@ -13,14 +13,17 @@ from scapy_chitchat.records import classes as records
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
+from tests.support.capture_files import write_datagrams
 from tests.support.captures import FIVE_NODES_PCAP, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.dissecting import (
+    PROD_SYN,
     ip_of,
     parse_tables,
     statistics_rows,
     statistics_tables,
     syn_with_heartbeats,
     write_addressed_messages,
+    write_excerpt,
 )
 from tests.support.tsharks import every_tshark
 
@@ -73,6 +76,31 @@ def test_messages_table_counts_messages_and_bytes_by_type_and_by_node_pair(tshar
 
     assert {row["Type"]: totals(row) for row in by_type} == expected_totals(sizes_by_type)
     assert {(row["Source"], row["Destination"]): totals(row) for row in by_pair} == expected_totals(sizes_by_pair)
+
+
+@pytest.mark.parametrize(
+    ("name", "snap_length", "options"),
+    [
+        ("quickwit-rolling-restart", 512, ()),
+        ("v0-large-fragmented", 262144, ("-o", "ip.defragment:false", "-o", "ipv6.defragment:false")),
+        pytest.param("v0-large-fragmented", 200, (), marks=pytest.mark.long),
+    ],
+    ids=["snap length", "first fragments", "truncated first fragments"],
+)
+def test_messages_table_has_the_true_sizes_of_truncated_messages(tshark, tmp_path, name, snap_length, options):
+    capture = write_excerpt(tmp_path / "cut.pcap", PCAPS / f"{name}.pcap.gz", snap_length=snap_length)
+    sizes = [len(message.data) for message in read_messages(PCAPS / f"{name}.pcap.gz")]
+
+    for rows in parse_tables(tshark.run(capture, "-q", *options, "-z", "chitchat,messages")):
+        assert sum(int(row["Count"]) for row in rows) == len(sizes)
+        assert sum(int(row["Bytes"]) for row in rows) == sum(sizes)
+        assert max(int(row["Max"]) for row in rows) == max(sizes)
+
+
+def test_size_of_a_truncated_message_leaves_out_the_skipped_bytes(tshark, tmp_path):
+    capture = write_datagrams(tmp_path / "signed.pcap", [bytes(16) + PROD_SYN], truncate_by=3)
+    (by_type,), _ = parse_tables(tshark.run(capture, "-q", "-o", "chitchat.skip_bytes:16", "-z", "chitchat,messages"))
+    assert int(by_type["Max"]) == len(PROD_SYN)
 
 
 # --- answers ---

@@ -9,12 +9,16 @@
 
 local Addresses = require("addresses")
 local Constants = require("constants")
+local Protocol = require("protocol")
 local Statistics = require("statistics")
 local Tables = require("tables")
 
 local format, match, concat = string.format, string.match, table.concat
 
-local SHORT_NAMES = { chitchat = "" } -- maps "chitchat.type" to "type", for every field that some statistic reads
+local UDP_HEADER_SIZE = 8
+
+-- Maps "chitchat.type" to "type", for every field that some statistic reads.
+local SHORT_NAMES = { chitchat = "chitchat", ["udp.length"] = "udp.length" }
 for _, statistic in ipairs(Statistics) do
   for _, name in ipairs(statistic.fields) do
     SHORT_NAMES["chitchat." .. name] = name
@@ -23,7 +27,7 @@ end
 
 -- Returns a filter that matches every chitchat message and mentions the statistic's fields.
 local function tap_filter(statistic, user_filter)
-  local mentioned = { "chitchat" }
+  local mentioned = { "chitchat", "udp.length" }
   for _, name in ipairs(statistic.fields) do
     table.insert(mentioned, "chitchat." .. name)
   end
@@ -32,6 +36,13 @@ local function tap_filter(statistic, user_filter)
     return format("%s && (%s)", filter, user_filter)
   end
   return filter
+end
+
+-- Returns the size of a message as it was sent. If we only have its start, the UDP header still has the full length.
+local function message_size(latest)
+  local udp_length = latest["udp.length"] -- the innermost one, and nil for an exported PDU
+  local sent = udp_length and udp_length.value - UDP_HEADER_SIZE - Protocol.PREFS.skip_bytes or 0
+  return math.max(sent, latest.chitchat.len)
 end
 
 -- Passes the current packet to a collector.
@@ -48,7 +59,7 @@ local function feed(collector, pinfo, node)
       end
     end
   end
-  packet.size = packet.latest[SHORT_NAMES.chitchat].len
+  packet.size = message_size(packet.latest)
   if collector.on_packet then
     collector.on_packet(packet)
   end
