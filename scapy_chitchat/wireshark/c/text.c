@@ -73,8 +73,8 @@ static bool is_control(const uint8_t *at, unsigned length)
 {
     if (length == 1)
         return at[0] < 0x20 || at[0] == 0x7F;
-    if (length == 2)
-        return at[0] == 0xC2 && at[1] < 0xA0; /* U+0080 to U+009F */
+    if (length == 2) /* U+0080 to U+009F, and U+061C: the Arabic letter mark */
+        return (at[0] == 0xC2 && at[1] < 0xA0) || (at[0] == 0xD8 && at[1] == 0x9C);
     if (length != 3 || at[0] != 0xE2)
         return false;
     if (at[1] == 0x80) /* U+200E, U+200F, U+2028 to U+202E: marks, separators */

@@ -7,9 +7,11 @@
 -- the same kind, the same addresses, and the same owners of those addresses.
 
 local Names = require("names")
+local Values = require("values")
 
 local format, concat = string.format, table.concat
 
+local MAX_NAME_LENGTH = 200 -- bytes that a table shows of a node ID, cluster ID or key
 local SIDES = { "from", "to" }
 
 -- Joins strings into one table key.
@@ -23,8 +25,21 @@ local function row_of(rows, key, default)
   return rows[key]
 end
 
+-- Returns a table that gives each string its own number. A key should have that in place of a node ID, which can be 64 KiB long.
+local function numbering()
+  local count = 0
+  return setmetatable({}, {
+    __index = function(numbers, text)
+      count = count + 1
+      numbers[text] = count
+      return count
+    end,
+  })
+end
+
 local function group(entries)
   local rows = {}
+  local numbers = numbering()
   for _, entry in ipairs(entries) do
     local key = tostring(entry.kind)
     local owners = {}
@@ -33,7 +48,7 @@ local function group(entries)
       if speaker then
         local name = Names.name_at(speaker, entry.frame) or speaker.address
         owners[side] = { address = speaker.address, name = name }
-        key = key_of(key, speaker.address, name)
+        key = key_of(key, speaker.address, numbers[name])
       end
     end
     local row = row_of(rows, key, { kind = entry.kind, owners = owners, entries = {} })
@@ -57,15 +72,16 @@ local function ambiguous_names(rows)
 end
 
 -- Groups entries into rows, and labels each row's `from` and `to`: "alice", or "alice (10.0.0.1:7280)" if alice had several
--- addresses. If `node` is given, only returns the rows from or to that node.
+-- addresses. If `node` is given, only returns the rows from or to that node, whose name may be escaped as it is in the labels.
 local function rows_by_node(entries, node)
   local rows = group(entries)
   local is_ambiguous = ambiguous_names(rows)
   local selected = {}
   for key, row in pairs(rows) do
     for side, owner in pairs(row.owners) do
-      row[side] = is_ambiguous[owner.name] and format("%s (%s)", owner.name, owner.address) or owner.name
-      if owner.name == node then
+      local label = Values.printable(owner.name, MAX_NAME_LENGTH)
+      row[side] = is_ambiguous[owner.name] and format("%s (%s)", label, owner.address) or label
+      if node == owner.name or node == label then
         selected[key] = row
       end
     end
@@ -73,4 +89,10 @@ local function rows_by_node(entries, node)
   return node and selected or rows
 end
 
-return { key_of = key_of, row_of = row_of, rows_by_node = rows_by_node }
+return {
+  MAX_NAME_LENGTH = MAX_NAME_LENGTH,
+  key_of = key_of,
+  numbering = numbering,
+  row_of = row_of,
+  rows_by_node = rows_by_node,
+}

@@ -37,7 +37,7 @@ local key_of, row_of, rows_by_node = Grouping.key_of, Grouping.row_of, Grouping.
 local BAD_CLUSTER, IS_REQUEST = Constants.BAD_CLUSTER, Flows.IS_REQUEST
 local EXPERTS, NAMES = Protocol.EXPERTS, Fields.NAMES
 
-local MAX_NAME_LENGTH = 200 -- bytes shown of a node ID, cluster ID or key
+local MAX_NAME_LENGTH = Grouping.MAX_NAME_LENGTH
 local MAX_VALUE_LENGTH = 80 -- bytes shown of a value
 local YEAR_2100 = 4102444800
 local UNUSUAL_CHARACTER = "[^ -~][\128-\191]?[\128-\191]?[\128-\191]?" -- anything but printable ASCII, with its UTF-8 tail
