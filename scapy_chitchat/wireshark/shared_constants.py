@@ -57,6 +57,8 @@ LIMITS: dict[str, LuaValue] = {
     #
     "STREAM_LIMIT": 2048,  # the default for how many KiB to decompress per stream
     "TREE_ITEMS": 250_000,  # the default for tree items per message
+    # Each item of a section repeats its node ID, so it counts as one more tree item per this many bytes of the heading.
+    "BYTES_PER_ITEM": 256,
     "MORE_FOR_FILTERS": 2,  # filters may go beyond that limit by this many times the limit
 }
 """The tuning constants that both dissectors share."""

@@ -192,6 +192,7 @@ static bool read_each_item(reader_t *reader, list_id_t list, uint64_t count)
     message_t *message = reader->message;
     proto_tree *branch = reader->tree;
     item_t item;
+    int heading_cost = 0; /* in tree items; the items of a section repeat values from its heading, which may be long */
     for (uint64_t items_read = 0; has_more_items(reader, items_read, count); items_read++) {
         const kind_id_t kind = peek_kind(reader, &LISTS[list]);
         if (kind == NO_KIND) {
@@ -200,11 +201,14 @@ static bool read_each_item(reader_t *reader, list_id_t list, uint64_t count)
         }
         if (reader->tree && KINDS[kind].opens)
             close_section(reader, branch, list);
+        const unsigned start = reader->at;
         TRY(read_item(reader, kind, &item));
         if (reader->tree && KINDS[kind].opens)
             enter_section(reader, list);
         message->counts[list][kind]++;
-        message->budget -= KINDS[kind].leaves;
+        if (KINDS[kind].opens)
+            heading_cost = (int)((reader->at - start) / @BYTES_PER_ITEM@);
+        message->budget -= KINDS[kind].leaves + heading_cost;
         if (message->budget < 0)
             handle_tree_limit(reader, branch, list);
     }

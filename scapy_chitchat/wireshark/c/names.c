@@ -103,8 +103,7 @@ static void note_rejection(speaker_t *speaker, const speaker_t *rejected, uint32
 /* Rule 4: whoever sent an answer was already there when the request arrived. */
 static void backdate_to_request(speaker_t *speaker, uint32_t answer_frame, uint32_t request_frame)
 {
-    if (speaker->owner_history && speaker->owner_history->frame > request_frame)
-        speaker->owner_history->frame = request_frame;
+    backdate_value(speaker->owner_history, request_frame);
     if (speaker->provisional_since == answer_frame)
         speaker->provisional_since = request_frame;
 }

@@ -12,17 +12,18 @@
 
 /* --- restarts and duplicate node IDs --- */
 
-/* Nodes are looked up by node ID and cluster. Packing those into an identity_t lets us reuse its hash functions. */
-static identity_t node_key(text_t node_id, text_t cluster)
+/* Nodes are looked up by node ID and cluster. Packing those into an identity_t lets us reuse its hash functions.
+ * There is only one copy of each cluster ID, so its address identifies it. */
+static identity_t node_key(text_t node_id, const text_t *cluster)
 {
-    const uint64_t cluster_hash = wmem_strong_hash(cluster.bytes, cluster.size);
-    return (identity_t){ .node_id = node_id, .generation_id = cluster_hash, .ip = cluster };
+    const text_t no_ip = { (const uint8_t *)"", 0 };
+    return (identity_t){ .node_id = node_id, .generation_id = (uintptr_t)cluster, .ip = no_ip };
 }
 
 /* Returns a generation's node in its cluster, creating it if necessary. Returns NULL once MAX_KEPT is reached. */
 static node_t *intern_node(const generation_t *generation, uint32_t order)
 {
-    const identity_t key = node_key(generation->identity.node_id, *generation->cluster);
+    const identity_t key = node_key(generation->identity.node_id, generation->cluster);
     node_t *node = (node_t *)wmem_map_lookup(nodes, &key);
     if (node || bytes_kept > MAX_KEPT)
         return node;
@@ -59,8 +60,7 @@ static wmem_array_t *note_restarts(
     wmem_array_t *restarts = NULL;
     for (unsigned index = 0; index < digest->count; index++) {
         generation_t *generation = digest->entries[index].generation;
-        const bool is_known = generation->cluster && is_same_text(*generation->cluster, *cluster);
-        if (is_known || generation == &untracked_generation)
+        if (generation->cluster == cluster || generation == &untracked_generation)
             continue;
         generation->cluster = cluster;
         node_t *node = intern_node(generation, order);

@@ -56,11 +56,16 @@ typedef struct {
     entry_t *entries;
 } digest_t;
 
-/* A value that changes over time, as a linked list with the newest value first. */
-typedef struct history {
-    struct history *previous;
+typedef struct {
     uint32_t frame; /* the value applies from this frame on */
     const void *value;
+} dated_value_t;
+
+/* A value that changes over time, with the oldest value first. It is NULL until it has a value. */
+typedef struct {
+    unsigned count;
+    unsigned capacity;
+    dated_value_t *values;
 } history_t;
 
 typedef struct {
@@ -105,6 +110,7 @@ struct speaker {
 static wmem_map_t *generations; /* identity_t → generation_t */
 static wmem_map_t *speakers; /* endpoint_t → speaker_t */
 static wmem_map_t *nodes; /* node_key() → node_t */
+static wmem_map_t *cluster_ids; /* a set of text_t */
 static generation_t untracked_generation; /* stands in for all new generations once MAX_KEPT is reached */
 static size_t bytes_kept;
 
@@ -140,11 +146,23 @@ static gboolean is_same_endpoint(const void *left, const void *right)
     return memcmp(left, right, sizeof(endpoint_t)) == 0;
 }
 
+static unsigned hash_cluster_id(const void *key)
+{
+    const text_t *cluster = (const text_t *)key;
+    return wmem_strong_hash(cluster->bytes, cluster->size);
+}
+
+static gboolean is_same_cluster_id(const void *left, const void *right)
+{
+    return is_same_text(*(const text_t *)left, *(const text_t *)right);
+}
+
 static void forget_names(void)
 {
     generations = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
     speakers = wmem_map_new(wmem_file_scope(), hash_endpoint, is_same_endpoint);
     nodes = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
+    cluster_ids = wmem_map_new(wmem_file_scope(), hash_cluster_id, is_same_cluster_id);
     bytes_kept = 0;
 }
 
@@ -193,19 +211,45 @@ static void free_digest(const digest_t *digest)
 
 /* --- histories --- */
 
+static dated_value_t *newest_of(const history_t *history)
+{
+    return &history->values[history->count - 1];
+}
+
+static void append_value(history_t *history, dated_value_t value)
+{
+    if (history->count == history->capacity) {
+        history->capacity = 2 * history->capacity + 1;
+        const size_t size = history->capacity * sizeof value;
+        history->values = (dated_value_t *)wmem_realloc(wmem_file_scope(), history->values, size);
+    }
+    history->values[history->count++] = value;
+}
+
 /* Records that `value` applies from `frame` on. If the newest record isn't older than that, it is overwritten. */
 static void record_value(history_t **history, const void *value, uint32_t frame)
 {
-    history_t *newest = *history;
+    dated_value_t *newest = *history ? newest_of(*history) : NULL;
     if (newest && newest->frame >= frame) {
         newest->value = value;
         return;
     }
     if (newest && newest->value == value)
         return;
-    history_t *record = wmem_new(wmem_file_scope(), history_t);
-    *record = (history_t){ .previous = newest, .frame = frame, .value = value };
-    *history = record;
+    if (!*history)
+        *history = wmem_new0(wmem_file_scope(), history_t);
+    append_value(*history, (dated_value_t){ .frame = frame, .value = value });
+}
+
+/* Makes the newest value apply from an earlier frame on, in place of the values since then. The first always stays. */
+static void backdate_value(history_t *history, uint32_t frame)
+{
+    if (!history || newest_of(history)->frame <= frame)
+        return;
+    const void *value = newest_of(history)->value;
+    while (history->count > 2 && history->values[history->count - 2].frame >= frame)
+        history->count--;
+    *newest_of(history) = (dated_value_t){ .frame = frame, .value = value };
 }
 
 /* Returns the value at a frame, or NULL. Frames from before the first record get the first value. */
@@ -213,9 +257,16 @@ static const void *value_at(const history_t *history, uint32_t frame)
 {
     if (!history)
         return NULL;
-    while (history->previous && history->frame > frame)
-        history = history->previous;
-    return history->value;
+    unsigned found = 0;
+    unsigned after = history->count;
+    while (after - found > 1) { /* a binary search, because a fuzzer can change the value in every frame */
+        const unsigned middle = found + (after - found) / 2;
+        if (history->values[middle].frame <= frame)
+            found = middle;
+        else
+            after = middle;
+    }
+    return history->values[found].value;
 }
 
 static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
@@ -224,13 +275,24 @@ static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
     return generation ? &generation->identity.node_id : NULL;
 }
 
+/* Returns the one copy of a cluster ID, so that a long one needn't be compared again for each entry of a digest. */
+static const text_t *intern_cluster(text_t cluster)
+{
+    text_t *kept = (text_t *)wmem_map_lookup(cluster_ids, &cluster);
+    if (!kept) {
+        kept = wmem_new(wmem_file_scope(), text_t);
+        *kept = keep_text(cluster);
+        wmem_map_insert(cluster_ids, kept, kept);
+    }
+    return kept;
+}
+
 static void set_cluster(speaker_t *speaker, text_t cluster, uint32_t frame)
 {
-    const text_t *current = speaker->clusters ? speaker->clusters->value : NULL;
+    const text_t *current = speaker->clusters ? newest_of(speaker->clusters)->value : NULL;
     if (current && is_same_text(*current, cluster))
         return;
-    const text_t copy = keep_text(cluster);
-    record_value(&speaker->clusters, wmem_memdup(wmem_file_scope(), &copy, sizeof copy), frame);
+    record_value(&speaker->clusters, intern_cluster(cluster), frame);
 }
 
 /* Notes that a message mentions an address, so that starts_after() knows how long it went without an owner. */
@@ -247,11 +309,9 @@ static void note_mention(speaker_t *speaker, const message_t *message)
 /* Whether the first node at an address was still starting up at `frame`. */
 static bool starts_after(const speaker_t *speaker, uint32_t frame)
 {
-    const history_t *oldest = speaker->owner_history;
-    if (!oldest)
+    if (!speaker->owner_history)
         return false;
-    while (oldest->previous)
-        oldest = oldest->previous;
+    const dated_value_t *oldest = &speaker->owner_history->values[0];
     const double seconds_unknown = speaker->unknown_until - speaker->unknown_since;
     return oldest->frame > frame && seconds_unknown <= LONGEST_START;
 }

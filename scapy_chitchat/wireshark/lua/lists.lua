@@ -29,7 +29,7 @@ local Findings = require("findings")
 local Protocol = require("protocol")
 local Values = require("values")
 
-local byte, format, concat = string.byte, string.format, table.concat
+local floor, byte, format, concat = math.floor, string.byte, string.format, table.concat
 local add, set_hidden, range = TreeItem.add, TreeItem.set_hidden, Tvb.range
 local set_len = TreeItem.set_len -- Wireshark 4.0 ignores this if the tree isn't visible
 local NOTHING, F, PREFS = Cache.NOTHING, Fields.F, Protocol.PREFS
@@ -131,6 +131,7 @@ local function read_each_item(reader, at, list_tree, list, count, show)
   local tree = list_tree -- where the next item goes: the list's subtree, or the open section's
   local section
   local is_full = false
+  local heading_cost = 0 -- in tree items; the items of a section repeat values from its heading, which may be long
 
   while (count and result.total < count) or (not count and at < stop) do
     local start = at
@@ -160,7 +161,10 @@ local function read_each_item(reader, at, list_tree, list, count, show)
       section[kind] = (section[kind] or 0) + 1
     end
 
-    message.items_left = message.items_left - kind.size
+    if kind.opens then
+      heading_cost = floor((at - start) / Constants.BYTES_PER_ITEM)
+    end
+    message.items_left = message.items_left - kind.size - heading_cost
     if message.items_left < 0 and not is_full then
       is_full = handle_exhausted_budget(message, list_tree)
       if is_full then -- keep reading for the sake of the checks, but show nothing more

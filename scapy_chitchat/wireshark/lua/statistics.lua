@@ -269,8 +269,9 @@ function members.start()
     end
   end
   local function on_cluster_id(packet) -- in a Syn, this comes after the digest
+    local cluster = field_text(packet, "cluster_id")
     for _, row in ipairs(packet.member_rows or {}) do
-      row.cluster = field_text(packet, "cluster_id")
+      row.cluster = cluster
     end
   end
   local function render(write)
@@ -289,15 +290,23 @@ local KEY_VALUE_FIELDS = {
   "key_value_op.version", "key_value_op.status",
 }
 
--- Returns an `on_field` table that calls handle(packet, node) for each key-value. It belongs to the latest Node operation.
+-- Returns an `on_field` table that calls handle(packet, node, node_number) for each key-value. It belongs to the latest Node
+-- operation.
 local function for_each_key_value(handle)
+  local numbers = Grouping.numbering()
+  local function on_node_id(packet)
+    packet.section_node = field_text(packet, "node_op.node_id")
+    packet.section_number = numbers[packet.section_node]
+  end
   local function on_last_field(packet)
-    local node = field_text(packet, "node_op.node_id")
-    if is_selected(packet, node) then
-      handle(packet, node)
+    if not packet.section_node then
+      on_node_id(packet) -- a malformed delta can start with a key-value, which we list under an empty name
+    end
+    if is_selected(packet, packet.section_node) then
+      handle(packet, packet.section_node, packet.section_number)
     end
   end
-  return { ["key_value_op.status"] = on_last_field }
+  return { ["node_op.node_id"] = on_node_id, ["key_value_op.status"] = on_last_field }
 end
 
 local keys = { name = "keys", title = "Keys by node", fields = KEY_VALUE_FIELDS, by_node = true }
@@ -313,11 +322,11 @@ end
 
 function keys.start()
   local rows = {}
-  local function on_key_value(packet, node)
+  local function on_key_value(packet, node, node_number)
     local generation_id = field_value(packet, "node_op.generation_id")
     local key = field_text(packet, "key_value_op.key")
     local version = field_value(packet, "key_value_op.version")
-    local row = row_of(rows, key_of(node, tostring(generation_id), key), {
+    local row = row_of(rows, key_of(node_number, tostring(generation_id), key), {
       node = node, generation_id = generation_id, key = key, Changes = 0, Sent = 0,
     })
     row.Sent = row.Sent + 1
@@ -350,14 +359,14 @@ end
 
 function prefixes.start()
   local rows = {}
-  local function on_key_value(packet, node)
+  local function on_key_value(packet, _, node_number)
     local key = field_text(packet, "key_value_op.key")
     local prefix = string.match(key, "^[^:/]*[:/]") or key
     local row = row_of(rows, prefix, { prefix = prefix, Keys = 0, Sent = 0, Bytes = 0, seen = {} })
     row.Sent = row.Sent + 1
     row.Bytes = row.Bytes + key_value_size(packet)
-    if not row.seen[key_of(node, key)] then
-      row.seen[key_of(node, key)] = true
+    if not row.seen[key_of(node_number, key)] then
+      row.seen[key_of(node_number, key)] = true
       row.Keys = row.Keys + 1
     end
   end
