@@ -52,7 +52,7 @@ class Counters:
     unknown_inside: dict[str, int] = field(default_factory=dict)
     """The number of packets that couldn't be decapsulated, for each kind of tunnel."""
     too_deep: int = 0
-    """Packets that were skipped because they were nested in too many tunnels."""
+    """Packets that were skipped because they had too many nested tunnels or headers."""
     overlapping: int = 0
     """Datagrams that were skipped because their fragments overlap. A node would drop them too."""
     cut_frames: int = 0
@@ -118,7 +118,7 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     yield counters.unreadable, "frame", f"skipped: {subject} not supported"
     for tunnel, count in sorted(counters.unknown_inside.items()):
         yield count, "packet", f"skipped: cannot look inside {tunnel}"
-    yield counters.too_deep, "packet", "skipped: too many nested tunnels"
+    yield counters.too_deep, "packet", "skipped: too many nested tunnels or headers"
     why = f"too much decompressed data for a live capture; the last one came from {counters.oversized_from}"
     yield counters.oversized, "message", f"not read: {why}"
     why = "probably encrypted (see --unwrap), or from a chitchat older than 0.8, which is not supported"

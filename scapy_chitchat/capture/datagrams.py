@@ -26,6 +26,7 @@ from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.duplicates import Duplicates, FrameSighting, RawEnds
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
+from scapy_chitchat.capture.headers.ethertypes import TooDeep
 from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, IPV4_HEADER_SIZE, PLAIN_LAYOUTS
 from scapy_chitchat.capture.headers.link_types import USUAL_HEADERS
 from scapy_chitchat.capture.reassembly import LossHandler, Reassembler
@@ -246,6 +247,8 @@ class DatagramReader:
                 return self._read_udp(frame, udp)
         except (struct.error, IndexError):
             counters.short += 1
+        except TooDeep:
+            counters.too_deep += 1
         except KeyError as error:  # an unknown link type, of the frame itself or inside a wrapper such as PPI
             counters.unreadable += 1
             counters.unreadable_links.add(error.args[0])

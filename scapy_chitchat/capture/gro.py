@@ -16,15 +16,22 @@ The UDP checksum shows what happened:
 from __future__ import annotations
 
 import re
+from itertools import islice
 
 from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE, checksum, pseudo_header, udp_header
+from scapy_chitchat.records.skimming import has_all_blocks
 from scapy_chitchat.wire.errors import ERRORS_OF_MISSING_BYTES
 from scapy_chitchat.wire.headers import HEADERS
-from scapy_chitchat.wire.protocol import STREAM_LIMIT
 
 TURN_OFF = "ethtool -K IFACE rx-gro-list off rx-udp-gro-forwarding off"
 """The command that stops Linux from coalescing datagrams on an interface."""
+
+# A crafted datagram can consist of nothing but message headers, so these two limit the work for it.
+_MAX_HEADERS = 256
+"""How many headers we look for. Linux coalesces at most 128 datagrams, and the rest leaves room for lookalikes."""
+_MAX_SIZES = 4
+"""How many of the possible sizes we try. Only a lookalike in just the right place comes before the true size."""
 
 _find_headers = re.compile(b"|".join(map(re.escape, HEADERS))).finditer
 
@@ -62,11 +69,11 @@ def joined_size(addresses: bytes, segment: bytes) -> int | None:
 
 
 def _possible_sizes(data: bytes) -> list[int]:
-    """Return the sizes that would split ``data`` into parts which each have a message header at the same offset."""
-    starts = [match.start() for match in _find_headers(data)]
+    """Return the smallest sizes that split ``data`` into parts which each have a message header at the same offset."""
+    starts = [match.start() for match in islice(_find_headers(data), _MAX_HEADERS)]
     known = set(starts)
     sizes = (start - starts[0] for start in starts[1:])
-    return [size for size in sizes if known.issuperset(range(starts[0], len(data), size))]
+    return [size for size in sizes if known.issuperset(range(starts[0], len(data), size))][:_MAX_SIZES]
 
 
 def _is_loopback(addresses: bytes) -> bool:
@@ -85,6 +92,11 @@ def _partial_checksum(addresses: bytes, size: int) -> bytes:
 
 
 def _is_whole(message: bytes) -> bool:
-    """Return True if no byte is missing at the end of a message."""
-    refusal = RECENT[message, STREAM_LIMIT].refusal
-    return refusal is None or refusal.code not in ERRORS_OF_MISSING_BYTES
+    """Return True if no byte is missing at the end of a message.
+
+    This avoids decompressing the message, because a live capture hasn't checked it against its budget yet.
+    """
+    if has_all_blocks(message):
+        return True
+    refusal = RECENT[message, 0].refusal
+    return refusal is None or refusal.code not in {*ERRORS_OF_MISSING_BYTES, "stream-limit"}

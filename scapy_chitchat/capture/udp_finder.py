@@ -8,8 +8,8 @@ message in VXLAN, that takes two rounds::
                first round                   second round
 
 Nothing here checks whether enough bytes are left. Reading past the end raises IndexError or struct.error, and
-datagrams.py counts the frame as too short. The header formats are in headers/, where an *opener* is a function that
-reads one kind of header and says what follows it.
+datagrams.py counts the frame as too short. It also counts TooDeep, which is raised at any of the limits on nesting. The
+header formats are in headers/, where an *opener* is a function that reads one kind of header and says what follows it.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from msgspec import Struct, structs
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.files.frame import Frame
-from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS, Opener, ip, unknown
+from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS, Guess, NextHeader, TooDeep, ip, limited_steps, unknown
 from scapy_chitchat.capture.headers.ip_udp import (
     AUTHENTICATION,
     EXTENSION_HEADERS,
@@ -40,6 +40,7 @@ from scapy_chitchat.capture.headers.ip_udp import (
     unpack_udp,
 )
 from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
+from scapy_chitchat.capture.headers.lookahead import Lookahead
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
 from scapy_chitchat.capture.reassembly import Piece, Reassembler
 from scapy_chitchat.net.addresses import address_text
@@ -110,6 +111,9 @@ class UdpPacket(Struct, gc=False):
 class UdpFinder:
     """Finds the innermost UDP packet in each frame. It passes any fragments to ``reassembler``."""
 
+    _lookahead: Lookahead | None = None
+    """Settles the guesses in the current frame. Most frames have none, so it is only created for the first."""
+
     def __init__(self, counters: Counters, reassembler: Reassembler) -> None:
         self._counters = counters
         self._reassembler = reassembler
@@ -119,6 +123,7 @@ class UdpFinder:
 
         ``kept_frames``: ``(frame,)`` if the result should list its frames, or else empty.
         """
+        self._lookahead = None
         packet = self._outermost_packet(frame, kept_frames)
         while packet is not None:
             whole = self._reassemble_and_skip_extensions(packet, frame, previous_frame)
@@ -128,11 +133,11 @@ class UdpFinder:
                 packet = self._packet_in_ip_tunnel(whole)
                 continue
             udp = _read_udp(whole)
-            opener = _udp_tunnel_opener(udp)
-            if opener is None:
+            inside = self._open_udp_tunnel(udp)
+            if inside is None:
                 return udp
             is_cut = whole.is_cut or len(udp.segment) < udp.length
-            packet = self._skip_headers(opener, udp.data, 0, whole.frames, outer=whole, is_cut=is_cut)
+            packet = self._skip_headers(inside, udp.data, whole.frames, outer=whole, is_cut=is_cut)
         return None
 
     # Link layers and tunnels
@@ -146,7 +151,8 @@ class UdpFinder:
         type_at, header_size = USUAL_HEADERS.get(frame.linktype, (0, 0))
         if header_size and data[type_at : type_at + 2] in IP_ETHERTYPES:  # a shortcut: IP follows directly
             return _read_ip(data, header_size, _NO_ENCAPSULATION, kept_frames)
-        return self._skip_headers(opener, data, 0, kept_frames, outer=None, is_cut=frame.length > len(data))
+        first = opener(data, 0)
+        return self._skip_headers(first, data, kept_frames, outer=None, is_cut=frame.length > len(data))
 
     def _packet_in_ip_tunnel(self, outer: IpPacket) -> IpPacket | None:
         """Return the packet inside a tunnel that runs directly over IP, such as GRE, or None."""
@@ -154,14 +160,40 @@ class UdpFinder:
         opener = openers.get(outer.protocol)
         if opener is None:
             return None
-        return self._skip_headers(opener, outer.payload, outer.start, outer.frames, outer=outer, is_cut=outer.is_cut)
+        inside = opener(outer.payload, outer.start)
+        return self._skip_headers(inside, outer.payload, outer.frames, outer=outer, is_cut=outer.is_cut)
+
+    def _open_udp_tunnel(self, udp: UdpPacket) -> NextHeader | None:
+        """Return what follows the header of the tunnel in a UDP packet, such as VXLAN, or None if it isn't a tunnel."""
+        if udp.data[:2] == MAGIC_BYTES:  # test this first, because gossip may use a tunnel's port
+            return None
+        opener = PORTS.get(udp.destination_port) or PORTS.get(udp.source_port)
+        if opener is None and udp.data[:4] == VXLAN_START:
+            opener = vxlan_on_any_port
+        if opener is None:
+            return None
+        try:
+            inside = opener(udp.data, 0)
+        except (IndexError, struct.error):
+            return None
+        return self._settle(inside, udp.data) if isinstance(inside, Guess) else inside
+
+    def _settle(self, guess: Guess, data: bytes) -> NextHeader | None:
+        self._lookahead = self._lookahead or Lookahead()
+        return self._lookahead.settle(guess, data)
 
     def _skip_headers(
-        self, opener: Opener, data: bytes, at: int, frames: tuple[Frame, ...], *, outer: IpPacket | None, is_cut: bool
+        self,
+        next_header: NextHeader | Guess | None,
+        data: bytes,
+        frames: tuple[Frame, ...],
+        *,
+        outer: IpPacket | None,
+        is_cut: bool,
     ) -> IpPacket | None:
         """Read one header after another until an IP packet follows, and return that packet, or None.
 
-        ``opener``: reads the first header, at offset ``at`` of ``data``. ``data``: the frame, or a tunnel's payload.
+        ``next_header``: what the opener of the first header returned. ``data``: the frame, or a tunnel's payload.
         ``outer``: the IP packet that carries that tunnel. ``is_cut``: whether ``data`` is truncated.
         """
         counters = self._counters
@@ -173,7 +205,8 @@ class UdpFinder:
             outer_ends = f" {address_text(outer.source)} > {address_text(outer.destination)}"
 
         for _step in range(MAX_STEPS):
-            next_header = opener(data, at)
+            if isinstance(next_header, Guess):
+                next_header = self._settle(next_header, data)
             if next_header is None:
                 return None
             opener, at, tunnel, inner_network = next_header
@@ -192,8 +225,8 @@ class UdpFinder:
                 break
             if opener is ip:
                 return _read_ip(data, at, Encapsulation(tunnels, network), frames)
-        counters.too_deep += 1
-        return None
+            next_header = opener(data, at)
+        raise TooDeep
 
     # Fragments and extension headers
 
@@ -267,7 +300,11 @@ def _read_ip(data: bytes, at: int, encapsulation: Encapsulation, frames: tuple[F
 
 def _skip_extensions(packet: IpPacket) -> IpPacket:
     """Return the packet with ``start`` moved past any extension headers, but not past a fragment header."""
-    while packet.protocol in EXTENSION_HEADERS and packet.protocol != FRAGMENT_HEADER:
+    if packet.protocol == PROTOCOL_UDP:  # a shortcut for nearly every packet
+        return packet
+    for _ in limited_steps():
+        if packet.protocol not in EXTENSION_HEADERS or packet.protocol == FRAGMENT_HEADER:
+            break
         next_protocol = packet.payload[packet.start]
         size = extension_header_size(packet.protocol, length_field=packet.payload[packet.start + 1])
         packet = structs.replace(packet, protocol=next_protocol, start=packet.start + size)
@@ -292,19 +329,3 @@ def _read_udp(packet: IpPacket) -> UdpPacket:
     source_port, destination_port, length = unpack_udp(segment)
     end = length if length >= UDP_HEADER_SIZE else None  # a jumbogram has length 0
     return UdpPacket(packet, source_port, destination_port, length, segment, segment[UDP_HEADER_SIZE:end])
-
-
-def _udp_tunnel_opener(udp: UdpPacket) -> Opener | None:
-    """Return the opener for the tunnel that a UDP packet carries, such as VXLAN, or None if it isn't a tunnel."""
-    if udp.data[:2] == MAGIC_BYTES:  # test this first, because gossip may use a tunnel's port
-        return None
-    opener = PORTS.get(udp.destination_port) or PORTS.get(udp.source_port)
-    if opener is None and udp.data[:4] == VXLAN_START:
-        opener = vxlan_on_any_port
-    if opener is None:
-        return None
-    try:
-        has_tunnel_header = opener(udp.data, 0) is not None
-    except (IndexError, struct.error):
-        return None
-    return opener if has_tunnel_header else None

@@ -61,6 +61,11 @@ def skim_streams(data: bytes) -> dict[str, Skimmed] | None:
     return skimmed
 
 
+def has_all_blocks(data: bytes) -> bool:
+    """Return True if a message is complete and well formed, apart from what its blocks contain."""
+    return _raw_streams(data) is not None
+
+
 def _raw_streams(data: bytes) -> dict[str, list[_RawBlock]] | None:
     """Return the blocks of a message's compressed lists, by the name of the list, without decompressing them.
 

@@ -12,14 +12,17 @@ from scapy.layers.inet6 import IPv6
 from scapy.sendrecv import sniff
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, NodeDigest, read_messages
-from scapy_chitchat.capture import Counters, notes
+from scapy_chitchat.capture import Counters, DatagramReader, Frame, notes
+from scapy_chitchat.capture.files.frame import RAW_IP
 from scapy_chitchat.capture.gro import TURN_OFF
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
+from tests.support.call_counts import limit_steps
 from tests.support.capture_files import pcap_bytes
 from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.commands import run
+from tests.support.decompression_bombs import dense_ack
 from tests.support.packets import EMPTY_ACK, SYN
 from tests.support.small_captures import read_capture_bytes
 
@@ -150,3 +153,35 @@ def test_header_lookalike_inside_a_message_does_not_split_it():
     assert header in syn
     assert read(udp_packet(syn, checksum=partial_checksum(syn))) == ([syn], [])
     assert read(udp_packet(syn, checksum=WRONG_CHECKSUM)) == ([syn], [])
+
+
+# --- the work that the check takes ---
+
+
+def read_within(max_steps, payload, checksum):
+    frame = bytes(udp_packet(payload, checksum=checksum))
+    reader = DatagramReader()
+    with limit_steps(max_steps):
+        whole = reader.read(Frame(1, 0, 6, RAW_IP, frame, len(frame)))
+    return [datagram.data for datagram in ([whole] if whole else reader.take_joined())]
+
+
+def test_datagram_full_of_message_headers_is_checked_in_bounded_steps():
+    payload = EMPTY_ACK[:4] * 16_000
+    assert read_within(30_000, payload, WRONG_CHECKSUM) == [payload]
+
+
+def test_digest_full_of_header_lookalikes_is_only_read_a_few_times():
+    lookalike = NodeDigest(node_id="n", generation_id=int.from_bytes(EMPTY_ACK[:4], "little"))
+    syn = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[lookalike] * 200))
+    assert read_within(300_000, syn, WRONG_CHECKSUM) == [syn]
+
+
+def test_coalesced_messages_are_split_without_decompressing_them():
+    """A live capture only applies its decompression budget after the split."""
+    bomb = dense_ack(1, blocks=20)
+    assert read_within(2000, bomb * 2, partial_checksum(bomb * 2)) == [bomb, bomb]
+
+
+def test_as_many_datagrams_as_linux_can_coalesce_are_split():
+    assert read_within(30_000, SYN * 128, partial_checksum(SYN * 128)) == [SYN] * 128

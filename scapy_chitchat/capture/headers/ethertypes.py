@@ -11,18 +11,31 @@ or struct.error if the frame is too short. For example, an Ethernet frame in VLA
 
 Openers are looked up in tables: by EtherType here, by link type in link_types.py, and by IP protocol or UDP port in
 tunnels.py.
+
+Some headers don't say what follows them. Their opener returns a ``Guess``, and leaves it to lookahead.py to try each
+possibility. An opener must never read ahead by itself, or a crafted frame could make it recurse.
 """
 
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NamedTuple, TypeAlias
 
-Opener: TypeAlias = "Callable[[bytes, int], NextHeader | None]"
+Opener: TypeAlias = "Callable[[bytes, int], NextHeader | Guess | None]"
 
 MAX_STEPS = 32
-"""The maximum number of headers in front of an IP packet. It limits the work that a crafted frame can cause."""
+"""The maximum number of headers in front of an IP packet, and of labels, tags or extensions in one header."""
+
+
+class TooDeep(Exception):
+    """A frame has more nested headers than we read. The limits bound the work that a crafted frame can cause."""
+
+
+def limited_steps() -> Iterator[int]:
+    """Yield MAX_STEPS times, and then raise TooDeep. Use it for any loop that only the frame's bytes can end."""
+    yield from range(MAX_STEPS)
+    raise TooDeep
 
 
 class NextHeader(NamedTuple):
@@ -34,6 +47,15 @@ class NextHeader(NamedTuple):
     """The name of the tunnel, if the header that was opened belongs to one."""
     network: str = ""
     """The VLAN or virtual network of what follows, if the header names one. It is the same in both directions."""
+
+
+class Guess(NamedTuple):
+    """What an opener returns if its header doesn't say what follows."""
+
+    candidates: tuple[NextHeader, ...]
+    """The possible next headers. The first one that leads to a whole IP packet is chosen."""
+    otherwise: NextHeader | None
+    """The result if none of them does."""
 
 
 def ip(data: bytes, offset: int) -> NextHeader | None:
@@ -151,26 +173,24 @@ def pppoe(data: bytes, offset: int) -> NextHeader | None:
 # --- MPLS ---
 
 
-def mpls(data: bytes, offset: int) -> NextHeader | None:
+def mpls(data: bytes, offset: int) -> NextHeader | Guess:
     """Read a stack of MPLS labels. An IP packet or an Ethernet frame (a pseudowire) follows."""
     labels = []
-    while True:
+    for _ in limited_steps():
         (entry,) = struct.unpack_from(">I", data, offset)
         labels.append(str(entry >> 12))
         offset += 4
         if entry & 0x100:  # bottom of the stack
             break
-        if len(labels) == MAX_STEPS:
-            return None
     text = f"mpls {'/'.join(labels)}"
     # MPLS doesn't say what it carries. The first four bits are the IP version, 0 for a pseudowire's control word, or
     # just the start of a MAC address, which can look like either.
     version = data[offset] >> 4
-    if version in (4, 6) and (fits_ip(data, offset) or not leads_to_ip(ethernet, data, offset)):
-        return NextHeader(ip, offset, text)
-    if version == 0 and leads_to_ip(ethernet, data, offset + 4):
-        return NextHeader(ethernet, offset + 4, text)
-    return NextHeader(ethernet, offset, text)
+    if version in (4, 6):
+        packet = NextHeader(ip, offset, text)
+        return packet if fits_ip(data, offset) else Guess((NextHeader(ethernet, offset, text),), otherwise=packet)
+    frame = NextHeader(ethernet, offset, text)
+    return Guess((NextHeader(ethernet, offset + 4, text),), otherwise=frame) if version == 0 else frame
 
 
 # --- network service header ---
@@ -219,18 +239,3 @@ def fits_ip(data: bytes, offset: int) -> bool:
     if data[offset] >> 4 == 4:
         return (data[offset] & 15) >= 5 and 20 <= u16(data, offset + 2) <= left
     return data[offset] >> 4 == 6 and left >= 40 and 40 + u16(data, offset + 4) <= left
-
-
-def leads_to_ip(opener: Opener, data: bytes, offset: int) -> bool:
-    """Return True if the headers from an offset on lead to a whole IP packet. ``opener``: reads the first of them."""
-    try:
-        for _ in range(MAX_STEPS):
-            if opener is ip:
-                return fits_ip(data, offset)
-            step = opener(data, offset)
-            if step is None:
-                return False
-            opener, offset, _, _ = step
-    except (IndexError, struct.error):
-        pass
-    return False

@@ -8,20 +8,23 @@ an opener (see ethertypes.py) for each supported link type, and UNREAD says why 
 from __future__ import annotations
 
 import struct
+from contextlib import suppress
 from functools import partial
 
 from scapy_chitchat.capture.files.frame import ETHERNET
 from scapy_chitchat.capture.headers.ethertypes import (
     ETHERTYPES,
-    MAX_STEPS,
     MIN_ETHERTYPE,
+    Guess,
     NextHeader,
     Opener,
+    TooDeep,
     after,
     cisco_hdlc,
     ethernet,
     ethertype,
     ip,
+    limited_steps,
     llc,
     mpls,
     ppp,
@@ -141,7 +144,9 @@ def _radiotap(data: bytes, offset: int) -> NextHeader | None:
     # The flags come after any further "present" bitmaps, and after the time if there is one.
     position = 8
     more = present
-    while more & _RADIOTAP_MORE:
+    for _ in limited_steps():
+        if not more & _RADIOTAP_MORE:
+            break
         (more,) = struct.unpack_from("<I", data, offset + position)
         position += 4
     if present & _RADIOTAP_TIME:  # eight bytes, aligned to eight
@@ -170,15 +175,16 @@ def _nflog(data: bytes, offset: int) -> NextHeader | None:
     is_complete = False
     for order in "<>":
         position = offset + 4
-        while position + 4 <= len(data):
+        for _ in limited_steps():
+            if position + 4 > len(data):
+                is_complete = is_complete or position >= len(data)
+                break
             size, kind = struct.unpack_from(order + "HH", data, position)
             if size < 4:
                 break
             if kind == _NFLOG_PAYLOAD:
                 return NextHeader(ip, position + 4)
             position += (size + 3) // 4 * 4
-        else:
-            is_complete = is_complete or position >= len(data)
     if is_complete:
         return None
     raise IndexError
@@ -210,7 +216,9 @@ def _erf(data: bytes, offset: int) -> NextHeader | None:
     """Read a record of Endace's capture cards: a header of 16 bytes, extension headers, and a frame."""
     kind, position = data[offset + 8], offset + 16
     more = kind & 0x80
-    while more:
+    for _ in limited_steps():
+        if not more:
+            break
         more = data[position] & 0x80
         position += 8
     kind &= 0x7F
@@ -247,7 +255,9 @@ def tzsp(data: bytes, offset: int) -> NextHeader | None:
     if data[offset] != 1 or data[offset + 1] > 1:
         return None
     kind, position = u16(data, offset + 2), offset + 4
-    while data[position] != _TZSP_END:
+    for _ in limited_steps():
+        if data[position] == _TZSP_END:
+            break
         position += 1 if data[position] == _TZSP_PADDING else 2 + data[position + 1]
     opener = _TZSP.get(kind)
     if opener is None:
@@ -357,18 +367,19 @@ def link_name(linktype: int) -> str:
 
 
 def ip_offset(linktype: int, data: bytes) -> int | None:
-    """Return the offset of a frame's IP packet; None if it has none, or only in a tunnel.
+    """Return the offset of a frame's IP packet; None if it has none, or only in a tunnel or nested too deeply.
 
     Raises KeyError for an unknown link type, and IndexError or struct.error for a frame that is cut off.
     """
     opener, at = LINKS[linktype], 0
-    for _step in range(MAX_STEPS):
-        if opener is ip:
-            return at
-        step = opener(data, at)
-        if step is None or step.text:
-            break
-        opener, at, _, _ = step
+    with suppress(TooDeep):
+        for _step in limited_steps():
+            if opener is ip:
+                return at
+            step = opener(data, at)
+            if step is None or isinstance(step, Guess) or step.text:  # only tunnels make us guess
+                break
+            opener, at, _, _ = step
     return None
 
 

@@ -13,13 +13,14 @@ from functools import partial
 
 from scapy_chitchat.capture.headers.ethertypes import (
     ETHERTYPES,
+    Guess,
     NextHeader,
     Opener,
     after,
     ethernet,
     fits_ip,
     ip,
-    leads_to_ip,
+    limited_steps,
     mpls,
     nsh,
     ppp,
@@ -104,7 +105,7 @@ def _ether_ip(data: bytes, offset: int) -> NextHeader | None:
     return NextHeader(ethernet, offset + 2, "etherip") if data[offset] == 0x30 else None
 
 
-def _l2tp_over_ip(data: bytes, offset: int) -> NextHeader | None:
+def _l2tp_over_ip(data: bytes, offset: int) -> Guess | None:
     """Read an L2TP version 3 header directly over IP. Return None for session 0, which is for control messages."""
     session = int.from_bytes(data[offset : offset + 4], "big")
     return _l2tp_3(data, offset + 4, session) if session else None
@@ -149,11 +150,15 @@ def _vxlan(data: bytes, offset: int) -> NextHeader | None:
     return NextHeader(ethernet, offset + 8, text, text)
 
 
-def vxlan_on_any_port(data: bytes, offset: int) -> NextHeader | None:
+def vxlan_on_any_port(data: bytes, offset: int) -> Guess | None:
     """Read a VXLAN header on an unusual port. To rule out lookalikes, a complete IP packet must follow."""
-    if data[offset : offset + 4] != VXLAN_START or data[offset + 7] or not leads_to_ip(ethernet, data, offset + 8):
+    if data[offset : offset + 4] != VXLAN_START or data[offset + 7]:
         return None
-    return _vxlan(data, offset)
+    return _if_it_leads_to_ip(_vxlan(data, offset))
+
+
+def _if_it_leads_to_ip(header: NextHeader | None) -> Guess | None:
+    return None if header is None else Guess((header,), otherwise=None)
 
 
 VXLAN_START = b"\x08\0\0\0"
@@ -185,15 +190,15 @@ def _geneve(data: bytes, offset: int) -> NextHeader | None:
     return NextHeader(opener, offset + 8 + (data[offset] & 0x3F) * 4, text, text)
 
 
-def _named(name: str, header: NextHeader | None) -> NextHeader | None:
-    """Return a header with ``name`` as the name of its tunnel. None and unreadable headers are returned unchanged."""
-    return header if header is None or header.then is unknown else header._replace(text=name)
+def _named(name: str, header: NextHeader) -> NextHeader:
+    """Return a header with ``name`` as the name of its tunnel. An unreadable header is returned unchanged."""
+    return header if header.then is unknown else header._replace(text=name)
 
 
 _GUE_CONTROL = 0x20
 
 
-def _gue(data: bytes, offset: int) -> NextHeader | None:
+def _gue(data: bytes, offset: int) -> NextHeader | Guess | None:
     """Read a Generic UDP Encapsulation header. Version 1 has no header, but begins with an IP packet."""
     version = data[offset] >> 6
     if version == 1:
@@ -204,23 +209,25 @@ def _gue(data: bytes, offset: int) -> NextHeader | None:
     position = offset + 4 + (data[offset] & 0x1F) * 4
     if opener is None:
         return NextHeader(unknown, position, f"GUE with IP protocol {data[offset + 1]}")
-    return _named("gue", opener(data, position))
+    inside = opener(data, position)
+    if isinstance(inside, Guess):
+        candidates = tuple(_named("gue", candidate) for candidate in inside.candidates)
+        return Guess(candidates, inside.otherwise and _named("gue", inside.otherwise))
+    return inside and _named("gue", inside)
 
 
-def _fou(data: bytes, offset: int) -> NextHeader | None:
+def _fou(data: bytes, offset: int) -> NextHeader | Guess | None:
     """Read a Foo-over-UDP tunnel, which has no header of its own: an IP packet or a GRE header follows directly."""
     if fits_ip(data, offset):
         return NextHeader(ip, offset, "fou")
     inside = gre(data, offset)
-    if inside is None or not leads_to_ip(inside.then, data, inside.at):
-        return None
-    return _named("fou", inside)
+    return _if_it_leads_to_ip(inside and _named("fou", inside))
 
 
 _L2TP_CONTROL, _L2TP_LENGTH, _L2TP_SEQUENCE, _L2TP_OFFSET = 0x80, 0x40, 0x08, 0x02
 
 
-def _l2tp(data: bytes, offset: int) -> NextHeader | None:
+def _l2tp(data: bytes, offset: int) -> NextHeader | Guess | None:
     """Read an L2TP header of version 2 with PPP in it, or of version 3. Return None for control messages."""
     flags, version = data[offset], data[offset + 1] & 15
     if flags & _L2TP_CONTROL:
@@ -237,13 +244,12 @@ def _l2tp(data: bytes, offset: int) -> NextHeader | None:
     return NextHeader(ppp, position, text)
 
 
-def _l2tp_3(data: bytes, offset: int, session: int) -> NextHeader | None:
+def _l2tp_3(data: bytes, offset: int, session: int) -> Guess:
     """Read the payload of an L2TPv3 session. The header doesn't give the cookie size or frame type, so try them all."""
-    for size in (0, 4, 8, 12):
-        for opener in (ethernet, ppp):
-            if leads_to_ip(opener, data, offset + size):
-                return NextHeader(opener, offset + size, f"l2tp {session}")
-    return NextHeader(unknown, offset, "L2TPv3 with a cookie or a payload that is not known")
+    text = f"l2tp {session}"
+    candidates = [NextHeader(opener, offset + size, text) for size in (0, 4, 8, 12) for opener in (ethernet, ppp)]
+    unreadable = NextHeader(unknown, offset, "L2TPv3 with a cookie or a payload that is not known")
+    return Guess(tuple(candidates), otherwise=unreadable)
 
 
 _GTP_DATA, _GTP_MORE, _GTP_EXTENSION = 0xFF, 0x07, 0x04
@@ -259,7 +265,9 @@ def _gtp_u(data: bytes, offset: int) -> NextHeader | None:
     if flags & _GTP_MORE:
         following = data[offset + 11] if flags & _GTP_EXTENSION else 0
         position = offset + 12
-    while following:
+    for _ in limited_steps():
+        if not following:
+            break
         size = data[position] * 4
         if not size:
             return None

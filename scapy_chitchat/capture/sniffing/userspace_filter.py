@@ -14,6 +14,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.capture.headers.ethertypes import TooDeep, limited_steps
 from scapy_chitchat.capture.headers.link_types import USUAL_HEADERS, ip_offset
 from scapy_chitchat.capture.headers.tunnels import PORTS, VXLAN_START
 from scapy_chitchat.net.packets import PROTOCOL_UDP
@@ -108,8 +109,8 @@ class PortFilter:
                 return [frame] if self._tunnels else []
             packet = _parse_ip(frame.data, at)
             is_wanted = packet.is_first and self._is_wanted(packet.protocol, packet.payload)
-        except (IndexError, KeyError, struct.error):
-            return [frame]  # the reader counts corrupt frames and unknown link types
+        except (IndexError, KeyError, struct.error, TooDeep):
+            return [frame]  # the reader counts the frames that it can't read
         if not packet.key:
             return [frame] if is_wanted else []
         if packet.is_first:
@@ -151,7 +152,7 @@ def _addresses(key: bytes) -> bytes:
 
 
 def _parse_ip(data: bytes, at: int) -> _PacketStart:
-    """Read the IP headers at offset ``at``. Raises IndexError or struct.error if they are truncated."""
+    """Read the IP headers at offset ``at``. Raises IndexError or struct.error if they are truncated, or TooDeep."""
     key = b""
     fragment_offset = 0
     if data[at] >> 4 == 4:
@@ -165,8 +166,10 @@ def _parse_ip(data: bytes, at: int) -> _PacketStart:
     else:
         protocol = data[at + 6]
         start = at + 40
-        # In a later fragment, what follows the fragment header is just data.
-        while not fragment_offset and protocol in (*_EXTENSION_HEADERS, _FRAGMENT_HEADER):
+        for _ in limited_steps():
+            # In a later fragment, what follows the fragment header is just data.
+            if fragment_offset or protocol not in (*_EXTENSION_HEADERS, _FRAGMENT_HEADER):
+                break
             size = (data[start + 1] + 1) * 8
             if protocol == _FRAGMENT_HEADER:
                 size = 8

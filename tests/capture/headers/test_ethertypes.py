@@ -118,7 +118,10 @@ def test_mpls_stack_is_read_up_to_max_steps_labels():
 
     datagram, _ = read_frame(frame_with_labels(MAX_STEPS))
     assert datagram.data == SYN
-    assert read_frame(frame_with_labels(MAX_STEPS + 1)) == (None, [])
+    assert read_frame(frame_with_labels(MAX_STEPS + 1)) == (
+        None,
+        ["1 packet skipped: too many nested tunnels or headers"],
+    )
 
 
 def ipv4_header(**fields):
