@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import importlib
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -19,6 +20,12 @@ from scapy_chitchat.wireshark.dissector import COMMAND, DissectedProtocol, lua
 from scapy_chitchat.wireshark.model.names import protocol_title
 from scapy_chitchat.wireshark.translator.dissector import Ports, StockDissector, bound_ports, default_name
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
+
+FILTER_KEYWORDS = {
+    "all", "all_eq", "all_ne", "and", "any", "any_eq", "any_ne", "bitwise_and", "contains", "eq", "ge", "gt", "in",
+    "le", "lt", "matches", "ne", "not", "or",
+}  # fmt: skip
+"""The words of the display filter language. Wireshark doesn't start if a protocol has one as its name."""
 
 
 class NoDissectorError(Exception):
@@ -59,9 +66,11 @@ def dissector_of(layer: type[Packet], name: str = "", ports: Ports | None = None
     """Return a dissector for a layer, the layers in its fields, and payloads from the same module or package.
 
     ``name``: the first word of every filter. ``ports``: by default those of the layer in Scapy. Raises NoDissectorError
-    if nothing of the layer can be read.
+    if nothing of the layer can be read, or if Wireshark would refuse the name.
     """
     name = name or default_name(layer)
+    if problem := _problem_with_name(name):
+        raise NoDissectorError(f"Wireshark does not accept the name {name!r}, which {problem}; choose one with --name")
     ports = ports or bound_ports(layer)
     title = protocol_title(layer, name)
     whole_name = f"{layer.__module__}:{layer.__name__}"
@@ -78,20 +87,48 @@ def dissector_of(layer: type[Packet], name: str = "", ports: Ports | None = None
         raise NoDissectorError(f"{whole_name} {error}") from None
 
 
+def _problem_with_name(name: str) -> str:
+    """Return why Wireshark refuses a protocol name, or an empty string if it doesn't."""
+    if not re.fullmatch(r"\w[\w-]*(\.[\w-]+)*", name, re.ASCII):
+        return "is not made of ASCII letters, digits and underscores, with optional hyphens or dots between them"
+    if len(name) < 2:
+        return "has only one character"
+    if name.isdigit():
+        return "is a number"
+    if name.lower() in FILTER_KEYWORDS:
+        return "is a keyword in display filters"
+    return ""
+
+
+def _list_protocols(tshark: str, lua_text: str) -> subprocess.CompletedProcess[str]:
+    """Run ``tshark -G protocols`` with a Lua script."""
+    with tempfile.TemporaryDirectory() as home:  # the user's own plugins may have an earlier copy
+        script = Path(home, "dissector.lua")
+        script.write_text(lua_text, encoding="utf-8")
+        homes = dict.fromkeys(("HOME", "APPDATA", "XDG_CONFIG_HOME", "WIRESHARK_CONFIG_DIR"), home)
+        command = [tshark, "-G", "protocols", "-X", f"lua_script:{script}"]
+        return subprocess.run(command, capture_output=True, env=os.environ | homes, timeout=60, errors="replace")
+
+
+def _failure(ran: subprocess.CompletedProcess[str]) -> str:
+    """Return the last thing that a failed tshark said, or else its exit code."""
+    lines = [line.strip() for line in ran.stderr.splitlines() if line.strip() and "could be dangerous" not in line]
+    return lines[-1].removeprefix("tshark: ") if lines else f"exit code {ran.returncode}"
+
+
 def try_in_tshark(dissector: Written) -> str:
     """Load a dissector in tshark, and return a line that describes the result. Raises NoDissectorError if it fails."""
     tshark = find_program("tshark")
     if tshark is None:
         return "not tested: tshark is not installed"
-    with tempfile.TemporaryDirectory() as home:  # the user's own plugins may have an earlier copy
-        script = Path(home, "dissector.lua")
-        script.write_text(dissector.text, encoding="utf-8")
-        homes = dict.fromkeys(("HOME", "APPDATA", "XDG_CONFIG_HOME", "WIRESHARK_CONFIG_DIR"), home)
-        command = [tshark, "-G", "protocols", "-X", f"lua_script:{script}"]
-        try:
-            ran = subprocess.run(command, capture_output=True, env=os.environ | homes, timeout=60, errors="replace")
-        except (OSError, subprocess.SubprocessError) as error:
-            return f"not tested: tshark failed: {error}"
+    try:
+        ran = _list_protocols(tshark, dissector.text)
+        if ran.returncode != 0:
+            if _list_protocols(tshark, "").returncode != 0:  # so it isn't the dissector's fault
+                return f"not tested: tshark failed: {_failure(ran)}"
+            raise NoDissectorError(f"tshark does not start with this dissector: {_failure(ran)}")
+    except (OSError, subprocess.SubprocessError) as error:
+        return f"not tested: tshark failed: {error}"
     rows = [line.split("\t") for line in ran.stdout.splitlines()]  # title, short name, filter
     others = [
         row[0] for row in rows if dissector.name.lower() in map(str.lower, row[1:3]) and row[0] != dissector.title

@@ -46,7 +46,7 @@ class DissectorNames:
         name = plain(layer.__name__)
         key = name
         number = 1
-        while key in self._layers.values():
+        while key in self._layers.values() or key in KEYWORDS:
             number += 1
             key = f"{name}_{number}"
         self._layers[layer] = key

@@ -95,3 +95,55 @@ def test_try_in_tshark_raises_on_a_lua_error():
     working = dissector_of(Beacon, "weather")
     with pytest.raises(NoDissectorError, match="cannot load"):
         try_in_tshark(replace(working, text=working.text + "error('no')"))
+
+
+@pytest.mark.long
+@needs_programs("tshark")
+def test_try_in_tshark_raises_if_the_dissector_stops_tshark_from_starting():
+    working = dissector_of(Beacon, "weather")
+    with pytest.raises(NoDissectorError, match=r"tshark does not start.*less than two"):
+        try_in_tshark(replace(working, text=working.text + "Proto('x', 'X')"))
+
+
+@needs_programs("false")
+def test_try_in_tshark_does_not_blame_the_dissector_for_a_broken_tshark(monkeypatch):
+    monkeypatch.setattr(generic, "find_program", lambda name: "false")
+    assert try_in_tshark(dissector_of(Beacon, "weather")) == "not tested: tshark failed: exit code 1"
+
+
+@pytest.mark.long
+@needs_programs("tshark")
+def test_generate_does_not_write_a_file_that_tshark_cannot_load(tmp_path):
+    result = run("wireshark", "generate", "--layer", VXLAN, "--name", "tcp", "-o", tmp_path / "vxlan.lua")
+    assert (result.returncode, list(tmp_path.iterdir())) == (1, [])
+
+
+# --- names ---
+
+
+@pytest.mark.parametrize("name", ["x", "12", "and", "Not", "-a", "a.", "a..b", "a b", "été", "ab\n"])
+def test_name_that_wireshark_refuses_is_an_error_even_without_tshark(name):
+    with pytest.raises(NoDissectorError, match=r"Wireshark does not accept .* --name"):
+        dissector_of(Beacon, name)
+
+
+@pytest.mark.parametrize("name", ["ab", "3d", "Weather", "my-own.beacon_2"])
+def test_name_that_wireshark_accepts_is_kept(name):
+    assert dissector_of(Beacon, name).name == name
+
+
+def test_layer_with_a_one_letter_name_needs_the_name_option():
+    class X(Beacon):
+        pass
+
+    with pytest.raises(NoDissectorError, match="--name"):
+        dissector_of(X)
+
+
+@pytest.mark.long
+@needs_programs("tshark")
+def test_layer_named_after_a_lua_keyword_loads():
+    class End(Beacon):
+        pass
+
+    assert try_in_tshark(dissector_of(End)) == "tshark loaded it successfully"

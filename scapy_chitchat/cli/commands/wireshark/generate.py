@@ -57,9 +57,12 @@ def generate(
 ) -> None:
     """Write a Lua dissector to ``output``. With ``force``, replace a file that scapy-chitchat didn't write."""
     dissector = Written(lua(), Ports(), [])
+    summary = []
     if options.layer:
         try:
             dissector = dissector_of(find_layer(options.layer), options.name, options.ports())
+            # This comes before writing, because a bad file in the plugin folder can stop Wireshark from starting.
+            summary = [*_describe_coverage(dissector), try_in_tshark(dissector)]
         except NoDissectorError as error:
             raise CommandFailed(str(error)) from None
     remarks = status_stream(Path(output))
@@ -68,12 +71,8 @@ def generate(
         remarks = sys.stderr
     else:
         print(f"{output} {write_ours(Path(output), dissector.text, force)}", file=remarks)
-    if options.layer:
-        print("\n".join(_describe_coverage(dissector)), file=remarks, flush=True)
-        try:
-            print(try_in_tshark(dissector), file=remarks)
-        except NoDissectorError as error:
-            raise CommandFailed(str(error)) from None
+    for line in summary:
+        print(line, file=remarks)
 
 
 def _describe_coverage(dissector: Written) -> list[str]:
