@@ -10,6 +10,8 @@ such as ``length_from=lambda pkt: pkt.words * 4``. We don't parse their source. 
 - tracing.py calls a function with a fake packet (from stand_ins.py) whose fields are symbolic numbers. Arithmetic on
   them builds a Lua expression.
 - dispatch.py handles functions that choose a layer from raw bytes, by trying every value of the bytes that they read.
+  It gets those bytes from probes.py.
+- watching.py makes sure that neither is fooled by a function that catches the errors of our fakes.
 
 If neither works, we raise UnreadableError rather than guess. The field, or the rest of its layer, is then shown as
 bytes, and a Note tells the user why.

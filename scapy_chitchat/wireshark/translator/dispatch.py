@@ -1,82 +1,52 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Translates functions that choose a layer from raw bytes, such as a ``dispatch_hook``.
 
-These functions look values up in dicts and construct packets, so tracing.py can't follow them. We treat them as black
-boxes instead. Take this one::
+These functions look values up in dicts and construct packets, so tracing.py can't follow them. Instead, we call them
+with every message that they can tell apart. Take this one::
 
     def dispatch_hook(cls, data, *args, **kwargs):
+        if len(data) < 4:
+            return Raw
         return {1: Ping, 2: Pong}.get(data[0], Unknown)
 
-1. Call it with random messages, and record which offsets it reads. Here, that is only offset 0.
-2. Call it with every possible value at those offsets. That gives {1: Ping, 2: Pong}, and Unknown for all other values.
-3. Check that this table predicts its answers for the random messages.
-4. Call it with shorter messages, to find out how many bytes it needs.
+1. Call it with a message of one byte (see probes.py). It returns Raw without reading anything, and the message records
+   that the answer can't change below a length of 4.
+2. Call it with four bytes. It reads offset 0, so call it with every possible value there. That gives
+   {1: Ping, 2: Pong}, and Unknown for all other values.
+3. None of those calls read another offset or asked about a greater length, so the table covers all longer messages.
+
+Nothing here relies on samples. If a function uses the message in a way that we can't record, we don't translate it.
 """
 
 from __future__ import annotations
 
-import random
-import sys
+from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
-from functools import cache
-from typing import Any, NamedTuple
+from dataclasses import dataclass, field, replace
+from functools import cache, wraps
+from typing import Any, ParamSpec, TypeAlias
 
-from scapy.packet import Packet
+from scapy.packet import Packet, Raw
 
-from scapy_chitchat.wireshark.translator.tracing import UnreadableError
+from scapy_chitchat.wireshark.translator.probes import (
+    KEY_TOO_LONG,
+    MAX_KEY_SIZE,
+    MAX_MESSAGE_SIZE,
+    Dissected,
+    Probe,
+    intercepting,
+)
+from scapy_chitchat.wireshark.translator.stand_ins import OpaquePacket
+from scapy_chitchat.wireshark.translator.watching import UnreadableError, watching
 
-PROBE_SIZE = 64
-"""The length of the test messages. A function that looks further into a message can't be translated."""
+MAX_TABLES = 16
+"""How many ranges of lengths may have a table of their own."""
 
-RANDOM_PROBES = 200
-"""The number of random test messages. More take longer, but are likelier to reveal a byte that is rarely read."""
+MAX_PROBES = 5 * 256**MAX_KEY_SIZE
+"""The limit on test messages for one function, which keeps it to a few seconds."""
 
-MAX_KEY_SIZE = 2
-"""How many adjacent bytes the choice may depend on. Each additional byte takes 256 times as many calls."""
-
-
-class _ConstructedError(BaseException):
-    """Aborts a function as soon as it starts to construct a packet of ``layer``.
-
-    It isn't an Exception, so that an ``except Exception`` in that function can't swallow it.
-    """
-
-    def __init__(self, layer: type[Packet]) -> None:
-        super().__init__(layer)
-        self.layer = layer
-
-
-class _WatchedBytes(bytes):
-    """Bytes that record which of their offsets have been read."""
-
-    def __init__(self, _: bytes | int) -> None:
-        self.offsets_read: set[int] = set()
-
-    def __getitem__(self, index: Any) -> Any:
-        selected = range(len(self))[index]  # resolves negative indexes and slices
-        if isinstance(selected, int):
-            self.offsets_read.add(selected)
-        else:
-            self.offsets_read.update(selected)
-        return super().__getitem__(index)
-
-    def __bool__(self) -> bool:
-        # Many functions return a packet rather than a class, as in `return Ping(data)`. We have to stop them before
-        # Scapy dissects the bytes, or Ping's own reads and errors would look like part of the choice. Scapy has no hook
-        # there, but Packet.__init__ runs `if _pkt:` just before dissecting. So if that is our caller, its `self` is the
-        # new packet. tests/test_scapy_internals.py checks that Scapy still works this way.
-        caller = sys._getframe(1)
-        if caller.f_code is Packet.__init__.__code__:
-            raise _ConstructedError(type(caller.f_locals["self"]))
-        return len(self) > 0
-
-
-class _ProbeResult(NamedTuple):
-    """What a function did with one test message."""
-
-    layer: type[Packet]
-    offsets_read: set[int]
+Choice: TypeAlias = type[Packet] | None
+"""A layer, or None if the function raises an exception."""
 
 
 @dataclass(frozen=True)
@@ -85,129 +55,181 @@ class DispatchTable:
 
     at: int
     size: int
-    layers: dict[int, type[Packet]]
-    otherwise: type[Packet]
+    layers: dict[int, Choice]
+    otherwise: Choice
     """The layer for any key that isn't in ``layers``."""
-    min_size: int
-    """The number of bytes that are needed to choose a layer."""
+    min_size: int = field(default=1, compare=False)
+    """The length of the shortest message that this table applies to."""
+    shorter: DispatchTable | None = field(default=None, compare=False)
+    """The table for messages that are shorter than that."""
 
 
-class OpaquePacket:
-    """A fake packet for functions that should only look at bytes. Using any attribute raises UnreadableError."""
-
-    def __getattr__(self, name: str) -> Any:
-        raise UnreadableError("depends on the enclosing packet")
+Dispatch: TypeAlias = DispatchTable | type[Packet]
+P = ParamSpec("P")
 
 
-def returns_unchanged(method: Callable[..., Any]) -> bool:
-    """Return whether a method such as ``pre_dissect`` always returns its bytes without reading or changing them."""
-    for length in range(1, 4 * PROBE_SIZE):
-        data = _WatchedBytes(length)
+def _cache_with_refusals(translate: Callable[P, Dispatch]) -> Callable[P, Dispatch]:
+    """Like ``functools.cache``, but also remembers an UnreadableError, which can take seconds to arrive at."""
+
+    @cache
+    def result_or_reason(*arguments: Any, **options: Any) -> Dispatch | str:
         try:
-            result = method(OpaquePacket(), data)
-        except UnreadableError:
-            return False
+            return translate(*arguments, **options)
+        except UnreadableError as error:
+            return str(error)
+
+    @wraps(translate)
+    def cached(*arguments: P.args, **options: P.kwargs) -> Dispatch:
+        result = result_or_reason(*arguments, **options)
+        if isinstance(result, str):
+            raise UnreadableError(result)
+        return result
+
+    return cached
+
+
+def returns_unchanged(layer: type[Packet]) -> bool:
+    """Return whether a layer's ``pre_dissect`` always returns its bytes, without reading them or affecting the rest."""
+
+    def keeps(probe: Probe) -> bool:
+        packet: Any = OpaquePacket()
+        try:
+            result: object = layer.pre_dissect(packet, probe)  # type: ignore[arg-type]
         except Exception:
-            continue  # it may reject some lengths, which doesn't change any bytes
-        if result is not data or data.offsets_read:
-            return False
+            result = probe  # it may reject some lengths, which doesn't change any bytes
+        # Traced functions would see the class's value of such an attribute, rather than the one that was just set.
+        hides_class_attribute = any(isinstance(getattr(layer, name, None), (int, str, bytes)) for name in vars(packet))
+        return result is probe and not probe.offsets_read and not hides_class_attribute
+
+    try:
+        with intercepting(), watching():
+            length = 1
+            while length <= MAX_MESSAGE_SIZE:
+                probe = Probe(length)
+                if not keeps(probe):
+                    return False
+                length = probe.next_length
+    except UnreadableError:
+        return False
     return True
 
 
-@cache
-def layers_made_by(factory: Callable[..., Any]) -> DispatchTable | type[Packet]:
+@_cache_with_refusals
+def layers_made_by(factory: Callable[..., Any], *, is_payload: bool) -> Dispatch:
     """Return the layer of the packets that ``factory`` creates, or a DispatchTable if that depends on the bytes.
 
-    ``factory`` is a layer with a ``dispatch_hook``, or a function that takes bytes and returns a packet.
+    ``factory`` is a layer with a ``dispatch_hook``, or a function that takes bytes and returns a packet. Scapy passes
+    it different arguments for a payload than for a field.
     """
 
-    def choose(data: bytes) -> Any:
+    def make_field(probe: Probe) -> Any:
         try:
-            return factory(data, _parent=OpaquePacket())
-        except TypeError:  # it doesn't take _parent; Scapy's list fields fall back in the same way
-            return factory(data)
+            return factory(probe, _parent=OpaquePacket())
+        except TypeError:  # it doesn't take _parent; Scapy's fields fall back in the same way
+            return factory(probe)
 
-    return _build_table(choose)
+    if is_payload:
+        return _Explorer(lambda probe: _make_payload(factory, probe)).explore()
+    return _Explorer(make_field).explore()
 
 
-@cache
-def layers_guessed_by(method: Callable[..., Any]) -> DispatchTable | type[Packet]:
+@_cache_with_refusals
+def layers_guessed_by(method: Callable[..., Any]) -> Dispatch:
     """Return the layers that ``method``, such as a ``guess_payload_class``, selects for a payload."""
-    return _build_table(lambda data: method(OpaquePacket(), data))
+
+    def guess_and_make(probe: Probe) -> Any:
+        factory = method(OpaquePacket(), probe)
+        if probe.layers_tried:
+            raise UnreadableError(Dissected.REASON)
+        if not callable(factory):
+            return Dissected(Raw)  # as Scapy does
+        return _make_payload(factory, probe)
+
+    return _Explorer(guess_and_make).explore()
 
 
-def _build_table(choose: Callable[[bytes], Any]) -> DispatchTable | type[Packet]:
-    """Return a table that makes the same choices as ``choose``, or just the layer if it doesn't read the bytes.
-
-    Raises UnreadableError if the choice depends on anything other than one byte or two adjacent bytes.
-    """
-    samples = _sample_messages()
-    offsets: set[int] = set()
-    for sample in samples:
-        offsets |= _probe(choose, sample).offsets_read
-    if not offsets:
-        return _probe(choose, samples[0]).layer
-
-    at = min(offsets)
-    size = max(offsets) - at + 1
-    if size > MAX_KEY_SIZE:
-        raise UnreadableError(f"chooses a layer based on {len(offsets)} of the first bytes")
-    layer_by_key = {key: _probe(choose, _message_with(key, at, size)).layer for key in range(256**size)}
-
-    # The function may have read other bytes in ways that we can't see, such as struct.unpack.
-    for sample in samples:
-        key = int.from_bytes(sample[at : at + size], "big")
-        if _probe(choose, sample).layer is not layer_by_key[key]:
-            raise UnreadableError("chooses a layer in a way that the generator cannot trace")
-
-    choices = list(layer_by_key.values())
-    most_common = max(set(choices), key=choices.count)
-    exceptions = {key: layer for key, layer in layer_by_key.items() if layer is not most_common}
-    return DispatchTable(at, size, exceptions, most_common, _bytes_needed(choose, layer_by_key, at, size))
+def _make_payload(factory: Callable[..., Any], probe: Probe) -> Any:
+    return factory(probe, stop_dissection_after=None, _internal=1, _underlayer=OpaquePacket())
 
 
-def _sample_messages() -> list[bytes]:
-    """Return a message of zeros and some random ones. The seed is fixed so that the output is reproducible."""
-    generator = random.Random(0)
-    random_messages = [generator.randbytes(PROBE_SIZE) for _ in range(RANDOM_PROBES)]
-    return [bytes(PROBE_SIZE), *random_messages]
+class _Explorer:
+    """Builds the tables for a function that creates a packet from a Probe."""
 
+    def __init__(self, make: Callable[[Probe], Any]) -> None:
+        self._make = make
+        self._probe_count = 0
 
-def _probe(choose: Callable[[bytes], Any], data: bytes) -> _ProbeResult:
-    """Call ``choose`` with one test message. Raises UnreadableError if it doesn't come up with a layer."""
-    watched = _WatchedBytes(data)
-    try:
-        layer = choose(watched)
-    except _ConstructedError as constructed:
-        layer = constructed.layer
-    except Exception as error:  # it is someone else's code, so it can raise anything
-        raise UnreadableError(f"chooses a layer with a function that raises {type(error).__name__}") from None
-    if not (isinstance(layer, type) and issubclass(layer, Packet)):
+    def explore(self) -> Dispatch:
+        """Return the table for the longest messages, or just the layer if it's the same for all messages."""
+        tables: list[DispatchTable] = []
+        length = 1
+        while length <= MAX_MESSAGE_SIZE:
+            with intercepting(), watching():
+                table, next_length = self._table_for(length)
+            if not tables:
+                tables.append(table)
+            elif table != tables[-1]:
+                tables.append(replace(table, min_size=length, shorter=tables[-1]))
+            if len(tables) > MAX_TABLES:
+                raise UnreadableError("chooses a layer based on the exact length")
+            length = next_length
+
+        longest = tables[-1]
+        if longest.otherwise is None or None in longest.layers.values():
+            raise UnreadableError("chooses a layer with a function that raises an exception")
+        if longest.layers or longest.shorter:
+            return longest
+        return longest.otherwise
+
+    def _table_for(self, length: int, at: int = 0, size: int = 0) -> tuple[DispatchTable, int]:
+        """Return the table for messages of this length, and the next length for which it could be different.
+
+        If the function reads a byte outside the ``size`` bytes at offset ``at``, we start over with a wider key.
+        """
+        key_offsets = set(range(at, at + size))
+        choices = []
+        next_length = MAX_MESSAGE_SIZE + 1
+        for number in range(256**size):
+            key = number.to_bytes(size, "big")
+            probe = Probe(length, at, key)
+            choice = self._choose(probe)
+            if not probe.offsets_read <= key_offsets:
+                return self._table_for(length, *_span_of(key_offsets | probe.offsets_read))
+            if probe.has_fallible_call:
+                self._refuse_fallback(Probe(length, at, key, is_malformed=True))
+            choices.append(choice)
+            next_length = min(next_length, probe.next_length)
+
+        ((most_common, _),) = Counter(choices).most_common(1)
+        exceptions = {number: choice for number, choice in enumerate(choices) if choice is not most_common}
+        if not exceptions:
+            at = size = 0
+        return DispatchTable(at, size, exceptions, most_common), next_length
+
+    def _refuse_fallback(self, malformed: Probe) -> None:
+        """Raise UnreadableError if the function tries another layer when its first choice can't dissect the bytes."""
+        self._choose(malformed)
+        if malformed.layers_tried > 1:
+            raise UnreadableError(Dissected.REASON)
+
+    def _choose(self, probe: Probe) -> Choice:
+        self._probe_count += 1
+        if self._probe_count > MAX_PROBES:
+            raise UnreadableError("chooses a layer based on the exact length")
+        try:
+            packet = self._make(probe)
+        except Exception:  # it is someone else's code, so it can raise anything
+            return None
+        if type(packet) is Dissected:
+            layer: Choice = vars(packet)["_chosen_layer"]
+            if layer is None or (isinstance(layer, type) and issubclass(layer, Packet)):
+                return layer
         raise UnreadableError("chooses a layer with a function that does not return one")
-    return _ProbeResult(layer, watched.offsets_read)
 
 
-def _message_with(key: int, at: int, size: int) -> bytes:
-    """Return a test message that is all zeros, except for ``key`` in the ``size`` bytes at offset ``at``."""
-    return (bytes(at) + key.to_bytes(size, "big") + bytes(PROBE_SIZE))[:PROBE_SIZE]
-
-
-def _bytes_needed(choose: Callable[[bytes], Any], layer_by_key: dict[int, type[Packet]], at: int, size: int) -> int:
-    """Return the shortest length from which ``choose`` agrees with the table.
-
-    That can be longer than the key, because functions often start with a check such as ``if len(data) < 4``.
-    """
-    examples = {layer: _message_with(key, at, size) for key, layer in layer_by_key.items()}
-    needed = at + size
-    for length in range(at + size, PROBE_SIZE):
-        for layer, message in examples.items():
-            if not _chooses(choose, message[:length], layer):
-                needed = length + 1
-    return needed
-
-
-def _chooses(choose: Callable[[bytes], Any], data: bytes, layer: type[Packet]) -> bool:
-    try:
-        return _probe(choose, data).layer is layer
-    except UnreadableError:
-        return False
+def _span_of(offsets: set[int]) -> tuple[int, int]:
+    """Return the offset and size of the key that covers these offsets. Raises UnreadableError if it's too long."""
+    size = max(offsets) - min(offsets) + 1
+    if size > MAX_KEY_SIZE:
+        raise UnreadableError(KEY_TOO_LONG)
+    return min(offsets), size

@@ -6,7 +6,8 @@ and returns the Lua expression for it, which is one of these:
 
     LAYERS.ping             a layer that we translate
     CHOICES[1]              a choice of layers that depends on the next bytes (see dispatch.py)
-    BYTES                   Raw or Padding
+    BYTES, PADDING          Scapy's Raw and Padding
+    UNDECIDED               no layer, because the function that chooses one fails on a message this short
     { foreign = "DNS" }     a layer that we can't translate, and so show as bytes
     { dissector = "ip" }    a payload that we hand over to Wireshark's own dissector
 
@@ -24,11 +25,11 @@ from typing import Any
 from scapy.layers.inet import IP, TCP, UDP
 from scapy.layers.inet6 import IPv6
 from scapy.layers.l2 import ARP, Ether
-from scapy.packet import Packet
+from scapy.packet import Packet, Padding
 
 from scapy_chitchat.wireshark.lua.source import LuaSource, literal, quoted
 from scapy_chitchat.wireshark.model.names import layer_name, protocol_title
-from scapy_chitchat.wireshark.translator.dispatch import DispatchTable, layers_made_by, returns_unchanged
+from scapy_chitchat.wireshark.translator.dispatch import Choice, DispatchTable, layers_made_by, returns_unchanged
 from scapy_chitchat.wireshark.translator.layers import FieldsWriter, Note
 from scapy_chitchat.wireshark.translator.names import DissectorNames, plain
 from scapy_chitchat.wireshark.translator.payloads import PayloadWriter, is_bytes
@@ -103,6 +104,8 @@ class StockDissector:
         self.notes: list[Note] = []
         self.read_from_enclosing: set[str] = set()
         """The names of the fields that some layer reads from its enclosing packet. Every layer stores these."""
+        self.numeric_fields: set[str] = set()
+        """The names of the fields whose values some layer is able to store."""
         self.layers: list[type[Packet]] = []
         """The layers of the dissector, in the order in which they are written."""
         self.untranslatable: dict[type[Packet], None] = {}
@@ -113,7 +116,7 @@ class StockDissector:
         """The functions that read layers."""
         self.choices: dict[str, int] = {}
         """The Lua for each DispatchTable, with its index in CHOICES."""
-        self.start = self.target(root)
+        self.start = self.target(root, is_payload=True)
         if why_untranslatable(root) and not self.layers:  # a dispatch_hook may still have led to other layers
             raise UnreadableError(why_untranslatable(root))
 
@@ -139,29 +142,30 @@ class StockDissector:
             return layer.__module__ == root_module
         return layer.__module__.partition(".")[0] == root_module.partition(".")[0]
 
-    def target(self, choice: Any) -> str:
+    def target(self, choice: Any, *, is_payload: bool = False) -> str:
         """Return the Lua expression for a layer, a DispatchTable, or a function that creates a packet."""
         is_function = not isinstance(choice, (type, DispatchTable))
         has_dispatch_hook = "dispatch_hook" in getattr(choice, "__dict__", {})  # Scapy ignores an inherited one
         if is_function or has_dispatch_hook:
-            choice = layers_made_by(choice)
+            choice = layers_made_by(choice, is_payload=is_payload)
         if isinstance(choice, DispatchTable):
-            return self._table_target(choice)
+            return f"CHOICES[{self._table_index(choice)}]"
         return self._layer_target(choice)
 
-    def _table_target(self, table: DispatchTable) -> str:
-        """Return the Lua expression for a DispatchTable, and add it to CHOICES unless an equal one is there."""
+    def _table_index(self, table: DispatchTable) -> int:
+        """Return the index of a DispatchTable in CHOICES, and add it unless an equal one is there."""
         cases = ", ".join(f"[{key}] = {self._layer_target(layer)}" for key, layer in table.layers.items())
         otherwise = self._layer_target(table.otherwise)
         location = f"from = {table.at}, size = {table.size}, min_size = {table.min_size}"
+        if table.shorter:
+            location += f", shorter = {self._table_index(table.shorter)}"
         lua = f"{{ {location}, otherwise = {otherwise}, by_bytes = {{ {cases} }} }}"
-        number = self.choices.setdefault(lua, len(self.choices) + 1)
-        return f"CHOICES[{number}]"
+        return self.choices.setdefault(lua, len(self.choices) + 1)
 
     def payload_target(self, choice: Any) -> str:
         """Like ``target``, but for a payload, which we can also leave to Wireshark or show as bytes (``nil``)."""
         if not isinstance(choice, type):
-            return self.target(choice)
+            return self.target(choice, is_payload=True)
         if choice in BUILTIN_DISSECTORS and choice is not self.root:
             return f"{{ dissector = {quoted(BUILTIN_DISSECTORS[choice])} }}"
         if is_bytes(choice):
@@ -169,12 +173,14 @@ class StockDissector:
         if not self.owns(choice):
             self.external[choice] = None
             return "nil"
-        return self.target(choice)
+        return self.target(choice, is_payload=True)
 
-    def _layer_target(self, layer: type[Packet]) -> str:
+    def _layer_target(self, layer: Choice) -> str:
         """Return the Lua expression for a layer, and queue the layer if it needs a function."""
+        if layer is None:
+            return "UNDECIDED"
         if is_bytes(layer):
-            return "BYTES"
+            return "PADDING" if layer is Padding else "BYTES"
         if why_untranslatable(layer):
             self.untranslatable[layer] = None
             return f"{{ foreign = {quoted(layer.__name__)} }}"
@@ -188,6 +194,7 @@ class StockDissector:
         self._translate(layer, values_to_store)  # a dry run, to find out which values later fields need
         fields = self._translate(layer, values_to_store)
         self.notes += fields.notes
+        self.numeric_fields.update(name for name, value in fields.known.items() if not value.reason)
         key = self.names.layer(layer)
         self.out.add("")
         with self.out.block(f"LAYERS.{key}.read = function(r, v)"):
@@ -235,6 +242,8 @@ class StockDissector:
     def not_expressed(self) -> list[str]:
         """Return one line for each thing that the dissector doesn't show the way Scapy does."""
         lines = [_describe(note) for note in self.notes]
+        for name in sorted(self.read_from_enclosing - self.numeric_fields):
+            lines.append(f"no enclosing layer has a number called {name}; whatever depends on it is shown as bytes")
         for layer in self.untranslatable:
             lines.append(f"{layer.__name__} {why_untranslatable(layer)}; it is shown as bytes")
         if self.external:
@@ -266,7 +275,7 @@ class StockDissector:
             for layer in self.layers:
                 key = self.names.layer(layer)
                 out.add(f"{key} = {{ name = {quoted(layer_name(layer))}, field = F.{key} }},")
-        out.add("local BYTES = {}")
+        out.add("local BYTES, PADDING, UNDECIDED = {}, {}, {}")
         with out.block("local CHOICES = {", "}"):
             out.add(*(f"{choice}," for choice in self.choices))
 
@@ -290,7 +299,7 @@ def why_untranslatable(layer: type[Packet]) -> str | None:
     for name in ("dissect", "do_dissect", "do_dissect_payload"):
         if getattr(layer, name) is not getattr(Packet, name):
             return f"does its own parsing in {getattr(layer, name).__qualname__}"
-    if layer.pre_dissect is not Packet.pre_dissect and not returns_unchanged(layer.pre_dissect):
+    if layer.pre_dissect is not Packet.pre_dissect and not returns_unchanged(layer):
         return "may modify its bytes in pre_dissect before parsing them"
     return None
 

@@ -124,13 +124,12 @@ class _LayerTracer:
         value = self._known[name]
         if value.reason:
             raise UnreadableError(f"depends on {name}, which {value.reason}")
-        if value.is_optional and caller_uses_is():
-            raise UnreadableError(f"checks whether {name} is present")
         self._values_to_store.add(name)
         if not value.is_optional:
             return Number(value.lua, trace, value.flags)
 
         # The variable is nil if the field's condition was false.
+        trace.optional_field = name
         default = self._integer_default(name)
         if or_default and default is not None:
             return Number(f"({value.lua} or {default})", trace, value.flags)

@@ -21,7 +21,7 @@ from scapy.packet import Packet, Padding, Raw
 
 from scapy_chitchat.wireshark.translator.dispatch import layers_guessed_by
 from scapy_chitchat.wireshark.translator.layers import FieldsWriter
-from scapy_chitchat.wireshark.translator.stand_ins import Rest
+from scapy_chitchat.wireshark.translator.stand_ins import ENCLOSING_VALUES, OpaquePacket, Rest
 from scapy_chitchat.wireshark.translator.tracing import Conditional, Outcome, UnreadableError, as_condition
 
 
@@ -50,6 +50,18 @@ class PayloadWriter:
             self.out.add('unread(r, "payload")')
             return
         self._write_branches(split, self._write_split)
+        self._note_later_changes()
+
+    def _note_later_changes(self) -> None:
+        """Add a note if a method that runs after dissection does more than read fields, such as swap payloads."""
+        for name in ("dissection_done", "post_dissection"):
+            method = getattr(self.layer, name)
+            if method is getattr(Packet, name):
+                continue
+            try:
+                self.fields.result_of(method, OpaquePacket())
+            except UnreadableError:
+                self.fields.note("", f"may be changed by {name}, which the dissector does not run")
 
     def _write_branches(self, outcome: Outcome, write: Callable[[Outcome], None]) -> None:
         """Write an ``if``/``elseif`` chain for an outcome, and call ``write(result)`` to fill in each branch."""
@@ -72,11 +84,9 @@ class PayloadWriter:
         if not isinstance(payload, Rest) and not payload:  # return b"", ...
             if padding is not self.whole:
                 self.out.add("show_rest(r, F.padding)")  # Scapy drops these bytes, so the next layer mustn't get them
-        elif payload is self.whole and (padding is None or padding == b""):  # return data, None
+        elif payload is self.whole and not isinstance(padding, Rest) and not padding:  # return data, None
             self._write_payload("nil")
-        elif (
-            isinstance(payload, Rest) and payload.stop and split == _split_at(payload.stop)
-        ):  # return data[:n], data[n:]
+        elif isinstance(payload, Rest) and payload.stop and _are_adjacent(payload, padding):  # data[:n], data[n:]
             self._write_payload(payload.stop)
         else:
             self.fields.note("", "has a size that the generator cannot work out from extract_padding", ends=True)
@@ -112,9 +122,12 @@ class PayloadWriter:
     def _chosen_layer(self, method: Callable[..., Any]) -> Outcome:
         """Translate a method that picks the payload's layer. If tracing it fails, it may be looking at the bytes."""
         try:
-            return self.fields.result_of(method, Rest(is_known_nonempty=True))
+            choice = self.fields.result_of(method, Rest(is_known_nonempty=True))
         except UnreadableError:
             return layers_guessed_by(method)
+        if self.layer is self.fields.names.root and _tests_underlayer(choice):
+            raise UnreadableError("depends on the layer below, which is not part of the dissector")
+        return choice
 
     def _bindings(self) -> tuple[list[tuple[str, Outcome]], Outcome]:
         """Translate the ``bind_layers`` rules. Return (Lua condition, layer) pairs, and the layer if none matches."""
@@ -141,9 +154,18 @@ def is_bytes(layer: object) -> bool:
     return layer in (Raw, Padding)
 
 
-def _split_at(size: str) -> tuple[Rest, Rest]:
-    """Return what ``data[:size], data[size:]`` looks like when it is traced."""
-    return Rest(stop=size), Rest(start=size)
+def _are_adjacent(payload: Rest, padding: object) -> bool:
+    """Return whether two slices are ``data[:size]`` and ``data[size:]``."""
+    if not isinstance(padding, Rest):
+        return False
+    return payload.start is None and payload.stop == padding.start and padding.stop is None
+
+
+def _tests_underlayer(outcome: Outcome) -> bool:
+    if not isinstance(outcome, Conditional):
+        return False
+    branches = (outcome.then, outcome.otherwise)
+    return ENCLOSING_VALUES["underlayer"] in outcome.condition or any(map(_tests_underlayer, branches))
 
 
 def _has_values(packet: Packet, values: dict[str, Any]) -> bool:

@@ -9,7 +9,7 @@
 --   r.at, r.stop       the current offset (from 0), and the offset at which the current payload or list ends
 --   r.start, r.values  where the current layer starts, and its stored field values (`v` in the generated code)
 --   r.tree, r.root     the subtree to add to, and the frame's top-level tree
---   r.depth            how deeply the current layer is nested
+--   r.marks            where until_mark() last found each terminator
 --   r.cut              whether the capture has only the first part of the message
 --
 -- Always check the bounds before calling r.tvb(). Each Wireshark exception that passes through Lua leaks call depth,
@@ -22,9 +22,18 @@
 local byte, find, floor = string.byte, string.find, math.floor
 local add, add_le, add_packet_field = TreeItem.add, TreeItem.add_le, TreeItem.add_packet_field
 
-local MAX_DEPTH = 30 -- limits nested layers, because Lua 5.2 only allows 200 nested calls through pcall
+-- The limits for one frame. Whatever is beyond them is shown as undecoded bytes.
+local MAX_DEPTH = 30 -- nested layers, because Lua 5.2 only allows 200 nested calls through pcall
+local MAX_LAYERS = 40000 -- layers and list items that are layers, because Wireshark gives up at a million tree items
+local MAX_HANDOVERS = 64 -- calls to other dissectors, because Wireshark gives up at 500 protocols
+
 local SHORT, LOST = {}, {}
 local BELOW, PARENT = {}, {} -- keys in a layer's values, for those of Scapy's pkt.underlayer and pkt.parent
+
+-- How much of those limits the current frame has used. A payload can lead through Wireshark's dissectors to any generated
+-- one, so all their files share this table.
+local USED = package.loaded.used_by_generated_from_scapy or {}
+package.loaded.used_by_generated_from_scapy = USED
 
 ---------------------------------------------------------------------------------------------------------------------------
 -- Numbers
@@ -72,7 +81,10 @@ end
 -- set when n of the two input bits are. As in Python, a negative number has infinitely many leading ones.
 local function bitwise(a, b, is_set)
   local result, bit = 0, 1
-  while (a ~= 0 and a ~= -1) or (b ~= 0 and b ~= -1) do -- until only sign bits are left
+  for _ = 1, 1024 do -- no finite number has more bits, but a large shift or a division by zero gives infinity
+    if (a == 0 or a == -1) and (b == 0 or b == -1) then
+      break -- only sign bits are left
+    end
     if is_set[a % 2 + b % 2] then
       result = result + bit
     end
@@ -246,15 +258,25 @@ local function span(r, field, size, encoding)
   end
 end
 
+-- Returns the index of the first `mark` from index `from` on, or infinity. The search runs to the end of the message, so we
+-- remember its result, or a list of short strings would take quadratic time. The reader never moves backwards.
+local function find_mark(r, mark, from)
+  if (r.marks[mark] or 0) < from then
+    r.marks[mark] = find(r.bytes, mark, from, true) or math.huge
+  end
+  return r.marks[mark]
+end
+
 -- Reads a string up to and including the terminator `mark`, and `more` bytes after that. The terminator only counts at
 -- a multiple of `char_size` bytes. If there is none, the string takes all remaining bytes.
 local function until_mark(r, field, mark, char_size, more, encoding)
   local at = r.at
-  local first, last = find(r.bytes, mark, at + 1, true)
-  while first and (first - 1 - at) % char_size ~= 0 do
-    first, last = find(r.bytes, mark, first + 1, true)
+  local first = find_mark(r, mark, at + 1)
+  while first <= r.stop and (first - 1 - at) % char_size ~= 0 do
+    first = find_mark(r, mark, first + 1)
   end
-  if not last or last > r.stop then
+  local last = first + #mark - 1
+  if last > r.stop then
     last, more = r.stop, 0
   end
   span(r, field, last - at + more, encoding)
@@ -279,35 +301,45 @@ local function branch(r, field, label, read, ...)
 end
 
 -- Returns the layer that starts here. `target` is either that layer or an entry of CHOICES, which picks one by a key in
--- the next bytes.
+-- the next bytes. An entry can refer to another one for shorter messages.
 local function layer_at(r, target)
   if not target.by_bytes then
     return target
   end
+  while target.shorter and r.stop - r.at < target.min_size do
+    target = CHOICES[target.shorter]
+  end
   require_bytes(r, target.min_size)
   local key = unsigned(r, r.at + target.from, target.size)
-  return target.by_bytes[key] or target.otherwise
+  local layer = target.by_bytes[key] or target.otherwise
+  if layer == UNDECIDED then
+    require_bytes(r, math.huge)
+  end
+  return layer
 end
 
 -- Reads a nested layer. It can reach the current layer's values under the key `relation`: BELOW, or by default PARENT.
 local function read_layer(r, target, relation)
   local layer = layer_at(r, target)
-  if layer == BYTES then
+  if layer == PADDING and relation == BELOW then
+    return -- these bytes belong to whatever follows, such as the next item of a list
+  end
+  if layer == BYTES or layer == PADDING then
     return show_rest(r, F.payload)
   end
   if layer.foreign then
     return unread(r, layer.foreign)
   end
-  if r.depth >= MAX_DEPTH then
+  if USED.depth >= MAX_DEPTH or USED.layers >= MAX_LAYERS then
     return unread(r, layer.name)
   end
   local outer_start, outer_values = r.start, r.values
   r.start = r.at
   r.values = { [relation or PARENT] = outer_values }
-  r.depth = r.depth + 1
+  USED.depth, USED.layers = USED.depth + 1, USED.layers + 1
   local ok, problem = pcall(branch, r, layer.field, layer.name, layer.read, r.values)
   r.start, r.values = outer_start, outer_values
-  r.depth = r.depth - 1
+  USED.depth = USED.depth - 1
   if not ok then
     error(problem, 0)
   end
@@ -370,11 +402,25 @@ local function read_sized_layer(r, size, target)
   end
 end
 
+local function can_hand_over()
+  return USED.depth < MAX_DEPTH and USED.handovers < MAX_HANDOVERS
+end
+
+local function hand_over(dissector, tvb, pinfo, tree)
+  local depth = USED.depth
+  USED.depth, USED.handovers = depth + 1, USED.handovers + 1
+  pcall(dissector.call, dissector, tvb, pinfo, tree) -- this raises for a malformed packet, which Wireshark has already marked
+  USED.depth = depth
+end
+
 -- Hands the remaining bytes to one of Wireshark's own dissectors.
 local function call_dissector(r, name)
+  if not can_hand_over() then
+    unread(r, name)
+  end
   local bytes = r.tvb(r.at, r.stop - r.at):tvb()
   r.at = r.stop
-  Dissector.get(name):call(bytes, r.pinfo, r.root)
+  hand_over(Dissector.get(name), bytes, r.pinfo, r.root)
 end
 
 local function read_payload(r, target)

@@ -3,22 +3,21 @@
 
 Reading a field of a RecordedPacket gives a symbolic Number (see tracing.py). Each stand-in supports only what we can
 express in Lua, and raises UnreadableError for everything else, rather than let us translate a function incorrectly.
-A stand-in can't intercept ``type()`` or ``is``. For the latter, see ``caller_uses_is``.
+A stand-in can't intercept ``type()`` or ``is``. For those, see watching.py and ``caller_uses_is``.
 """
 
 from __future__ import annotations
 
-import dis
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache
-from types import CodeType, FrameType, FunctionType, MethodType
+from types import FrameType, FunctionType, MethodType
 from typing import Any
 
 from scapy.packet import Packet
 
 from scapy_chitchat.wireshark.translator.tracing import Number, Trace, UnreadableError, as_number
+from scapy_chitchat.wireshark.translator.watching import checks_for_none
 
 TRACEABLE_METHODS = {"guess_payload_class", "default_payload_class", "extract_padding", "post_dissect", "pre_dissect"}
 """The methods of Scapy's Packet that only use fields and payload bytes, and so also work on a stand-in."""
@@ -27,15 +26,65 @@ ENCLOSING_VALUES = {"underlayer": "v[BELOW]", "parent": "v[PARENT]"}
 """The Lua table with the enclosing packet's values, for each Scapy attribute that refers to such a packet."""
 
 
-@dataclass(frozen=True)
-class Rest:
-    """Stands in for the bytes after a layer's fields, or a slice of them, in methods such as ``extract_padding``."""
+class Opaque:
+    """The base of the stand-ins. It refuses the operations for which Python would otherwise make up an answer."""
 
-    start: str | None = None
-    """Lua for the start of the slice, or None for the first byte."""
-    stop: str | None = None
-    """Lua for the end of the slice, or None if it runs to the last byte."""
-    is_known_nonempty: bool = False
+    REASON = ""
+    """The message of the UnreadableError."""
+
+    def _refuse(self, *_: object) -> Any:
+        raise UnreadableError(self.REASON)
+
+    def __getattr__(self, name: str) -> Any:
+        raise UnreadableError(self.REASON)
+
+    def __eq__(self, other: object) -> bool:
+        raise UnreadableError(self.REASON)
+
+    def __hash__(self) -> int:
+        raise UnreadableError(self.REASON)
+
+    def __contains__(self, name: object) -> bool:
+        raise UnreadableError(self.REASON)
+
+    __repr__ = __bytes__ = __iter__ = __reversed__ = _refuse
+
+
+class OpaqueBytes(Opaque):
+    """Passes for bytes, but doesn't let a function look at them unless a subclass allows it."""
+
+    REASON = "inspects the bytes in a way that the generator cannot trace"
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:  # isinstance() falls back on this
+        return bytes
+
+    def __eq__(self, other: object) -> bool:
+        if type(other) is bytes and not other:
+            return not self
+        raise UnreadableError(self.REASON)
+
+    __hash__ = Opaque.__hash__
+
+
+class OpaquePacket(Opaque):
+    """A fake packet for functions that should only look at bytes."""
+
+    REASON = "depends on the enclosing packet"
+
+    __class__ = property(Opaque._refuse)
+
+
+class Rest(OpaqueBytes):
+    """Stands in for the bytes after a layer's fields, or a slice of them, in methods such as ``extract_padding``.
+
+    ``start`` and ``stop`` are Lua for the bounds of the slice, or None if it is open at that end.
+    """
+
+    def __init__(self, start: str | None = None, stop: str | None = None, *, is_known_nonempty: bool = False) -> None:
+        self.start = start
+        self.stop = stop
+        self.is_known_nonempty = is_known_nonempty
 
     def __getitem__(self, index: object) -> Rest:
         is_sliced_already = self.start or self.stop
@@ -54,12 +103,14 @@ class Rest:
         raise UnreadableError("counts the bytes that follow")
 
 
-class EnclosingPacket:
+class EnclosingPacket(Opaque):
     """Stands in for ``pkt.underlayer`` or ``pkt.parent``, whose layer we don't know.
 
     ``lua`` is the Lua table of its values. The name of each field that is read from it is added to
     ``read_from_enclosing``, so that the enclosing layer's code will store that value.
     """
+
+    REASON = "depends on the whole enclosing packet"
 
     def __init__(self, lua: str, trace: Trace, read_from_enclosing: set[str]) -> None:
         self._lua = lua
@@ -91,7 +142,7 @@ class EnclosingNumber(Number):
     __slots__ = ()
 
     def _operand(self, other: object) -> str | None:
-        if isinstance(other, (str, list)):
+        if isinstance(other, (str, bytes, list)):
             raise UnreadableError("compares a field of the enclosing packet with a name")
         return super()._operand(other)
 
@@ -109,12 +160,14 @@ class FieldValue:
     """Why its value cannot be used; empty if it can."""
 
 
-class RecordedPacket:
+class RecordedPacket(Opaque):
     """Stands in for the ``pkt`` argument of a traced function, and passes for an instance of ``layer``.
 
     ``value_of(name, or_default)`` returns the stand-in for a field. If ``or_default`` is true, an absent field should
     have its default value, as it does with Scapy's ``getfieldval``.
     """
+
+    REASON = "depends on the whole packet"
 
     def __init__(self, layer: type[Packet], value_of: Callable[[str, bool], Any]) -> None:
         object.__setattr__(self, "_layer", layer)
@@ -167,13 +220,6 @@ def _traceable_attribute(layer: type[Packet], name: str) -> object:
     return None
 
 
-@cache
-def _uses_is(code: CodeType) -> bool:
-    """Return whether a function contains ``is``. In a branch, ``is None`` compiles to a jump such as ``…_IF_NONE``."""
-    opnames = [instruction.opname for instruction in dis.get_instructions(code)]
-    return any(opname == "IS_OP" or opname.endswith("NONE") for opname in opnames)
-
-
 def caller_uses_is() -> bool:
     """Return whether the function that is being traced, or a helper that it is now in, uses ``is`` anywhere.
 
@@ -183,7 +229,7 @@ def caller_uses_is() -> bool:
     frame: FrameType | None = sys._getframe(1)
     while frame is not None and frame.f_code.co_name != "explore":  # where tracing.outcomes() made the call
         is_ours = frame.f_globals.get("__name__", "").startswith(__package__)
-        if not is_ours and _uses_is(frame.f_code):
+        if not is_ours and checks_for_none(frame.f_code):
             return True
         frame = frame.f_back
     return False

@@ -21,19 +21,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partialmethod
+from types import CodeType
 from typing import Any, TypeAlias
 
 from scapy.fields import FlagValue
 
+from scapy_chitchat.wireshark.translator.watching import UnreadableError as UnreadableError
+from scapy_chitchat.wireshark.translator.watching import checks_for_none, watching
+
 MAX_CALLS = 300
 """The limit on paths through one function. It stops a loop over a Number, which would otherwise add paths forever."""
-
-
-class UnreadableError(BaseException):
-    """Part of a layer can't be translated. The message completes a sentence that starts with that part's name.
-
-    It isn't an Exception, because the functions that we trace often catch those and carry on with a fallback.
-    """
 
 
 Outcome: TypeAlias = Any
@@ -59,6 +56,8 @@ class Trace:
         self.answers = list(planned)
         self.conditions: list[str] = []
         """The distinct conditions that have been tested so far, in the same order as ``answers``."""
+        self.optional_field = ""
+        """The name of a field that the function has read, and that is None in some messages."""
 
     def decide(self, condition: str) -> bool:
         """Return whether a Lua condition is true in this run. Asking again gives the same answer."""
@@ -139,6 +138,13 @@ class Number:
 
     __int__ = __index__
 
+    def __repr__(self) -> str:  # str() and f-strings end up here too
+        raise UnreadableError("needs a field's value as a string")
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:  # isinstance() falls back on this
+        return int if self.flags is None else FlagValue
+
     def __neg__(self) -> Number:
         return self._apply("(-{0})")
 
@@ -204,9 +210,12 @@ def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
             raise UnreadableError("has too many branches")
         trace = Trace(planned)
         try:
-            result = call(trace)
+            with watching() as functions:
+                result = call(trace)
         except Exception as error:  # it wasn't written with stand-ins in mind, so it can raise anything
             raise UnreadableError(f"raises {type(error).__name__} when it is read") from None
+        if trace.optional_field and any(map(_may_check_presence, functions)):
+            raise UnreadableError(f"checks whether {trace.optional_field} is present")
 
         # Every unplanned condition was answered with True. Try False for each, from the innermost outwards.
         for index in reversed(range(len(planned), len(trace.conditions))):
@@ -215,6 +224,13 @@ def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
         return result
 
     return explore([])
+
+
+def _may_check_presence(code: CodeType) -> bool:
+    """Return whether a function could tell None from a number in a way that a Number can't intercept."""
+    if code in (FlagValue.__init__.__code__, FlagValue._fixvalue.__code__):  # Number calls these itself
+        return False
+    return checks_for_none(code) or "isinstance" in code.co_names
 
 
 def as_number(outcome: Outcome) -> str:

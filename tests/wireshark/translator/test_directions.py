@@ -101,3 +101,40 @@ def test_heuristic_does_not_take_over_the_conversation_after_a_reply(protocols):
     stun = bytes.fromhex("0001 0000 2112a442") + bytes(12)
     question, reply = UDP(sport=CLIENT, dport=SERVER) / stun, UDP(sport=SERVER, dport=CLIENT) / stun
     assert protocols([dissector_of(Question)], [question, reply, question]) == ["QUESTION", "UDP", "QUESTION"]
+
+
+def between(transport, source, destination, payload=b"x", offset=0):
+    details = {"flags": "A", "seq": offset} if transport is TCP else {}
+    return transport(sport=source, dport=destination, **details) / payload
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("layers", [(Question, Reply), (Reply, Question)])
+@pytest.mark.parametrize(("side", "expected"), [("dport", ["QUESTION", "REPLY"]), ("sport", ["REPLY", "QUESTION"])])
+@pytest.mark.parametrize("lower", [SERVER, 5000], ids=["free port", "port of a built-in dissector"])
+def test_dissectors_on_two_fixed_ports_each_get_their_direction(protocols, layers, side, expected, lower):
+    packets = []
+    for transport in (UDP, TCP):
+        bind_bottom_up(transport, Question, **{side: lower})
+        bind_bottom_up(transport, Reply, **{side: OTHER_SERVER})
+        for offset in range(2):
+            packets.append(between(transport, OTHER_SERVER, lower, offset=offset))
+            packets.append(between(transport, lower, OTHER_SERVER, offset=offset))
+    assert protocols(map(dissector_of, layers), packets) == expected * 4
+
+
+@pytest.mark.long
+def test_builtin_dissector_of_the_other_port_gets_the_other_direction(protocols):
+    bind_bottom_up(UDP, Question, dport=SERVER - 5000)
+    bind_bottom_up(TCP, Question, dport=SERVER)
+    packets = [between(UDP, SERVER - 5000, 5353, DNS()), between(TCP, SERVER, 8080, b"GET / HTTP/1.1\r\n\r\n")]
+    assert protocols([dissector_of(Question)], packets) == ["MDNS", "HTTP"]
+
+
+@pytest.mark.long
+def test_heuristic_does_not_get_a_datagram_that_neither_port_is_bound_for(protocols):
+    bind_bottom_up(UDP, Question, dport=SERVER)
+    bind_bottom_up(UDP, Reply, sport=OTHER_SERVER)
+    stun = bytes.fromhex("0001 0000 2112a442") + bytes(12)
+    packets = [between(UDP, SERVER, OTHER_SERVER, stun), between(UDP, OTHER_SERVER, SERVER, stun)]
+    assert protocols(map(dissector_of, (Question, Reply)), packets) == ["UDP", "QUESTION"]
