@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from scapy.config import conf
 from scapy.packet import Packet, bind_bottom_up, bind_layers
@@ -28,6 +28,8 @@ def bind(*ports: int) -> None:
     before ``rdpcap`` or ``sniff``. You don't need it with ChitchatSession or ``read_messages``, which find messages on
     any port.
 
+    If Scapy has another layer for one of the ports, that layer still gets the datagrams that aren't chitchat messages.
+
     Raises ValueError for an invalid port.
     """
     from scapy.layers.inet import UDP
@@ -35,19 +37,17 @@ def bind(*ports: int) -> None:
     for port in ports:
         if port not in range(1, 65536):
             raise ValueError(f"{port!r} is not a valid UDP port")
-        _bind_port(UDP, port)
-
-
-def _bind_port(udp: type[Packet], port: int) -> None:
-    bind_bottom_up(udp, Chitchat, sport=port)
-    bind_bottom_up(udp, Chitchat, dport=port)
+        # Scapy takes the first binding that matches, so ours go in front. Chitchat.dispatch_hook passes on the rest.
+        ours: list[tuple[dict[str, Any], type[Packet]]] = [({"sport": port}, Chitchat), ({"dport": port}, Chitchat)]
+        UDP.payload_guess = ours + [binding for binding in UDP.payload_guess if binding not in ours]
 
 
 @cache
 def bind_usual_ports(udp: type[Packet]) -> None:
     """Bind the layers to ``udp``, Scapy's UDP layer, on the usual ports. Further calls do nothing."""
     for port in UDP_PORTS:
-        _bind_port(udp, port)
+        bind_bottom_up(udp, Chitchat, sport=port)
+        bind_bottom_up(udp, Chitchat, dport=port)
     bind_layers(udp, Chitchat, sport=UDP_PORTS[0], dport=UDP_PORTS[0])
 
 

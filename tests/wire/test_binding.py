@@ -1,14 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests how the layers are bound to UDP ports, and how users can bind their own layers next to them or on top."""
 
+from functools import reduce
+from operator import truediv
+
 import pytest
 from scapy.fields import IntField
-from scapy.layers.inet import UDP
+from scapy.layers.inet import IP, UDP
+from scapy.layers.l2 import GRE
 from scapy.packet import Packet, Padding, Raw, bind_layers, split_layers
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, Malformed, bind
 from scapy_chitchat.wire import late_binding
 from tests.support import ROOT
+from tests.support.call_counts import limit_steps
 from tests.support.packets import EMPTY_ACK, SYN, redissect
 from tests.support.processes import run_python
 from tests.wire.samples import UNKNOWN
@@ -48,6 +53,30 @@ def test_bind_adds_another_port(restore_udp_bindings):
     assert ChitchatAck not in dissect_udp(EMPTY_ACK, dport=45679)
     bind(45679)
     assert ChitchatAck in dissect_udp(EMPTY_ACK, dport=45679)
+
+
+def test_bind_gives_gossip_to_our_layers_on_every_taken_port_and_leaves_the_rest(restore_udp_bindings):
+    taken = [{"sport": OTHER_PORT, "dport": OTHER_PORT} | ports for ports, _ in UDP.payload_guess]
+    other_traffic = b"\0\5" + bytes(60)
+    before = [dissect_udp(other_traffic, **ports).layers() for ports in taken]
+    bind(*{port for ports in taken for port in (ports["sport"], ports["dport"])} - {OTHER_PORT})
+    assert all(ChitchatSyn in dissect_udp(SYN, **ports) for ports in taken)
+    assert [dissect_udp(other_traffic, **ports).layers() for ports in taken] == before
+
+
+def test_bind_also_wins_over_the_layer_of_the_other_ends_port(restore_udp_bindings):
+    bind(45679)
+    assert ChitchatSyn in dissect_udp(SYN, sport=4754, dport=45679)
+    assert ChitchatSyn in dissect_udp(SYN, sport=45679, dport=4754)
+
+
+def test_tunnels_nested_on_a_shared_port_are_each_dissected_once(restore_udp_bindings):
+    """GRE has a dispatch_hook, which we have to call on Scapy's behalf."""
+    UDP.payload_guess.insert(0, ({"sport": 7280}, Chitchat))
+    tunnels = IP(src="127.0.0.1", dst="127.0.0.2") / UDP(sport=7280, dport=4754) / GRE()
+    data = bytes(reduce(truediv, [tunnels] * 20))
+    with limit_steps(200_000):
+        assert IP(data).layers().count(GRE) == 20
 
 
 @pytest.mark.parametrize("port", [0, 65536])
