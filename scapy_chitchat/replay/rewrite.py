@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
@@ -25,6 +25,7 @@ from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import identified, joined, sections
+from scapy_chitchat.replay.generations import NewGenerations
 from scapy_chitchat.replay.remote_addresses import named_nodes
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 
@@ -200,8 +201,8 @@ class Rewriter:
         """What this pass adds to every generation_id. It is chosen when the first one is seen."""
         self._previous_shift = 0
         """The previous pass's shift. Each pass must exceed it, even if the clock hasn't moved on."""
-        self._min_shifts: dict[str, int] = {}
-        """For each new node_id, the shift that puts all its generations after those of the previous pass."""
+        self._generations: defaultdict[str, NewGenerations] = defaultdict(NewGenerations)
+        """The generation_ids that each new node_id has been given."""
         self.changes_anything = bool(rewriting)
         self._endpoint = lru_cache(maxsize=4096)(rewriting.endpoint)
         self._new_ids: dict[ChitchatId, ChitchatId] = {}
@@ -232,20 +233,12 @@ class Rewriter:
     def next_pass(self) -> None:
         """Prepare to rewrite the same messages again, with higher heartbeats and newer generation_ids."""
         self._heartbeat_offset += self.rewriting.heartbeat_offset
-        self._min_shifts = self._shifts_past_this_pass()
+        for generations in self._generations.values():
+            generations.next_pass()
         self._new_ids.clear()
         if self._shift is not None:
             self._previous_shift = self._shift
             self._shift = None
-
-    def _shifts_past_this_pass(self) -> dict[str, int]:
-        """Return, for each node, the shift that takes its oldest captured generation past the newest one sent."""
-        oldest_captured: dict[str, int] = {}
-        newest_sent: dict[str, int] = {}
-        for old, new in self._new_ids.items():
-            oldest_captured[new.node_id] = min(old.generation_id, oldest_captured.get(new.node_id, MAX_U64))
-            newest_sent[new.node_id] = max(new.generation_id, newest_sent.get(new.node_id, 0))
-        return {node_id: newest + 1 - oldest_captured[node_id] for node_id, newest in newest_sent.items()}
 
     def bytes_of(self, message: Message, data: bytes | None) -> bytes:
         """Return the rewritten bytes of ``message``. ``data``: its bytes, if it was captured. Raises RewriteError."""
@@ -321,5 +314,4 @@ class Rewriter:
             return generation_id
         if self._shift is None:
             self._shift = max(new_generation_id(generation_id) - generation_id, self._previous_shift + 1)
-        shift = max(self._shift, self._min_shifts.get(node_id, 0))
-        return min(max(generation_id + shift, 0), MAX_U64)
+        return self._generations[node_id].assign(generation_id, self._shift)

@@ -149,6 +149,29 @@ def test_new_generation_of_a_node_that_restarts_never_goes_down_between_passes(c
     assert steady == [NOW, NOW + 1, NOW + 2]
 
 
+@pytest.mark.usefixtures("frozen_time")
+@pytest.mark.parametrize(
+    "captured",
+    [(NOW - 600, (NOW - 5) * 10**9), (0, 2**63), (5, MAX_U64 - 1, MAX_U64), (MAX_U64,), (MAX_U64 - 10**6, MAX_U64)],
+    ids=["seconds, then nanoseconds", "half the range apart", "near the limit", "at the limit", "all near the limit"],
+)
+def test_new_generations_never_merge_or_repeat(captured):
+    rewriter = Rewriter(Rewriting(new_generation=True))
+    sent = []
+    for _ in range(100):
+        sent += [rewriter.new_id(MEMBER_ID._replace(generation_id=old)).generation_id for old in captured]
+        rewriter.next_pass()
+    assert sent == sorted(set(sent))
+    assert sent[-1] <= MAX_U64
+
+
+@pytest.mark.usefixtures("frozen_time")
+def test_generation_keeps_one_new_id_at_all_its_addresses():
+    rewriter = Rewriter(Rewriting(new_generation=True))
+    moved = MEMBER_ID._replace(gossip_advertise_addr="127.0.0.99:7280")
+    assert rewriter.new_id(MEMBER_ID).generation_id == rewriter.new_id(moved).generation_id
+
+
 # --- errors ---
 
 
