@@ -25,6 +25,10 @@ FULL_QUEUE_SECONDS = 2.0
 """How long to keep retrying a packet while the interface's send queue is full."""
 _RETRY_INTERVAL = 0.001
 """Seconds between two such attempts."""
+_MAX_MTU_REPORTS = 16
+"""How many times in a row EMSGSIZE can be about earlier datagrams, before we conclude that it is about this one."""
+_IP_MTU_DISCOVER, _IP_PMTUDISC_DONT = 10, 0
+"""The Linux socket option and the value that let routers fragment an IPv4 packet, instead of dropping it."""
 
 _Result = TypeVar("_Result")
 
@@ -57,19 +61,43 @@ class _UdpSocket(socket.socket):
     """A UDP socket that behaves the same on every system.
 
     It waits for a full send queue, and raises ConnectionRefusedError if an earlier datagram reached a closed port.
+    If an earlier one was too large for a router, it only counts that.
     """
 
+    mtu_reports = 0
+    """How often Linux has reported that a router dropped a datagram for its size. It fragments the later ones."""
+
     def recv(self, *arguments: Any) -> bytes:
-        return _with_unix_error(super().recv, *arguments)
+        return self._call(super().recv, *arguments)
 
     def recvfrom(self, *arguments: Any) -> tuple[bytes, Any]:
-        return _with_unix_error(super().recvfrom, *arguments)
+        return self._call(super().recvfrom, *arguments)
 
     def send(self, *arguments: Any) -> int:
-        return _with_unix_error(send_with_retries, super().send, *arguments)
+        return self._call(send_with_retries, super().send, *arguments)
 
     def sendto(self, *arguments: Any) -> int:
-        return _with_unix_error(send_with_retries, super().sendto, *arguments)
+        return self._call(send_with_retries, super().sendto, *arguments)
+
+    def _call(self, method: Callable[..., _Result], *arguments: Any) -> _Result:
+        """Call one of the socket's methods, and call it again if it only failed with a report from a router."""
+        for _ in range(_MAX_MTU_REPORTS):
+            try:
+                return _with_unix_error(method, *arguments)
+            except OSError as error:
+                if error.errno != errno.EMSGSIZE or sys.platform != "linux":
+                    raise
+            self.mtu_reports += 1
+        self.mtu_reports -= _MAX_MTU_REPORTS  # those weren't reports: this datagram is too large for any path
+        return _with_unix_error(method, *arguments)
+
+
+def dropped_by_routers(opened: socket.socket) -> int:
+    """Return how many of a socket's datagrams are known to have been too large for the path. There may be more.
+
+    The number only goes up when the socket is used. It only concerns IPv6, where routers can't fragment.
+    """
+    return opened.mtu_reports if isinstance(opened, _UdpSocket) else 0
 
 
 def connected_to(address: Address) -> socket.socket:
@@ -98,6 +126,8 @@ def udp_socket(family: int) -> socket.socket:
     opened = _UdpSocket(family, socket.SOCK_DGRAM)
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_SIZE)
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_SIZE)
+    if sys.platform == "linux":
+        opened.setsockopt(socket.IPPROTO_IP, _IP_MTU_DISCOVER, _IP_PMTUDISC_DONT)
     return opened
 
 
@@ -165,10 +195,8 @@ class Line:
         except BlockingIOError:
             self._forget_errors()
             return None
-        except OSError as error:
+        except OSError:
             self._forget_errors()
-            if error.errno == errno.EMSGSIZE:  # the path MTU has shrunk, and later datagrams will be fragmented to fit
-                return None
             raise
         return data, sender
 

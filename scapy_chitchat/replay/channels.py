@@ -19,7 +19,7 @@ from scapy_chitchat.net import interfaces
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.queues import Queue, queue_at
 from scapy_chitchat.net.targets import address_of, is_here, local_address
-from scapy_chitchat.net.udp import Address, connected_to, listener_beside, send_with_retries
+from scapy_chitchat.net.udp import Address, connected_to, dropped_by_routers, listener_beside, send_with_retries
 from scapy_chitchat.node import requests
 from scapy_chitchat.node.cluster_guard import ClusterGuard, answering_address
 from scapy_chitchat.replay.messages import Outgoing
@@ -214,7 +214,10 @@ class ToNode:
         try:
             while self.tally.unanswered and time.perf_counter() < until:
                 self.wait(min(0.05, patience))
+            if not self._is_here:  # a router may still report that it dropped one of the last messages
+                self.wait(min(QUIET_SECONDS, patience))
         finally:
+            self.tally._dropped_by_routers = dropped_by_routers(self.socket)
             queue = self._queue()
             self.tally.dropped = max(queue.dropped - self._dropped_before, 0) if queue else 0
             self.socket.close()

@@ -295,6 +295,11 @@ def _node_failure(tally: Tally, guard: ClusterGuard) -> str:
     if tally.dropped:
         dropped = counted(tally.dropped, "datagram")
         return f"the kernel dropped {dropped}: the node was too slow; use --rate, or --asap without --no-window"
+    if tally._dropped_by_routers:
+        return (
+            f"a router dropped at least {counted(tally._dropped_by_routers, 'message')}, because the path to the node "
+            "has a smaller MTU: run the replay again, now that this machine knows to send smaller packets"
+        )
     if tally.wanted and not tally.answers:
         return f"the node at {node} answered none of the messages: if it is older than 0.12, add --protocol 0"
     has_rejected_every_syn = tally.answers["BadCluster"] >= tally.sent["Syn"] > 0

@@ -58,6 +58,9 @@ class Tally:
     ended_early: bool = False
     """Whether a time limit, an error or Ctrl-C stopped the replay. If so, the rest of the input isn't counted."""
 
+    _dropped_by_routers = 0
+    """How many messages are known to have been too large for the path to the node."""
+
     @property
     def wanted(self) -> int:
         """Number of sent messages that expect an answer."""

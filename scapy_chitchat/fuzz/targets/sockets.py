@@ -3,10 +3,11 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 
-from scapy_chitchat.net.udp import Address, Line, connected_to
+from scapy_chitchat.net.udp import Address, Line, connected_to, dropped_by_routers
 from scapy_chitchat.node import requests
 from scapy_chitchat.util.waiting import wait_until_ready
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
@@ -23,6 +24,9 @@ SEND_TRIES = 3
 BUFFER_WAIT = 0.1
 """The maximum number of seconds to wait for room in the send buffer."""
 
+_FITS_ANY_IPV6_PATH = 1232
+"""The largest datagram that fits in IPv6's minimum MTU of 1,280 bytes."""
+
 
 class TargetSockets:
     """Sends cases and probes to ``address``."""
@@ -32,6 +36,10 @@ class TargetSockets:
         self._case_socket = connected_to(address)
         self._case_socket.setblocking(False)
         self._probe_line = Line(address)
+        self._is_ipv6 = ":" in address[0]
+        self._at_risk: deque[bytes] = deque(maxlen=QUEUE_MESSAGES)
+        """The datagrams since the last answered probe, from the first that an IPv6 router might drop for its size."""
+        self._known_drops = 0
 
     @property
     def own_address(self) -> Address:
@@ -40,6 +48,11 @@ class TargetSockets:
 
     def tell(self, data: bytes) -> None:
         """Send one datagram of a case. Answers to it are ignored."""
+        if self._at_risk or (self._is_ipv6 and len(data) > _FITS_ANY_IPV6_PATH):
+            self._at_risk.append(data)
+        self._send(data)
+
+    def _send(self, data: bytes) -> None:
         for _ in range(SEND_TRIES):
             try:
                 self._case_socket.send(data)
@@ -59,10 +72,30 @@ class TargetSockets:
             # only the port is compared: a node at 0.0.0.0 may answer from another of its addresses
             return data if sender[1] == node_port and is_answer(data) else None
 
-        return requests.ask(self._probe_line, probe, seconds, accept, give_up=give_up)
+        answer = requests.ask(self._probe_line, probe, seconds, accept, give_up=give_up)
+        if answer is not None and self._resend_if_dropped():
+            return self.ask(probe, seconds, is_answer, give_up)
+        return answer
 
-    def discard_answers(self) -> None:
-        """Discard any datagrams that are waiting in either socket."""
+    def _resend_if_dropped(self) -> bool:
+        """Send the latest datagrams again if one was too large for a router, and return True if so.
+
+        Call this after a probe was answered, since any report from a router has arrived by then.
+        """
+        if not self._at_risk:
+            return False
+        at_risk = list(self._at_risk)
+        self._at_risk.clear()
+        self._discard_case_answers()  # this also collects the reports
+        drops = dropped_by_routers(self._case_socket)
+        if drops == self._known_drops:
+            return False
+        self._known_drops = drops
+        for data in at_risk:
+            self._send(data)
+        return True
+
+    def _discard_case_answers(self) -> None:
         while True:
             try:
                 self._case_socket.recv(MAX_DATAGRAM)
@@ -70,6 +103,10 @@ class TargetSockets:
                 break
             except ConnectionRefusedError:
                 continue
+
+    def discard_answers(self) -> None:
+        """Discard any datagrams that are waiting in either socket."""
+        self._discard_case_answers()
         with suppress(OSError):
             while self._probe_line.receive():
                 continue
