@@ -109,7 +109,7 @@ class LiveOptions:
         bool,
         Option(
             "-p, --no-promiscuous-mode",
-            "Don't put the interface into promiscuous mode. You only need that mode on a mirror port.",
+            "Don't put the interface into promiscuous mode. A bridge or a mirror port needs that mode.",
         ),
     ] = False
     capture_with: Annotated[

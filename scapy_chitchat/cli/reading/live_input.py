@@ -10,6 +10,7 @@ from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.capture import CapturedMessage, CaptureSet
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.capture.sniffing.live import LiveSource
+from scapy_chitchat.capture.sniffing.packet_socket import ANY
 from scapy_chitchat.util.text import counted
 
 _Result = TypeVar("_Result")
@@ -43,10 +44,13 @@ def closing_lines(source: LiveSource) -> list[str]:
 def nothing_seen(source: LiveSource) -> str:
     """Return the line to print if a live capture had no message. It names options that may help."""
     line = f"no chitchat messages on {source.place}"
+    mode_advice = ""
+    if not source.settings.promiscuous and ANY not in source.names:
+        mode_advice = "; on a bridge or a mirror port, leave out -p"
     ports = ", ".join(map(str, sorted(source.settings.ports)))
     if not ports:
-        return f"{line} among {counted(source.counters.datagrams, 'UDP datagram')}"
+        return f"{line} among {counted(source.counters.datagrams, 'UDP datagram')}{mode_advice}"
     advice = "use --port for another port, or --any-port for all ports"
     if not source.settings.tunnels:
         advice += "; add --tunnels to look inside tunnels"
-    return f"{line} to or from UDP port {ports}; {advice}"
+    return f"{line} to or from UDP port {ports}; {advice}{mode_advice}"
