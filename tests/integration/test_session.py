@@ -17,6 +17,10 @@ from scapy.utils import RawPcapReader, RawPcapWriter, rdpcap, wrpcap
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, read_messages
 from scapy_chitchat.integration.session import BytesSession
 from tests.support import PCAPS
+from tests.support.call_counts import limit_steps
+from tests.support.capture_files import ETHERNET, pcap_bytes
+from tests.support.encapsulations import ETHERNET_FRAME
+from tests.support.nested_frames import Header, ipv4_header, joined, pseudowires_in_vlans
 from tests.support.packets import LARGE_SYN, SYN, syn_bytes
 from tests.support.systems import needs_root
 from tests.support.udp import UdpReceiver
@@ -206,3 +210,21 @@ def test_live_sniff_on_loopback_yields_each_message_once(session_class):
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_live_sniff_yields_small_and_large_messages(host):
     assert sniff_loopback_while_sending(ChitchatSession, host, [LARGE_SYN, SYN]) == [LARGE_SYN, SYN]
+
+
+def nested_icmp_errors(depth):
+    unreachable = Header(None, b"\3\3" + bytes(6), None)
+    return ETHERNET_FRAME[:14] + joined([ipv4_header(1), unreachable] * depth)
+
+
+@pytest.mark.parametrize(
+    "frame",
+    [nested_icmp_errors(2000), pseudowires_in_vlans(40) + bytes(40), bytes(12) + b"\x81\0\0\0" * 15_000],
+    ids=["ICMP errors", "pseudowires", "VLAN tags"],
+)
+def test_session_skips_a_deeply_nested_frame_and_returns_the_next_message(tmp_path, frame):
+    capture = tmp_path / "nested.pcap"
+    capture.write_bytes(pcap_bytes([frame, ETHERNET_FRAME], ETHERNET))
+    with limit_steps(2_000_000):
+        packets = sniff(offline=str(capture), session=ChitchatSession)
+    assert [bytes(packet[Chitchat]) for packet in packets] == [SYN]

@@ -188,3 +188,9 @@ def nested_frame(cycle, depth, linktype=None):
     if linktype is None:
         linktype = next(number for number in (1, *LINKS) if shortest_path(LINKS[number], start) is not None)
     return linktype, joined([*shortest_path(LINKS[linktype], start), *cycle * depth, *shortest_path(start, ip)])
+
+
+def pseudowires_in_vlans(depth):
+    """Return MPLS in VLANs in MPLS. Each pseudowire can be read both with and without a control word."""
+    level = bytes.fromhex("8847 00000100") + bytes(12) + bytes.fromhex("8100 0000")
+    return bytes(12) + level * depth + b"\x08\0"

@@ -84,6 +84,10 @@ _MIN_APPLE_PROCESS_SIZE = 16
 _MAX_PROCESS_SIZE = 1 << 13
 MAX_PROCESSES = 1 << 14
 """How many process blocks we keep per section. Together with ``_MAX_PROCESS_SIZE``, this limits the memory used."""
+_MAX_INTERFACE_BYTES = 1 << 26
+"""How much memory the interfaces of a section may take. A small compressed file can declare millions of them."""
+_INTERFACE_OVERHEAD = 256
+"""The estimated memory that an interface takes, on top of its block."""
 
 _UNKNOWN_DROP_COUNT = 0xFFFF
 _END_OF_OPTIONS = bytes(4)
@@ -121,6 +125,7 @@ class _BlockReader:
         self._feed = feed
         self._order = "<"
         self._interfaces: list[_Interface] = []
+        self._interface_bytes = 0
         self._section = b""
         """The options of the current section, encoded as in Remarks."""
         self._processes = Processes()
@@ -203,6 +208,7 @@ class _BlockReader:
             what = "switches to unknown pcapng version {}.{}".format(*version)
             raise self._feed.error(self._number, what)
         self._interfaces = []
+        self._interface_bytes = 0
         self._processes = Processes()
 
     def _read_other_block(self, kind: int, block: bytes, block_size: int) -> Frame | None:
@@ -219,8 +225,7 @@ class _BlockReader:
             return self._old_packet(block, block_size)
 
         if kind == _INTERFACE:
-            self._interfaces.append(_interface(block, order, self._section))
-            self._feed.linktype = self._interfaces[0].linktype
+            self._add_interface(block)
         elif kind == _SECTION:
             self._section = copyable_options(block[_SECTION_OPTIONS_AT:-_TRAILER_SIZE], order, SECTION_OPTIONS)
         elif kind == _SECRETS:  # we don't use them, but we reject the same files as Wireshark
@@ -237,6 +242,13 @@ class _BlockReader:
         elif kind in _NUMBERED_BLOCKS:
             self._number += 1
         return None
+
+    def _add_interface(self, block: bytes) -> None:
+        self._interface_bytes += len(block) + _INTERFACE_OVERHEAD
+        if self._interface_bytes > _MAX_INTERFACE_BYTES:
+            raise self._feed.error(self._number, "has too many interfaces")
+        self._interfaces.append(_interface(block, self._order, self._section))
+        self._feed.linktype = self._interfaces[0].linktype
 
     def _old_packet(self, block: bytes, block_size: int) -> Frame:
         """Return the frame in an obsolete packet block. Its count of dropped packets becomes an option."""

@@ -10,6 +10,7 @@ import struct
 import pytest
 
 from scapy_chitchat.capture import CaptureError, CaptureFile, Frame
+from scapy_chitchat.capture.files import pcapng
 from scapy_chitchat.capture.files.frame import LARGEST_FRAME
 from scapy_chitchat.capture.files.pcapng import LARGEST_BLOCK
 from scapy_chitchat.capture.files.sources import CutOff
@@ -264,3 +265,15 @@ def test_block_too_short_for_its_fixed_fields_is_reported_as_damage(block_type, 
     assert error is None
     with pytest.raises(CaptureError, match="is damaged after frame 0"):
         frames_in(HEADER + block(block_type, bytes(min_body_size - 4)))
+
+
+@pytest.mark.parametrize(
+    ("options", "count"), [(None, 500), ([(1, b"comment" * 1000)], 20)], ids=["many", "with long options"]
+)
+def test_interfaces_that_would_fill_the_memory_are_an_error(monkeypatch, options, count):
+    monkeypatch.setattr(pcapng, "_MAX_INTERFACE_BYTES", 100_000)
+    section = HEADER + PACKET + interface_block(options=options) * (count // 2)
+    assert len(frames_in(section * 3)) == 3
+    frames, error = frames_and_error(section + interface_block(options=options) * count + PACKET)
+    assert len(frames) == 1
+    assert "has too many interfaces after frame 1" in str(error)

@@ -26,6 +26,7 @@ from tests.support.nested_frames import (
     joined,
     nested_frame,
     openers_in_tables,
+    pseudowires_in_vlans,
     shortest_path,
     udp_headers,
 )
@@ -86,12 +87,6 @@ def test_any_pair_of_headers_repeated_is_read_or_counted_in_bounded_steps():
 def test_pseudowires_behind_any_link_type_are_read_or_counted_in_bounded_steps(linktype):
     mpls = LINKS[219]
     check_nesting((*shortest_path(mpls, ethernet), *shortest_path(ethernet, mpls)), linktype)
-
-
-def pseudowires_in_vlans(depth):
-    """Return MPLS in VLANs in MPLS. Each pseudowire can be read both with and without a control word."""
-    level = bytes.fromhex("8847 00000100") + bytes(12) + bytes.fromhex("8100 0000")
-    return bytes(12) + level * depth + b"\x08\0"
 
 
 def test_message_in_as_many_pseudowires_as_allowed_is_read():
