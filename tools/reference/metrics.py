@@ -34,7 +34,7 @@ REASONS = {
         "short": "The frame's headers are truncated or damaged.",
         "link": "The frame's link type is not supported.",
         "tunnel": "The tunnel cannot be decapsulated.",
-        "too-deep": "Too many tunnels are nested.",
+        "too-deep": "Too many tunnels or headers are nested.",
         "oversized": "Once decompressed, the message would exceed its sender's processing budget.",
     },
     "chitchat_passed_over_total": {
