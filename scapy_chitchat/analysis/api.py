@@ -70,7 +70,8 @@ def analyze_captures(
     ``settings``: a ``Settings`` object with node settings that can't be seen in the messages. ``ports``, ``unwrap``,
     ``skip_bytes``: see ``read_messages``.
 
-    Raises TypeError or ValueError for an invalid argument, and CaptureError if a capture can't be opened.
+    Raises TypeError or ValueError for an invalid argument, and CaptureError if a capture can't be opened or if all the
+    messages are from before 1970.
     """
     paths = capture_names("captures", captures, by_capture=True)
     end = _time_text(until)
@@ -89,7 +90,8 @@ def analyze_captures(
     def keep_states(reader: EngineReader) -> None:
         states.extend(reader.states(cluster_ids, at_end_of=period))
 
-    part = Part(MessageSource(sources, reading), Cluster(settings), period, shell.join(paths), at_end=keep_states)
+    arguments = shell.join(map(shell.capture_argument, paths))
+    part = Part(MessageSource(sources, reading), Cluster(settings), period, arguments, at_end=keep_states)
     part.read()
     reader = part.reader
 

@@ -38,15 +38,15 @@ nanoseconds, and a *round* is the cluster's gossip interval, which is usually on
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Iterator
 from math import inf
 
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
 from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
-from scapy_chitchat.diagnosis.commands import cluster_option, time_option, with_source_addresses
+from scapy_chitchat.diagnosis.commands import CommandWriter, time_option
 from scapy_chitchat.diagnosis.episode import Episode, Period
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
 from scapy_chitchat.diagnosis.finders import addresses_taken, find, splits
@@ -154,14 +154,14 @@ class Diagnosis(ProblemsInFigures):
         # A node can move from one cluster to another, so the outage rules need to know about all of them.
         all_outages = [OutageRules(facts, all_facts, period) for facts in all_facts]
         moves = {move for outages in all_outages for move in outages.moves}
-        shared_names = _shared_names(all_facts)
+        writer = CommandWriter(facts.reach for facts in all_facts)
 
         problems = []
         clusters = []
         for facts, outages in zip(all_facts, all_outages, strict=True):
             episodes = self._episodes(facts, outages, moves)
             incidents = self._judge(episodes, facts, period, with_dropped=with_dropped)
-            problems += [self._problem(incident, facts, origin, period, shared_names) for incident in incidents]
+            problems += [self._problem(incident, facts, origin, period, writer) for incident in incidents]
             clusters.append(ClusterAssessment(facts, outages.history.outages, episodes, incidents))
         return Assessment(sorted(problems, key=sort_key), clusters)
 
@@ -220,12 +220,11 @@ class Diagnosis(ProblemsInFigures):
         return with_vetoes(incidents, facts, slow, (max(start, self._forgotten_before), end))
 
     def _problem(
-        self, incident: Incident, facts: ClusterFacts, origin: int | None, period: Period, shared_names: set[str]
+        self, incident: Incident, facts: ClusterFacts, origin: int | None, period: Period, writer: CommandWriter
     ) -> Problem:
         """Put an incident into words. Times in its command count from ``origin``, or are dates if that is None."""
         words = describe(incident)
-        command = with_source_addresses(words.command, facts.reach.past.sends_from)
-        command += cluster_option(command, incident.main, facts.reach.cluster_id, shared_names)
+        command = writer.text(words.command, facts.reach, shows_all_clusters=incident.main.kind == "other-cluster")
         command += time_option(command, incident.main, origin, period)
         first = min(incident.episodes, key=lambda episode: episode.since)
         return Problem(
@@ -243,11 +242,3 @@ class Diagnosis(ProblemsInFigures):
             from_start=first.from_start,
             decimals=facts.events.decimals,
         )
-
-
-def _shared_names(all_facts: Iterable[ClusterFacts]) -> set[str]:
-    """Return the node IDs that occur in more than one cluster."""
-    clusters_with: Counter[str] = Counter()
-    for facts in all_facts:
-        clusters_with.update({member.node_id for member in facts.reach.past.members})
-    return {node_id for node_id, count in clusters_with.items() if count > 1}

@@ -1,60 +1,124 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Build the command that each problem suggests for seeing the details."""
+"""Build the command that each problem suggests for seeing the details.
+
+Anyone can choose the node IDs and cluster IDs in a capture, and users paste these commands into a shell. So a rule only
+says which nodes a ``Suggestion`` is about, and ``CommandWriter`` finds options that select exactly those nodes: by
+name if possible, or else by address. If neither works, it leaves out the option.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timezone
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.diagnosis.episode import Episode, Period
+from scapy_chitchat.cluster.results.reachability import Reach
+from scapy_chitchat.diagnosis.episode import Episode, Period, Selector, Suggestion
+from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.util import shell
 
+_MAX_VALUE_LENGTH = 255
+_MAX_ADDRESSES = 4
+"""These limits keep a command from pushing the problems off the screen. Any host name fits."""
+_MAX_OFFSET = 10**12 - 1
+"""The largest number of seconds that a time option accepts."""
+_LIKE_ADDRESS = re.compile(r"\d+(\.\d+){3}(:\d+)?|\[?[\da-f.]*:[\da-f.]*:[\da-f.:]*(\]:\d+)?")
 
-def node_option(nodes: Sequence[str]) -> str:
-    """Return the ``--node`` option if there is exactly one node, and otherwise an empty string."""
-    return f" --node {shell.quote(nodes[0])}" if len(nodes) == 1 else ""
+
+def for_nodes(command: str, nodes: Sequence[str]) -> Suggestion:
+    """Return a command that selects a node with ``--node``. If there are several nodes, it shows them all."""
+    if len(nodes) != 1:
+        return Suggestion(command)
+    return Suggestion(command, (Selector("--node", nodes[0]),))
 
 
-def timeline(kinds: str, episode: Episode) -> str:
+def timeline(kinds: str, episode: Episode) -> Suggestion:
     """Return the command that shows these kinds of events for an episode's nodes."""
-    return f"timeline --kind {kinds}{node_option(episode.nodes)}"
+    return for_nodes(f"timeline --kind {kinds}", episode.nodes)
 
 
-def read_from(sender: str) -> str:
+def read_from(sender: str) -> Suggestion:
     """Return the command that shows the messages from a node."""
-    return f"read --from {shell.quote(sender)}"
+    return Suggestion("read", (Selector("--from", sender),))
 
 
-def read_between(sender: str, receiver: str) -> str:
+def read_between(sender: str, receiver: str) -> Suggestion:
     """Return the command that shows the messages from one node to another."""
-    return f"{read_from(sender)} --to {shell.quote(receiver)}"
+    return Suggestion("read", (Selector("--from", sender), Selector("--to", receiver)))
 
 
-def with_source_addresses(command: str, sends_from: Sequence[tuple[str, str]]) -> str:
-    """Make a command select nodes behind NAT as well. ``sends_from`` has the node_id and source address of each.
+class CommandWriter:
+    """Turns suggestions into text. It needs all the clusters in the capture, because a name may select from any."""
 
-    ``--from`` and ``--to`` look up a node_id in the digests, which only have the advertised address.
-    """
-    command += " "  # so that the last argument also ends in a space, and node-1 doesn't match node-10
-    for node_id, address in sends_from:
-        for option in ("--from", "--to"):
-            by_name = f" {option} {shell.quote(node_id)} "
-            command = command.replace(by_name, f"{by_name}{option} {shell.quote(address)} ")
-    return command.removesuffix(" ")
+    def __init__(self, clusters: Iterable[Reach]) -> None:
+        self._clusters_of: defaultdict[str, set[str]] = defaultdict(set)
+        self._addresses_of: defaultdict[str, set[str]] = defaultdict(set)
+        self._names_at: defaultdict[str, set[str]] = defaultdict(set)
+        for cluster in clusters:
+            for node_id, address in _addresses_in(cluster):
+                self._clusters_of[node_id].add(cluster.cluster_id)
+                self._addresses_of[node_id].add(address)
+                self._names_at[address].add(node_id)
+
+    def text(self, suggestion: Suggestion, cluster: Reach, *, shows_all_clusters: bool) -> str:
+        """Return a subcommand with its options. ``shows_all_clusters``: namesakes in other clusters are wanted too."""
+        words = []
+        cluster_option = []
+        for option, name in suggestion.selectors:
+            values = self._by_name(option, name, cluster)
+            if values and len(self._clusters_of[name]) > 1 and not shows_all_clusters:
+                if _can_be_typed(cluster.cluster_id):
+                    cluster_option = ["--cluster-id", cluster.cluster_id]
+                else:
+                    values = []
+            if not values and option != "--node":
+                values = self._by_address(option, name, cluster)
+            words += [word for value in values for word in (option, value)]
+        return " ".join([suggestion.command, *map(shell.quote, words + cluster_option)])
+
+    def _by_name(self, option: str, name: str, cluster: Reach) -> list[str]:
+        """Return the values that select a node by its name, or an empty list if that isn't possible."""
+        values = [name]
+        if option != "--node":  # these options look up a node_id in the digests, which don't know about NAT
+            values += [address for node_id, address in cluster.past.sends_from if node_id == name]
+        return values if all(self._selects_one_node(option, value) for value in values) else []
+
+    def _by_address(self, option: str, name: str, cluster: Reach) -> list[str]:
+        """Return a node's addresses, or an empty list if they would select another node too."""
+        addresses = sorted({address for node_id, address in _addresses_in(cluster) if node_id == name})
+        if len(addresses) > _MAX_ADDRESSES:
+            return []
+        for address in addresses:
+            if self._names_at[address] != {name} or not self._selects_one_node(option, address):
+                return []
+        return addresses
+
+    def _selects_one_node(self, option: str, value: str) -> bool:
+        """Return True if an option takes this node_id or address literally, and it means only one node."""
+        if not _can_be_typed(value) or "*" in value or "?" in value:
+            return False
+        if option == "--node":
+            return True
+        if as_in_packets(value) != value:  # b%eth0 also selects b
+            return False
+        is_name_and_address = bool(self._addresses_of[value] and _LIKE_ADDRESS.fullmatch(value))
+        if not is_name_and_address:
+            return True
+        # Some applications use a node's own address as its name, and then both meanings agree.
+        return self._addresses_of[value] == self._names_at[value] == {value}
 
 
-def cluster_option(command: str, episode: Episode, cluster_id: str, shared_names: Set[str]) -> str:
-    """Return the option that keeps a command from also selecting namesakes, or an empty string if it needs none.
+def _addresses_in(cluster: Reach) -> list[tuple[str, str]]:
+    """Return each node_id with each address that it advertises or sends from."""
+    advertised = [(member.node_id, as_in_packets(member.address)) for member in cluster.past.members]
+    return [*advertised, *cluster.past.sends_from]
 
-    ``shared_names`` are the node IDs that occur in more than one cluster.
-    """
-    if episode.kind == "other-cluster":
-        return ""  # The user needs to see both clusters.
-    selectors = (f" {option} {shell.quote(name)} " for name in shared_names for option in ("--node", "--from", "--to"))
-    if not any(selector in f"{command} " for selector in selectors):
-        return ""
-    return f" --cluster-id {shell.quote(cluster_id)}"
+
+def _can_be_typed(value: str) -> bool:
+    """Return True if an option's value survives being printed and pasted. The filters ignore an empty one."""
+    return 0 < len(value) <= _MAX_VALUE_LENGTH and shell.is_safe_to_paste(value)
 
 
 def time_option(command: str, episode: Episode, origin: int | None, period: Period) -> str:
@@ -71,8 +135,11 @@ def time_option(command: str, episode: Episode, origin: int | None, period: Peri
 
 
 def _format_time(option: str, time: int, origin: int | None) -> str:
-    if origin is None:
+    if origin is not None:
+        seconds = (time - origin) // SECOND
+        return f" {option} +{seconds}" if 0 < seconds <= _MAX_OFFSET else ""
+    try:
         date = datetime.fromtimestamp(time // SECOND, timezone.utc)
-        return f" {option} {date:%Y-%m-%dT%H:%M:%SZ}"
-    seconds = (time - origin) // SECOND
-    return f" {option} +{seconds}" if seconds > 0 else ""
+    except (OverflowError, ValueError, OSError):  # after the year 9999
+        return ""
+    return f" {option} {date:%Y-%m-%dT%H:%M:%SZ}"

@@ -37,12 +37,27 @@ LinkSymptom = Literal["loss", "block", "delay"]
 """Whether a "lossy" link loses some of its messages, loses all of them, or only delays the large ones."""
 
 
+class Selector(NamedTuple):
+    """An option such as ``--from``, and the node_id or address that it should select."""
+
+    option: str
+    name: str
+
+
+class Suggestion(NamedTuple):
+    """A command that shows the details of an episode. See commands.py."""
+
+    command: str
+    """The subcommand and its fixed options. This must not contain any text from the capture."""
+    selectors: tuple[Selector, ...] = ()
+
+
 class Words(NamedTuple):
     """The description of an episode."""
 
     text: str
     evidence: list[str]
-    command: str
+    command: Suggestion
     """The subcommand that shows the details. Its time option and the file name are added later."""
     check: str = ""
     """What to check first. If this is empty, the standard advice for the kind is used."""

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from scapy_chitchat.cluster.results.member_history import IgnoredNode
-from scapy_chitchat.diagnosis.commands import node_option
+from scapy_chitchat.diagnosis.commands import for_nodes
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import duration, short
@@ -55,5 +55,5 @@ def _describe(node: IgnoredNode, episode: Episode) -> Words:
 
     advice = _ADVICE if is_over else _ADVICE_WHILE_IGNORED
     # This shows the node's own heartbeat next to the one that its peers have for it.
-    command = f"read --rows --fields time,source,digest.node_id,digest.heartbeat{node_option(episode.nodes)}"
+    command = for_nodes("read --rows --fields time,source,digest.node_id,digest.heartbeat", episode.nodes)
     return Words(text, [f"frame {run.first_frame}: {evidence}"], command, advice)

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.diagnosis.commands import node_option, read_from, timeline
-from scapy_chitchat.diagnosis.episode import Episode, Span, Words, total_length, union
+from scapy_chitchat.diagnosis.commands import for_nodes, read_from, timeline
+from scapy_chitchat.diagnosis.episode import Episode, Span, Suggestion, Words, total_length, union
 from scapy_chitchat.diagnosis.history import Outage, OutageHistory
 from scapy_chitchat.diagnosis.problem import duration, extent, how_often, names, short
 from scapy_chitchat.diagnosis.roles import UNKNOWN, Role
@@ -40,7 +40,7 @@ def gone(command: str, history: OutageHistory, outages: Sequence[Outage], episod
     fatal_message = _fatal_message(outages)
     if fatal_message:
         evidence.append(fatal_message)
-    return Words(text, evidence, command + node_option(episode.nodes), check)
+    return Words(text, evidence, for_nodes(command, episode.nodes), check)
 
 
 def _still_gone(history: OutageHistory, outages: Sequence[Outage], episode: Episode) -> tuple[str, str]:
@@ -92,7 +92,7 @@ def gone_or_replaced(_: OutageHistory, __: Sequence[Outage], episode: Episode) -
     return Words(
         f"{names(episode.nodes)} left before the capture. Either {options}.",
         [_no_heartbeat(episode.nodes)],
-        "state --wide",
+        Suggestion("state --wide"),
         "Check whether this was a rollout. If not, look for a crash, a network fault or a scale-down.",
     )
 
@@ -101,7 +101,7 @@ def not_heard(command: str, outages: Sequence[Outage], episode: Episode) -> Word
     """Describe capturing nodes that lost touch with so many others that they may be cut off themselves."""
     has_not_heard = verb(episode, "has not heard/have not heard/did not hear")
     text = f"{names(episode.nodes)} {has_not_heard} from {names(episode.others)} for {_length(outages)}."
-    return Words(text, [_no_heartbeat(episode.others)], command, EITHER_SIDE)
+    return Words(text, [_no_heartbeat(episode.others)], Suggestion(command), EITHER_SIDE)
 
 
 def not_heard_or_replaced(command: str, outages: Sequence[Outage], episode: Episode) -> Words:
@@ -186,7 +186,7 @@ def replaced(history: OutageHistory, outages: Sequence[Outage], episode: Episode
     text += _role_counts(history, outages)
     text += _vacancy(history, outages)
     check = "If this wasn't a rollout or a scale-down, check whether the old nodes have crashed or are cut off."
-    return Words(text, [_no_heartbeat(episode.nodes)], "state --wide", check)
+    return Words(text, [_no_heartbeat(episode.nodes)], Suggestion("state --wide"), check)
 
 
 def replaced_often(history: OutageHistory, outages: Sequence[Outage], episode: Episode) -> Words:
@@ -198,7 +198,7 @@ def replaced_often(history: OutageHistory, outages: Sequence[Outage], episode: E
 def shut_down(_: OutageHistory, __: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that announced their shutdown. That proves that they got SIGTERM, but not why."""
     text = f"{names(episode.nodes)} left after an announced shutdown."
-    return Words(text, ["the ingester.status key announced the shutdown"], f"state --wide{node_option(episode.nodes)}")
+    return Words(text, ["the ingester.status key announced the shutdown"], for_nodes("state --wide", episode.nodes))
 
 
 def draining(history: OutageHistory, drains: Sequence[Outage], episode: Episode) -> Words:
@@ -207,7 +207,7 @@ def draining(history: OutageHistory, drains: Sequence[Outage], episode: Episode)
     return Words(
         f"{names(episode.nodes)} {has_been} shutting down for {_length(drains)}.{_vacancy(history, drains)}",
         ["the ingester.status key announced the shutdown, but the heartbeat kept increasing"],
-        f"timeline --key ingester.status{node_option(episode.nodes)}",
+        for_nodes("timeline --key ingester.status", episode.nodes),
         "Check its log, and whether it can upload and publish its splits.",
     )
 

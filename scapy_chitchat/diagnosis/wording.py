@@ -14,8 +14,8 @@ from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.results.reachability import Isolated, Misaddressed
-from scapy_chitchat.diagnosis.commands import node_option, read_from, timeline
-from scapy_chitchat.diagnosis.episode import Episode, Words
+from scapy_chitchat.diagnosis.commands import for_nodes, read_from, timeline
+from scapy_chitchat.diagnosis.episode import Episode, Suggestion, Words
 from scapy_chitchat.diagnosis.problem import ProblemKind, duration, extent, listed, names, short, side
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
@@ -107,7 +107,7 @@ def split(found: Split, episode: Episode) -> Words:
         ending = "and then healed" if found.has_healed else "until one side went silent"
         text = f"The cluster was partitioned for {length} {ending}: messages {where} were lost."
     evidence = f"frame {found.frame}: each side's heartbeats are increasing, but not in the other side's digests"
-    return Words(text, [evidence], "timeline --kind split")
+    return Words(text, [evidence], Suggestion("timeline --kind split"))
 
 
 def strangers(found: Split, cluster_id: str, episode: Episode) -> Words:
@@ -118,10 +118,10 @@ def strangers(found: Split, cluster_id: str, episode: Episode) -> Words:
         do = tense(episode, "do", "did")
         have = tense(episode, "have", "had")
         text = f"{groups} {do} not know about each other, although they all {have} cluster_id {short(cluster_id)}."
-        return Words(text, evidence, "state")
+        return Words(text, evidence, Suggestion("state"))
     when = f" when {names(found.joined_by)} joined" if found.joined_by else ""
     text = f"Separate clusters merged{when}: until then, {groups} did not know about each other."
-    return Words(text, evidence, f"timeline --kind alive{node_option(found.joined_by)}")
+    return Words(text, evidence, for_nodes("timeline --kind alive", found.joined_by))
 
 
 def alone(isolated: Sequence[Isolated], episode: Episode) -> Words:
@@ -167,7 +167,7 @@ def not_ready(episode: Episode, lengths: Sequence[int] = ()) -> Words:
     have_been = verb(episode, "has been/have been/was/were")
     text = f"{names(episode.nodes)} {are} gossiping but {have_been} NOT_READY for {length}."
     evidence = tense(episode, "the readiness key is NOT_READY", "the readiness key was NOT_READY")
-    return Words(text, [evidence], f"timeline --key readiness{node_option(episode.nodes)}", _readiness_advice(episode))
+    return Words(text, [evidence], for_nodes("timeline --key readiness", episode.nodes), _readiness_advice(episode))
 
 
 def _readiness_advice(episode: Episode) -> str:
@@ -189,7 +189,7 @@ def ingester_failed(episode: Episode) -> Words:
     return Words(
         f'The ingester on {names(episode.nodes)} {has} failed: ingester.status {is_} "failed".',
         [f'the latest value of the ingester.status key {is_} "failed"'],
-        f"timeline --key ingester.status --key readiness{node_option(episode.nodes)}",
+        for_nodes("timeline --key ingester.status --key readiness", episode.nodes),
         "Check the node's log, and the disk that holds its write-ahead log.",
     )
 
@@ -226,7 +226,7 @@ def lagging(versions: int, episode: Episode) -> Words:
         f"{names(episode.nodes)} {changes} its keys faster than gossip {can} spread them: all its peers {are} at least "
         f"{counted(versions, 'version')} behind.",
         ["no peer's digest has reached the version that the node was at five rounds earlier"],
-        f"state --wide{node_option(episode.nodes)}",
+        for_nodes("state --wide", episode.nodes),
     )
 
 
@@ -249,7 +249,7 @@ def large_digest(events: Sequence[Event], episode: Episode) -> Words:
         f"{DIGEST_PANICS_ABOVE:,} bytes, nodes can panic and stop gossiping. Use shorter node_ids, or switch to "
         "protocol V1 if all nodes support it (chitchat 0.12 or later).",
         [f"{_frame(largest)}: a digest with {_number(largest.entries):,} entries"],
-        "timeline --kind digest-near-limit",
+        Suggestion("timeline --kind digest-near-limit"),
     )
 
 
@@ -258,7 +258,7 @@ def unsent_answers(first: Event, times: int, episode: Episode) -> Words:
     return Words(
         f"Large answers from {names(episode.nodes)} are missing.",
         [f"{_frame(first)}: the first of {times:,} missing answers"],
-        "timeline --kind oversized-answer",
+        Suggestion("timeline --kind oversized-answer"),
         "Check whether they were too large for a datagram or were lost in the network.",
     )
 
@@ -285,7 +285,7 @@ def shared_address(event: Event, episode: Episode) -> Words:
     return Words(
         f"{names(episode.nodes)} both {advertise} {_addresses(event)}, so each message only {reaches} one of them.",
         [f"{_frame(event)}: both nodes' heartbeats are increasing"],
-        "timeline --kind odd-address",
+        Suggestion("timeline --kind odd-address"),
         "Check how both nodes got the same address.",
     )
 
@@ -324,7 +324,7 @@ def addresses_taken(events: Sequence[Event], _: Episode) -> Words:
     else:
         text = f"{new} now have addresses that used to belong to {old}."
     evidence = [f"{_frame(event)}: {short(event.node_id)} sends from {_addresses(event)}" for event in events]
-    return Words(text, evidence, "timeline --kind address-taken")
+    return Words(text, evidence, Suggestion("timeline --kind address-taken"))
 
 
 def rejected(first: Event, times: int, other: str | None, is_alone: bool, episode: Episode) -> Words:

@@ -22,8 +22,8 @@ _UNBREAKABLE = re.compile(rf"\| .*|-{_WORD} (?![|]|-\S){_WORD}|{_WORD}")
 def quote(word: str) -> str:
     """Return a word as one argument for a POSIX shell, or on Windows for both cmd.exe and PowerShell.
 
-    These two have no common escape, and a name from the network must not run a command. So on Windows an active
-    character becomes ``?``, which our options for nodes, keys and captures take as a wildcard.
+    These two have no common escape, so on Windows an active character becomes ``?``, which is a wildcard in the name of
+    a capture. Check a word from the network with ``is_safe_to_paste`` first.
     """
     if sys.platform != "win32":
         return shlex.quote(word)
@@ -32,6 +32,24 @@ def quote(word: str) -> str:
     harmless = _ACTIVE.sub("?", word)
     escaped = re.sub(r"(\\+)\Z", r"\1\1", harmless)  # a trailing backslash would escape the closing quote
     return f'"{escaped}"'
+
+
+def is_safe_to_paste(word: str) -> bool:
+    """Return True if a quoted word is safe to print, and reaches a program unchanged when it is pasted into a shell."""
+    if not word.isprintable() or "\\" in word:  # fish treats a backslash as an escape, even in single quotes
+        return False
+    if word.startswith(("-", "=")):  # these aren't quoted, but PowerShell splits -a.b, and zsh expands =ls
+        return False
+    return sys.platform != "win32" or not _ACTIVE.search(word)
+
+
+def capture_argument(path: str) -> str:
+    """Return a capture's path as a word that is safe to print, and that can't be mistaken for an option.
+
+    Each unprintable character becomes the wildcard ``?``.
+    """
+    pattern = "".join(char if char.isprintable() else "?" for char in path)
+    return f"./{pattern}" if pattern.startswith("-") and pattern != "-" else pattern
 
 
 def join(words: Iterable[str]) -> str:

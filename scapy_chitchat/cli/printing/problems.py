@@ -18,8 +18,8 @@ from scapy_chitchat.cli.declarations import words_of
 from scapy_chitchat.cli.options.shared import FileOptions
 from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
 from scapy_chitchat.diagnosis import SEVERITIES, Problem
+from scapy_chitchat.diagnosis.problem import short
 from scapy_chitchat.util import shell
-from scapy_chitchat.util.text import printable
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -50,7 +50,7 @@ class StyledLine(NamedTuple):
 def capture_words(files: Sequence[str], options: FileOptions) -> str:
     """Return the arguments that make another command read the same captures, such as ``--port 7281 a.pcap``."""
     words = words_of(options, [field.name for field in fields(FileOptions)])
-    return shell.join([*words, *("FILE" if file == "-" else file for file in files)])
+    return shell.join([*words, *("FILE" if file == "-" else shell.capture_argument(file) for file in files)])
 
 
 def print_worst(coverage_note: str, problems: Sequence[Problem], capture: str) -> None:
@@ -104,7 +104,7 @@ def count_by_severity(problems: Sequence[Problem]) -> str:
 
 
 def _lines_of(problem: Problem, clock: Clock, width: int, *, name_cluster: bool, is_crowded: bool) -> list[StyledLine]:
-    cluster = f"{printable(problem.cluster_id)}: " if name_cluster else ""
+    cluster = f"{short(problem.cluster_id)}: " if name_cluster else ""
     paragraphs = [f"{cluster}{problem.text}", f"({when(problem, clock)})", problem.check]
     if is_crowded:
         paragraphs = [" ".join(paragraphs)]
