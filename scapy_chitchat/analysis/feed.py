@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Event
+from scapy_chitchat.util.text import counted
 
 if TYPE_CHECKING:
     from scapy_chitchat.diagnosis import Diagnosis
@@ -36,6 +37,8 @@ class EngineFeed:
         """The number of messages passed to the engine so far."""
         self.first_time = 0
         """When the first message was sent, in nanoseconds since 1970."""
+        self._too_early = 0
+        """The number of messages that were skipped because their time is before 1970."""
 
     @property
     def has_many_undecodable(self) -> bool:
@@ -44,6 +47,9 @@ class EngineFeed:
 
     def take(self, message: CapturedMessage) -> list[Event]:
         """Pass the next message to the engine, and return the events that it reveals."""
+        if message.datagram.time < 0:
+            self._too_early += 1
+            return []
         self.messages += 1
         if not self.first_time:
             self.first_time = message.datagram.nanoseconds
@@ -66,6 +72,15 @@ class EngineFeed:
         events = self.cluster.finish()
         self._diagnose(events)
         return events
+
+    def skipped(self) -> list[str]:
+        """Return a line about the messages that the engine couldn't take, if there were any."""
+        if not self._too_early:
+            return []
+        advice = "correct the timestamps with editcap -t"
+        return [
+            f"skipped {counted(self._too_early, 'message')} with a time before 1970, which can't be analyzed: {advice}"
+        ]
 
     def forget(self, before: int) -> None:
         """Forget generations and problems that ended before a time, to bound the memory of a live command."""

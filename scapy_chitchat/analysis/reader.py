@@ -9,7 +9,7 @@ from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.times import Clock, TimeRange, Zone, date_text
 from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.analysis.window import ReadingWindow
-from scapy_chitchat.capture import CapturedMessage, Counters, notes
+from scapy_chitchat.capture import CapturedMessage, CaptureError, Counters, notes
 from scapy_chitchat.capture.counters import unknown_headers_to
 from scapy_chitchat.cluster import Cluster, ClusterState, Event
 from scapy_chitchat.sightings import Sightings
@@ -70,6 +70,7 @@ class EngineReader:
         """Read the messages, and yield the events of the counted ones.
 
         After Ctrl-C, the engine still gets the messages that were held back, and then KeyboardInterrupt is raised.
+        Raises CaptureError if all the messages are from before 1970.
         """
         interrupt = None
         try:
@@ -81,9 +82,11 @@ class EngineReader:
         except KeyboardInterrupt as error:
             interrupt = error
         yield from self._pass_on(self._sightings.finish())
-        self.corrections = self._sightings.corrections()
+        self.corrections = [*self._feed.skipped(), *self._sightings.corrections()]
         if interrupt:
             raise interrupt
+        if self._feed.skipped() and not self._feed.messages:
+            raise CaptureError(*self._feed.skipped())
         final_events = self._feed.finish()
         if self._window.counts_final_events:
             yield from final_events
@@ -103,7 +106,7 @@ class EngineReader:
             time = message.datagram.nanoseconds
             self.origin = self.origin or time
             use = self._window.use_of(time)
-            if use == "counted":
+            if use == "counted" and time >= 0:
                 self.messages += 1
                 self.first_time = self.first_time or time
                 self.last_time = max(self.last_time, time)
@@ -113,7 +116,7 @@ class EngineReader:
                 if self._on_message:
                     self._on_message(message)  # before the engine, which discards the message's cached outline
                 events += self._feed.take(message)
-            elif use == "context":
+            elif use != "skipped":  # the feed skips and reports a message from before 1970
                 self._feed.take(message)
         return events
 

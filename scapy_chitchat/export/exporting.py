@@ -36,7 +36,7 @@ class EventFinder:
 
     def corrections(self) -> list[str]:
         """Return what was corrected in the captures, such as a wrong clock: one line of text for each correction."""
-        return self._sightings.corrections()
+        return [*self._feed.skipped(), *self._sightings.corrections()]
 
 
 class TableExporter:

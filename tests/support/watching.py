@@ -16,6 +16,7 @@ from typing import Any
 from textual.pilot import Pilot
 
 from scapy_chitchat import read_messages
+from scapy_chitchat.analysis.formatting.times import Zone
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.cli.commands.watch import WatchOptions, settings_of
 from scapy_chitchat.cluster.base.units import SECOND
@@ -99,6 +100,26 @@ async def paused_watch(path: Path, at_second: float, size: tuple[int, int] = (11
     async with running_watch(path, size) as pilot:
         await pause_at(pilot, at_second)
         yield pilot
+
+
+def text_of_every_screen(path: Path, zone: Zone = "start") -> str:
+    """Skip to the end of a capture, visit each kind of screen in each cluster, and return everything that is shown."""
+
+    async def tour() -> str:
+        app = WatchApp(watcher_of(path), zone, path.name, live=False)
+        async with app.run_test(size=(200, 60)) as pilot:
+            await pilot.press("e")
+            await wait_in_app(pilot, lambda: app.snapshot.ended)
+            screens = [screen_text(pilot)]
+            for _ in app.snapshot.clusters:
+                for key in ("p", "q", "enter", "l", "enter", "enter", "escape", "escape", "escape", "escape", "c"):
+                    await pilot.press(key)
+                    await pilot.pause()
+                    screens.append(screen_text(pilot))
+        app.watcher.join()
+        return "\n".join(screens)
+
+    return asyncio.run(tour())
 
 
 async def answer_prompt(pilot: Pilot[None], key: str, text: str) -> None:

@@ -313,14 +313,19 @@ class Clock:
 
 
 def date_text(nanoseconds: int, zone: Zone = "utc") -> str:
-    """Return a time in nanoseconds since 1970 as a date in UTC, or in local time if ``zone`` is "local"."""
+    """Return a time in nanoseconds since 1970 as a date in UTC, or in local time if ``zone`` is "local".
+
+    A time that is too early or too late to be a date is returned as seconds since 1970.
+    """
     try:
         date = datetime.fromtimestamp(nanoseconds // SECOND, timezone.utc)
+        if zone == "local":
+            date = date.astimezone()
     except (OverflowError, ValueError, OSError):
         return f"{nanoseconds / SECOND:.3f}"
     milliseconds = nanoseconds % SECOND // 10**6
     if zone == "local":
-        return f"{date.astimezone():{_DATE}}.{milliseconds:03d}"
+        return f"{date:{_DATE}}.{milliseconds:03d}"
     return f"{date:{_DATE}}.{milliseconds:03d}Z"
 
 

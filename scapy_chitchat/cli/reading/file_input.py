@@ -9,9 +9,9 @@ from typing import TypeVar
 
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.source import MessageSource
-from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.capture import CapturedMessage, CaptureError
 from scapy_chitchat.capture.settings import ReadingSettings
-from scapy_chitchat.cli.common import complain, counted, exit_code
+from scapy_chitchat.cli.common import CommandFailed, complain, counted, exit_code
 from scapy_chitchat.cli.options.shared import FileOptions
 from scapy_chitchat.cli.reading.captures import Sources
 from scapy_chitchat.cli.reading.endless_input import stopping_live_pipes
@@ -53,7 +53,8 @@ class FileInput(MessageSource):
     def until_ctrl_c(self, notice: str = "") -> Iterator[None]:
         """Let Ctrl-C end the ``with`` block instead of the command, and print ``notice`` if it does.
 
-        On a live pipe, losing the reader of standard output has the same effect as Ctrl-C.
+        On a live pipe, losing the reader of standard output has the same effect as Ctrl-C. Raises CommandFailed if the
+        captures can't be analyzed at all.
         """
         try:
             with stopping_live_pipes(self.captures):
@@ -63,6 +64,8 @@ class FileInput(MessageSource):
             self.interrupted = True
             if notice:
                 complain(notice)
+        except CaptureError as error:
+            raise CommandFailed(str(error)) from None
 
 
 def finish(source: FileInput, reader: EngineReader, message: str = "", node_ids: Sequence[str] = ()) -> int:

@@ -116,7 +116,7 @@ class WatchModel:
     def why_no_cluster(self, counters: Counters) -> str:
         """Explain why the messages so far don't reveal any cluster, or return "" if there haven't been any."""
         if not self.messages:
-            return ""
+            return "".join(self._feed.skipped())
         return why_no_digests(self._feed.cluster, counters, self.messages)
 
     def frames(self) -> list[Frame]:
@@ -159,5 +159,5 @@ class WatchModel:
             steps=tuple(engine.followed()) if with_steps else None,
             messages=self.messages,
             now=now,
-            corrections=tuple(self._sightings.corrections()),
+            corrections=(*self._feed.skipped(), *self._sightings.corrections()),
         )

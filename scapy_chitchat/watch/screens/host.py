@@ -33,7 +33,8 @@ MESSAGE_SECONDS = 4.0
 STALLED_AFTER = 5.0
 """If the engine hasn't answered for this many seconds, it is waiting for a pipe, and the screen is out of date."""
 
-_END_OF_TIME = 2**63
+_END_OF_TIME = 2**128
+"""Later than any timestamp. A pcapng file can count 2^64 whole seconds, and add an offset."""
 
 
 class ScreenHost(App[None]):
