@@ -1,13 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decodes the files that users keep between runs, and checks which format version they declare."""
+"""Encodes and decodes the files that users keep between runs, and checks which format version they declare."""
 
 from __future__ import annotations
 
 import re
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
+from itertools import chain
 from typing import Any, NamedTuple
 
 import msgspec
+
+from scapy_chitchat.util.text import harmless_json
+
+MAX_JSON_DEPTH = 100
+"""How deeply JSON may be nested. Parsers accept more, but printing or saving the result could exhaust the stack."""
+_MAX_VERSION_DIGITS = 9
 
 
 def text_of(data: bytes) -> str:
@@ -46,6 +53,7 @@ class Format(NamedTuple):
         name, _, number = str(text).partition(" ")
         if name != self.name or not number.isdecimal():
             return None
+        number = number[:_MAX_VERSION_DIGITS]  # int() refuses thousands of digits
         if int(number) > self.version:
             raise NewerFormat(
                 f"{name} {number} is a newer format than this version of scapy-chitchat reads ({self}): "
@@ -58,13 +66,33 @@ class Format(NamedTuple):
         text = text_of(data) if isinstance(data, bytes) else data.removeprefix("\ufeff")
         if not text.strip():
             raise msgspec.DecodeError("empty")
+        too_deep = msgspec.DecodeError(f"JSON is nested more than {MAX_JSON_DEPTH} levels deep")
         try:
             plain = msgspec.json.decode(text)
         except msgspec.DecodeError as error:
             raise msgspec.DecodeError(_with_line(str(error), text)) from None
+        except RecursionError:
+            raise too_deep from None
+        if is_too_deep(plain):
+            raise too_deep
         if isinstance(plain, dict):
             self.version_in(plain.get("format"))
         return plain
+
+
+def indented_json(value: object) -> bytes:
+    """Return the contents of a JSON file that people may read, with all unprintable characters escaped."""
+    return msgspec.json.format(harmless_json(msgspec.json.encode(value)), indent=2) + b"\n"
+
+
+def is_too_deep(parsed: object) -> bool:
+    """Return True if parsed JSON has more than MAX_JSON_DEPTH levels of arrays and objects."""
+    level = [parsed]
+    for _ in range(MAX_JSON_DEPTH):
+        arrays = [value for value in level if isinstance(value, list)]
+        objects = [value.values() for value in level if isinstance(value, dict)]
+        level = list(chain(*arrays, *objects))
+    return any(isinstance(value, list | dict) for value in level)
 
 
 def _with_line(why: str, text: str) -> str:

@@ -95,6 +95,7 @@ def _run(work: Work, options: ExportOptions, on_deleting: Callable[[], None]) ->
 
     from scapy_chitchat.export.distributed.dask import NoCluster, dask
     from scapy_chitchat.export.distributed.plan import ExportPlan, InlineExecutor, NotOurs
+    from scapy_chitchat.export.distributed.store import DamagedNote
     from scapy_chitchat.export.distributed.tasks import CapturesChanged
 
     shown = one_line(options.output)
@@ -114,6 +115,8 @@ def _run(work: Work, options: ExportOptions, on_deleting: Callable[[], None]) ->
             return plan.run(executor, room)
     except NotOurs as error:
         raise CommandFailed(f"{shown}: {error}: choose another folder, or use --force to overwrite it") from None
+    except DamagedNote as error:
+        raise CommandFailed(f"{shown}: {error}, so the export can't continue: use --force to start over") from None
     except NewerFormat as error:
         raise CommandFailed(f"{shown}: {error}, choose another folder, or use --force to overwrite it") from None
     except (NoCluster, CapturesChanged) as error:

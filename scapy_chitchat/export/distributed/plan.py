@@ -25,8 +25,6 @@ from importlib import resources
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import msgspec
-
 from scapy_chitchat.export.distributed import notes
 from scapy_chitchat.export.distributed.capture_parts import CapturePlace
 from scapy_chitchat.export.distributed.store import Store
@@ -213,7 +211,7 @@ class ExportPlan:
     def _saved_identity(self) -> str:
         """Return the identity note of the unfinished export in the folder, or "" if there is none."""
         try:
-            return self._store.read(notes.path(notes.IDENTITY)).decode()
+            return self._store.read(notes.path(notes.IDENTITY)).decode(errors="replace")
         except FileNotFoundError:
             return ""
 
@@ -261,13 +259,13 @@ class ExportPlan:
         rows: Counter[str] = Counter()
         for name in self._store.names(notes.FOLDER):
             if notes.is_of_kind(name, notes.EVENTS) or notes.is_of_kind(name, notes.ROWS):
-                sizes = msgspec.json.decode(self._store.read(f"{notes.FOLDER}/{name}"), type=TableSizes)
+                sizes = self._store.read_json(f"{notes.FOLDER}/{name}", TableSizes)
                 for table, (file_count, row_count) in sizes.items():
                     files[table] += file_count
                     rows[table] += row_count
         corrections: list[str] = []
         if "events" in self._work.tables:
-            corrections = msgspec.json.decode(self._store.read(notes.path(notes.CORRECTIONS)), type=list[str])
+            corrections = self._store.read_json(notes.path(notes.CORRECTIONS), list[str])
         place = place_before(self._work, self._parts_walked)
         if place.messages:
             # Give each table without rows an empty file, so that queries on it still work.

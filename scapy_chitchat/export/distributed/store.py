@@ -4,20 +4,28 @@
 from __future__ import annotations
 
 import os
+import pickle
 import shutil
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from errno import EIO, ENOENT
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
+import msgspec
 from fsspec.core import url_to_fs
 
 from scapy_chitchat.capture.files.remote import cause_of
 from scapy_chitchat.export.folders import is_export_file
 from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.util.output_files import whole_file
+
+_Note = TypeVar("_Note")
+
+
+class DamagedNote(Exception):
+    """A file that an earlier step has left can't be used. The error message is one line."""
 
 
 class Store:
@@ -53,6 +61,26 @@ class Store:
         with self._errors(name):
             data: bytes = self._files.cat_file(self._path(name))
         return data
+
+    def read_json(self, name: str, kind: type[_Note]) -> _Note:
+        """Return the value of type ``kind`` in a JSON file. Raises FileNotFoundError and DamagedNote."""
+        try:
+            return msgspec.json.decode(self.read(name), type=kind)
+        except ValueError:
+            raise DamagedNote(f"{name} is damaged") from None
+
+    def read_pickle(self, name: str, kind: type[_Note]) -> _Note:
+        """Return the object of type ``kind`` in a pickle. Raises FileNotFoundError and DamagedNote."""
+        data = self.read(name)
+        try:
+            value = pickle.loads(data)
+        except ImportError:
+            raise  # the worker is missing a package, which is reported separately
+        except Exception:  # a damaged pickle can raise almost anything
+            value = None
+        if not isinstance(value, kind):
+            raise DamagedNote(f"{name} is damaged")
+        return value
 
     def write(self, name: str, data: bytes) -> None:
         """Write ``data`` to the file ``name`` in the shared folder. An earlier file is replaced."""

@@ -58,8 +58,7 @@ def place_before(work: Work, number: int) -> CapturePlace:
     """Return where part ``number`` of the captures begins. Raises FileNotFoundError if ``walk`` has not found it."""
     if not number:
         return CapturePlace(DatagramReader(drop_duplicates=work.captures.dedup))
-    place: CapturePlace = pickle.loads(Store(work.folder).read(notes.path(notes.PLACE, number)))
-    return place
+    return Store(work.folder).read_pickle(notes.path(notes.PLACE, number), CapturePlace)
 
 
 class CapturesChanged(Exception):
@@ -111,11 +110,10 @@ def export_events(work: Work, number: int) -> None:
         store.read(notes.path(notes.EVENTS, number))
         return  # a worker died just after finishing this step, and may already have deleted the engine it started with
     with _ONE_AT_A_TIME, _writer(work, number, notes.EVENTS) as writer:
-        finder: EventFinder
         if number == 0:
             finder = EventFinder(Cluster(work.settings), work.captures.files)
         else:
-            finder = pickle.loads(store.read(notes.path(notes.ENGINE, number)))
+            finder = store.read_pickle(notes.path(notes.ENGINE, number), EventFinder)
         part = CapturePart(work.captures, place_before(work, number))
         columns = Columns(("events",))
         for message in part:

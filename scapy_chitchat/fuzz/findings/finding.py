@@ -12,6 +12,7 @@ Only the first two are ever read back. The field names are part of the file form
 
 from __future__ import annotations
 
+import os
 import re
 import time
 from contextlib import ExitStack, suppress
@@ -21,7 +22,7 @@ from typing import Literal
 
 import msgspec
 
-from scapy_chitchat.capture import read_messages
+from scapy_chitchat.capture import CaptureError, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
 from scapy_chitchat.fuzz.failures.crate_bugs import UNKNOWN_RELEASE, is_of_crate
@@ -31,17 +32,20 @@ from scapy_chitchat.fuzz.findings.script import as_python, members_as_python
 from scapy_chitchat.fuzz.log import caller_in
 from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.keys import keys_in
-from scapy_chitchat.fuzz.strategies.pause import Pause, with_pauses, with_times
+from scapy_chitchat.fuzz.strategies.pause import MAX_STORED_WAIT, Pause, check_pauses, with_pauses, with_times
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.targets.readiness import Startup
-from scapy_chitchat.net.addresses import split_address
+from scapy_chitchat.net.addresses import as_in_packets, split_address
 from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.records.classes import NodeDigest, Syn
+from scapy_chitchat.records.codec import encode, item_bytes
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.arguments import check_type
-from scapy_chitchat.util.file_formats import Format, NewerFormat
+from scapy_chitchat.util.file_formats import Format, NewerFormat, indented_json
 from scapy_chitchat.util.output_files import whole_file
-from scapy_chitchat.util.text import counted, one_line, printable
+from scapy_chitchat.util.text import counted, one_line, printable, without_middle
+from scapy_chitchat.wire.protocol import ProtocolVersion
 
 FORMAT = Format("scapy-chitchat.finding", 1)
 """The format of a finding's folder, as in finding.json. A file without a format is of version 1."""
@@ -51,6 +55,14 @@ MAX_CULPRITS = 2
 
 CASE_PORT = 7281
 """The source port of the packets in ``case.pcapng``."""
+
+_MAX_NODES = 100
+_MAX_NUMBER = 10**9
+"""Limits for the numbers in finding.json. They are at least as high as those of the matching options."""
+_MAX_ERROR_LENGTH = 300
+"""An error may quote a damaged value, which can be very long."""
+_MAX_COMMENT_LENGTH = 16_000
+"""A pcapng comment holds at most 65,535 bytes, and a character takes up to four."""
 
 _OMITTED_IF_EMPTY = (
     "unfinished", "path", "deviations", "subject", "node_keys", "startup", "check", "release", "timeout",
@@ -311,7 +323,9 @@ def write_finding(finding: CampaignFinding, folder: Path) -> None:
         with ExitStack() as pending:  # each whole_file only replaces its file when this block ends
             capture = pending.enter_context(whole_file(folder / "case.pcapng"))
             with CaptureWriter(capture) as writer:
-                comment = f"{finding.strategy} seed={finding.seed}: {finding.title}"
+                comment = without_middle(
+                    f"{finding.strategy} seed={finding.seed}: {finding.title}", _MAX_COMMENT_LENGTH
+                )
                 for nanoseconds, message in with_times(finding.messages, time.time_ns()):
                     writer.datagram(endpoints, message, nanoseconds, comment)
             for name, data in _text_files(finding, folder).items():
@@ -335,7 +349,7 @@ def _text_files(finding: CampaignFinding, folder: Path) -> dict[str, bytes]:
     return {
         "case.py": _script(finding).encode(),
         "stderr.txt": finding.stderr.encode(),
-        "finding.json": msgspec.json.format(msgspec.json.encode({"format": str(FORMAT), **fields}), indent=2) + b"\n",
+        "finding.json": indented_json({"format": str(FORMAT), **fields}),
         "README.txt": _readme(finding, folder).encode(),
     }
 
@@ -352,7 +366,7 @@ def store_reproduced(finding: CampaignFinding, reproduced: int, tries: int) -> N
     fields = {"format": str(FORMAT), **FORMAT.read_json(path.read_bytes()), "reproduced": reproduced, "tries": tries}
     fields["unfinished"] = True  # no control has passed, and nothing was reduced
     with whole_file(path) as file:
-        file.write(msgspec.json.format(msgspec.json.encode(fields), indent=2) + b"\n")
+        file.write(indented_json(fields))
 
 
 def remove_finding(finding: CampaignFinding) -> None:
@@ -367,24 +381,73 @@ def remove_finding(finding: CampaignFinding) -> None:
 def read_finding(folder: str | Path) -> CampaignFinding:
     """Load the finding that the fuzzer saved in ``folder``.
 
-    Raises ValueError if the folder doesn't contain a finding, or if it uses the format of a later release.
+    Raises ValueError if the folder doesn't contain a finding, or if its files are damaged or from a later release.
     """
     check_type("folder", folder, (str, PathLike), "a path")
     folder = Path(folder)
     try:
-        fields = FORMAT.read_json((folder / "finding.json").read_bytes())
-        finding = msgspec.convert(fields, CampaignFinding)
-        _, port = _host_and_port(finding)
-        captured = read_messages(folder / "case.pcapng", [port])
-        messages = with_pauses((message.datagram.nanoseconds, message.data) for message in captured)
+        finding = _read_fields(folder / "finding.json")
+        messages = _read_case(folder / "case.pcapng", finding)
     except NewerFormat as error:
         raise ValueError(f"{folder}: {error}") from None
-    except OSError as error:
-        missing = Path(str(error.filename)).name
-        raise ValueError(f"{folder}: not a finding's folder: {missing}: {error.strerror}") from None
-    except ValueError as error:
-        raise ValueError(f"{folder}: not a finding's folder: {error}") from None
+    except (CaptureError, ValueError) as error:
+        why = str(error).removeprefix(f"{folder}{os.sep}")
+        raise ValueError(f"{folder}: not a finding's folder: {without_middle(why, _MAX_ERROR_LENGTH)}") from None
     return msgspec.structs.replace(finding, messages=messages, folder=str(folder))
+
+
+def _read_fields(path: Path) -> CampaignFinding:
+    """Return the finding in ``finding.json``, without its messages. Raises ValueError."""
+    try:
+        finding = msgspec.convert(FORMAT.read_json(path.read_bytes()), CampaignFinding)
+        _check_numbers(finding)
+        _check_texts(finding)
+    except NewerFormat:
+        raise
+    except OSError as error:
+        raise ValueError(f"{path}: {error.strerror}") from None
+    except ValueError as error:
+        raise ValueError(f"{path}: {error}") from None
+    return finding
+
+
+def _check_numbers(finding: CampaignFinding) -> None:
+    """Raise ValueError for a number that the fuzzer can't have written, and that would make it hang or fail."""
+    waits = finding.startup.least_age, *finding.startup.late_keys.values()
+    limits = [
+        ("nodes", finding.nodes, _MAX_NODES),
+        ("reproduced", finding.reproduced, _MAX_NUMBER),
+        ("tries", finding.tries, _MAX_NUMBER),
+        ("timeout", finding.timeout, _MAX_NUMBER),
+        ("waits", finding.waits, MAX_STORED_WAIT),
+        *(("each time in startup", seconds, MAX_STORED_WAIT) for seconds in waits),
+    ]
+    for name, value, limit in limits:
+        if not 0 <= value <= limit:
+            raise ValueError(f"{name} must be between 0 and {limit:,}")
+
+
+def _check_texts(finding: CampaignFinding) -> None:
+    """Raise ValueError for an address, command or ID that can't be used."""
+    if not finding.to.isprintable():
+        raise ValueError("to is not HOST:PORT")
+    _host_and_port(finding)
+    if "\0" in finding.spawn + finding.check:
+        raise ValueError("spawn and check can't contain a NUL character")
+    encode(Syn(cluster_id=finding.cluster_id))
+    for node_id, generation_id, address in (finding.receiver, *finding.members):
+        try:
+            item_bytes(NodeDigest(node_id, generation_id, as_in_packets(address), 0, 0, 0), ProtocolVersion.V0)
+        except ValueError as error:
+            raise ValueError(f"receiver and members must be valid IDs: {error}") from None
+
+
+def _read_case(path: Path, finding: CampaignFinding) -> CaseMessages:
+    """Return the messages in ``case.pcapng``. Raises CaptureError and ValueError."""
+    _, port = _host_and_port(finding)
+    messages = with_pauses((message.datagram.nanoseconds, message.data) for message in read_messages(path, [port]))
+    check_pauses(messages, path)
+    return messages
 
 
 def is_case_capture(path: Path) -> bool:
@@ -422,7 +485,8 @@ def _readme(finding: CampaignFinding, folder: Path) -> str:
         f"  scapy-chitchat fuzz reproduce --trust {shell.quote(str(folder))}",
     ]
     if finding.next_step:
-        lines += ["", finding.next_step.replace(": ", ":\n  ", 1)]  # the command goes on its own line
+        advice, _, command = finding.next_step.partition(": ")
+        lines += ["", f"{advice}:", f"  {command}"]
     node = finding.spawn or f"at {finding.to}"
     lines += [
         "",
@@ -435,4 +499,4 @@ def _readme(finding: CampaignFinding, folder: Path) -> str:
     ]
     if finding.check:
         lines += ["its health check was:", f"  {finding.check}"]
-    return "\n".join(lines) + "\n"
+    return "".join(f"{one_line(line)}\n" for line in lines)

@@ -12,11 +12,10 @@ import re
 from pathlib import Path
 from urllib.parse import quote
 
-import msgspec
-
 from scapy_chitchat.fuzz.failures.titles import with_subject
 from scapy_chitchat.fuzz.reports.report import Report, ReportedFinding, describe_finding
 from scapy_chitchat.records.base import JsonObject
+from scapy_chitchat.util.file_formats import indented_json
 from scapy_chitchat.util.text import printable
 
 SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
@@ -60,7 +59,7 @@ def as_sarif(report: Report) -> bytes:
         "results": [_result(finding, ids.index(finding.kind), report.spawn) for finding in report.findings],
     }
     log = {"$schema": SCHEMA, "version": "2.1.0", "runs": [run]}
-    return msgspec.json.format(msgspec.json.encode(log), indent=2) + b"\n"
+    return indented_json(log)
 
 
 def _message(text: str) -> JsonObject:

@@ -6,6 +6,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from scapy_chitchat.fuzz.strategies.wrong_values import json_container
 from scapy_chitchat.util.text import without_middle
 
 LONGEST = 60
@@ -24,10 +25,7 @@ def quoted(text: str, max_length: int = LONGEST) -> str:
 
 def difference(real: str, wrong: str) -> str:
     """Return a clause such as ``.disk.slots is 0 instead of 4``, or "" if showing the whole value is just as clear."""
-    try:
-        path, old, new = _changed_field(json.loads(real), json.loads(wrong))
-    except (ValueError, RecursionError):
-        path = ""
+    path, old, new = _changed_field(json_container(real), json_container(wrong))
     if path:
         return f"{path} is {_shown(new)} instead of {_shown(old)}"
     # For long values, show only the part that differs, with a little context on either side.
