@@ -24,7 +24,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import cache, wraps
-from typing import Any, ParamSpec, TypeAlias
+from typing import Any, NoReturn, ParamSpec, TypeAlias
 
 from scapy.packet import Packet, Raw
 
@@ -36,7 +36,7 @@ from scapy_chitchat.wireshark.translator.probes import (
     Probe,
     intercepting,
 )
-from scapy_chitchat.wireshark.translator.stand_ins import OpaquePacket
+from scapy_chitchat.wireshark.translator.stand_ins import OpaquePacket, RecordedPacket
 from scapy_chitchat.wireshark.translator.watching import UnreadableError, watching
 
 MAX_TABLES = 16
@@ -79,7 +79,7 @@ def _cache_with_refusals(translate: Callable[P, Dispatch]) -> Callable[P, Dispat
             return str(error)
 
     @wraps(translate)
-    def cached(*arguments: P.args, **options: P.kwargs) -> Dispatch:
+    def cached(*arguments: Any, **options: Any) -> Dispatch:
         result = result_or_reason(*arguments, **options)
         if isinstance(result, str):
             raise UnreadableError(result)
@@ -91,8 +91,10 @@ def _cache_with_refusals(translate: Callable[P, Dispatch]) -> Callable[P, Dispat
 def returns_unchanged(layer: type[Packet]) -> bool:
     """Return whether a layer's ``pre_dissect`` always returns its bytes, without reading them or affecting the rest."""
 
+    packet_class = type("PacketOfLayer", (OpaquePacket,), {"__class__": layer})  # it may check its own class
+
     def keeps(probe: Probe) -> bool:
-        packet: Any = OpaquePacket()
+        packet: Any = packet_class()
         try:
             result: object = layer.pre_dissect(packet, probe)  # type: ignore[arg-type]
         except Exception:
@@ -133,12 +135,27 @@ def layers_made_by(factory: Callable[..., Any], *, is_payload: bool) -> Dispatch
     return _Explorer(make_field).explore()
 
 
+def layers_guessed_by(method: Callable[..., Any], layer: type[Packet]) -> Dispatch:
+    """Return the layers that ``method``, such as a ``guess_payload_class``, selects for the payload of ``layer``."""
+    try:
+        return _layers_guessed_by(method, None)  # dozens of layers can share one method, and so this result
+    except UnreadableError as error:
+        if str(error) != OpaquePacket.REASON:
+            raise
+    return _layers_guessed_by(method, layer)
+
+
+def _refuse_field(name: str, _or_default: bool) -> NoReturn:
+    raise UnreadableError(f"depends on {name} in a way that the generator cannot trace")
+
+
 @_cache_with_refusals
-def layers_guessed_by(method: Callable[..., Any]) -> Dispatch:
-    """Return the layers that ``method``, such as a ``guess_payload_class``, selects for a payload."""
+def _layers_guessed_by(method: Callable[..., Any], layer: type[Packet] | None) -> Dispatch:
+    """If there is a ``layer``, the method can use its methods and bindings, but still not its fields."""
+    packet = OpaquePacket() if layer is None else RecordedPacket(layer, _refuse_field)
 
     def guess_and_make(probe: Probe) -> Any:
-        factory = method(OpaquePacket(), probe)
+        factory = method(packet, probe)
         if probe.layers_tried:
             raise UnreadableError(Dissected.REASON)
         if not callable(factory):
@@ -163,16 +180,16 @@ class _Explorer:
         """Return the table for the longest messages, or just the layer if it's the same for all messages."""
         tables: list[DispatchTable] = []
         length = 1
-        while length <= MAX_MESSAGE_SIZE:
-            with intercepting(), watching():
+        with intercepting(), watching():
+            while length <= MAX_MESSAGE_SIZE:
                 table, next_length = self._table_for(length)
-            if not tables:
-                tables.append(table)
-            elif table != tables[-1]:
-                tables.append(replace(table, min_size=length, shorter=tables[-1]))
-            if len(tables) > MAX_TABLES:
-                raise UnreadableError("chooses a layer based on the exact length")
-            length = next_length
+                if not tables:
+                    tables.append(table)
+                elif table != tables[-1]:
+                    tables.append(replace(table, min_size=length, shorter=tables[-1]))
+                if len(tables) > MAX_TABLES:
+                    raise UnreadableError("chooses a layer based on the exact length")
+                length = next_length
 
         longest = tables[-1]
         if longest.otherwise is None or None in longest.layers.values():

@@ -16,7 +16,7 @@ The finished file has the declarations, then reading.lua, one function per layer
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -149,21 +149,23 @@ class StockDissector:
         if is_function or has_dispatch_hook:
             choice = layers_made_by(choice, is_payload=is_payload)
         if isinstance(choice, DispatchTable):
-            return f"CHOICES[{self._table_index(choice)}]"
+            return f"CHOICES[{self._table_index(choice, self._layer_target)}]"
         return self._layer_target(choice)
 
-    def _table_index(self, table: DispatchTable) -> int:
+    def _table_index(self, table: DispatchTable, target: Callable[[Choice], str]) -> int:
         """Return the index of a DispatchTable in CHOICES, and add it unless an equal one is there."""
-        cases = ", ".join(f"[{key}] = {self._layer_target(layer)}" for key, layer in table.layers.items())
-        otherwise = self._layer_target(table.otherwise)
+        cases = ", ".join(f"[{key}] = {target(layer)}" for key, layer in table.layers.items())
+        otherwise = target(table.otherwise)
         location = f"from = {table.at}, size = {table.size}, min_size = {table.min_size}"
         if table.shorter:
-            location += f", shorter = {self._table_index(table.shorter)}"
+            location += f", shorter = {self._table_index(table.shorter, target)}"
         lua = f"{{ {location}, otherwise = {otherwise}, by_bytes = {{ {cases} }} }}"
         return self.choices.setdefault(lua, len(self.choices) + 1)
 
     def payload_target(self, choice: Any) -> str:
         """Like ``target``, but for a payload, which we can also leave to Wireshark or show as bytes (``nil``)."""
+        if isinstance(choice, DispatchTable) and not choice.layers:  # only the length matters
+            return f"CHOICES[{self._table_index(choice, self._payload_in_table)}]"
         if not isinstance(choice, type):
             return self.target(choice, is_payload=True)
         if choice in BUILTIN_DISSECTORS and choice is not self.root:
@@ -174,6 +176,13 @@ class StockDissector:
             self.external[choice] = None
             return "nil"
         return self.target(choice, is_payload=True)
+
+    def _payload_in_table(self, layer: Choice) -> str:
+        """Like ``payload_target``, for a layer that has already been through any ``dispatch_hook``."""
+        if layer is None or is_bytes(layer) or self.owns(layer):
+            return self._layer_target(layer)
+        target = self.payload_target(layer)
+        return "BYTES" if target == "nil" else target
 
     def _layer_target(self, layer: Choice) -> str:
         """Return the Lua expression for a layer, and queue the layer if it needs a function."""

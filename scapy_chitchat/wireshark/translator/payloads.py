@@ -124,7 +124,7 @@ class PayloadWriter:
         try:
             choice = self.fields.result_of(method, Rest(is_known_nonempty=True))
         except UnreadableError:
-            return layers_guessed_by(method)
+            return layers_guessed_by(method, self.layer)
         if self.layer is self.fields.names.root and _tests_underlayer(choice):
             raise UnreadableError("depends on the layer below, which is not part of the dissector")
         return choice

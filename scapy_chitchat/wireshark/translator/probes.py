@@ -42,6 +42,8 @@ class Probe(OpaqueBytes):
         """How often the function has tried to dissect it, other than as plain bytes."""
         self.has_fallible_call = False
         """Whether the function dissected it itself, and so could have caught an exception from that."""
+        self.was_too_short = False
+        """Whether the function has tried to read beyond its end."""
         self.offsets_read: set[int] = set()
         self.next_length = MAX_MESSAGE_SIZE + 1
         """The shortest of the longer messages that the function could have told apart from this one."""
@@ -77,6 +79,7 @@ class Probe(OpaqueBytes):
                 self.offsets_read.add(offset)
                 values.append(self._bytes_by_offset.get(offset, 0))
             else:
+                self.was_too_short = True
                 self.may_differ_from(offset + 1)
         return bytes(values)
 
@@ -161,7 +164,7 @@ def intercepting() -> Iterator[None]:
             try:
                 layer = layer.dispatch_hook(*arguments, **options)
             except Exception:  # Scapy leaves the bytes undecoded
-                return Dissected(None)
+                return Dissected(None if probe.was_too_short else Raw)
             if probe.layers_tried > tried_before:
                 raise UnreadableError(Dissected.REASON)
         if layer in (Raw, Padding):

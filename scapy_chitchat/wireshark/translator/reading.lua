@@ -425,11 +425,13 @@ end
 
 local function read_payload(r, target)
   if not target then
-    show_rest(r, F.payload)
-  elseif target.dissector then
-    call_dissector(r, target.dissector)
+    return show_rest(r, F.payload)
+  end
+  local layer = layer_at(r, target)
+  if layer.dissector then
+    call_dissector(r, layer.dissector)
   else
-    read_layer(r, target, BELOW)
+    read_layer(r, layer, BELOW)
   end
 end
 

@@ -39,6 +39,8 @@ class Opaque:
         raise UnreadableError(self.REASON)
 
     def __eq__(self, other: object) -> bool:
+        if other is None or type(other) is str:  # neither a packet nor bytes can equal these
+            return False
         raise UnreadableError(self.REASON)
 
     def __hash__(self) -> int:
@@ -62,7 +64,7 @@ class OpaqueBytes(Opaque):
     def __eq__(self, other: object) -> bool:
         if type(other) is bytes and not other:
             return not self
-        raise UnreadableError(self.REASON)
+        return super().__eq__(other)
 
     __hash__ = Opaque.__hash__
 

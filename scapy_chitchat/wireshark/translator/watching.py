@@ -13,7 +13,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
-from itertools import pairwise
 from types import CodeType, FrameType
 from typing import Any
 
@@ -39,13 +38,16 @@ def watching() -> Iterator[set[CodeType]]:
         if module.startswith(__package__):
             return None
         # The standard library checks types all the time, as in Enum(value), but then goes on to use the value.
+        frame.f_trace_lines = False
         if module.partition(".")[0] not in sys.stdlib_module_names:
             functions.add(frame.f_code)
-        frame.f_trace_lines = False
+            frame.f_trace_lines = bool(_identity_checks(frame.f_code))
         return on_event
 
-    def on_event(_frame: FrameType, event: str, argument: Any) -> Any:
-        if event == "exception":
+    def on_event(frame: FrameType, event: str, argument: Any) -> Any:
+        if event == "line" and _may_check_a_stand_in(frame):
+            problems.append("uses type() or `is` in a way that the generator cannot trace")
+        elif event == "exception":
             _, error, _ = argument
             if isinstance(error, UnreadableError):
                 problems.append(str(error))
@@ -61,8 +63,6 @@ def watching() -> Iterator[set[CodeType]]:
         sys.settrace(previous)
     if problems:
         raise UnreadableError(problems[0])
-    if any(map(_checks_identity, functions)):
-        raise UnreadableError("uses type() or `is` in a way that the generator cannot trace")
 
 
 def _is_about_a_short_slice(error: TypeError) -> bool:
@@ -77,14 +77,31 @@ def checks_for_none(code: CodeType) -> bool:
     return any(opname == "IS_OP" or opname.endswith("NONE") for opname in opnames)
 
 
-@cache
-def _checks_identity(code: CodeType) -> bool:
-    """Return whether a function calls ``type`` on a variable, or uses ``is`` with a constant other than None."""
-    for first, second in pairwise(dis.get_instructions(code)):
-        loads_type = first.opname == "LOAD_GLOBAL" and first.argval == "type"
-        if loads_type and second.opname.startswith(("LOAD_FAST", "LOAD_DEREF")):
-            return True
-        loads_constant = first.opname in ("LOAD_CONST", "LOAD_SMALL_INT") and first.argval is not None
-        if loads_constant and second.opname == "IS_OP":
+def _may_check_a_stand_in(frame: FrameType) -> bool:
+    """Return whether the line that is about to run has an identity check on anything but a known, real object."""
+    for line, variable in _identity_checks(frame.f_code):
+        if line != frame.f_lineno:
+            continue
+        if variable not in frame.f_locals or type(frame.f_locals[variable]).__module__.startswith(__package__):
             return True
     return False
+
+
+@cache
+def _identity_checks(code: CodeType) -> list[tuple[int | None, str]]:
+    """Return the lines of a function that call ``type``, or that use ``is`` with a constant other than None.
+
+    Each comes with the name of the variable in ``type(variable)``, or an empty string for any other expression.
+    """
+    lines = {offset: line for start, end, line in code.co_lines() for offset in range(start, end)}
+    instructions = list(dis.get_instructions(code))
+    checks = []
+    for first, second, third in zip(instructions, instructions[1:], instructions[2:], strict=False):
+        loads_type = first.opname == "LOAD_GLOBAL" and first.argval == "type"
+        loads_constant = first.opname in ("LOAD_CONST", "LOAD_SMALL_INT") and first.argval is not None
+        if loads_type and second.opname.startswith(("LOAD_FAST", "LOAD_DEREF")):
+            is_whole_argument = "CALL" in third.opname
+            checks.append((lines[first.offset], second.argval if is_whole_argument else ""))
+        elif loads_constant and second.opname == "IS_OP":
+            checks.append((lines[second.offset], ""))
+    return checks

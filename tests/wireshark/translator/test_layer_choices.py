@@ -178,6 +178,12 @@ TRANSLATABLE = {
     "field of the underlayer": carrying(guessing(lambda pkt, data: pkt.underlayer.kind == 1, [])),
     "hook after a guess": layer_with(guess_payload_class=lambda self, data: BY_FIRST_BYTE if data[0] else Dim),
     "hook without a parent": carrying(hooked(lambda data, options: Dim if "_parent" in options else Blink)),
+    "missing key in a hook": carrying(hooked(lambda data, options: {ord("D"): Dim}[data[0]])),
+    "fallback to the bindings": layer_with(
+        guess_payload_class=lambda self, data: Dim if data[:1] == b"D" else Packet.guess_payload_class(self, data),
+        default_payload_class=lambda self, data: Blink,
+    ),
+    "type of a real object": guessing(lambda pkt, data, names=(): type(names) is tuple and pkt.kind == 1),
     "packet in a variable": holding(returns_a_variable),
     "padding between items": layer_with([*HEADER, PacketListField("items", [], Item, max_count=300)]),
 }
@@ -265,6 +271,11 @@ def test_dissector_without_a_warning_chooses_the_same_layers_as_scapy(tshark, tm
 
 def test_choice_by_a_field_a_key_or_the_length_is_translated():
     assert [name for name, layer in TRANSLATABLE.items() if not complete_dissector(layer)] == []
+
+
+def test_payload_that_is_chosen_by_its_length_is_still_left_to_wireshark():
+    layer = layer_with(guess_payload_class=lambda self, data: IP if len(data) >= 20 else Raw)
+    assert 'otherwise = { dissector = "ip" }' in complete_dissector(layer).text
 
 
 def test_choice_by_startswith_is_reported_as_not_translated():
