@@ -77,7 +77,7 @@ _ROUNDS = 45
 
 class FaultyCluster:
     """Seven nodes with the addresses 127.NETWORK.0.1 to 127.NETWORK.0.7, whose faults make ``diagnose`` suggest
-    ``read``, ``timeline`` and ``state`` commands. Each node sets a key whose name and value are ``text``."""
+    ``read`` and ``timeline`` commands. Each node sets a key whose name and value are ``text``."""
 
     def __init__(self, cluster_id: str, node_ids: Sequence[str], text: str = "text", network: int = 1) -> None:
         self.cluster_id = cluster_id
