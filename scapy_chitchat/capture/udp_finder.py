@@ -111,9 +111,6 @@ class UdpPacket(Struct, gc=False):
 class UdpFinder:
     """Finds the innermost UDP packet in each frame. It passes any fragments to ``reassembler``."""
 
-    _lookahead: Lookahead | None = None
-    """Settles the guesses in the current frame. Most frames have none, so it is only created for the first."""
-
     def __init__(self, counters: Counters, reassembler: Reassembler) -> None:
         self._counters = counters
         self._reassembler = reassembler
@@ -123,7 +120,7 @@ class UdpFinder:
 
         ``kept_frames``: ``(frame,)`` if the result should list its frames, or else empty.
         """
-        self._lookahead = None
+        self._lookahead = Lookahead()
         packet = self._outermost_packet(frame, kept_frames)
         while packet is not None:
             whole = self._reassemble_and_skip_extensions(packet, frame, previous_frame)
@@ -176,11 +173,7 @@ class UdpFinder:
             inside = opener(udp.data, 0)
         except (IndexError, struct.error):
             return None
-        return self._settle(inside, udp.data) if isinstance(inside, Guess) else inside
-
-    def _settle(self, guess: Guess, data: bytes) -> NextHeader | None:
-        self._lookahead = self._lookahead or Lookahead()
-        return self._lookahead.settle(guess, data)
+        return self._lookahead.settle(inside, udp.data) if isinstance(inside, Guess) else inside
 
     def _skip_headers(
         self,
@@ -205,8 +198,8 @@ class UdpFinder:
             outer_ends = f" {address_text(outer.source)} > {address_text(outer.destination)}"
 
         for _step in range(MAX_STEPS):
-            if isinstance(next_header, Guess):
-                next_header = self._settle(next_header, data)
+            if type(next_header) is Guess:
+                next_header = self._lookahead.settle(next_header, data)
             if next_header is None:
                 return None
             opener, at, tunnel, inner_network = next_header

@@ -20,7 +20,9 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Iterator
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias, final
+
+from msgspec import Struct
 
 Opener: TypeAlias = "Callable[[bytes, int], NextHeader | Guess | None]"
 
@@ -49,7 +51,8 @@ class NextHeader(NamedTuple):
     """The VLAN or virtual network of what follows, if the header names one. It is the same in both directions."""
 
 
-class Guess(NamedTuple):
+@final
+class Guess(Struct, gc=False):
     """What an opener returns if its header doesn't say what follows."""
 
     candidates: tuple[NextHeader, ...]
@@ -176,12 +179,14 @@ def pppoe(data: bytes, offset: int) -> NextHeader | None:
 def mpls(data: bytes, offset: int) -> NextHeader | Guess:
     """Read a stack of MPLS labels. An IP packet or an Ethernet frame (a pseudowire) follows."""
     labels = []
-    for _ in limited_steps():
+    while True:
         (entry,) = struct.unpack_from(">I", data, offset)
         labels.append(str(entry >> 12))
         offset += 4
         if entry & 0x100:  # bottom of the stack
             break
+        if len(labels) == MAX_STEPS:
+            raise TooDeep
     text = f"mpls {'/'.join(labels)}"
     # MPLS doesn't say what it carries. The first four bits are the IP version, 0 for a pseudowire's control word, or
     # just the start of a MAC address, which can look like either.

@@ -9,16 +9,18 @@ from __future__ import annotations
 
 import struct
 
+from msgspec import Struct
+
 from scapy_chitchat.capture.headers.ethertypes import Guess, NextHeader, TooDeep, fits_ip, ip
 
 MAX_LOOKAHEAD = 256
 """How many headers we try per frame. That is enough for eight nested pseudowires with VLAN tags between them."""
 
 
-class Lookahead:
-    """Settles the guesses in one frame."""
+class Lookahead(Struct, gc=False):
+    """Settles the guesses in one frame. It is a Struct because those are quick to create."""
 
-    _steps_left = MAX_LOOKAHEAD
+    _steps_left: int = MAX_LOOKAHEAD
 
     def settle(self, guess: Guess, data: bytes) -> NextHeader | None:
         """Return the header that really follows, or None. Raises TooDeep if the frame's budget runs out."""
@@ -34,23 +36,21 @@ class Lookahead:
             header = untried.pop()
             if header is None:
                 continue
-            if header.then is ip:
-                if fits_ip(data, header.at):
+            opener, at, _, _ = header
+            if opener is ip:
+                if fits_ip(data, at):
                     return True
                 continue
-            following = self._open(header, data)
-            if isinstance(following, Guess):
+
+            if not self._steps_left:
+                raise TooDeep
+            self._steps_left -= 1
+            try:
+                following = opener(data, at)
+            except (IndexError, struct.error):
+                continue
+            if type(following) is Guess:
                 untried += [following.otherwise, *reversed(following.candidates)]
             else:
                 untried.append(following)
         return False
-
-    def _open(self, header: NextHeader, data: bytes) -> NextHeader | Guess | None:
-        """Spend a step on reading a header. Return None if the frame ends within it."""
-        if not self._steps_left:
-            raise TooDeep
-        self._steps_left -= 1
-        try:
-            return header.then(data, header.at)
-        except (IndexError, struct.error):
-            return None
