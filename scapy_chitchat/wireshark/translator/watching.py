@@ -96,12 +96,15 @@ def _identity_checks(code: CodeType) -> list[tuple[int | None, str]]:
     lines = {offset: line for start, end, line in code.co_lines() for offset in range(start, end)}
     instructions = list(dis.get_instructions(code))
     checks = []
+    is_global = False  # whether the previous instructions load something like conf.debug, which can't be a stand-in
     for first, second, third in zip(instructions, instructions[1:], instructions[2:], strict=False):
         loads_type = first.opname == "LOAD_GLOBAL" and first.argval == "type"
         loads_constant = first.opname in ("LOAD_CONST", "LOAD_SMALL_INT") and first.argval is not None
         if loads_type and second.opname.startswith(("LOAD_FAST", "LOAD_DEREF")):
             is_whole_argument = "CALL" in third.opname
             checks.append((lines[first.offset], second.argval if is_whole_argument else ""))
-        elif loads_constant and second.opname == "IS_OP":
+        elif loads_constant and second.opname == "IS_OP" and not is_global:
             checks.append((lines[second.offset], ""))
+        if first.opname != "LOAD_ATTR":
+            is_global = first.opname == "LOAD_GLOBAL"
     return checks

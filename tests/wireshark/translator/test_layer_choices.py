@@ -10,6 +10,7 @@ import sys
 
 import pytest
 from scapy.compat import raw
+from scapy.config import conf
 from scapy.fields import ByteField, ConditionalField, FlagsField, PacketField, PacketListField, StrFixedLenField
 from scapy.layers.inet import IP, UDP
 from scapy.packet import Packet, Padding, Raw
@@ -184,6 +185,7 @@ TRANSLATABLE = {
         default_payload_class=lambda self, data: Blink,
     ),
     "type of a real object": guessing(lambda pkt, data, names=(): type(names) is tuple and pkt.kind == 1),
+    "setting is True": guessing(lambda pkt, data: conf.debug_dissector is not True and pkt.kind == 1),
     "packet in a variable": holding(returns_a_variable),
     "padding between items": layer_with([*HEADER, PacketListField("items", [], Item, max_count=300)]),
 }
