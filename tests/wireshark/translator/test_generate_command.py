@@ -16,6 +16,7 @@ from tests.support.capture_files import write_datagrams
 from tests.support.commands import COMMAND, run
 from tests.support.dissecting import field_values
 from tests.support.programs import needs_programs
+from tests.support.systems import needs_unix
 from tests.support.tsharks import every_tshark
 
 VXLAN = "scapy.layers.vxlan:VXLAN"
@@ -105,7 +106,7 @@ def test_try_in_tshark_raises_if_the_dissector_stops_tshark_from_starting():
         try_in_tshark(replace(working, text=working.text + "Proto('x', 'X')"))
 
 
-@needs_programs("false")
+@needs_unix("the false command")
 def test_try_in_tshark_does_not_blame_the_dissector_for_a_broken_tshark(monkeypatch):
     monkeypatch.setattr(generic, "find_program", lambda name: "false")
     assert try_in_tshark(dissector_of(Beacon, "weather")) == "not tested: tshark failed: exit code 1"
