@@ -29,7 +29,7 @@ TURN_OFF = "ethtool -K IFACE rx-gro-list off rx-udp-gro-forwarding off"
 
 # A crafted datagram can consist of nothing but message headers, so these two limit the work for it.
 _MAX_HEADERS = 256
-"""How many headers we look for. Linux coalesces at most 128 datagrams, and the rest leaves room for lookalikes."""
+"""A datagram with more headers isn't split. Linux coalesces at most 128, and the rest is room for lookalikes."""
 _MAX_SIZES = 4
 """How many of the possible sizes we try. Only a lookalike in just the right place comes before the true size."""
 
@@ -70,7 +70,9 @@ def joined_size(addresses: bytes, segment: bytes) -> int | None:
 
 def _possible_sizes(data: bytes) -> list[int]:
     """Return the smallest sizes that split ``data`` into parts which each have a message header at the same offset."""
-    starts = [match.start() for match in islice(_find_headers(data), _MAX_HEADERS)]
+    starts = [match.start() for match in islice(_find_headers(data), _MAX_HEADERS + 1)]
+    if len(starts) > _MAX_HEADERS:
+        return []
     known = set(starts)
     sizes = (start - starts[0] for start in starts[1:])
     return [size for size in sizes if known.issuperset(range(starts[0], len(data), size))][:_MAX_SIZES]

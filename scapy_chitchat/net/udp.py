@@ -65,7 +65,7 @@ class _UdpSocket(socket.socket):
     """
 
     mtu_reports = 0
-    """How often Linux has reported that a router dropped a datagram for its size. It fragments the later ones."""
+    """How often the system has reported that a router dropped a datagram for its size. It fragments the later ones."""
 
     def recv(self, *arguments: Any) -> bytes:
         return self._call(super().recv, *arguments)
@@ -85,7 +85,7 @@ class _UdpSocket(socket.socket):
             try:
                 return _with_unix_error(method, *arguments)
             except OSError as error:
-                if error.errno != errno.EMSGSIZE or sys.platform != "linux":
+                if error.errno != errno.EMSGSIZE:
                     raise
             self.mtu_reports += 1
         self.mtu_reports -= _MAX_MTU_REPORTS  # those weren't reports: this datagram is too large for any path

@@ -46,6 +46,8 @@ class Clocks:
         """The captures whose clocks have been compared with another."""
 
         self._captures_begun = 0
+        self._first_times: dict[int, int] = {}
+        """The uncorrected time of each capture's first message."""
         self._newest_in_series: dict[object, int] = {}
         """The capture that began last in each series of rotated files."""
         self._released_until = 0
@@ -60,9 +62,10 @@ class Clocks:
         self._skipped: Counter[int] = Counter()
         self._jump_reports: list[str] = []
 
-    def begin(self, capture: int) -> None:
+    def begin(self, capture: int, time: int) -> None:
         """Record that a capture begins. After a gap in a rotation, it starts with the correction from before it."""
         self._captures_begun += 1
+        self._first_times[capture] = time
         series = series_of(self._names[capture]) if capture < len(self._names) else capture
         previous_file = self._newest_in_series.get(series, capture)
         self._newest_in_series[series] = capture
@@ -79,7 +82,7 @@ class Clocks:
             self.compared.update(pair)
 
         changes = {}
-        for capture, ahead in self._chain(offsets).items():
+        for capture, ahead in self._after_1970(self._chain(offsets)).items():
             change = ahead - self.ahead.get(capture, 0)
             if abs(change) < TOLERANCE:
                 continue
@@ -111,6 +114,19 @@ class Clocks:
             ahead.update(reached)
             edges = {(start, end): difference for (start, end), difference in edges.items() if end not in ahead}
         return ahead
+
+    def _after_1970(self, ahead: dict[int, int]) -> dict[int, int]:
+        """Move the common clock forward if it would put a message before 1970, where the engine can't take it.
+
+        This happens with captures whose timestamps were rewritten to start at 0.
+        """
+        if self._release_order:  # it is too late to move the messages that have been released
+            return ahead
+        first_times = {capture: time for capture, time in self._first_times.items() if capture in ahead and time >= 0}
+        earliest = min((time - ahead[capture] for capture, time in first_times.items()), default=0)
+        if earliest >= 0:
+            return ahead
+        return {capture: offset + earliest for capture, offset in ahead.items()}
 
     def _choose_reference(self, captures: set[int]) -> int:
         """Return the capture that keeps its correction while the others adapt to it.

@@ -170,7 +170,7 @@ class Sightings:
         capture = sighting.capture
         previous_time = self._last_times.get(capture)
         if previous_time is None:
-            self._clocks.begin(capture)
+            self._clocks.begin(capture, sighting.time)
         if self._clocks.ahead:
             sighting.time -= self._clocks.ahead.get(capture, 0)
 

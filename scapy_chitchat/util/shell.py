@@ -3,9 +3,12 @@
 
 from __future__ import annotations
 
+import glob
+import os
 import re
 import shlex
 import sys
+import unicodedata
 from collections.abc import Iterable, Iterator
 from importlib.util import find_spec
 from pathlib import Path
@@ -46,9 +49,12 @@ def is_safe_to_paste(word: str) -> bool:
 def capture_argument(path: str) -> str:
     """Return a capture's path as a word that is safe to print, and that can't be mistaken for an option.
 
-    Each unprintable character becomes the wildcard ``?``.
+    Each unprintable character becomes the wildcard ``?``, except for spaces such as the one in macOS's times of day.
     """
-    pattern = "".join(char if char.isprintable() else "?" for char in path)
+    unsafe = {char for char in path if not char.isprintable() and unicodedata.category(char) != "Zs"}
+    if unsafe and os.path.lexists(path):  # it is about to become a pattern
+        path = glob.escape(path)
+    pattern = "".join("?" if char in unsafe else char for char in path)
     return f"./{pattern}" if pattern.startswith("-") and pattern != "-" else pattern
 
 

@@ -185,3 +185,7 @@ def test_coalesced_messages_are_split_without_decompressing_them():
 
 def test_as_many_datagrams_as_linux_can_coalesce_are_split():
     assert read_within(30_000, SYN * 128, partial_checksum(SYN * 128)) == [SYN] * 128
+
+
+def test_more_datagrams_than_linux_can_coalesce_are_not_split():
+    assert read_within(30_000, SYN * 257, partial_checksum(SYN * 257)) == [SYN * 257]

@@ -11,7 +11,15 @@ from msgspec.structs import replace
 
 from scapy_chitchat import CaptureError, Cluster, analyze_captures, decode, encode, read_messages
 from scapy_chitchat.analysis.formatting.times import date_text, generation_text
-from tests.support.capture_files import RAW_IP, interface_block, packet_block, section_block, udp_packet
+from tests.support.capture_files import (
+    RAW_IP,
+    interface_block,
+    packet_block,
+    pcap_header,
+    pcap_record_at,
+    section_block,
+    udp_packet,
+)
 from tests.support.commands import run
 from tests.support.hostile_strings import FaultyCluster
 from tests.support.options import ALL_OPTIONS
@@ -179,3 +187,23 @@ def test_suggested_command_leaves_out_a_date_after_the_year_9999(tmp_path):
 @pytest.mark.parametrize("generation_id", [0, END_OF_9999 + 1, 2**63, 2**64 - 1])
 def test_extreme_generation_id_is_printed_as_a_number(generation_id):
     assert generation_text(generation_id) == str(generation_id)
+
+
+def test_correcting_the_clocks_of_captures_that_start_at_zero_loses_no_messages(tmp_path):
+    def problems(first_microsecond):
+        paths = []
+        for host, delay in [("127.1.0.4:7280", 6), ("127.1.0.3:7280", 0)]:
+            seen = sorted(packet for packet in packets() if host in packet[1:3])
+            seen = [packet for packet in seen if packet[0] >= seen[0][0] + delay * 10**6]
+            records = (
+                pcap_record_at(
+                    sent - seen[0][0] + first_microsecond, udp_packet(data, source.split(":")[0], to.split(":")[0])
+                )
+                for sent, source, to, data in seen
+            )
+            paths.append(tmp_path / f"host{delay}" / "gossip.pcap")
+            paths[-1].parent.mkdir(exist_ok=True)
+            paths[-1].write_bytes(pcap_header() + b"".join(records))
+        return [(problem.kind, problem.severity, problem.nodes) for problem in analyze_captures(paths).problems]
+
+    assert problems(0) == problems(NOW * 10**6) != []

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests for the UDP sockets that talk to a node: unlucky port numbers, and the errors that closed ports cause."""
 
+import errno
 import socket
+import sys
 from contextlib import closing
 from pathlib import Path
 from unittest.mock import Mock
@@ -10,7 +12,7 @@ import pytest
 
 from scapy_chitchat.fuzz.targets.prober import learn_cluster_id
 from scapy_chitchat.fuzz.targets.target import Target
-from scapy_chitchat.net.udp import connected_to, udp_socket
+from scapy_chitchat.net.udp import Line, connected_to, udp_socket
 from scapy_chitchat.replay import Tally, ToNode
 from tests.support.packets import syn_bytes
 
@@ -83,3 +85,12 @@ def test_replay_counts_a_closed_port_error_instead_of_raising_it(monkeypatch, ud
     channel.wait(0)
     channel.finish(patience=0)
     assert channel.tally.nobody == 1
+
+
+def test_report_of_a_smaller_mtu_is_not_an_error_on_macos(udp_receiver, monkeypatch):
+    reports = Mock(side_effect=[OSError(errno.EMSGSIZE, "Message too long"), BlockingIOError()])
+    with monkeypatch.context() as patches:
+        patches.setattr(sys, "platform", "darwin")
+        patches.setattr(socket.socket, "recvfrom", reports)
+        with Line(("127.0.0.1", udp_receiver.port)) as line:
+            assert line.receive() is None

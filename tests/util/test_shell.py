@@ -6,7 +6,9 @@ import sys
 
 import pytest
 
+from scapy_chitchat.capture.files.sources import expand
 from scapy_chitchat.util import shell
+from tests.support.systems import needs_unix
 
 
 @pytest.fixture
@@ -104,3 +106,11 @@ def test_fold_breaks_a_long_command_between_options(on_linux, command, expected_
 
 def test_fold_never_breaks_a_command_on_windows(on_windows):
     assert shell.fold("read a.pcap --key readiness", width=20) == ["read a.pcap --key readiness"]
+
+
+@needs_unix("control characters in file names")
+@pytest.mark.parametrize("name", ["my\u00a0a.pcap", "cap[1]\u202f.pcap", "cap[1]\x1b.pcap"])
+def test_capture_argument_selects_the_same_file(tmp_path, name):
+    for file in (name, "my_a.pcap"):
+        (tmp_path / file).touch()
+    assert expand([shell.capture_argument(str(tmp_path / name))]) == [str(tmp_path / name)]
