@@ -87,3 +87,14 @@ def test_packet_list_and_details_escape_text_from_the_wire(tshark, hostile_captu
     assert "forged" in output
     lines = [without_bidi_in_field_values(line) for line in output.split("\n")]
     assert [line for line in lines if RAW.search(line)] == []
+
+
+@every_tshark
+@pytest.mark.parametrize("names", [("n" * 200 + "a", "n" * 200 + "b"), ("a\x01", "a\\x01")], ids=["long", "escaped"])
+def test_table_tells_apart_nodes_whose_names_look_the_same(tshark, tmp_path, names):
+    sent = [
+        (ip, C, Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=name, ip=ip)]))
+        for name, ip in zip(names, (A, B), strict=True)
+    ]
+    _by_type, by_pair = statistics_tables(tshark, write_addressed_messages(tmp_path / "two.pcap", sent), "messages")
+    assert len({row["Source"] for row in by_pair}) == 2

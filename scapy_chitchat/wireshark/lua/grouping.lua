@@ -37,9 +37,14 @@ local function numbering()
   })
 end
 
+local function label_of(name)
+  return Values.printable(name, MAX_NAME_LENGTH)
+end
+
 local function group(entries)
   local rows = {}
   local numbers = numbering()
+  local labels = Values.memo(label_of)
   for _, entry in ipairs(entries) do
     local key = tostring(entry.kind)
     local owners = {}
@@ -47,7 +52,7 @@ local function group(entries)
       local speaker = entry[side]
       if speaker then
         local name = Names.name_at(speaker, entry.frame) or speaker.address
-        owners[side] = { address = speaker.address, name = name }
+        owners[side] = { address = speaker.address, name = name, label = labels[name] }
         key = key_of(key, speaker.address, numbers[name])
       end
     end
@@ -57,14 +62,14 @@ local function group(entries)
   return rows
 end
 
--- Returns the set of names that appear at more than one address.
-local function ambiguous_names(rows)
+-- Returns the set of labels that appear at more than one address. Different names can have the same label once it is shortened.
+local function ambiguous_labels(rows)
   local first_address, is_ambiguous = {}, {}
   for _, row in pairs(rows) do
     for _, owner in pairs(row.owners) do
-      first_address[owner.name] = first_address[owner.name] or owner.address
-      if first_address[owner.name] ~= owner.address then
-        is_ambiguous[owner.name] = true
+      first_address[owner.label] = first_address[owner.label] or owner.address
+      if first_address[owner.label] ~= owner.address then
+        is_ambiguous[owner.label] = true
       end
     end
   end
@@ -75,12 +80,12 @@ end
 -- addresses. If `node` is given, only returns the rows from or to that node, whose name may be escaped as it is in the labels.
 local function rows_by_node(entries, node)
   local rows = group(entries)
-  local is_ambiguous = ambiguous_names(rows)
+  local is_ambiguous = ambiguous_labels(rows)
   local selected = {}
   for key, row in pairs(rows) do
     for side, owner in pairs(row.owners) do
-      local label = Values.printable(owner.name, MAX_NAME_LENGTH)
-      row[side] = is_ambiguous[owner.name] and format("%s (%s)", label, owner.address) or label
+      local label = owner.label
+      row[side] = is_ambiguous[label] and format("%s (%s)", label, owner.address) or label
       if node == owner.name or node == label then
         selected[key] = row
       end
