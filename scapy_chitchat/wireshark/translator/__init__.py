@@ -12,6 +12,7 @@ such as ``length_from=lambda pkt: pkt.words * 4``. We don't parse their source. 
 - dispatch.py handles functions that choose a layer from raw bytes, by trying every value of the bytes that they read.
   It gets those bytes from probes.py.
 - watching.py makes sure that neither is fooled by a function that catches the errors of our fakes.
+- log_lines.py discards whatever a function logs or prints along the way.
 
 If neither works, we raise UnreadableError rather than guess. The field, or the rest of its layer, is then shown as
 bytes, and a Note tells the user why.

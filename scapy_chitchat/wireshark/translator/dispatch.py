@@ -45,6 +45,9 @@ MAX_TABLES = 16
 MAX_PROBES = 5 * 256**MAX_KEY_SIZE
 """The limit on test messages for one function, which keeps it to a few seconds."""
 
+MAX_EXACT_LENGTH_PROBES = 32 * 256
+"""The limit for a function that needs both a key and the exact length, so that we'd have to try every combination."""
+
 Choice: TypeAlias = type[Packet] | None
 """A layer, or None if the function raises an exception."""
 
@@ -175,6 +178,7 @@ class _Explorer:
     def __init__(self, make: Callable[[Probe], Any]) -> None:
         self._make = make
         self._probe_count = 0
+        self._exact_length_count = 0
 
     def explore(self) -> Dispatch:
         """Return the table for the longest messages, or just the layer if it's the same for all messages."""
@@ -214,6 +218,10 @@ class _Explorer:
                 return self._table_for(length, *_span_of(key_offsets | probe.offsets_read))
             if probe.has_fallible_call:
                 self._refuse_fallback(Probe(length, at, key, is_malformed=True))
+            if probe.gave_exact_length and size:
+                self._exact_length_count += 1
+            if self._exact_length_count > MAX_EXACT_LENGTH_PROBES:
+                raise UnreadableError("needs the exact length, but the generator can only add, subtract and compare it")
             choices.append(choice)
             next_length = min(next_length, probe.next_length)
 
@@ -232,7 +240,7 @@ class _Explorer:
     def _choose(self, probe: Probe) -> Choice:
         self._probe_count += 1
         if self._probe_count > MAX_PROBES:
-            raise UnreadableError("chooses a layer based on the exact length")
+            raise UnreadableError("chooses a layer based on too many combinations of length and bytes")
         try:
             packet = self._make(probe)
         except Exception:  # it is someone else's code, so it can raise anything

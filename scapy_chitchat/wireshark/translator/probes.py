@@ -19,8 +19,9 @@ from scapy.base_classes import Packet_metaclass
 from scapy.error import Scapy_Exception
 from scapy.packet import Packet, Padding, Raw
 
+from scapy_chitchat.wireshark.translator.log_lines import expect_log_line
 from scapy_chitchat.wireshark.translator.stand_ins import OpaqueBytes, OpaquePacket
-from scapy_chitchat.wireshark.translator.watching import UnreadableError
+from scapy_chitchat.wireshark.translator.watching import PATCH_LOCK, UnreadableError
 
 MAX_KEY_SIZE = 2
 """How many adjacent bytes a choice may depend on. Each additional byte takes 256 times as many calls."""
@@ -28,6 +29,9 @@ MAX_KEY_SIZE = 2
 MAX_MESSAGE_SIZE = 65535
 
 KEY_TOO_LONG = "chooses a layer based on more than two adjacent bytes"
+
+CAPTURE_ATTRIBUTES = ("direction", "sniffed_on", "time")
+"""The attributes of Scapy's Packet that only say how it was captured."""
 
 
 class Probe(OpaqueBytes):
@@ -44,6 +48,8 @@ class Probe(OpaqueBytes):
         """Whether the function dissected it itself, and so could have caught an exception from that."""
         self.was_too_short = False
         """Whether the function has tried to read beyond its end."""
+        self.gave_exact_length = False
+        """Whether the function got its length as a plain number."""
         self.offsets_read: set[int] = set()
         self.next_length = MAX_MESSAGE_SIZE + 1
         """The shortest of the longer messages that the function could have told apart from this one."""
@@ -57,6 +63,7 @@ class Probe(OpaqueBytes):
         return True
 
     def __len__(self) -> int:
+        self.gave_exact_length = True
         self.may_differ_from(self.length + 1)
         return self.length
 
@@ -85,24 +92,48 @@ class Probe(OpaqueBytes):
 
 
 class _Length:
-    """The result of ``len(probe)``.
+    """The result of ``len(probe)``, or of adding and subtracting numbers: ``sign * len(probe) + offset``.
 
     A comparison with a number gives the same answer for a whole range of lengths, so we only need to try one of them.
     After any other use, we have to try the very next length.
     """
 
-    def __init__(self, probe: Probe) -> None:
+    def __init__(self, probe: Probe, sign: int = 1, offset: int = 0) -> None:
         self._probe = probe
+        self._sign = sign
+        self._offset = offset
+
+    def _value_for(self, length: int) -> int:
+        return self._sign * length + self._offset
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:  # isinstance() falls back on this
         return int
 
     def __index__(self) -> int:
-        return self._probe.__len__()
+        return self._value_for(self._probe.__len__())
 
     def __bool__(self) -> bool:
-        return True
+        return self.compare(operator.ne, 0)
+
+    def __add__(self, other: Any) -> Any:
+        if type(other) is not int:
+            return self.__index__() + other
+        return _Length(self._probe, self._sign, self._offset + other)
+
+    __radd__ = __add__
+
+    def __neg__(self) -> _Length:
+        return _Length(self._probe, -self._sign, -self._offset)
+
+    def __sub__(self, other: Any) -> Any:
+        return self + -other
+
+    def __rsub__(self, other: Any) -> Any:
+        return -self + other
+
+    def __format__(self, spec: str) -> str:
+        return format(0 if expect_log_line(sys._getframe(1)) else self.__index__(), spec)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.__index__(), name)
@@ -110,9 +141,10 @@ class _Length:
     def compare(self, test: Callable[[int, Any], bool], other: object) -> bool:
         if type(other) is not int:
             return test(self.__index__(), other)
-        result = test(self._probe.length, other)
-        for boundary in (other, other + 1):
-            if test(boundary, other) != result:
+        result = test(self._value_for(self._probe.length), other)
+        equal_at = self._sign * (other - self._offset)
+        for boundary in (equal_at, equal_at + 1):
+            if test(self._value_for(boundary), other) != result:
                 self._probe.may_differ_from(boundary)
         return result
 
@@ -127,12 +159,12 @@ def _method_of_int(name: str) -> Callable[..., Any]:
 
 for _name in ("eq", "ne", "lt", "le", "gt", "ge"):
     setattr(_Length, f"__{_name}__", _comparison(getattr(operator, _name)))
-for _name in ("add", "radd", "sub", "rsub", "mul", "rmul", "floordiv", "mod", "and", "hash", "repr", "format"):
+for _name in ("mul", "rmul", "floordiv", "mod", "and", "hash", "repr"):
     setattr(_Length, f"__{_name}__", _method_of_int(f"__{_name}__"))
 
 
 class Dissected(OpaquePacket):
-    """What a function gets for ``layer(probe)``. All that it may do with this packet is return it."""
+    """What a function gets for ``layer(probe)``. It may only return this packet, or add attributes of its own."""
 
     REASON = "chooses a layer by dissecting the bytes"
 
@@ -140,7 +172,9 @@ class Dissected(OpaquePacket):
         self.__dict__["_chosen_layer"] = layer
 
     def __setattr__(self, name: str, value: object) -> None:
-        raise UnreadableError(self.REASON)
+        is_field_or_structure = hasattr(self._chosen_layer or Raw, name) and name not in CAPTURE_ATTRIBUTES
+        if is_field_or_structure:
+            raise UnreadableError(f"changes {name} after dissecting the bytes")
 
 
 @contextmanager
@@ -150,7 +184,6 @@ def intercepting() -> Iterator[None]:
     A Probe can't do either of these itself: Python insists on a plain int from ``__len__``, and Scapy has no hook
     between choosing a layer and dissecting it. Other arguments are unaffected.
     """
-    real_len, real_call = builtins.len, Packet_metaclass.__call__
 
     def length_of(value: Any) -> Any:
         return _Length(value) if type(value) is Probe else real_len(value)
@@ -175,11 +208,13 @@ def intercepting() -> Iterator[None]:
             raise _MalformedError
         return Dissected(layer)
 
-    builtins.len, Packet_metaclass.__call__ = length_of, construct  # type: ignore[assignment,method-assign]
-    try:
-        yield
-    finally:
-        builtins.len, Packet_metaclass.__call__ = real_len, real_call  # type: ignore[method-assign]
+    with PATCH_LOCK:
+        real_len, real_call = builtins.len, Packet_metaclass.__call__
+        builtins.len, Packet_metaclass.__call__ = length_of, construct  # type: ignore[assignment,method-assign]
+        try:
+            yield
+        finally:
+            builtins.len, Packet_metaclass.__call__ = real_len, real_call  # type: ignore[method-assign]
 
 
 class _MalformedError(struct.error, ValueError, IndexError, Scapy_Exception):

@@ -16,6 +16,7 @@ from typing import Any
 
 from scapy.packet import Packet
 
+from scapy_chitchat.wireshark.translator.log_lines import expect_log_line
 from scapy_chitchat.wireshark.translator.tracing import Number, Trace, UnreadableError, as_number
 from scapy_chitchat.wireshark.translator.watching import checks_for_none
 
@@ -49,7 +50,12 @@ class Opaque:
     def __contains__(self, name: object) -> bool:
         raise UnreadableError(self.REASON)
 
-    __repr__ = __bytes__ = __iter__ = __reversed__ = _refuse
+    def __repr__(self) -> str:
+        if expect_log_line(sys._getframe(1)):
+            return ""
+        raise UnreadableError(self.REASON)
+
+    __bytes__ = __iter__ = __reversed__ = _refuse
 
 
 class OpaqueBytes(Opaque):

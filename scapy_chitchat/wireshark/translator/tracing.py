@@ -18,6 +18,7 @@ Anything that needs the real value, such as ``int(pkt.size)`` or a dict lookup, 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partialmethod
@@ -26,6 +27,7 @@ from typing import Any, TypeAlias
 
 from scapy.fields import FlagValue
 
+from scapy_chitchat.wireshark.translator.log_lines import expect_log_line
 from scapy_chitchat.wireshark.translator.watching import UnreadableError as UnreadableError
 from scapy_chitchat.wireshark.translator.watching import checks_for_none, watching
 
@@ -138,7 +140,15 @@ class Number:
 
     __int__ = __index__
 
-    def __repr__(self) -> str:  # str() and f-strings end up here too
+    def __repr__(self) -> str:  # str() ends up here too
+        if expect_log_line(sys._getframe(1)):
+            return "0"
+        raise UnreadableError("needs a field's value as a string")
+
+    def __format__(self, spec: str) -> str:
+        may_reject_spec = self.flags is not None or self.variable  # a FlagValue and None don't take one
+        if not (spec and may_reject_spec) and expect_log_line(sys._getframe(1)):
+            return format(0, spec)
         raise UnreadableError("needs a field's value as a string")
 
     @property  # type: ignore[misc]
@@ -210,7 +220,7 @@ def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
             raise UnreadableError("has too many branches")
         trace = Trace(planned)
         try:
-            with watching() as functions:
+            with watching(has_symbolic_bools=True) as functions:
                 result = call(trace)
         except Exception as error:  # it wasn't written with stand-ins in mind, so it can raise anything
             raise UnreadableError(f"raises {type(error).__name__} when it is read") from None

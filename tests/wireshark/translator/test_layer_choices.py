@@ -4,13 +4,16 @@
 import builtins
 import contextlib
 import io
+import logging
 import re
 import struct
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from scapy.compat import raw
 from scapy.config import conf
+from scapy.error import warning
 from scapy.fields import ByteField, ConditionalField, FlagsField, PacketField, PacketListField, StrFixedLenField
 from scapy.layers.inet import IP, UDP
 from scapy.packet import Packet, Padding, Raw
@@ -22,6 +25,8 @@ from tests.support.dissecting import field_values
 from tests.support.tsharks import every_tshark
 
 FIRST_PORT = 21000
+ONE = 1
+log = logging.getLogger(__name__)
 
 
 class Dim(Packet):
@@ -67,6 +72,49 @@ def swallowing(errors, test):
     return guarded
 
 
+def logs_bytes(data):
+    log.warning("got %r", data)
+    log.debug(f"got {len(data):4d} bytes")
+    print(f"got {data!r}")
+    return data[0] == ord("D")
+
+
+def logs_field(packet, data):
+    print("choosing")
+    log.warning("kind %s", packet.kind)
+    log.warning(f"kind {packet.kind:#x} in {data!r}")
+    warning(f"kind {packet.kind}")
+    print("kind", packet.kind)
+    return packet.kind == 1
+
+
+def compares_logged_string(packet, data):
+    log.debug(kind := f"{packet.kind}")
+    return kind == "1"
+
+
+def collects_string(packet, data):
+    kinds = []
+    kinds.append(f"{packet.kind}")
+    log.debug(kinds)
+    return kinds == ["1"]
+
+
+def prints_to_a_buffer(packet, data):
+    buffer = io.StringIO()
+    print(f"{packet.kind}", file=buffer)
+    return buffer.getvalue() == "1\n"
+
+
+def setting(name, value):
+    def make(data):
+        packet = Dim(data)
+        setattr(packet, name, value)
+        return packet
+
+    return make
+
+
 PLACES = {
     "guess_payload_class": lambda choose: layer_with(guess_payload_class=lambda self, data: choose(data)),
     "default_payload_class": lambda choose: layer_with(default_payload_class=lambda self, data: choose(data)),
@@ -83,6 +131,12 @@ TRANSLATABLE_TESTS = {
     "short slice": lambda data: data[:1] == b"D",
     "ord": lambda data: ord(data[0:1]) & 4,
     "minimum length": lambda data: len(data) >= 4 and data[2] == ord("D"),
+    "length minus a header": lambda data: len(data) - 2 >= 2 and data[2] == ord("D"),
+    "length in a sum": lambda data: 1 + len(data) + 1 > 5 and data[0] == ord("D"),
+    "truth of a difference": lambda data: len(data) - 2 and data[0] == ord("D"),
+    "missing length": lambda data: 4 - len(data) > 0 and data[0] == ord("D"),
+    "log lines": logs_bytes,
+    "comparison is True": lambda data: (data[0] == ord("D")) is True,
     "long message": lambda data: len(data) > 200,
     "exact length": lambda data: len(data) in (2, 70),
     "isinstance": lambda data: isinstance(data, bytes) and data[0] == ord("D"),
@@ -112,6 +166,8 @@ OTHER_TESTS = {
     "long slice": lambda data: data[:4] == b"DMDM",
     "distant byte": lambda data: data[:1] == b"D" and data[299:300] == b"D",
     "even length": lambda data: len(data) % 2 == 0,
+    "length is a variable": lambda data: len(data) is ONE,
+    "length as a string": lambda data: f"{len(data)}" == "2" and data[0] == ord("D"),
     "type": lambda data: type(data) is bytes and data.startswith(b"DM"),
     "hasattr": lambda data: hasattr(data, "hex") and data.hex() == "444d",
     "except Exception": swallowing(Exception, lambda data: struct.unpack_from("!I", data) == (0x444D0007,)),
@@ -186,6 +242,9 @@ TRANSLATABLE = {
     ),
     "type of a real object": guessing(lambda pkt, data, names=(): type(names) is tuple and pkt.kind == 1),
     "setting is True": guessing(lambda pkt, data: conf.debug_dissector is not True and pkt.kind == 1),
+    "variable is True": guessing(lambda pkt, data, strict=False: strict is not True and pkt.kind == 1),
+    "logged field": guessing(logs_field),
+    "attribute on the packet": holding(setting("direction", 1)),
     "packet in a variable": holding(returns_a_variable),
     "padding between items": layer_with([*HEADER, PacketListField("items", [], Item, max_count=300)]),
 }
@@ -193,6 +252,14 @@ OTHERS = {
     **in_every_place(OTHER_TESTS),
     "field and bytes": guessing(lambda pkt, data: pkt.kind == 1 and data[:2] == b"DM"),
     "field as a string": guessing(lambda pkt, data: f"{pkt.kind}" == "1"),
+    "logged string": guessing(compares_logged_string),
+    "collected string": guessing(collects_string),
+    "printed string": guessing(prints_to_a_buffer),
+    "field is a variable": guessing(lambda pkt, data: pkt.kind is ONE),
+    "variable is a field": guessing(lambda pkt, data: ONE is pkt.kind),
+    "reassigned variable": guessing(lambda pkt, data, kind=0: [kind := pkt.kind] and kind is ONE),
+    "either is a variable": guessing(lambda pkt, data: (pkt.kind if data else ONE) is ONE),
+    "payload on the packet": holding(setting("payload", Blink())),
     "swallowed lookup": guessing(swallowing(BaseException, lambda pkt, data: {1: True}[pkt.kind])),
     "flag is True": guessing(lambda pkt, data: pkt.flags.dim is True, [FlagsField("flags", 0, 8, ["dim"])]),
     "class of an optional field": guessing(lambda pkt, data: isinstance(pkt.option, int), OPTION),
@@ -289,3 +356,34 @@ def test_generator_restores_what_it_replaces_while_it_watches_a_function():
     before = (builtins.len, type(Packet).__call__, sys.gettrace())
     complete_dissector(holding(lambda data: Dim(data[4:])))
     assert (builtins.len, type(Packet).__call__, sys.gettrace()) == before
+
+
+def test_generator_restores_what_it_replaces_when_threads_call_it_at_once():
+    before = (builtins.len, builtins.print, type(Packet).__call__)
+    layers = [holding(lambda data: (Dim if data[0] else Blink)(data)) for _ in range(24)]
+    interval = sys.getswitchinterval()
+    sys.setswitchinterval(1e-5)
+    try:
+        with ThreadPoolExecutor(6) as pool:
+            assert all(pool.map(complete_dissector, layers))
+    finally:
+        sys.setswitchinterval(interval)
+    assert (builtins.len, builtins.print, type(Packet).__call__) == before
+
+
+def test_generator_does_not_show_the_log_lines_of_a_layer(capsys, caplog):
+    complete_dissector(guessing(logs_field))
+    complete_dissector(guessing(lambda pkt, data: logs_bytes(data)))
+    assert (capsys.readouterr().out, caplog.records) == ("", [])
+
+
+def test_other_arithmetic_on_the_length_is_refused_early_with_advice():
+    calls = []
+
+    def is_dim(packet, data):
+        calls.append(None)
+        return len(data) * 8 >= 8 and data[0]
+
+    (line,) = dissector_of(guessing(is_dim)).not_expressed
+    assert "only add, subtract and compare" in line
+    assert len(calls) < 20_000
