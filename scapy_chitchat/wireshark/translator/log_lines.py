@@ -69,9 +69,12 @@ def discarding_log_lines(problems: list[str]) -> Iterator[None]:
     """Discard this thread's log lines within the block. Add to ``problems`` if a made-up string went anywhere else."""
     thread = threading.get_ident()
     real_print, real_log = builtins.print, logging.Logger._log
+    terminal = (sys.stdout, sys.stderr)  # if the function redirects these, it may read what it has printed
 
     def quiet_print(*values: Any, **options: Any) -> None:
-        if threading.get_ident() == thread and options.get("file") in (None, sys.stdout, sys.stderr):
+        is_in_block = builtins.print is not real_print  # a module that was imported meanwhile may have kept this one
+        file = options.get("file") or sys.stdout
+        if is_in_block and threading.get_ident() == thread and file in terminal:
             _check_off(sys._getframe(1))
         else:
             real_print(*values, **options)

@@ -122,6 +122,8 @@ def _type_calls(code: CodeType) -> list[tuple[int | None, str]]:
         if loads_type and second.opname.startswith(("LOAD_FAST", "LOAD_DEREF")):
             is_whole_argument = "CALL" in third.opname
             calls.append((lines[first.offset], second.argval if is_whole_argument else ""))
+        elif loads_type and second.argval == "len":
+            calls.append((lines[first.offset], ""))
     return calls
 
 

@@ -106,6 +106,12 @@ def prints_to_a_buffer(packet, data):
     return buffer.getvalue() == "1\n"
 
 
+def prints_while_redirected(packet, data):
+    with contextlib.redirect_stdout(io.StringIO()) as buffer:
+        print(packet.kind)
+    return buffer.getvalue() == "1\n"
+
+
 def setting(name, value):
     def make(data):
         packet = Dim(data)
@@ -255,6 +261,8 @@ OTHERS = {
     "logged string": guessing(compares_logged_string),
     "collected string": guessing(collects_string),
     "printed string": guessing(prints_to_a_buffer),
+    "redirected print": guessing(prints_while_redirected),
+    "type of a length": guessing(lambda pkt, data: type(len(data) - 1) is int),
     "field is a variable": guessing(lambda pkt, data: pkt.kind is ONE),
     "variable is a field": guessing(lambda pkt, data: ONE is pkt.kind),
     "reassigned variable": guessing(lambda pkt, data, kind=0: [kind := pkt.kind] and kind is ONE),
@@ -375,6 +383,13 @@ def test_generator_does_not_show_the_log_lines_of_a_layer(capsys, caplog):
     complete_dissector(guessing(logs_field))
     complete_dissector(guessing(lambda pkt, data: logs_bytes(data)))
     assert (capsys.readouterr().out, caplog.records) == ("", [])
+
+
+def test_print_that_a_layer_has_kept_works_afterwards(capsys):
+    kept = []
+    complete_dissector(guessing(lambda pkt, data: kept.append(print)))
+    kept[-1]("hello")
+    assert capsys.readouterr().out == "hello\n"
 
 
 def test_other_arithmetic_on_the_length_is_refused_early_with_advice():
