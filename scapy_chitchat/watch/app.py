@@ -67,7 +67,7 @@ class WatchApp(ScreenHost):
 
     def needs_steps(self) -> bool:
         """Return whether the top screen shows how keys spread."""
-        return isinstance(self.screen, OneNode)
+        return bool(self.screen_stack) and isinstance(self.screen, OneNode)  # a timer can still fire during shutdown
 
     # --- keys ---
 
