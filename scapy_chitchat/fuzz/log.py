@@ -9,6 +9,8 @@ import tempfile
 import time
 from typing import IO, NamedTuple
 
+from scapy_chitchat.fuzz.panic_mentions import mask_harmless_mentions
+
 MAX_LOG = 64 * 1024
 """How many bytes of the log a finding keeps. We assume that a panic and its message fit into this."""
 
@@ -27,30 +29,51 @@ QUIET_SECONDS = 0.15
 _COLOUR = re.compile(r"(?:\x1b|\\{1,2}x1b|\\u001b)\[[0-9;]*m")
 """An ANSI colour code, either raw or escaped by tracing-subscriber or JSON."""
 
-_PLACE = r"(?P<file>[^\s:\"']+|/[^\n:\"']+?\.rs):(?P<line>\d+)"
+_PATH_LENGTH = "{1,1024}"
+"""Without a limit, a line with thousands of places where a path could start would take quadratic time to search."""
+
+_PLACE = rf"(?P<file>[^\s:\"']+|/[^\n:\"']{_PATH_LENGTH}?\.rs):(?P<line>\d+)"
 """A file and a line. Only absolute paths may contain spaces, as Cargo's folders outside the project sometimes do."""
 
 _BREAK = r"(?:\n|\\n)"
 """A line break, either real or escaped inside JSON."""
 
+_QUOTED = r"(?P<quoted>(?:\\.|[^\"\\])*)"
+_PAYLOAD = r"payload\"?[=:] ?\""
+
+
+class _Format(NamedTuple):
+    """A format in which panics are logged."""
+
+    start: re.Pattern[str]
+    """How the panic begins. Only the first match on a line is tried, which keeps the search linear."""
+    whole: re.Pattern[str]
+    """The whole panic, with the groups ``file`` and ``line``, and the message as plain ``text`` or ``quoted``."""
+
+
+def _format(start: str, rest: str) -> _Format:
+    return _Format(re.compile(start), re.compile(start + rest))
+
+
 _PANICS = (
     # Rust before 1.73, and the crate log-panics
-    re.compile(rf"panicked at '(?P<text>(?s:.*?))'[,:] {_PLACE}"),
+    _format("panicked at '", rf"(?P<text>(?s:.*?))'[,:] {_PLACE}"),
     # Rust's own hook, also when another hook puts its text into a line of JSON
-    re.compile(rf"panicked at {_PLACE}(?::\d+)?:?(?:\n(?P<text>.*)|\\n(?P<quoted>(?:\\.|[^\"\\])*))?"),
-    # color-eyre
-    re.compile(rf"panicked \(crashed\)\.{_BREAK}Message: +(?P<text>.*?){_BREAK}(?s:.*?)Location: {_PLACE}"),
-    # tracing-panic, and other hooks that log a field named location
-    re.compile(
-        r"(?i:panic)(?:.*?payload\"?[=:] ?\"(?P<quoted>(?:\\.|[^\"\\])*))?.*?location\"?[=:] ?"
-        r"(?:Some\(|Location \{ file: |\")*(?P<file>[^\s:\"]+\.rs|/[^\n:\"]+?\.rs)(?::|\", line: )(?P<line>\d+)"
+    _format(f"panicked at {_PLACE}", rf"(?::\d+)?:?(?:\n(?P<text>.*)|\\n{_QUOTED})?"),
+    # color-eyre, which can be told to leave out the location
+    _format(
+        r"panicked \(crashed\)\.",
+        rf"{_BREAK}Message: +(?P<text>(?:(?!\\n).)*)(?:{_BREAK}(?s:.*?)Location: {_PLACE})?",
     ),
-    re.compile(r"panicked at (?P<text>.*)"),
+    # tracing-panic, and other hooks that log a field named location
+    _format(
+        "(?i:panic)",
+        rf"(?:(?:(?!{_PAYLOAD}).)*{_PAYLOAD}{_QUOTED}\")?.*?location\"?[=:] ?(?:Some\(|Location \{{ file: |\"){{0,4}}"
+        rf"(?P<file>[^\s:\"]{_PATH_LENGTH}\.rs|/[^\n:\"]{_PATH_LENGTH}?\.rs)(?::|\", line: )(?P<line>\d+)",
+    ),
+    _format("panicked at ", "(?P<text>.*)"),
 )
-"""The formats in which panics are logged. If several match on the same line, the first one wins.
-
-The named groups are ``file`` and ``line``, and the message as either plain ``text`` or a ``quoted`` string.
-"""
+"""The formats in which panics are logged. If several match on the same line, the first one wins."""
 
 
 class Panic(NamedTuple):
@@ -71,9 +94,17 @@ class Panic(NamedTuple):
         return f"{package}{source_folder}{file}:{self.line}"
 
 
+_LINE_WITH_PANIC = re.compile(r"^.*panic.*", re.IGNORECASE | re.MULTILINE)
+
+
 def _first_panic(log: str) -> re.Match[str] | None:
-    matches = filter(None, (form.search(log) for form in _PANICS))
-    return min(matches, key=lambda match: log.count("\n", 0, match.start()), default=None)
+    for line in _LINE_WITH_PANIC.finditer(log):
+        masked_line = mask_harmless_mentions(line[0])
+        for form in _PANICS:
+            start = form.start.search(masked_line)
+            if start and (match := form.whole.match(log, line.start() + start.start())):
+                return match
+    return None
 
 
 def find_panic(log: str) -> Panic | None:
@@ -87,7 +118,7 @@ def find_panic(log: str) -> Panic | None:
         quoted = fields.get("quoted") or ""
         text = quoted.partition("\\n")[0].replace('\\"', '"')
     first_line = text.strip().partition("\n")[0]
-    return Panic(fields.get("file", ""), int(fields.get("line", 0)), first_line)
+    return Panic(fields.get("file") or "", int(fields.get("line") or 0), first_line)
 
 
 _FRAME = re.compile(r"^\s+at (?P<file>.+?\.rs):(?P<line>\d+)", re.MULTILINE)
@@ -119,6 +150,8 @@ def excerpt(log: str, size: int) -> str:
     if match := _first_panic(log):
         context_before = size // 8
         start = min(start, match.start() - context_before)
+        if start > 0:  # skip a partial line, because the end of a harmless one can look like a panic
+            start = max(start, log.find("\n", start - 1, match.start()) + 1)
     start = max(start, 0)
     return log[start : start + size]
 
@@ -192,6 +225,12 @@ class NodeLog:
         text = os.pread(self.file.fileno(), size, start).decode(errors="replace")
         return _COLOUR.sub("", text)
 
+    def _line_start(self, offset: int) -> int:
+        """Return where the line at ``offset`` begins, but at most ``MAX_LOG`` bytes back, and not before the test."""
+        earliest = max(offset - MAX_LOG, self._test_start or 0)
+        before = os.pread(self.file.fileno(), max(offset - earliest, 0), earliest)
+        return earliest + before.rfind(b"\n") + 1
+
     def await_quiet(self, seconds: float) -> None:
         """Wait up to ``seconds`` for the log to stop growing, because backtraces are written slowly."""
         deadline = time.monotonic() + seconds
@@ -213,8 +252,10 @@ class NodeLog:
             return False
         size = self._size()
         while self._panic_chunk is None and self._searched < size:
-            start = max(self._searched - MAX_LOG, self._test_start)  # overlap: a panic may span several writes
-            self._searched = min(self._searched + CHUNK, size)
+            # Search whole lines, because part of a harmless one can look like a panic.
+            start = self._line_start(self._searched - MAX_LOG)  # overlap: a panic may span several writes
+            end = self._searched + CHUNK
+            self._searched = self._line_start(end) if end < size else size
             length = self._searched - start
             may_have_panic = b"panic" in os.pread(self.file.fileno(), length, start).lower()  # faster than the patterns
             if may_have_panic and _first_panic(self._read(start, length)):
@@ -225,7 +266,7 @@ class NodeLog:
         """Return the part of the log that a finding keeps: the part around the test's first panic, or else the end."""
         if self.has_panic():
             # Read the overlap, the chunk itself, and enough after it for a panic that begins at its very end.
-            around_panic = self._read(self._panic_chunk or 0, MAX_LOG + CHUNK + MAX_LOG)
+            around_panic = self._read(self._panic_chunk or 0, 2 * MAX_LOG + CHUNK + MAX_LOG)
             return excerpt(around_panic, MAX_LOG)
         start = max(self._size() - MAX_LOG, self._test_start or 0)
         return self._read(start, MAX_LOG)

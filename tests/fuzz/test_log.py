@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from scapy_chitchat.fuzz.log import CHUNK, NodeLog, caller_in, crash_reason, find_panic, last_words
+from scapy_chitchat.fuzz.log import CHUNK, MAX_LOG, NodeLog, caller_in, crash_reason, excerpt, find_panic, last_words
 from tests.support.systems import needs_spawn
 
 TRACING_FIELDS = {"message": "A panic occurred", "panic.payload": 'bad "port"', "panic.location": "src/a.rs:27:9"}
@@ -33,6 +33,119 @@ def test_find_panic_reads_the_first_panic_in_each_log_format(panic):
 @pytest.mark.parametrize("log", ["all is well", "INFO src/main.rs:10: no panic so far", "location=src/a.rs:3"])
 def test_find_panic_ignores_ordinary_log_lines(log):
     assert find_panic(log) is None
+
+
+AT = 'location="src/a.rs:27:9"'
+
+REAL_PANICS = [
+    # tracing-panic in the compact and pretty formats, and after a backtrace in the message
+    f'ERROR gossip: tracing_panic: A panic occurred panic.payload="no" panic.{AT} peer=1',
+    '  ERROR tracing_panic: A panic occurred, panic.payload: "0", panic.location: "src/a.rs:27:9"\n    at src/lib.rs:9',
+    f"  12: main panic.{AT}",
+    # custom hooks
+    f"ERROR panic {AT}",
+    f"ERROR app: panicked {AT}",
+    "PANIC location=src/a.rs:27",
+    f"INFO A panic occurred {AT}",
+    f"WARN event=task_panic {AT}",
+    f"WARN panic handler called {AT}",
+    f"ERROR panicked=true {AT}",
+    f'ERROR panic="abort requested" {AT}',
+    'ERROR panic location=Some(Location { file: "src/a.rs", line: 27, col: 9 })',
+    '{"level":"error","msg":"panic","node_id":"n","location":"src/a.rs:27:9"}',
+    # Only the name of the hook's module says what this error is.
+    f"ERROR app::panic_hook: no debug INFO {AT}",
+    # panics with words that also occur in harmless lines
+    f"PANIC: 0 is not a port {AT}",
+    f"ERROR worker 0 has panicked {AT}",
+    f"ERROR no route panic.{AT}",
+    f"ERROR panic panics=0 panic=abort {AT}",
+    f'ERROR A panic occurred panic.payload="no panic hook installed" panic.{AT}',
+    "shard 0 workers panicked at src/a.rs:27:9:",
+    "no name panicked at 'x', src/a.rs:27:9",
+    "INFO app::panic_hook: thread 'no panic' panicked at src/a.rs:27:9:",
+    "a task panicked at shutdown: panicked at src/a.rs:27:9:",
+    # panics in or next to quotes
+    'ERROR node: "panicked at src/a.rs:27:9"',
+    f'ERROR message="bad key" panic="x" {AT}',
+    'INFO child line="panicked at src/a.rs:27:9"',
+    'ERROR key="k" error="panicked at src/a.rs:27:9"',
+    "INFO set value=\"unfinishedthread 'main' panicked at src/a.rs:27:9:",
+    json.dumps({"level": "INFO", "log": "\npanicked at src/a.rs:27:9:\nno"}),
+]
+
+NOT_PANICS = [
+    # counters and settings
+    f"INFO health ok panics=0 {AT}",
+    f"INFO health ok tasks_panicked=3 {AT}",
+    f"ERROR sync failed panic_count=0 {AT}",
+    f"health ok, panics: 0, {AT}",
+    '{"panicked":false,"location":"src/a.rs:27:9"}',
+    f"built with panic=abort {AT}",
+    f'supervisor on_panic="restart" {AT}',
+    f"panic strategy: unwind {AT}",
+    # setting up a hook
+    f"installed panic hook {AT}",
+    f"app::panic_hook: panic handler registered {AT}",
+    # modules and files
+    f"INFO app::panic: ready {AT}",
+    f"WARN panic_guard: slow tick {AT}",
+    f"DEBUG src/panic.rs:12: tick {AT}",
+    '{"level":"info","target":"app::panic_guard","location":"src/a.rs:27:9"}',
+    # denials
+    "no task has panicked at startup",
+    "0 workers panicked at shutdown",
+    "none of the workers panicked at 12:30:00",
+    "the task has not panicked at all",
+    f"finished without a panic {AT}",
+    f"no panics so far {AT}",
+    # text from the wire, in each of the formats
+    "INFO set value=\"thread 'main' panicked at 'x', src/a.rs:27:9\"",
+    "INFO set value=\"thread 'main' panicked at src/a.rs:27:9:\\nx\"",
+    'INFO set key="panicked (crashed).\\nMessage: x\\nLocation: src/a.rs:27"',
+    f'ERROR cannot parse key="panic" {AT}',
+    "WARN unknown member 'panicked at dawn'",
+    'WARN ChitchatId { node_id: "a \\" panicked at dawn" }',
+    json.dumps({"fields": {"message": "set", "value": "panicked at src/a.rs:27:9"}}),
+    json.dumps({"message": 'wrong cluster_id="panicked at src/a.rs:27:9"'}),
+]
+
+
+@pytest.mark.parametrize("log", REAL_PANICS)
+def test_find_panic_recognizes_a_real_panic(log):
+    assert find_panic(log).place == "src/a.rs:27"
+
+
+@pytest.mark.parametrize("log", NOT_PANICS)
+def test_find_panic_ignores_a_line_that_only_resembles_a_panic(log):
+    assert find_panic(log) is None
+
+
+@pytest.mark.parametrize("log", ["worker 0 panicked at startup", "2 workers panicked at shutdown"])
+def test_find_panic_recognizes_a_panic_without_a_location(log):
+    assert find_panic(log).place == ""
+
+
+def test_find_panic_finishes_on_a_long_line_of_repeated_fields():
+    """A pattern that retried each combination of these words would take hours."""
+    assert find_panic('panic payload="" location=' * 2500) is None
+
+
+def test_excerpt_does_not_turn_a_harmless_line_into_a_panic_by_truncating_it():
+    log = "no task has panicked at startup\n" * 100 + "panicked at src/a.rs:27:9:\n" + "more\n" * 100
+    assert {find_panic(excerpt(log, size)).place for size in range(100, 500)} == {"src/a.rs:27"}
+
+
+@needs_spawn
+@pytest.mark.parametrize("boundary", [CHUNK - MAX_LOG, CHUNK], ids=["start of a chunk", "end of a chunk"])
+def test_node_log_ignores_a_harmless_line_across_two_chunks(boundary):
+    before, after = (b'value="', b'panicked at dawn"') if boundary < CHUNK else (b'value="panicked at dawn', b'"')
+    log = NodeLog()
+    with closing(log.file):
+        log.begin_test()
+        log.file.write(before.rjust(boundary, b"\n") + after.ljust(2 * MAX_LOG, b"\n"))
+        log.file.flush()
+        assert not log.has_panic()
 
 
 def test_find_panic_allows_spaces_in_the_path():
