@@ -2,12 +2,20 @@
 """Tests for the summary at the end of ``fuzz run``. The campaigns test a model application on a virtual clock."""
 
 import re
+from pathlib import Path
+from unittest import mock
 
 import pytest
 
+from scapy_chitchat.cli.commands.fuzz import run as run_command
 from scapy_chitchat.cli.commands.fuzz.summary import LONGEST_LINE, summary
-from scapy_chitchat.fuzz import Report
+from scapy_chitchat.fuzz import Campaign, Report
+from scapy_chitchat.fuzz.failures import catalogue
+from scapy_chitchat.fuzz.process import TargetDownError
+from tests.support.commands import run
+from tests.support.fuzzing import sample_finding
 from tests.support.model_applications import KEYS, Application, Bug, run_campaign, virtual_time
+from tests.support.systems import needs_linux
 
 
 @pytest.fixture
@@ -71,3 +79,90 @@ def test_summary_wraps_the_details_of_an_unconfirmed_finding(clock):
         finding.folder = "findings/20260101-120000/01-main.rs-27"
     assert "unconfirmed" in summary_text(campaign)
     assert [line for line in summary(campaign) if len(line) > LONGEST_LINE] == []
+
+
+# --- the verdict ---
+
+NEW = sample_finding(folder="01")
+KNOWN = sample_finding(known=True)
+CRATE_BUG = sample_finding(group=catalogue.DROPPED.group)
+ACCEPTED_CRATE_BUG = sample_finding(group=catalogue.DROPPED.group, known=True)
+ALLOWED = sample_finding(group=catalogue.WRITTEN.group, by_design=True)
+
+
+@pytest.fixture
+def fuzz_run(tmp_path, monkeypatch, udp_receiver):
+    """Runs the command with a campaign that sends nothing, but ends up with the given results."""
+    monkeypatch.chdir(tmp_path)
+
+    def fuzz_run(findings, *options, error=None, suspicions=()):
+        def pretend_to_run(campaign):
+            campaign.progress.cases = 5
+            campaign.progress.findings += findings
+            campaign.progress.suspicions.update(suspicions)
+            if error:
+                raise error
+
+        monkeypatch.setattr(Campaign, "run", pretend_to_run)
+        return run("fuzz", "run", "--to", udp_receiver.endpoint, *options)
+
+    return fuzz_run
+
+
+@pytest.mark.parametrize(
+    ("findings", "error", "code", "verdict"),
+    [
+        ([], None, 0, "passed: no findings"),
+        ([KNOWN, ACCEPTED_CRATE_BUG, ALLOWED], None, 0, "passed: no new findings"),
+        ([NEW, NEW, KNOWN], None, 1, "failed: 2 new findings"),
+        ([CRATE_BUG], None, 1, "failed: 1 known bug in the chitchat crate (see --known crate)"),
+        ([NEW, CRATE_BUG], None, 1, "failed: 1 new finding and 1 known bug in the chitchat crate (see --known crate)"),
+        ([], KeyboardInterrupt, 130, "was interrupted: no findings so far"),
+        ([NEW], KeyboardInterrupt, 130, "failed: 1 new finding; it was interrupted"),
+        ([KNOWN], TargetDownError("gone"), 3, "failed: the node couldn't be tested to the end"),
+        ([NEW], TargetDownError("gone"), 1, "failed: 1 new finding; the node couldn't be tested to the end"),
+        ([], OSError("disk"), 4, "failed: there was an error unrelated to the node"),
+    ],
+)
+def test_run_ends_with_a_verdict_that_matches_its_exit_code(fuzz_run, findings, error, code, verdict):
+    result = fuzz_run(findings, error=error)
+    assert (result.returncode, result.stdout.splitlines()[-1]) == (code, f"the run {verdict}")
+
+
+def test_verdict_mentions_failures_that_were_not_reproduced(fuzz_run):
+    result = fuzz_run([], suspicions={catalogue.DROPPED.group: 3})
+    assert result.stdout.endswith("the run passed: no findings; 1 suspected failure couldn't be reproduced\n")
+
+
+def test_verdict_follows_the_coverage_table(fuzz_run, monkeypatch):
+    monkeypatch.setattr(run_command.CorpusOptions, "explorer", lambda *_: mock.MagicMock())
+    monkeypatch.setattr(run_command, "lines_reached", lambda explorer: ["  lines reached"])
+    assert fuzz_run([]).stdout.endswith("  lines reached\nthe run passed: no findings\n")
+
+
+@needs_linux("/dev/full")
+def test_run_fails_and_lists_everything_if_its_reports_cannot_be_written(fuzz_run):
+    result = fuzz_run([ACCEPTED_CRATE_BUG], "--known", "crate", "--junit", "/dev/full")
+    assert "  1. The node drops keys" in result.stdout
+    assert result.stdout.endswith("the run failed: there was an error unrelated to the node\n")
+
+
+def test_run_sums_up_accepted_crate_bugs_and_lists_them_in_the_saved_report(fuzz_run):
+    result = fuzz_run([ACCEPTED_CRATE_BUG, ACCEPTED_CRATE_BUG, ALLOWED], "--known", "crate")
+    (report_path,) = Path().glob("findings/*/report.txt")
+    assert result.stdout.partition("\n\n")[2].splitlines() == [
+        "no findings",
+        f"accepted: 2 known crate bugs and 1 attack that the protocol allows; see {report_path}",
+        f"findings are saved in {report_path.parent}",
+        "the run passed: no new findings",
+    ]
+    saved = report_path.read_text("utf-8")
+    assert "  2. The node drops keys" in saved
+    assert "  1. Any sender can write the keys" in saved
+    assert saved.endswith("the run passed: no new findings\n")
+
+
+def test_run_lists_crate_bugs_that_were_not_accepted(fuzz_run):
+    text = fuzz_run([CRATE_BUG, ALLOWED]).stdout
+    assert "  1. The node drops keys" in text
+    assert "  1. Any sender can write the keys" in text

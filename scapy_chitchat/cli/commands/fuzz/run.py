@@ -24,7 +24,7 @@ from scapy_chitchat.cli.commands.fuzz.options import (
     open_corpus,
     with_own_exit_code,
 )
-from scapy_chitchat.cli.commands.fuzz.summary import fitted, lines_reached, status_line, summary
+from scapy_chitchat.cli.commands.fuzz.summary import fitted, lines_reached, status_line, summary, verdict
 from scapy_chitchat.cli.common import (
     BAD_INPUT,
     INTERRUPTED,
@@ -198,32 +198,44 @@ def run(options: TargetOptions, cases: CaseOptions, corpus_options: CorpusOption
     explorer = corpus_options.explorer(target, corpus)
     campaign = Campaign(target, plan, folder, status.update, captured, corpus, explorer, complain)
     code, problem = _run_to_end(campaign, explorer)
-    lines = list(summary(campaign))
-    if explorer:
-        lines += lines_reached(explorer)
-    text = fitted(lines)
+    coverage_table = list(lines_reached(explorer)) if explorer else []
     if not campaign.progress.findings:
         with suppress(OSError):  # the folder may contain other files by now
             folder.rmdir()
     report = Report.of(campaign, problem)
+    code = code or _exit_code(report)
+    full_report = None
     try:  # write the files first, because the terminal may be gone
         reports.write(report)
         if campaign.progress.findings:
-            write_whole(folder / "report.txt", f"{text}\n".encode())
+            full_report = _save_report(folder, [*summary(campaign), *coverage_table, verdict(campaign, code, problem)])
     except OSError as error:
         code, problem = TOOL_FAILED, explain_error(error)
     status.clear()
+    shows_text = not reports.json and bool(report.cases or not problem)
     if reports.json:
         print(harmless_json(msgspec.json.encode(report)).decode())
-    elif report.cases or not problem:
-        print(text)
+    if shows_text:  # flush, so that the error follows the summary even if both streams go to one file
+        print(fitted([*summary(campaign, full_report), *coverage_table]), flush=True)
     if problem:
         complain(problem)
-    if code:
-        return code
+    if shows_text:
+        print(fitted([verdict(campaign, code, problem)]))
+    return code
+
+
+def _exit_code(report: Report) -> int:
+    """Return the exit code of a run that was neither interrupted nor stopped by an error of our own."""
     if any(finding.fails for finding in report.findings):
         return BAD_INPUT
-    return NO_TARGET if problem else 0
+    return NO_TARGET if report.trouble else 0
+
+
+def _save_report(folder: Path, lines: list[str]) -> Path:
+    """Write the text report into a campaign's folder, and return its path. Raises OSError."""
+    path = folder / "report.txt"
+    write_whole(path, f"{fitted(lines)}\n".encode())
+    return path
 
 
 def _run_to_end(campaign: Campaign, explorer: Explorer | None) -> tuple[int, str]:

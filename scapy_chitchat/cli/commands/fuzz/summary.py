@@ -4,12 +4,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from pathlib import Path
 
-from scapy_chitchat.cli.common import counted
+from scapy_chitchat.cli.commands.fuzz.options import TOOL_FAILED
+from scapy_chitchat.cli.common import INTERRUPTED, counted
 from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.failures.titles import title_of
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.known import CRATE
 from scapy_chitchat.fuzz.reports.report import Report
 from scapy_chitchat.fuzz.search.key_search import KeySearch
 from scapy_chitchat.fuzz.strategies.registry import KEYS
@@ -33,8 +36,11 @@ def status_line(campaign: Campaign) -> str:
     )
 
 
-def summary(campaign: Campaign) -> Iterable[str]:
-    """Yield the lines about a campaign: what was run, and what was found."""
+def summary(campaign: Campaign, full_report: Path | None = None) -> Iterable[str]:
+    """Yield the lines about a campaign: what was run, and what was found.
+
+    ``full_report``: a file that lists every finding. If there is one, accepted bugs in the crate are only counted.
+    """
     progress = campaign.progress
     yield from _totals(progress)
     if progress.by_strategy:
@@ -48,7 +54,44 @@ def summary(campaign: Campaign) -> Iterable[str]:
         return
     yield from _about_target(campaign)
     yield ""
-    yield from _all_findings(campaign)
+    yield from _all_findings(campaign, full_report)
+
+
+def verdict(campaign: Campaign, code: int, problem: str) -> str:
+    """Return the last line of the report, which says whether the run passed, and why.
+
+    ``code``: the command's exit code. ``problem``: the error that the command reports, if there is one.
+    """
+    progress = campaign.progress
+    reasons = []
+    if failures := _failures(progress.findings):
+        reasons.append(failures)
+    if code == TOOL_FAILED:
+        reasons.append("there was an error unrelated to the node")
+    elif problem:
+        reasons.append("the node couldn't be tested to the end")
+    if reasons:
+        if code == INTERRUPTED:
+            reasons.append("it was interrupted")
+        return f"the run failed: {'; '.join(reasons)}"
+
+    found = "no new findings" if progress.findings else "no findings"
+    line = f"the run was interrupted: {found} so far" if code == INTERRUPTED else f"the run passed: {found}"
+    if progress.suspicions:
+        line += f"; {counted(len(progress.suspicions), 'suspected failure')} couldn't be reproduced"
+    return line
+
+
+def _failures(findings: list[CampaignFinding]) -> str:
+    """Count the findings that fail the run, in words. Return an empty string if there are none."""
+    failing = [finding for finding in findings if finding.fails]
+    crate_bugs = sum(finding.of_crate for finding in failing)
+    parts = []
+    if new := len(failing) - crate_bugs:
+        parts.append(counted(new, "new finding"))
+    if crate_bugs:
+        parts.append(f"{counted(crate_bugs, 'known bug')} in the chitchat crate (see --known crate)")
+    return " and ".join(parts)
 
 
 def _totals(progress: CampaignProgress) -> Iterable[str]:
@@ -139,8 +182,8 @@ def fitted(lines: Iterable[str]) -> str:
     return "\n".join(map(fit, lines))
 
 
-def _all_findings(campaign: Campaign) -> Iterable[str]:
-    """Yield the details of each new finding, and one line for every other. The numbers match those of the folders."""
+def _all_findings(campaign: Campaign, full_report: Path | None) -> Iterable[str]:
+    """Yield the details of each new finding, and then the other findings. The numbers match those of the folders."""
     progress = campaign.progress
     new = [finding for finding in progress.findings if not finding.section]
     of_crate = [finding for finding in progress.findings if finding.of_crate]
@@ -164,6 +207,9 @@ def _all_findings(campaign: Campaign) -> Iterable[str]:
         "known": "known",
         "allowed": "allowed by the protocol",
     }
+    if full_report and CRATE in campaign.plan.known.patterns and not is_failing:
+        del headings["crate"], headings["allowed"]
+        yield from _accepted(progress.findings, full_report)
     for section, heading in headings.items():
         others = [finding for finding in progress.findings if finding.section == section]
         if others:
@@ -178,6 +224,18 @@ def _all_findings(campaign: Campaign) -> Iterable[str]:
         yield f"known findings that did not occur: {', '.join(map(printable, unmet))}"
     if progress.findings:
         yield f"findings are saved in {one_line(str(campaign.folder))}"
+
+
+def _accepted(findings: list[CampaignFinding], full_report: Path) -> Iterable[str]:
+    """Yield one line that counts the crate's known bugs and what the protocol allows, if there are any."""
+    sections = [finding.section for finding in findings]
+    parts = []
+    if crate_bugs := sections.count("crate"):
+        parts.append(counted(crate_bugs, "known crate bug"))
+    if allowed := sections.count("allowed"):
+        parts.append(f"{counted(allowed, 'attack')} that the protocol allows")
+    if parts:
+        yield f"accepted: {' and '.join(parts)}; see {one_line(str(full_report))}"
 
 
 def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
