@@ -5,6 +5,7 @@ Read workflows/campaign.py first. Each of these only imports from the ones liste
 
     procfs.py            measures a process on Linux
     process.py, log.py   run a program, and find panics in its log
+    panic_mentions.py    tells log.py which lines only mention a panic
     watchdog.py          stops that program if the fuzzer dies
     strategies/          generates cases
     failures/            lists the ways in which a target can fail

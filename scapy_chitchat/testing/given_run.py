@@ -18,11 +18,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
+from copy import copy
 from operator import methodcaller
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, store_reproduced
+from scapy_chitchat.fuzz.findings.finding import (
+    CampaignFinding,
+    about_failing_alone,
+    fails_alone,
+    store_reproduced,
+    withdraw_blame,
+)
+from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError
 from scapy_chitchat.fuzz.findings.known import accepts_failure, subject_of
 from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, require_reproduced
 from scapy_chitchat.fuzz.log import last_lines
@@ -93,7 +101,10 @@ class GivenRun:
     def _replay_members(self, finding: CampaignFinding) -> None:
         """Replay a test's own case with live members, which ``as_finding`` has wrapped in a finding."""
         target = self._target
-        failure = next(try_again(target, finding, tries=1, is_started=True))
+        try:
+            failure = next(try_again(target, finding, tries=1, is_started=True))
+        except FailsAloneError as error:
+            finding, failure = _without_blame(finding, error)
         has_healthy_node = not failure and bool(target.process)
         # The oracles compare a node with its initial state, which they don't record for a node that the replay starts.
         needs_baseline = bool(target.oracles)
@@ -109,6 +120,8 @@ class GivenRun:
         try:
             with closing(self._replay_target(finding)) as replay_target:
                 failure = _first_failure(replay_target, finding)
+        except FailsAloneError as error:
+            finding, failure = _without_blame(finding, error)
         except TargetDownError:  # not a ``finally``, which would also start a node after Ctrl-C
             self._target.start()
             raise
@@ -150,7 +163,16 @@ def _first_failure(target: Target, finding: CampaignFinding) -> Failure | None:
     return None
 
 
+def _without_blame(finding: CampaignFinding, error: FailsAloneError) -> tuple[CampaignFinding, Failure]:
+    """Return a copy of the test's finding that blames no message, and the failure of the idle node."""
+    unblamed = copy(finding)
+    withdraw_blame(unblamed, error.failure.stderr)
+    return unblamed, error.failure
+
+
 def _describe_replay(finding: CampaignFinding, failure: Failure) -> str:
+    if fails_alone(finding):
+        return "\n  ".join(map(printable, [title_of(failure.group), *about_failing_alone(failure.stderr)]))
     lines = [title_of(failure.group)]
     if finding.is_like(failure.group):
         lines = [finding.title, *finding.details]

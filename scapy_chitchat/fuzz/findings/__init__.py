@@ -7,7 +7,7 @@ count how often the result still fails. Each try costs a restart, so all of this
 runs out of time is saved as ``unfinished``, and ``fuzz minimize`` can continue from there.
 
 Read finding.py first: it defines the record and its folder. trial.py replays a case on a fresh node, and leaves the
-sending to delivery.py. timing.py slows a replay down for applications with timers. narrowing.py uses replays to make
-the case smaller, with candidates from reducer.py and amplifiers.py. script.py writes a case as Python, and known.py
-reads the user's ``--known`` list.
+sending to delivery.py. idle_control.py checks that the node wouldn't have failed anyway, and timing.py slows a replay
+down for applications with timers. narrowing.py uses replays to make the case smaller, with candidates from reducer.py
+and amplifiers.py. script.py writes a case as Python, and known.py reads the user's ``--known`` list.
 """

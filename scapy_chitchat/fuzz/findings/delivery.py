@@ -19,6 +19,7 @@ from scapy_chitchat.fuzz.strategies.heartbeats import ends_lives
 from scapy_chitchat.fuzz.strategies.pause import steps_of
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.targets.waiter import LONG_WAIT
 
 PROBE_INTERVAL = 2.0
 """Seconds between probes during the wait after a case. A hang or a failing check isn't noticed any sooner."""
@@ -35,10 +36,13 @@ class Observation(NamedTuple):
 class Delivery:
     """Sends an ordinary case, and watches the node for as long as the caller asks."""
 
-    def __init__(self, target: Target, finding: CampaignFinding, patience: float | None) -> None:
+    def __init__(
+        self, target: Target, finding: CampaignFinding, patience: float | None, probe_interval: float = PROBE_INTERVAL
+    ) -> None:
         self._target = target
         self._finding = finding
         self._patience = patience
+        self._probe_interval = probe_interval
 
     def run(self, messages: CaseMessages, final_wait: float) -> Observation:
         """Send the messages, and wait up to ``final_wait`` seconds for a failure."""
@@ -57,7 +61,9 @@ class Delivery:
             failure = await_failure(self._target, interval, self._patience) or self._run_health_check()
             if failure:
                 return failure
-            interval = PROBE_INTERVAL
+            interval = self._probe_interval
+            if remaining - interval > LONG_WAIT:  # short sleeps don't notice the deadline
+                self._target.waiter.require_time()
 
         failure = self._wait(max(remaining, 0.0)) if seconds else None
         return failure or self._run_health_check()
@@ -80,7 +86,7 @@ class Delivery:
         return await_failure(self._target, seconds, self._patience)
 
     def _first_probe_interval(self, messages: CaseMessages) -> float:
-        return PROBE_INTERVAL
+        return self._probe_interval
 
 
 class MemberDelivery(Delivery):
@@ -111,4 +117,4 @@ class MemberDelivery(Delivery):
     def _first_probe_interval(self, messages: CaseMessages) -> float:
         if ends_lives(messages):  # the user's check may not pass until the members are dead
             return delayed_failures.LONGEST_DYING
-        return PROBE_INTERVAL
+        return self._probe_interval

@@ -29,7 +29,7 @@ from scapy_chitchat.fuzz.failures.crate_bugs import UNKNOWN_RELEASE, is_of_crate
 from scapy_chitchat.fuzz.failures.failure import Kind
 from scapy_chitchat.fuzz.failures.titles import CAUSE_UNKNOWN, TITLES, title_of, with_subject, without_reason
 from scapy_chitchat.fuzz.findings.script import as_python, members_as_python
-from scapy_chitchat.fuzz.log import caller_in
+from scapy_chitchat.fuzz.log import caller_in, last_lines
 from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.keys import keys_in
 from scapy_chitchat.fuzz.strategies.pause import MAX_STORED_WAIT, Pause, check_pauses, with_pauses, with_times
@@ -63,6 +63,8 @@ _MAX_ERROR_LENGTH = 300
 """An error may quote a damaged value, which can be very long."""
 _MAX_COMMENT_LENGTH = 16_000
 """A pcapng comment holds at most 65,535 bytes, and a character takes up to four."""
+
+_IDLE_LOG_LINES = 8
 
 _OMITTED_IF_EMPTY = (
     "unfinished", "path", "deviations", "subject", "node_keys", "startup", "check", "release", "timeout",
@@ -136,6 +138,8 @@ class CampaignFinding(msgspec.Struct):
     """The chitchat release, if the panic is in a vendored copy, whose path doesn't include the version."""
     timeout: float = 0.0
     """How many seconds without an answer counted as a failure, or 0 for the default."""
+    _idle_log: str | None = None
+    """The log of a node that failed without any case, if one did. This isn't saved in finding.json."""
 
     @property
     def context(self) -> Context:
@@ -162,6 +166,8 @@ class CampaignFinding(msgspec.Struct):
             lines.append(f"cause: {self.cause}")
         if self.group.startswith("chitchat/src/") and not self.release:
             lines.append(UNKNOWN_RELEASE)
+        if self._idle_log is not None:
+            lines += about_failing_alone(self._idle_log)
         return [one_line(line) for line in lines]
 
     @property
@@ -214,6 +220,8 @@ class CampaignFinding(msgspec.Struct):
     @property
     def next_step(self) -> str:
         """Advice on how to finish the finding. Empty if the case has been reduced and tried on fresh nodes."""
+        if fails_alone(self):
+            return ""
         if not self.tries:
             return f"to confirm it, run: {self.minimize_command}"
         if self.unfinished:
@@ -265,6 +273,27 @@ def has_simulated_members(finding: CampaignFinding) -> bool:
 def is_unexplained(finding: CampaignFinding) -> bool:
     """Return True if a finding has simulated members, and we haven't proven which of them causes the failure."""
     return has_simulated_members(finding) and not finding.cause
+
+
+def fails_alone(finding: CampaignFinding) -> bool:
+    """Return True if the idle control has shown that the node also fails without the finding's case."""
+    return finding._idle_log is not None
+
+
+def withdraw_blame(finding: CampaignFinding, idle_log: str) -> None:
+    """Record that the node also fails without the finding's case, so that no try counts as a reproduction."""
+    finding._idle_log = idle_log
+    finding.reproduced = 0
+    finding.tries = max(finding.tries, 1)
+    finding.subject = ""
+
+
+def about_failing_alone(idle_log: str) -> list[str]:
+    """Return the lines that tell the user that the node fails without any case, and show its log."""
+    lines = ["the node also fails when it is left alone for as long, so no message is blamed"]
+    if idle_log.strip():
+        lines += ["its log when left alone:", *(f"  {line}" for line in last_lines(idle_log, _IDLE_LOG_LINES))]
+    return lines
 
 
 def with_heartbeats(size: str, heartbeats: int) -> str:
@@ -342,7 +371,7 @@ def write_finding(finding: CampaignFinding, folder: Path) -> None:
 def _text_files(finding: CampaignFinding, folder: Path) -> dict[str, bytes]:
     """Return the contents of every file in a finding's folder except the capture, by file name."""
     fields = msgspec.to_builtins(msgspec.structs.replace(finding, messages=()))
-    del fields["messages"], fields["stderr"], fields["folder"]
+    del fields["messages"], fields["stderr"], fields["folder"], fields["_idle_log"]
     for name in _OMITTED_IF_EMPTY:
         if not fields[name]:
             del fields[name]
@@ -393,7 +422,7 @@ def read_finding(folder: str | Path) -> CampaignFinding:
     except (CaptureError, ValueError) as error:
         why = str(error).removeprefix(f"{folder}{os.sep}")
         raise ValueError(f"{folder}: not a finding's folder: {without_middle(why, _MAX_ERROR_LENGTH)}") from None
-    return msgspec.structs.replace(finding, messages=messages, folder=str(folder))
+    return msgspec.structs.replace(finding, messages=messages, folder=str(folder), _idle_log=None)
 
 
 def _read_fields(path: Path) -> CampaignFinding:

@@ -12,6 +12,9 @@ runs the tries for one finding:
 ``patience`` is how many seconds a node may go without answering a probe before that counts as a failure. Each try
 starts a fresh node, unless you pass ``use_running_node``.
 
+A try that fails only counts once the idle control (idle_control.py) has shown that the node wouldn't have failed
+anyway. Otherwise it raises FailsAloneError, or TimeUpError if there is no time for the control.
+
 A try that passes may just have been too quick for the application's timers. timing.py has slower trials for that.
 """
 
@@ -22,12 +25,14 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 
 from scapy_chitchat.fuzz.failures.catalogue import groups_needing
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS, FATAL_KINDS, Failure
 from scapy_chitchat.fuzz.failures.titles import without_reason
-from scapy_chitchat.fuzz.findings.delivery import Delivery, MemberDelivery
+from scapy_chitchat.fuzz.findings.delivery import PROBE_INTERVAL, Delivery, MemberDelivery
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_members
+from scapy_chitchat.fuzz.findings.idle_control import IdleControl, OwnFailure, age_at_failure
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
@@ -40,6 +45,12 @@ from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 FIRM_TRIES = 5
 """How many times a case is tried to confirm it. More tries expose more flaky cases, but each one costs a restart."""
 
+IDLE_PROBE_INTERVAL = 0.25
+"""Seconds between probes to an idle node. They are frequent, so that the control can't miss a hang that a try saw."""
+
+MAX_OVERRUN = 1.0
+"""An idle control isn't started if it would end more than this many seconds after the deadline."""
+
 
 @dataclass
 class TrialResults:
@@ -48,14 +59,14 @@ class TrialResults:
     has_sent_case: bool = False
     last_failing: CaseMessages = ()
     """The most recent case that reproduced the finding."""
+    uncontrolled: CaseMessages = ()
+    """A case that has made the node fail like the finding, but whose idle control hasn't finished."""
     stderr: str = ""
-    """The node's log from that try."""
+    """The node's log from the most recent try that failed like the finding."""
     other_failures: list[Failure] = field(default_factory=list)
     """The failures that didn't match the finding."""
     last_delay: float = 0.0
     """How many seconds the last try waited after its last message."""
-    last_duration: float = 0.0
-    """How many seconds the last try took, not counting the node's start."""
 
 
 class Trial:
@@ -131,7 +142,7 @@ class Trial:
                 return "the node did not accept the simulated member that is used to check its state"
         return ""
 
-    # --- running tries; all of these can raise TimeUpError and TargetDownError ---
+    # --- running tries; all of these can raise TimeUpError, TargetDownError and FailsAloneError ---
 
     def stored_case_fails(self, *, use_running_node: bool = False) -> bool:
         """Try the finding's own case, and return True if the node fails in the same way as the finding."""
@@ -146,22 +157,37 @@ class Trial:
         """
         self._prepare_node(use_running_node)
         failure = self._send(messages, patience, self.final_wait, may_skip=may_skip)
-        return self._record_and_compare(messages, failure)
-
-    def fails_alone(self, seconds: float, tries: int = 1, *, use_running_node: bool = False) -> bool:
-        """Run a control: return True if the failure occurs within ``seconds`` even without messages, in any try."""
-        for _ in range(tries):
-            patience = self.target.patience
-            self._prepare_node(use_running_node)
-            failure = self._send((), patience, seconds, may_skip=True)
-            if self._record_and_compare((), failure):
-                return True
-        return False
+        return self._record_and_compare(messages, failure, patience)
 
     def try_stored_case(self, *, use_running_node: bool = False) -> Failure | None:
         """Try the finding's own case, and return any failure, even one that doesn't match the finding."""
         self._prepare_node(use_running_node)
-        return self._send(self.finding.messages, None, self.final_wait, may_skip=False)
+        failure = self._send(self.finding.messages, None, self.final_wait, may_skip=False)
+        self._record_and_compare(self.finding.messages, failure, self.target.patience)
+        return failure
+
+    def run_idle_control(self, age: float, *, use_running_node: bool = False) -> None:
+        """Raise FailsAloneError if the finding's failure, seen at this age, also happens to a node that gets no case.
+
+        ``use_running_node``: the running node has been idle since it started.
+        """
+        has_fresh_nodes = bool(self.target.command) or self.finding.is_restart  # a supervisor provides them too
+        # An amplification is an answer to our own question, so it can't happen to a node that we leave alone.
+        if has_fresh_nodes and self.finding.kind != "amplification":
+            watch = partial(self._watch_idle_node, use_running_node=use_running_node)
+            IdleControl.of(self.target).run(self.finding, age, watch)
+
+    def _watch_idle_node(self, final_age: float, *, use_running_node: bool) -> OwnFailure | None:
+        target = self.target
+        if time.monotonic() + final_age > self._deadline + MAX_OVERRUN:
+            raise TimeUpError
+        self._prepare_node(use_running_node)
+        seconds = max(final_age - target.age, 0.0)
+        failure, _ = self._delivery(None, IDLE_PROBE_INTERVAL).run((), seconds)
+        failure = failure or target.failure() or self._check_state()
+        if failure is None:
+            return None
+        return OwnFailure(failure, min(age_at_failure(target, failure, target.patience), final_age))
 
     # --- the parts of one try ---
 
@@ -188,23 +214,29 @@ class Trial:
             )
 
         results.has_sent_case = True
-        started = time.monotonic()
-        delivery_class = MemberDelivery if has_simulated_members(self.finding) else Delivery
-        failure, results.last_delay = delivery_class(self.target, self.finding, patience).run(adapted, final_wait)
-        if failure is None:
-            failure = self._check_state()
-        results.last_duration = time.monotonic() - started
+        failure, results.last_delay = self._delivery(patience).run(adapted, final_wait)
+        failure = failure or self._check_state()
+        if failure is None and has_simulated_members(self.finding):
+            IdleControl.of(self.target).note_pass(self.target.age)
         return failure
 
-    def _record_and_compare(self, messages: CaseMessages, failure: Failure | None) -> bool:
-        """Add a try's failure to the results, and return True if it matches the finding."""
+    def _delivery(self, patience: float | None, probe_interval: float = PROBE_INTERVAL) -> Delivery:
+        delivery_class = MemberDelivery if has_simulated_members(self.finding) else Delivery
+        return delivery_class(self.target, self.finding, patience, probe_interval)
+
+    def _record_and_compare(self, messages: CaseMessages, failure: Failure | None, patience: float) -> bool:
+        """Add a try's failure to the results, and return True if it matches the finding and the case is to blame."""
+        results = self.results
         if failure is None:
             return False
         if not self.finding.is_like(failure.group):
-            self.results.other_failures.append(failure)
+            results.other_failures.append(failure)
             return False
-        self.results.stderr = failure.stderr
-        self.results.last_failing = messages
+        results.stderr = failure.stderr
+        results.uncontrolled = messages
+        self.run_idle_control(age_at_failure(self.target, failure, patience))
+        results.uncontrolled = ()
+        results.last_failing = messages
         return True
 
     def _check_state(self) -> Failure | None:

@@ -13,7 +13,7 @@ every other bug. ``handle_failure`` works out what is going on, and how to steer
     without any members.
     One real key is enough to make the node fail.     Report that key, and omit it from all later members.
     Any plain member, or a pair, makes it fail.       Report that, and end later tests before the failing step.
-    The node fails even without members.              Leave the cause unknown, and end later tests early too.
+    The node fails even without members.              Blame no member, and end later tests early too.
 
 For example, if an application panics whenever a member dies, the control fails at the DEATH step. The finding's cause
 becomes "a member joins with the same keys as a real one, and dies", and later tests stop after the CHANGE step.
@@ -27,14 +27,14 @@ from typing import NamedTuple
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, fails_alone
+from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError, age_at_failure
 from scapy_chitchat.fuzz.findings.timing import find_failing_timing
-from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.search.bisection import first_culprit
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
 from scapy_chitchat.fuzz.search.member_player import Player
-from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT, FailedTest, Test
+from scapy_chitchat.fuzz.search.member_tests import FailedTest, Test
 from scapy_chitchat.fuzz.search.tester import PLAIN_PAIR, Tester
 from scapy_chitchat.fuzz.strategies.deviations import KEYLESS, LATE, PLAIN, Deviation
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
@@ -52,9 +52,6 @@ it cover more of the later failures."""
 LATE_KEYS_FRACTION = 1 / 3
 """The fraction of a short campaign that we may spend waiting for late keys before we blame plain members. Waiting less
 leaves more time for testing, but risks blaming members that were just missing a key."""
-
-IDLE_MARGIN = 1
-"""A node without members is watched for this many seconds longer than the failed control took."""
 
 
 class Lead(NamedTuple):
@@ -117,6 +114,7 @@ class Controls:
         If the members turn out not to have been plain, this may return a lead, which the caller should bisect.
         """
         finding = self._tester.make_finding(failed_control)
+        age = age_at_failure(self._target, finding, self._target.patience)
         if self.outdated_keys(failed_control):
             return self._test_outdated_keys(failed_control)
         self._findings.retract_causes(finding.group)  # they relied on plain members passing
@@ -127,14 +125,11 @@ class Controls:
             return self._test_outdated_keys(failed_control)
 
         # The members were plain, as far as we can tell. Does the failure need them at all?
-        seconds = failed_control.seconds + IDLE_MARGIN
-        is_cost_failure = finding.kind in COST_KINDS
-        if is_idle_node_running and not is_cost_failure:  # the idle node's CPU and memory use weren't being measured
-            fails_alone = self._keep_watching_idle_node(finding, seconds)
-        else:
-            fails_alone = Trial(self._target, finding).fails_alone(seconds)
+        is_cost_failure = finding.kind in COST_KINDS  # the idle node's CPU and memory use weren't being measured
+        self._findings.run_idle_control(finding, age, use_running_node=is_idle_node_running and not is_cost_failure)
+        self._findings.record_own_failures(finding)
 
-        if not fails_alone:
+        if not fails_alone(finding):
             self._handle_fatal_members(failed_control)
         elif is_cost_failure:
             self._tester.stop_measuring_costs()
@@ -181,16 +176,6 @@ class Controls:
 
     # --- what does it take to make the node fail? ---
 
-    def _keep_watching_idle_node(self, finding: CampaignFinding, seconds: float) -> bool:
-        """Return True if the running node, which has never had members, fails like the finding within ``seconds``.
-
-        The time that it has already survived counts. If we need 12 s and it has been idle for 10, we watch for 2 more.
-        """
-        trial = Trial(self._target, finding)
-        age_when_testable = max(self._target.ready_age, finding.startup.least_age)
-        idle_seconds = self._target.age - age_when_testable
-        return trial.fails_alone(max(seconds - idle_seconds, QUICK_WAIT), use_running_node=True)
-
     def _blame_plain_members(self, failed_control: FailedTest) -> CampaignFinding | None:
         """Find the fewest plain members that reproduce the failure. Save and return that finding, if there is one."""
         make_finding = self._tester.make_finding
@@ -201,7 +186,13 @@ class Controls:
                 return finding
 
         # Before claiming that it takes two members, rule out that one is enough but needs more time.
-        if slower_finding := find_failing_timing(self._target, make_finding(failed_control, [PLAIN])):
+        with_one_member = make_finding(failed_control, [PLAIN])
+        try:
+            slower_finding = find_failing_timing(self._target, with_one_member)
+        except FailsAloneError:
+            self._findings.record_own_failures(with_one_member)
+            return None
+        if slower_finding:
             return self._save_if_reproducible(slower_finding)
         return self._save_if_reproducible(make_finding(failed_control, PLAIN_PAIR))
 

@@ -11,27 +11,33 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from copy import copy
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from scapy_chitchat.fuzz.failures.failure import COST_KINDS, Failure
+from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
+from scapy_chitchat.fuzz.failures.failure import COST_KINDS, FATAL_KINDS, Failure
 from scapy_chitchat.fuzz.findings.finding import (
     CampaignFinding,
+    fails_alone,
     folder_name,
     has_simulated_members,
     remove_finding,
+    withdraw_blame,
     write_finding,
 )
+from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError, IdleControl, age_at_failure
 from scapy_chitchat.fuzz.findings.known import accepts, accepts_failure
 from scapy_chitchat.fuzz.findings.narrowing import QUICK_SECONDS, confirm_finding, narrow_finding
+from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.search.plan import CampaignProgress, Plan
 from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, CaseMessages
 from scapy_chitchat.fuzz.targets.prober import PATIENCE
 from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 
 NEW_FINDING_SHARE = 1 / 3
 """The share of the remaining time that a new finding gets. More gives smaller cases, but fewer other findings."""
@@ -52,6 +58,10 @@ REDUCING_SHARE = 3 / 4
 HURRIED_REPLAY_SECONDS = 0.3
 """How long a timed run keeps repeating the replay of a culprit. More replays tell us how reliable the case is, but with
 this limit, only a node that starts and fails almost instantly gets a second one."""
+
+MAX_EXPLAINED_AGE = 15.0
+"""If no case reproduces a crash, we check whether the node has it by itself, but only if it came within this many
+seconds of the start. The check holds up the campaign for longer than that."""
 
 
 class Findings:
@@ -147,6 +157,7 @@ class Findings:
         If there is already a version of it, keep the better one and count the repeat. ``is_better`` means that the new
         version always wins, and ``may_improve=False`` means that it doesn't get compared.
         """
+        self._withdraw_if_own(finding)
         if has_simulated_members(finding):
             finding.known = accepts(self.plan.known, finding)  # when it was created, it didn't have a cause yet
         earlier = self.same_as(finding)
@@ -214,9 +225,8 @@ class Findings:
             other.startup = finding.startup
             other.waits = finding.waits
             other.unfinished = True
-            other.tries = finding.tries
-            other.reproduced = sum(seen.group == failure.group for seen in other_failures)
-            self.save(other, may_improve=False)
+            self.save(other, may_improve=False)  # it stays unconfirmed until it has had its own idle control
+        self.record_own_failures(finding)
         return finding.reproduced > 0
 
     def _replay_seconds(self, finding: CampaignFinding) -> float:
@@ -245,8 +255,51 @@ class Findings:
         reducing_seconds = min(self.plan.narrow_seconds, total_seconds * REDUCING_SHARE)
         if is_minor:
             reducing_seconds = min(reducing_seconds, QUICK_SECONDS)
+        age = age_at_failure(self._target, finding, self._target.patience)
+        deadline = time.monotonic() + total_seconds
         with self.reducing():
             narrow_finding(finding, self._target, history, reducing_seconds, self._show_status, total_seconds)
+
+        has_stopped_working = finding.kind in (*FATAL_KINDS, "check") and not finding.is_restart
+        is_mystery = has_stopped_working and not finding.reproduced and not finding.section
+        if is_mystery and age <= MAX_EXPLAINED_AGE:
+            with suppress(TimeUpError):
+                self.run_idle_control(finding, age, deadline)
+        self.record_own_failures(finding)
+
+    # --- failures that the node has by itself ---
+
+    def run_idle_control(
+        self, finding: CampaignFinding, age: float, deadline: float = math.inf, *, use_running_node: bool = False
+    ) -> None:
+        """Withdraw the blame if a failure that came at this age also happens to an idle node. Raises TimeUpError."""
+        if fails_alone(finding):
+            return
+        self._show_status(f"leaving the node alone: {finding.title}")
+        try:
+            with self.reducing():
+                Trial(self._target, finding, deadline).run_idle_control(age, use_running_node=use_running_node)
+        except FailsAloneError as error:
+            withdraw_blame(finding, error.failure.stderr)
+
+    def record_own_failures(self, tried: CampaignFinding) -> None:
+        """Report every crash that an idle control for ``tried`` has seen, and make sure that no finding blames one."""
+        for failure, _ in IdleControl.of(self._target).own_failures.values():
+            is_crash = failure.kind in FATAL_KINDS and failure.group != RESTARTED.group
+            if is_crash and not self.in_group(failure.group):
+                self.save(self.new(failure, tried.strategy, tried.first_case, tried.messages, tried.context))
+        for finding in self.progress.findings:
+            if not fails_alone(finding) and self._withdraw_if_own(finding):
+                write_finding(finding, Path(finding.folder))
+
+    def _withdraw_if_own(self, finding: CampaignFinding) -> bool:
+        """Withdraw the blame from a finding if an idle node has ever failed in the same way. Return True if so."""
+        own = IdleControl.of(self._target).own_failures.get(finding.group)
+        if own:
+            withdraw_blame(finding, own.failure.stderr)
+        return own is not None
+
+    # --- time ---
 
     def _time_budget(self, *, is_minor: bool) -> float:
         """Return the most seconds for reducing and confirming a finding. It is infinite if the run has no deadline."""

@@ -17,6 +17,7 @@ from collections.abc import Sequence
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.idle_control import IdleControl
 from scapy_chitchat.fuzz.findings.timing import with_members
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.member_player import Player
@@ -108,6 +109,7 @@ class Tester:
         """Run a test just as it is given. Save and return the failure, if there is one."""
         failed = self._player.play(test)
         if failed is None:
+            IdleControl.of(self._target).note_pass(self._target.age)
             return None
         self._findings.progress.failures += 1
         # This case may only replace a saved one if ``fuzz minimize`` could work with it: it must not depend on members

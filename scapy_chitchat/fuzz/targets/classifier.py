@@ -65,7 +65,7 @@ class Classifier:
                 log = f"{launcher.log_text()}\nthe check failed: {error}\n"
                 return replace(CHECK_FAILS, stderr=log.lstrip())
             time.sleep(CHECK_AGAIN)
-        return None
+        return self.failure()  # the node may have crashed since the check looked at it
 
     def request_failure(self) -> Failure | None:
         """Run the user's check just to send the application a request. Ignore its result, and probe the node."""

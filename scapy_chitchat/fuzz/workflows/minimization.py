@@ -13,7 +13,15 @@ from msgspec import structs
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
-from scapy_chitchat.fuzz.findings.finding import MAX_CULPRITS, CampaignFinding, has_simulated_members, write_finding
+from scapy_chitchat.fuzz.findings.finding import (
+    MAX_CULPRITS,
+    CampaignFinding,
+    fails_alone,
+    has_simulated_members,
+    withdraw_blame,
+    write_finding,
+)
+from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError
 from scapy_chitchat.fuzz.findings.narrowing import CONFIRM_SECONDS, confirm_finding, narrow_finding
 from scapy_chitchat.fuzz.findings.timing import find_failing_timing, patient_trials
 from scapy_chitchat.fuzz.findings.trial import Trial
@@ -41,6 +49,12 @@ class Minimization:
 
     def run(self, seconds: float, show: Callable[[str], None]) -> None:
         """Work for ``seconds``, but for at least one try. ``show``: gets progress messages. Raises TargetDownError."""
+        try:
+            self._minimize(seconds, show)
+        except FailsAloneError as error:
+            withdraw_blame(self.finding, error.failure.stderr)
+
+    def _minimize(self, seconds: float, show: Callable[[str], None]) -> None:
         target = self._target
         deadline = time.monotonic() + seconds
         failing = self._reproduce(deadline, seconds, show)
@@ -106,7 +120,7 @@ class Minimization:
                 self.missing_keys = search.missing_keys
         counted = copy(self.finding)  # if the time runs out, the failure that was just seen still counts
         confirm_finding(counted, self._target, CONFIRM_SECONDS, show)
-        if counted.reproduced:
+        if counted.reproduced or fails_alone(counted):
             self.finding = counted
 
     @property
@@ -115,6 +129,8 @@ class Minimization:
         return has_simulated_members(self.finding) and not plain_members(self.finding)
 
     def save(self) -> None:
-        """Replace the stored finding, unless its case is unchanged and has not failed."""
+        """Replace the stored finding, unless its case is unchanged and has not failed, or the node fails anyway."""
+        if fails_alone(self.finding):
+            return
         if self.finding.reproduced or self.finding.messages != self.stored.messages:
             write_finding(self.finding, Path(self.stored.folder))

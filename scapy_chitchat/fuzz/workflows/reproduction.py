@@ -58,7 +58,7 @@ def try_again(
     """Yield the outcome of each try: a failure, or None. Raises TargetDownError if the failure can't be detected.
 
     The first try runs the slow, patient trials. If one of those fails, later tries repeat it. Otherwise they use the
-    finding's own timing.
+    finding's own timing. Raises FailsAloneError if a try fails like the finding, but so does a node that gets no case.
 
     ``on_trial``: called before each start of the target, to show progress. ``is_started``: begin with the running node.
     """

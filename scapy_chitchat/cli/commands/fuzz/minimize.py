@@ -23,6 +23,7 @@ from scapy_chitchat.cli.common import (
     counted,
 )
 from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.fuzz.findings.finding import fails_alone
 from scapy_chitchat.fuzz.findings.trial import (
     require_reproduced,
 )
@@ -71,6 +72,9 @@ def minimize(
         status.clear()
         minimization.save()
     stored, finding = minimization.stored, minimization.finding
+    if fails_alone(finding):
+        print(printable(stored.title), *finding.details, "the saved finding was left as it is", sep="\n")
+        return code or BAD_INPUT
     if code != INTERRUPTED and not finding.reproduced:
         print(printable(stored.title), f"failed 0 of {counted(finding.tries, 'time')}", sep="\n")
         require_reproduced(stored)

@@ -18,7 +18,8 @@ from scapy_chitchat.cli.common import BAD_INPUT, MAX_OPTION_VALUE, NO_TARGET, St
 from scapy_chitchat.cli.declarations import Argument, Command, Option
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, finding_folders, store_reproduced
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, about_failing_alone, finding_folders, store_reproduced
+from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError
 from scapy_chitchat.fuzz.findings.trial import require_reproduced
 from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.process import TargetDownError
@@ -90,14 +91,22 @@ def _replay_and_report(target: Target, finding: CampaignFinding, tries: int) -> 
         )
     failed = matching = number = 0
     log = ""
-    for number, failure in enumerate(try_again(target, finding, tries, status.update), 1):
+    try:
+        for number, failure in enumerate(try_again(target, finding, tries, status.update), 1):
+            status.clear()
+            print(f"  {number} of {tries}: {printable(_describe_try(failure, finding, target))}", flush=True)
+            if failure:
+                failed += 1
+                log = failure.stderr
+                if finding.is_like(failure.group):
+                    matching += 1
+    except FailsAloneError as error:
+        matching = 0  # the earlier tries prove nothing either
         status.clear()
-        print(f"  {number} of {tries}: {printable(_describe_try(failure, finding, target))}", flush=True)
-        if failure:
-            failed += 1
-            log = failure.stderr
-            if finding.is_like(failure.group):
-                matching += 1
+        lines = [f"{number + 1} of {tries}: failed", *about_failing_alone(error.failure.stderr)]
+        print("".join(f"  {printable(line)}\n" for line in lines), end="", flush=True)
+        return True
+    finally:  # also after Ctrl-C
         if matching and target.command and not finding.reproduced:
             _remember(finding, matching, number)
     if number < tries:

@@ -1,0 +1,140 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Decides whether a node would have failed anyway, by leaving a fresh one alone for longer than the failure took.
+
+A node can fail for reasons of its own: a background thread panics, a timer runs out, a supervisor restarts it. Any
+case that lasts long enough then seems to reproduce that failure. So whenever a try fails like its finding, trial.py
+runs this *idle control* before it counts the try. ``fuzz run``, ``reproduce``, ``minimize`` and ``assert_survives`` all
+get their tries from there.
+
+The results are remembered for each target. Once a node has been idle for 4 s, no failure within 2 s needs a control.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+from weakref import WeakKeyDictionary
+
+from scapy_chitchat.fuzz.failures.failure import FATAL_KINDS, Failure
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_members
+from scapy_chitchat.fuzz.targets.target import Target
+
+MIN_MARGIN = 0.1
+"""The idle node has to last at least this many seconds longer than the one that failed."""
+
+MIN_RESTART_MARGIN = 1.0
+"""The same for a restart by a supervisor, where we don't know exactly when the node started."""
+
+FULL_MARGIN_AGE = 5.0
+"""Up to this age, the idle node has to last twice as long, because timers vary from one start to the next. For a later
+failure, the margin is this many seconds or half the age, whichever is more."""
+
+HEADROOM = 1.2
+"""A control runs this much longer than it has to, so that it also covers the next tries if they fail a little later."""
+
+_ANY_FATAL = ""
+"""Stands for all panics, exits and hangs, since every control would notice those."""
+
+
+class FailsAloneError(Exception):
+    """The node also fails without any case, so a try that failed proves nothing."""
+
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(failure.symptom)
+        self.failure = failure
+        """How the idle node failed."""
+
+
+class OwnFailure(NamedTuple):
+    """A failure of a node that had received no case, and the node's age at the time."""
+
+    failure: Failure
+    age: float
+
+
+@dataclass
+class IdleControl:
+    """What we know about a target's nodes when they get no cases. Use ``of`` to get the one for a target.
+
+    All ages are in seconds since the node first answered.
+    """
+
+    own_failures: dict[str, OwnFailure] = field(default_factory=dict)
+    """The ways in which idle nodes have failed, by group."""
+    _idle_ages: defaultdict[str, float] = field(default_factory=lambda: defaultdict(float))
+    """For each group that we have watched for, the greatest age that an idle node has reached without it."""
+    _passed_age: float = 0.0
+    """The greatest age at which a node has passed a test with simulated members."""
+
+    @staticmethod
+    def of(target: Target) -> IdleControl:
+        """Return the control for the target's current commands."""
+        return _CONTROLS.setdefault(target, {}).setdefault((target.command, target.check), IdleControl())
+
+    def note_pass(self, age: float) -> None:
+        """Record that a node of this age has passed a test with simulated members."""
+        self._passed_age = max(self._passed_age, age)
+
+    def run(self, finding: CampaignFinding, age: float, watch: Callable[[float], OwnFailure | None]) -> None:
+        """Raise FailsAloneError unless a node outlasts ``age``, at which one has failed like ``finding``, when idle.
+
+        ``watch`` leaves a node alone until it has the given age. We only call it if earlier results aren't enough.
+        """
+        needed_age = _with_margin(finding, age)
+        if not self._is_settled(finding, age, needed_age):
+            watched_age = needed_age * HEADROOM
+            own = watch(watched_age)
+            if own:
+                self.own_failures[own.failure.group] = own
+                watched_age = own.age
+            for group in (_ANY_FATAL, _watched_group(finding)):
+                self._idle_ages[group] = max(self._idle_ages[group], watched_age)
+            if own and own.age < age and not finding.is_like(own.failure.group):
+                raise FailsAloneError(own.failure)  # the node didn't last long enough to tell
+        if own := self._own_failure_like(finding, needed_age * HEADROOM):
+            raise FailsAloneError(own.failure)
+
+    def _is_settled(self, finding: CampaignFinding, age: float, needed_age: float) -> bool:
+        if self._own_failure_like(finding, needed_age * HEADROOM):
+            return True
+        idle_age = self._idle_ages[_watched_group(finding)]
+        if idle_age >= needed_age:
+            return True
+        if idle_age >= age and self._fails_in_another_way(finding):
+            return True  # no idle node would get any older
+        # A node that has lasted that long with other members doesn't crash by itself either. But a test can miss a
+        # hang or a failing check that goes away again, so those always need an idle node.
+        is_crash = finding.kind in ("panic", "exit") and not finding.is_restart
+        return is_crash and has_simulated_members(finding) and self._passed_age >= needed_age
+
+    def _own_failure_like(self, finding: CampaignFinding, max_age: float) -> OwnFailure | None:
+        for group, own in self.own_failures.items():
+            if finding.is_like(group) and own.age <= max_age:
+                return own
+        return None
+
+    def _fails_in_another_way(self, finding: CampaignFinding) -> bool:
+        return any(
+            own.failure.kind in FATAL_KINDS and not finding.is_like(group) for group, own in self.own_failures.items()
+        )
+
+
+_CONTROLS: WeakKeyDictionary[Target, dict[tuple[str, str], IdleControl]] = WeakKeyDictionary()
+
+
+def _with_margin(finding: CampaignFinding, age: float) -> float:
+    min_margin = MIN_RESTART_MARGIN if finding.is_restart else MIN_MARGIN
+    return age + max(min_margin, min(age, FULL_MARGIN_AGE), age / 2)
+
+
+def _watched_group(finding: CampaignFinding) -> str:
+    is_always_noticed = finding.kind in FATAL_KINDS and not finding.is_restart
+    return _ANY_FATAL if is_always_noticed else finding.group
+
+
+def age_at_failure(target: Target, failure: Failure | CampaignFinding, patience: float) -> float:
+    """Return how old the node was when it failed, which it has just been seen to do with this ``patience``."""
+    took_patience = failure.kind in ("silence", "check")
+    return max(target.age - patience, target.ready_age) if took_patience else target.age

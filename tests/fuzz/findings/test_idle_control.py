@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests that the fuzzer never loses a failure, and never blames a case for one that the node has by itself.
+
+The nodes are the models in tests/support/failing_nodes.py, on a virtual clock.
+"""
+
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from msgspec import structs
+
+from scapy_chitchat.fuzz import read_finding
+from scapy_chitchat.fuzz.findings.finding import write_finding
+from tests.support.failing_nodes import FATAL, HARMLESS, LATE_PANIC, LOG, OWN_FAILURES, Judge, Scenario, mistakes_of
+from tests.support.model_applications import KEYS, Application, Bug
+
+FAILS_ALONE = "the node also fails when it is left alone"
+CRASHES = ("exit", "panic")
+
+
+def saved_files(finding):
+    return {path.name: path.read_bytes() for path in Path(finding.folder).iterdir()}
+
+
+# --- no failure is lost ---
+
+
+def test_assert_survives_fails_if_the_node_crashes_during_a_passing_check():
+    with Judge(Scenario(late_bug=1, check_seconds=3)) as judge:
+        assert "src/late.rs:1" in judge.assert_survives([FATAL])
+
+
+@pytest.mark.parametrize(("cases", "seconds"), [(1, None), (None, 2)], ids=["last batch", "time runs out"])
+def test_run_fails_if_the_node_crashes_during_its_last_check(cases, seconds):
+    with Judge(Scenario(late_bug=1, check_seconds=3, cases=cases, seconds=seconds)) as judge:
+        assert [finding.group for finding in judge.run()] == [LATE_PANIC.group]
+
+
+def test_node_that_was_left_dead_when_time_ran_out_is_counted_once():
+    with Judge(Scenario(late_bug=0, seconds=0.01)) as judge:
+        (finding,) = judge.run()
+    assert finding.seen == 1
+
+
+# --- no innocent case is blamed ---
+
+
+@pytest.mark.parametrize("strategy", ["model", "keys"])
+@pytest.mark.parametrize("own", CRASHES)
+def test_run_fails_for_a_crash_of_the_nodes_own_and_says_so_with_its_log(own, strategy):
+    with Judge(Scenario(own=own, own_after=1, case_pause=2.5, strategies=(strategy,), seconds=60)) as judge:
+        (finding,) = judge.run()
+        readme = Path(finding.folder, "README.txt").read_text("utf-8")
+    assert (finding.fails, finding.reproduced, finding.cause, finding.next_step) == (True, 0, "", "")
+    assert FAILS_ALONE in readme
+    assert LOG in readme
+
+
+def test_run_says_that_the_node_fails_alone_even_if_no_case_lasts_that_long():
+    with Judge(Scenario(own="exit", own_after=3, seconds=90)) as judge:
+        (finding,) = judge.run()
+    assert any(FAILS_ALONE in line for line in finding.details)
+
+
+@pytest.mark.parametrize("seconds", [3, 5, 8, 30])
+def test_node_that_restarts_by_itself_gives_no_finding_however_short_the_run(seconds):
+    with Judge(Scenario(own="restart", own_after=2, case_pause=2.5, seconds=seconds)) as judge:
+        assert judge.run() == []
+
+
+def test_finding_is_unconfirmed_if_there_is_no_time_for_its_idle_control():
+    with Judge(Scenario(own="panic", own_after=2, case_pause=2.5, seconds=4)) as judge:
+        (finding,) = judge.run()
+    assert (finding.reproduced, finding.tries) == (0, 0)
+
+
+@pytest.mark.parametrize("own", OWN_FAILURES)
+def test_reproduce_fails_but_records_nothing_if_the_node_fails_alone(own):
+    check_seconds = 0.1 if own == "check" else 0
+    with Judge(Scenario(own=own, own_after=4, check_seconds=check_seconds)) as judge:
+        finding = judge.stored()
+        before = saved_files(finding)
+        assert judge.reproduce(finding)
+        assert saved_files(finding) == before
+    assert FAILS_ALONE in judge.output.getvalue()
+
+
+@pytest.mark.parametrize("own", CRASHES)
+def test_minimize_keeps_a_correct_record_if_the_node_fails_alone(own):
+    with Judge(Scenario(own=own, own_after=1, case_pause=2.5)) as judge:
+        finding = structs.replace(judge.stored(), reproduced=5)
+        write_finding(finding, Path(finding.folder))
+        before = saved_files(finding)
+        details = judge.minimize(finding).finding.details
+        assert saved_files(finding) == before
+    assert any(FAILS_ALONE in line for line in details)
+
+
+@pytest.mark.parametrize("own", CRASHES)
+def test_assert_survives_says_that_the_node_fails_alone(own):
+    with Judge(Scenario(own=own, own_after=1)) as judge:
+        finding = judge.stored()
+        messages = [judge.assert_survives([HARMLESS]), judge.assert_survives(finding)]
+        assert read_finding(finding.folder).reproduced == 0
+    assert all(FAILS_ALONE in message and LOG in message for message in messages)
+
+
+def test_real_bug_still_gets_its_cause_if_the_node_only_fails_alone_much_later():
+    application = Application((Bug("key", "panic"),), KEYS)
+    with Judge(Scenario(application, own="exit", own_after=20, strategies=("keys",), seconds=60)) as judge:
+        causes = [finding.cause for finding in judge.run() if finding.kind == "panic"]
+    assert causes == ['a member joins with the key "slots" = "0"']
+
+
+@pytest.mark.long
+def test_no_workflow_makes_a_mistake_on_random_scenarios():
+    assert sum(map(mistakes_of, range(1, 41)), Counter()) == {}
