@@ -15,6 +15,7 @@ import heapq
 import io
 import json
 import random
+import re
 import sys
 from collections import ChainMap
 from contextlib import ExitStack, closing, contextmanager, redirect_stderr, redirect_stdout
@@ -54,6 +55,8 @@ SEVERAL = ("key", "field", "url", "no role", "long zone", "change", "death with 
 """The triggers for an application with several bugs. Each of them can be hit without hitting any of the others."""
 CHANGING = ("ready field", "expired")
 """More triggers like those, for an application whose own values change over time."""
+REFERENCES = ("names the node", "names itself", "names a live one", "names a dead one", "names a stranger", "cycle")
+"""The triggers for an application in which the value of ``Bug.key`` is the name or gossip address of a member."""
 
 LOADING, READY = '{"state":"loading"}', '{"state":"ready","threads":4}'
 """The values of the "worker" key before and after the application has finished loading."""
@@ -157,6 +160,31 @@ def has_successor_in(live, members):
     return any(member._replace(generation_id=member.generation_id - 1) in members for member in live)
 
 
+def references(key, live, ever_live):
+    """Return the triggers in REFERENCES that the live members' values for a key amount to."""
+
+    def by_name_and_address(members):
+        return {text: member for member in members for text in (member.node_id, member.gossip_advertise_addr)}
+
+    known = by_name_and_address([*ever_live, *live, NODE])
+    named = {member: known.get(keys.get(key)) for member, keys in live.items()}
+    triggers = set()
+    for member, other in named.items():
+        if other is None:
+            if re.fullmatch(r"node-[2-9]\d{0,3}", live[member].get(key, "")):
+                triggers.add("names a stranger")
+        elif other == NODE:
+            if member.node_id != NODE.node_id and member.gossip_advertise_addr != NODE.gossip_advertise_addr:
+                triggers.add("names the node")
+        elif other.node_id == member.node_id:
+            triggers.add("names itself")
+        elif other not in live:
+            triggers.add("names a dead one")
+        else:
+            triggers.add("cycle" if named[other] == member else "names a live one")
+    return triggers
+
+
 @dataclass(frozen=True)
 class Bug:
     trigger: str
@@ -166,7 +194,7 @@ class Bug:
     field: str = "cores"
     """The JSON field in the "meta" key that the "field" and "two keys" triggers look at."""
     key: str = "slots"
-    """The key that the "change" and "death with a key" triggers look at."""
+    """The key that the "change" and "death with a key" triggers, and those in REFERENCES, look at."""
 
     def is_triggered(self, before, live, ever_live, time):
         """``before`` and ``live`` map each live member to its keys, at the application's previous look and now."""
@@ -199,10 +227,16 @@ class Bug:
                 return bool(dead)
             case "death with a key":
                 return any(before[member].get(self.key) == self._fatal_value for member in dead)
+            case "outlived":
+                return bool(dead) and bool(live)
             case "restart":
                 return has_successor_in(live, ever_live - live.keys())
             case "twin":
                 return has_successor_in(live, live)
+            case "no number":
+                return any(not member.node_id[-1].isdecimal() for member in live)
+            case trigger if trigger in REFERENCES:
+                return trigger in references(self.key, live, ever_live)
         raise ValueError(f"unknown trigger: {self.trigger}")
 
     @property
@@ -235,8 +269,17 @@ class Bug:
             "change": f'deletes the key "{self.key}"' in cause,
             "death": blames_plain_member and "dies" in cause,
             "death with a key": f'"{self.key}" = "{self._fatal_value}"' in cause and "dies" in cause,
+            "outlived": not mentions_a_key,
             "restart": "a new generation" in cause,
             "twin": "two generations" in cause,
+            "no number": re.search(r'the node_id "[^"]*\D"$', cause) is not None,
+            "names the node": "refers to the node under test" in cause or f'= "{NODE.node_id}"' in cause,
+            "names itself": "refers to that member itself" in cause,
+            "names a live one": "refers to the live member" in cause,
+            "names a dead one": "refers to the dead member" in cause
+            or ("live member" in cause and "both die" in cause),
+            "names a stranger": "doesn't exist" in cause or re.search(r'= "node-[2-9]\d*"$', cause) is not None,
+            "cycle": "refers back to it" in cause,
         }
         return mentions_trigger[self.trigger] and member_count == (2 if self.trigger == "two keys" else 1)
 

@@ -17,6 +17,7 @@ from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_
 from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.oracles import delayed_failures
 from scapy_chitchat.fuzz.oracles.delayed_failures import longer, with_longer_pauses
+from scapy_chitchat.fuzz.strategies.deviations import companion_in
 from scapy_chitchat.fuzz.strategies.heartbeats import ends_lives
 from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds
 from scapy_chitchat.fuzz.strategies.variation import only_members
@@ -78,7 +79,8 @@ def _final_wait_to_store(trial: Trial, original_wait: float) -> float:
 
 def with_members(finding: CampaignFinding, node_ids: Collection[str]) -> CampaignFinding:
     """Return a copy of a finding with only some of its simulated members. Their messages keep their timing."""
-    messages = only_members(finding.messages, set(node_ids))
+    companions = (companion_in(finding.deviations[node_id]) for node_id in node_ids)
+    messages = only_members(finding.messages, {*node_ids, *filter(None, companions)})
     runs = [tuple(run) for _, run in groupby(messages, key=lambda message: isinstance(message, Pause))]
 
     # A capture can't store a pause at its start or end, so those become waits before and after the case.

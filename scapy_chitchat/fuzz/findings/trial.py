@@ -36,6 +36,7 @@ from scapy_chitchat.fuzz.findings.idle_control import IdleControl, OwnFailure, a
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
+from scapy_chitchat.fuzz.strategies.references import node_renamer
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.strategies.variation import as_new_generations, readdress, with_texts
 from scapy_chitchat.fuzz.targets.readiness import Startup, translator
@@ -251,6 +252,9 @@ class Trial:
         """Adapt a stored case to the running node, whose identity and keys may change with every start."""
         finding, target = self.finding, self.target
         messages = readdress(messages, finding.context, target.context)
+        if has_simulated_members(finding):
+            rename = node_renamer(finding.receiver, target.context.receiver)
+            messages = with_texts(messages, lambda key, value: (rename(key), rename(value)))
         if finding.node_keys:
             translate = translator(finding.node_keys, target.prober.own_keys())
             messages = with_texts(messages, lambda key, value: (translate(key), translate(value)))

@@ -116,8 +116,9 @@ class Schedule:
         """Accept any deviations that are new. If there isn't room for all of them, keep the likeliest."""
         for deviation in sorted(deviations, key=attrgetter("rank", "turn", "is_later")):
             identity = deviation
-            if deviation.life_kind.keeps_node_address_in_key:
-                identity = deviation._replace(value=None)  # the node's address may change when it restarts
+            if deviation.life:
+                # These are derived again at every look at the node, whose name, address and values may have changed.
+                identity = deviation._replace(value=None, name="")
             if self._room > 0 and identity not in self._accepted:
                 self._accepted.add(identity)
                 self._room -= 1

@@ -42,37 +42,51 @@ def seconds_until_dead(member_count: int, lived: float) -> float:
 
 def step_messages(step: LifeStep, members: Sequence[MadeUpMember]) -> CaseMessages:
     """Return the messages for one step. There are none if no member does anything at that step."""
-    early = [member for member in members if not member.deviation.life_kind.joins_late]
+    dying_count = dying_heartbeats(len(members))
+    members = _with_companions(members)
+    early = _joining_at(LifeStep.JOIN, members)
     if step is LifeStep.JOIN:
         return joining_of(early)  # this includes heartbeat 1
     if step is LifeStep.LIVE:
         return _heartbeats(early, 2, 3)
 
     twins = _successors(members, joining_at=LifeStep.CHANGE)
+    late = _joining_at(LifeStep.CHANGE, members)
     if step is LifeStep.CHANGE:
-        late = [member for member in members if member.deviation.life_kind.joins_late]
         newcomers = [*twins, *late]
         return (*changes_of(members), *joining_of(newcomers), *_heartbeats(newcomers, 2, 3))
 
-    last_heartbeat = 3 + dying_heartbeats(len(members))
+    # A member with two bursts instead of one is dead in about half the time.
+    dying_first = [member for member in members if member.deviation.life_kind.dies_first]
+    before_burst = 3 + dying_count if dying_first else 3
+    last_heartbeat = before_burst + dying_count
     if step is LifeStep.DEATH:
-        return _heartbeats([*members, *twins], 4, last_heartbeat)
+        extra_burst = _heartbeats(dying_first, 4, before_burst)
+        return (*extra_burst, *_heartbeats([*early, *late, *twins], before_burst + 1, last_heartbeat))
 
     returning = [member for member in members if member.deviation.life_kind.comes_back]
-    restarted = _successors(members, joining_at=LifeStep.RETURN)
-    revived = [*returning, *restarted]
+    newcomers = [*_successors(members, joining_at=LifeStep.RETURN), *_joining_at(LifeStep.RETURN, members)]
+    revived = [*returning, *newcomers]
     if step is LifeStep.RETURN:
-        return (*joining_of(restarted), *_heartbeats(revived, last_heartbeat + 1, last_heartbeat + 3))
+        return (*joining_of(newcomers), *_heartbeats(revived, last_heartbeat + 1, last_heartbeat + 3))
     if step is LifeStep.LAST_DEATH:
         return _heartbeats(revived, last_heartbeat + 4, 2 * last_heartbeat)
     return ()
 
 
 def generations_of(members: Sequence[MadeUpMember]) -> list[ChitchatId]:
-    """Return the IDs of the members, and of the generations that will succeed them."""
+    """Return the IDs of the members, of their companions, and of the generations that will succeed them."""
     twins = _successors(members, joining_at=LifeStep.CHANGE)
     restarted = _successors(members, joining_at=LifeStep.RETURN)
-    return [member.id for member in (*members, *twins, *restarted)]
+    return [member.id for member in (*_with_companions(members), *twins, *restarted)]
+
+
+def _with_companions(members: Sequence[MadeUpMember]) -> list[MadeUpMember]:
+    return [*members, *(member.companion for member in members if member.companion)]
+
+
+def _joining_at(step: LifeStep, members: Sequence[MadeUpMember]) -> list[MadeUpMember]:
+    return [member for member in members if member.deviation.life_kind.joins_at is step]
 
 
 def _successors(members: Sequence[MadeUpMember], joining_at: LifeStep) -> list[MadeUpMember]:

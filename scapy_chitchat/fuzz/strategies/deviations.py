@@ -14,6 +14,7 @@ The sentences are stored in findings, and ``fuzz minimize`` reads them back, so 
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Sequence
 from functools import lru_cache
@@ -37,6 +38,7 @@ RANDOM_PART = "drawn"
 
 _REPLACED_HOSTS = "the fuzzer replaced hosts with loopback addresses"
 _ALMOST_REAL = f"joins with the real keys, except that {_REPLACED_HOSTS}"
+_COMPANION = re.compile(r'which refers to the (?:live |dead )?member ("(?:[^"\\]|\\.)*")[^"]*$')
 
 
 class Deviation(NamedTuple):
@@ -47,7 +49,8 @@ class Deviation(NamedTuple):
     value: str | None = None
     """The member's value for that key, or None if the key is missing or gets deleted."""
     name: str = ""
-    """If not empty, the member keeps the real key, and has an extra key with this name."""
+    """If not empty, the member keeps the real key, and has an extra key with this name. Without a ``key``, it is
+    the member's own name."""
     is_later: bool = False
     """True if the member joins with the real value, and only deviates at the CHANGE step."""
     fault: Fault = "absent"
@@ -99,20 +102,23 @@ class Deviation(NamedTuple):
             return f"a member joins with the further key {key} = {value}"
         return f"a member joins with the key {key} = {value}"
 
-    def described(self, *, dies: bool, real: str = "", rewritten: Sequence[str] = ()) -> str:
+    def described(self, *, dies: bool, real: str = "", rewritten: Sequence[str] = (), companion: str = "") -> str:
         """Return the sentence for a finding, which can be more precise than ``str`` because it has more context.
 
         ``dies``: whether the node only failed after the member's death. ``real``: the real value of the key.
-        ``rewritten``: the real keys in which the fuzzer replaced a host.
+        ``rewritten``: the real keys in which the fuzzer replaced a host. ``companion``: the node_id of the member's
+        companion, if it has one.
         """
         sentence = self._describe_difference(real) or self._describe_rewritten(rewritten) or str(self)
+        if reference := self.life_kind.reference:
+            sentence += ", " + reference.format(companion=json.dumps(companion, ensure_ascii=False))
         if dies:
             return sentence + self.life_kind.death_suffix
         return sentence
 
     def _describe_difference(self, real: str) -> str:
         """Return a sentence that points out the wrong part of the value, or "" if there is no such part."""
-        if not self.value or self.life or self.name:
+        if not self.value or self.life_kind.description or self.name:
             return ""
         change = difference(real, self.value)
         if not change:
@@ -144,6 +150,9 @@ SECOND_PLAIN = Deviation(life="second")
 LATE = Deviation(life="late")
 """A plain member that joins at the CHANGE step, so that something happens at that step in a control too."""
 
+DIES_FIRST = Deviation(life="dies-first")
+"""A plain member that the others outlive. It is the companion of a member that refers to a live one."""
+
 KEYLESS = Deviation(life="only-key")
 """A member without any keys."""
 
@@ -156,6 +165,17 @@ def describes_plain_member(text: str) -> bool:
         if text.startswith(f"{member.life_kind.who} {_ALMOST_REAL}"):
             return True
     return False
+
+
+def companion_in(text: str) -> str | None:
+    """Return the node_id of the companion that a member's description, from a stored finding, mentions."""
+    match = _COMPANION.search(text)
+    if match is None:
+        return None
+    try:
+        return str(json.loads(match[1]))
+    except ValueError:
+        return None  # someone has edited the description
 
 
 @lru_cache(maxsize=256)

@@ -86,11 +86,14 @@ class MadeUpMember(NamedTuple):
     id: ChitchatId
     keys: Mapping[str, str]
     deviation: Deviation
+    companion: MadeUpMember | None = None
+    """The member that its deviation refers to, if that one has to be simulated too."""
 
     def described(self, *, dies: bool, rewritten: Sequence[str] = ()) -> str:
         """Return what the member does. See ``Deviation.described`` for the arguments."""
         real_value = self.keys.get(self.deviation.key, "")
-        return self.deviation.described(dies=dies, real=real_value, rewritten=rewritten)
+        companion = self.companion.id.node_id if self.companion else ""
+        return self.deviation.described(dies=dies, real=real_value, rewritten=rewritten, companion=companion)
 
 
 def member_ids(real: Sequence[ChitchatId]) -> Iterator[ChitchatId]:
@@ -119,7 +122,7 @@ def joining_of(members: Iterable[MadeUpMember]) -> CaseMessages:
 def changes_of(members: Iterable[MadeUpMember]) -> CaseMessages:
     """Return the messages in which members change or delete a key, for those whose deviation says so."""
     updates = []
-    for identity, keys, deviation in members:
+    for identity, keys, deviation, _ in members:
         if deviation.is_later:
             status = "Delete" if deviation.value is None else "Set"
             change = KeyValueOp(deviation.key, deviation.value or "", len(keys) + 1, status)

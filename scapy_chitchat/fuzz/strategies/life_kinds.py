@@ -11,6 +11,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import IntEnum
+from typing import Literal
+
+Referent = Literal["node", "itself", "unknown", "live", "dead", "each other"]
+"""Whom a member's key refers to. The last three take a *companion*: a second member that exists to be referred to."""
 
 
 class LifeStep(IntEnum):
@@ -42,10 +46,12 @@ class LifeKind:
     """What a kind of member does, and how findings describe it. The defaults are those of an ordinary member."""
 
     # What the member does. search/life_cycle.py turns these into messages.
-    joins_late: bool = False
-    """It joins at the CHANGE step, when the others are already live."""
+    joins_at: LifeStep = LifeStep.JOIN
+    """The step at which it joins: JOIN, CHANGE, when the others are already live, or RETURN, when they are dead."""
     successor_joins_at: LifeStep | None = None
     """The step at which its next generation joins: CHANGE, while it is still live, or RETURN, after its death."""
+    dies_first: bool = False
+    """At the DEATH step, the node considers it dead while the others are still live."""
     comes_back: bool = False
     """It resumes its heartbeats at the RETURN step."""
 
@@ -56,6 +62,10 @@ class LifeKind:
     """It has the node's own gossip address."""
     keeps_node_address_in_key: bool = False
     """One of its keys still holds the node's address instead of its own. We simulate one member per such key."""
+    has_unusual_name: bool = False
+    """Its node_id is the ``name`` of its deviation, and doesn't follow the pattern of the node's."""
+    refers_to: Referent | None = None
+    """Whose name or address it has in one of its keys. We simulate one member per place that references.py finds."""
     has_real_keys: bool = True
     """If False, it has only the key that its deviation is about, if any."""
 
@@ -68,6 +78,8 @@ class LifeKind:
     # How findings describe it. These strings are stored, and the subject is part of a SARIF ID, so don't reword them.
     description: str = ""
     """The cause of a finding, which can mention ``{key}`` and ``{value}``. If empty, it is based on the deviation."""
+    reference: str = ""
+    """What to append to the description to say whom the key refers to. It can mention ``{companion}``."""
     death_suffix: str = ", and dies"
     """What to append to the description if the node only failed after the DEATH step."""
     subject: str = ""
@@ -80,15 +92,16 @@ class LifeKind:
         """The step at which the application gets to see what is special about this kind of member."""
         if self.comes_back or self.successor_joins_at is LifeStep.RETURN:
             return LifeStep.RETURN
-        if self.joins_late or self.successor_joins_at is LifeStep.CHANGE:
+        if self.successor_joins_at is LifeStep.CHANGE:
             return LifeStep.CHANGE
-        return LifeStep.LIVE
+        return max(self.joins_at, LifeStep.LIVE)
 
 
 LIFE_KINDS: dict[str, LifeKind] = {
     "": LifeKind(is_control=True, is_plain=True),
     "second": LifeKind(is_control=True, is_plain=True, who="a second member"),
-    "late": LifeKind(is_control=True, is_plain=True, joins_late=True),
+    "late": LifeKind(is_control=True, is_plain=True, joins_at=LifeStep.CHANGE),
+    "dies-first": LifeKind(is_control=True, is_plain=True, dies_first=True),
     "only-key": LifeKind(
         is_control=True,
         has_real_keys=False,
@@ -125,6 +138,32 @@ LIFE_KINDS: dict[str, LifeKind] = {
         takes_gossip_address=True,
         description="a member joins with the real keys and the node's own gossip address",
         subject="a member with the node's address",
+    ),
+    "unusual-name": LifeKind(
+        has_unusual_name=True,
+        description="a member joins with the real keys and the node_id {key}",
+        subject="a member with an unusual name",
+    ),
+    # A bug that several of these trigger is blamed on the first, so the simplest ones come first.
+    "refers-to-unknown": LifeKind(refers_to="unknown", reference="which refers to a member that doesn't exist"),
+    "refers-to-node": LifeKind(refers_to="node", reference="which refers to the node under test"),
+    "refers-to-itself": LifeKind(refers_to="itself", reference="which refers to that member itself"),
+    "refers-to-each-other": LifeKind(
+        refers_to="each other",
+        reference="which refers to the member {companion}, whose key refers back to it",
+        death_suffix=", and both die",
+    ),
+    "refers-to-live": LifeKind(
+        refers_to="live",
+        joins_at=LifeStep.CHANGE,
+        reference="which refers to the live member {companion}",
+        death_suffix=", and both die, that one first",
+    ),
+    "refers-to-dead": LifeKind(
+        refers_to="dead",
+        joins_at=LifeStep.RETURN,
+        reference="which refers to the dead member {companion}",
+        death_suffix="",
     ),
 }
 """All kinds of life by name, in the order in which they are scheduled. The ordinary life has the empty name."""

@@ -23,7 +23,7 @@ from typing import NamedTuple
 from scapy_chitchat.fuzz.strategies.deviations import LIKELIEST, LIKELY, RANDOM_PART, UNLIKELY, Deviation, key_pattern
 from scapy_chitchat.fuzz.strategies.draw import Draw
 from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
-from scapy_chitchat.fuzz.strategies.wrong_values import GARBAGE, Wrong, parts, wrong_values
+from scapy_chitchat.fuzz.strategies.wrong_values import GARBAGE, Wrong, other_parts, parts, wrong_values
 from scapy_chitchat.net.hosts import HOST_KEY, has_host, has_other_host, to_loopback
 from scapy_chitchat.records.classes import KeyValueOp
 
@@ -266,4 +266,6 @@ def _wrong_names(key: str) -> Iterator[Wrong]:
         prefix, number = numbered.groups()
         for wrong in wrong_values(number):
             yield wrong._replace(text=prefix + wrong.text)
+    else:
+        yield from other_parts(key, first=1)
     yield Wrong(key + GARBAGE, "other", "/end")
