@@ -34,9 +34,9 @@ from scapy_chitchat.fuzz.search.bisection import first_culprit
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
 from scapy_chitchat.fuzz.search.member_player import Player
-from scapy_chitchat.fuzz.search.member_tests import FailedTest, Test
+from scapy_chitchat.fuzz.search.member_tests import TIMER_WAIT, FailedTest, Test
 from scapy_chitchat.fuzz.search.tester import PLAIN_PAIR, Tester
-from scapy_chitchat.fuzz.strategies.deviations import KEYLESS, LATE, PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.deviations import DIES_FIRST, KEYLESS, LATE, PLAIN, Deviation
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START
 from scapy_chitchat.fuzz.targets.target import Target
@@ -91,7 +91,10 @@ class Controls:
 
     def _control_for(self, failed: FailedTest) -> Test:
         """Return a thorough control on a fresh node, or just a quick one if a thorough one has already passed."""
-        quick_test = failed.test._replace(deviations=[LATE])  # the Tester adds two more plain members
+        members = [LATE]  # the Tester adds two more plain members
+        if any(member.companion and member.companion.deviation == DIES_FIRST for member in failed.members):
+            members.append(DIES_FIRST)  # outliving a member may be fatal without any reference to it
+        quick_test = failed.test._replace(deviations=members)
 
         wait = _control_wait(failed)
         last_step = failed.test.last_step
@@ -99,6 +102,13 @@ class Controls:
             # Extra steps are cheap at this wait, and let the control cover later failures at those steps as well.
             last_step = max(last_step, min(LifeStep.CHANGE, self.last_safe_step))
         thorough_test = quick_test._replace(last_step=last_step, wait=wait, needs_fresh_node=True)
+        timings = self._tester.death_timings
+        if failed.test.wait < TIMER_WAIT and timings.is_only_after_death(failed.failure.group):
+            # culprits.py has ruled out a late reaction to an earlier step, so the members only have to be seen alive.
+            # A timer has fired twice during the failed test, so it also fires during two waits of half that length.
+            live_wait = min(max(failed.test.wait, failed.seconds / 2), waiting.SLOWEST)
+            death_wait = max(CONTROL_LAG_FACTOR * timings.longest_lag(failed.failure.group), TIMER_WAIT)
+            thorough_test = thorough_test._replace(wait=live_wait, death_wait=min(death_wait, waiting.SLOWEST))
 
         # There is no need to repeat a thorough control. We can't skip the control altogether, though: a real value,
         # such as a lease, may have expired since then, and would now make plain members fail.

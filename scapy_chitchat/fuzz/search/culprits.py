@@ -21,7 +21,7 @@ approach first:
 
 1. If this failure already has a culprit, and some suspects resemble it, assume the same bug. Defer those, and stop.
 2. Bisect, with waits only as long as the application has seemed to need. If the failure came after the members died,
-   first check whether it was just a slow reaction to an earlier step.
+   first check whether it was just a slow reaction to an earlier step, unless death_timing.py can already tell.
 3. If that proves nothing, reproduce the failure with the longest waits, and bisect again, allowing for a timer.
 4. If that proves nothing either, look for two members that fail together, always with the longest waits.
 5. Give up. The finding keeps its unknown cause, and the suspects aren't tested again.
@@ -49,11 +49,13 @@ from scapy_chitchat.fuzz.search.controls import Controls
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
 from scapy_chitchat.fuzz.search.member_player import Player
-from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, QUICK_WAIT, TIMER_WAIT, FailedTest, Test
+from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, QUICK_WAIT, TIMER_WAIT, FailedTest, Test, death_wait_for
 from scapy_chitchat.fuzz.search.tester import PLAIN_PAIR, Tester
-from scapy_chitchat.fuzz.strategies.deviations import PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.deviations import LATE, PLAIN, Deviation
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.target import Target
+
+_CONTROL_MEMBERS = {*PLAIN_PAIR, LATE}
 
 
 class _Outcome(NamedTuple):
@@ -105,7 +107,8 @@ class _BisectionTests:
 
     def fails(self, deviations: list[Deviation]) -> bool:
         """Test these members. Any failure counts, even a different one: that is a bug too, so we follow it."""
-        failed = self._tester.run(Test(deviations, self._last_step, self._wait(), self._min_age, keys=self._keys))
+        test = Test(deviations, self._last_step, self._wait(), self._min_age, keys=self._keys)
+        failed = self._tester.run(test._replace(death_wait=death_wait_for(self._last_step)))
         if failed is None:
             return False
         self._latest_failure = failed
@@ -200,6 +203,8 @@ class CulpritSearch:
         """Bisect with short waits, at the earliest step that we can show to fail."""
         earlier_failure = self._retry_without_deaths(failed)
         if earlier_failure is None:
+            if failed.test.last_step is LifeStep.DEATH and set(failed.test.deviations) == _CONTROL_MEMBERS:
+                return _Outcome(control_failure=failed)  # with only plain members, this test was a control itself
             return self._bisect(failed, suspects)
         # The suspects were chosen for the step that failed, so they don't apply if an earlier step is to blame.
         return self._bisect(earlier_failure, failed.test.deviations)
@@ -214,8 +219,20 @@ class CulpritSearch:
             return None
         if failed.test.wait >= waiting.SLOWEST:
             return None  # the earlier steps have already had all the time that we ever allow
+        if self._follows_death(failed):
+            return None
         wait = min(LAG_MARGIN * failed.seconds, waiting.SLOWEST)
         return self._tester.run(failed.test._replace(last_step=LifeStep.CHANGE, wait=wait))
+
+    def _follows_death(self, failed: FailedTest) -> bool:
+        """Return True if a failure is tied to the members' death. If only a slow test has shown it, try a quick one."""
+        timings = self._tester.death_timings
+        group = failed.failure.group
+        quick_wait = max(LAG_MARGIN * failed.lag, QUICK_WAIT)
+        if not timings.follows_death(group) and quick_wait < TIMER_WAIT <= failed.test.wait:
+            death_wait = death_wait_for(failed.test.last_step)
+            self._tester.run(failed.test._replace(wait=quick_wait, death_wait=death_wait))
+        return timings.follows_death(group)
 
     def _search_with_longest_waits(self, failed: FailedTest) -> _Outcome:
         """Start over, without the assumptions that made the first bisection quick."""
@@ -291,19 +308,18 @@ class CulpritSearch:
 
     def _sorted_suspects(self, failed: FailedTest, members: Sequence[Deviation]) -> list[Deviation]:
         """Return the members that are neither plain nor known culprits, with the likeliest cause of a failure first."""
-        excluded = {*PLAIN_PAIR, *self._tester.culprits}
+        excluded = {*_CONTROL_MEMBERS, *self._tester.culprits}
         suspects = [member for member in members if member not in excluded]
         return sorted(suspects, key=partial(self._alibi, failed))
 
     def _alibi(self, failed: FailedTest, suspect: Deviation) -> _Alibi:
         step = failed.test.last_step
-        acts_on_change = suspect.is_later  # it joins with normal keys, and only deviates at CHANGE
-        if step > LifeStep.CHANGE:
-            acts_at_this_step = bool(suspect.life)  # after CHANGE, only an unusual life cycle does anything new
-        elif step is LifeStep.CHANGE:
-            acts_at_this_step = acts_on_change
+        if step is LifeStep.DEATH:
+            acts_at_this_step = suspect.first_step is LifeStep.LIVE  # the simplest members that die with a deviation
+        elif step > LifeStep.RETURN:
+            acts_at_this_step = bool(suspect.life)  # only an unusual life cycle does anything new this late
         else:
-            acts_at_this_step = not acts_on_change
+            acts_at_this_step = suspect.first_step is max(step, LifeStep.LIVE)
 
         # We don't record how long a passed test waited, so it is no alibi if this failure may have needed longer.
         is_quick_failure = failed.test.wait <= QUICK_WAIT
@@ -318,6 +334,8 @@ class CulpritSearch:
 
     def _try_to_blame(self, failed: FailedTest, culprits: Sequence[Deviation]) -> _Outcome:
         """Try to prove that ``culprits`` cause the failure. If they do, save the cause and stop testing them."""
+        if all(culprit.first_step > max(failed.test.last_step, LifeStep.LIVE) for culprit in culprits):
+            return _UNSOLVED  # the node failed before these members had deviated
         finding = self._tester.make_finding(failed, culprits)
 
         # If this finding already has a cause, there is nothing new to report, so the proofs aren't worth their time.

@@ -38,12 +38,12 @@ from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.key_schedule import Stage
 from scapy_chitchat.fuzz.search.member_player import Player
-from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, Checks, Test
+from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, Checks, Test, death_wait_for
 from scapy_chitchat.fuzz.search.members import life_deviations
 from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of
 from scapy_chitchat.fuzz.search.stage_policy import StagePolicy, standard_wait
 from scapy_chitchat.fuzz.search.tester import Tester
-from scapy_chitchat.fuzz.strategies.deviations import PLAIN, UNLIKELY, Deviation
+from scapy_chitchat.fuzz.strategies.deviations import LATE, PLAIN, UNLIKELY, Deviation
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.target import Target
@@ -140,6 +140,7 @@ class KeySearch:
         self._failures = OpenFailures()
         self._explained_fields: set[KeyField] = set()
         """The fields that a failure has been narrowed down to. Testing them again is unlikely to find a new bug."""
+        self._has_tried_plain_death = False
 
     def begin(self) -> None:
         """Read the running node's keys, and schedule the first deviations."""
@@ -174,7 +175,11 @@ class KeySearch:
         if planned and planned.stage is Stage.JOINING:
             return partial(self._run_test, planned)  # it has no waits, so nothing is quicker
 
-        candidates = [self._halving_candidate(failure) for failure in self._failures.open if len(failure.fields) > 1]
+        for failure in self._failures.open:
+            if self._may_be_plain_death(failure):
+                return partial(self._try_plain_death, failure)  # otherwise, every halving test might fail
+
+        candidates = [self._halving_candidate(failure) for failure in self._failures.worth_halving()]
         if planned and planned.stage is Stage.QUICK:
             first_test = self._first_test_candidate(planned)
             if first_test is not None:
@@ -225,7 +230,12 @@ class KeySearch:
             candidates = new_failures
         if not candidates:
             return None
-        return partial(self._explain, min(candidates, key=self._seconds_per_test))
+        quickest = min(candidates, key=self._seconds_per_test)
+        return partial(self._try_plain_death if self._may_be_plain_death(quickest) else self._explain, quickest)
+
+    def _may_be_plain_death(self, failure: OpenFailure) -> bool:
+        """Return True for a failure at DEATH, unless we have already tested whether plain members can die safely."""
+        return failure.failed.test.last_step is LifeStep.DEATH and not self._has_tried_plain_death
 
     def continue_task(self, *, use_spare_time: bool) -> Task | None:
         """Return the next test in the schedule, whatever its stage.
@@ -282,18 +292,31 @@ class KeySearch:
     def _halve(self, failure: OpenFailure) -> None:
         """Test half of the fields that a failure is holding back. Whatever the result, one half can be released."""
         first_half, second_half = failure.halves()
-        original = failure.failed.test
-        # Only wait as long as the failure needed, but don't rush a test that goes beyond JOIN.
-        wait = min(LAG_MARGIN * failure.failed.lag, original.wait)
-        if original.last_step > LifeStep.JOIN:
-            wait = max(self._stages.wait_for(Stage.QUICK), wait)
-
-        failed = self._tester.run(Test(first_half.suspects, original.last_step, wait))
+        failed = self._tester.run(self._shorter_test(failure, first_half.suspects))
         if failed is None:
             failure.fields = second_half.fields
         else:
             self._failures.close(failure)  # if the new failure is a different bug, the old one will turn up again
             self._failures.add(failed)
+
+    def _try_plain_death(self, failure: OpenFailure) -> None:
+        """Repeat a test that failed at DEATH with only plain members. If it fails again, explain that right away."""
+        failed = self._tester.run(self._shorter_test(failure, [LATE]))  # the same members as in a control
+        self._has_tried_plain_death = True
+        if failed is None:
+            return
+        if failed.failure.group == failure.group:
+            self._failures.close(failure)
+        self._failures.add(failed)
+        self._explain(self._failures.open[-1])
+
+    def _shorter_test(self, failure: OpenFailure, deviations: Sequence[Deviation]) -> Test:
+        """Return a test that only waits as long as a failure needed, but isn't rushed if it goes beyond JOIN."""
+        original = failure.failed.test
+        wait = min(LAG_MARGIN * failure.failed.lag, original.wait)
+        if original.last_step > LifeStep.JOIN:
+            wait = max(self._stages.wait_for(Stage.QUICK), wait)
+        return Test(deviations, original.last_step, wait, death_wait=death_wait_for(original.last_step))
 
     def _explain(self, failure: OpenFailure) -> None:
         culprit_count = len(self._tester.culprits)

@@ -31,12 +31,21 @@ because what a step changes stays visible during the next one. Making it longer 
 TIMER_WAIT_AFTER_LIVE = 5.2
 """Replaces TIMER_WAIT after the LIVE step, so that a 5 s timer fires before the next step changes any keys."""
 
+QUICK_WAIT_AFTER_DEATH = 1.2
+"""The shortest wait after DEATH when we repeat a failure at that step. We don't know exactly when a node considers the
+members dead, so a lag of 0 doesn't rule out a timer. This allows for one that fires every second."""
+
 LAG_MARGIN = 2
 """To reproduce a failure, wait this many times as long as it took to appear. On average a timer is half over when a
 step is sent, so a lower factor would often miss it. A higher one slows down every test that passes."""
 
 AGE_TOLERANCE = 1.0
 """Nodes whose ages differ by up to this many seconds count as equally old, since probing alone can take that long."""
+
+
+def death_wait_for(failed_step: LifeStep) -> float:
+    """Return the ``death_wait`` for a quick test that repeats a failure at this step."""
+    return QUICK_WAIT_AFTER_DEATH if failed_step is LifeStep.DEATH else 0.0
 
 
 class NewKeysError(Exception):
@@ -67,18 +76,23 @@ class Test(NamedTuple):
     checks: Checks = Checks()
     keys: Mapping[str, str] | None = None
     """The real keys to give the members. None means the latest ones, and that new keys interrupt the test."""
+    death_wait: float = 0.0
+    """Replaces ``wait`` from the DEATH step on, if it is longer."""
 
     def wait_after(self, step: LifeStep) -> float:
         """Return how many seconds the application gets after a particular step."""
         if step is LifeStep.LIVE and self.wait >= TIMER_WAIT:
             return max(self.wait, TIMER_WAIT_AFTER_LIVE)
+        if step >= LifeStep.DEATH:
+            return max(self.wait, self.death_wait)
         return self.wait
 
     def covers(self, other: Test) -> bool:
         """Return True if this test gives a bug at least as good a chance to appear as the other one does."""
         is_as_long = self.last_step >= other.last_step and self.wait >= other.wait
+        is_as_long_after_death = self.wait_after(LifeStep.DEATH) >= other.wait_after(LifeStep.DEATH)
         is_as_old = self.min_age >= other.min_age - AGE_TOLERANCE
-        return is_as_long and is_as_old and self.keys == other.keys
+        return is_as_long and is_as_long_after_death and is_as_old and self.keys == other.keys
 
 
 class FailedTest(NamedTuple):

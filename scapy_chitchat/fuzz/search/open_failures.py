@@ -84,6 +84,20 @@ class OpenFailures:
             held.update(failure.fields)
         return held
 
+    def worth_halving(self) -> list[OpenFailure]:
+        """Return the failures that hold back several fields, and may be hiding other bugs behind them."""
+        return [failure for failure in self.open if len(failure.fields) > 1 and not self._is_superseded(failure)]
+
+    def _is_superseded(self, failure: OpenFailure) -> bool:
+        """Return True for a failure at DEATH if the same bug has also shown up at RETURN.
+
+        The latter has far fewer suspects. And the fields of the former have all been read by the time that it fails.
+        """
+        if failure.failed.test.last_step is not LifeStep.DEATH or not failure.failed.failure.has_own_place:
+            return False
+        same_bug = (other for other in self.open if other.group == failure.group)
+        return any(other.failed.test.last_step is LifeStep.RETURN for other in same_bug)
+
     def add(self, failed: FailedTest) -> None:
         """Hold back the fields that could have caused a failure."""
         fields = _sorted_fields(_likely_suspects(failed))

@@ -19,6 +19,7 @@ import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.idle_control import IdleControl
 from scapy_chitchat.fuzz.findings.timing import with_members
+from scapy_chitchat.fuzz.search.death_timing import DeathTimings
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.member_player import Player
 from scapy_chitchat.fuzz.search.member_tests import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Test
@@ -55,6 +56,7 @@ class Tester:
 
         self.lags: list[float] = []
         """For each failure that followed a change in the live members, the seconds that it took to appear."""
+        self.death_timings = DeathTimings()
         self.culprits_by_group: defaultdict[str, list[Deviation]] = defaultdict(list)
         """The deviations that have been blamed for each group of failures."""
         self._passed_up_to: dict[Deviation, LifeStep] = {}
@@ -112,6 +114,7 @@ class Tester:
             IdleControl.of(self._target).note_pass(self._target.age)
             return None
         self._findings.progress.failures += 1
+        self.death_timings.record(failed)
         # This case may only replace a saved one if ``fuzz minimize`` could work with it: it must not depend on members
         # that earlier tests left in the node, and it needs a plain member for the control.
         is_self_contained = not failed.earlier and PLAIN in test.deviations
