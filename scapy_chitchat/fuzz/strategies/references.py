@@ -52,9 +52,11 @@ class _Place(NamedTuple):
 
 def reference_deviations(node: ChitchatId, keys: Mapping[str, str]) -> list[Deviation]:
     """Return a deviation for each place in the real ``keys`` that refers to a member, and each kind of referent."""
-    first_keys = {key_pattern(key): key for key in reversed(keys)}.values()
-    places = []
-    for key in reversed(first_keys):
+    first_with_pattern: dict[str, str] = {}
+    for key in keys:
+        first_with_pattern.setdefault(key_pattern(key), key)
+    places: list[_Place] = []
+    for key in first_with_pattern.values():
         places += _names(node, key, keys[key])
         places += _addresses(node, key, keys[key])
     places.sort(key=lambda place: place.deviation.rank)
@@ -105,8 +107,8 @@ def _names(node: ChitchatId, key: str, value: str) -> Iterator[_Place]:
         yield _Place(_in_value(key, _replaced(match, _NAME), f"/member{number}", LIKELIEST), covered(match[0]))
     if not matches and _ROLE_KEY.search(key) and re.fullmatch(r"[\w-]*", value) and value != "localhost":
         yield _Place(_in_value(key, _NAME, "/member0", LIKELIEST), ())
-    if match := pattern.search(key, pos=1):
-        yield _Place(Deviation(key, value, _replaced(match, _NAME), part="name/member"), covered(match[0]))
+    if in_key := pattern.search(key, pos=1):
+        yield _Place(Deviation(key, value, _replaced(in_key, _NAME), part="name/member"), covered(in_key[0]))
 
 
 def _name_pattern(node_id: str) -> re.Pattern[str]:
