@@ -171,7 +171,7 @@ def references(key, live, ever_live):
     triggers = set()
     for member, other in named.items():
         if other is None:
-            if re.fullmatch(r"node-[2-9]\d{0,3}", live[member].get(key, "")):
+            if re.fullmatch(r"node-[1-9]\d{0,3}", live[member].get(key, "")):
                 triggers.add("names a stranger")
         elif other == NODE:
             if member.node_id != NODE.node_id and member.gossip_advertise_addr != NODE.gossip_advertise_addr:
@@ -278,7 +278,7 @@ class Bug:
             "names a live one": "refers to the live member" in cause,
             "names a dead one": "refers to the dead member" in cause
             or ("live member" in cause and "both die" in cause),
-            "names a stranger": "doesn't exist" in cause or re.search(r'= "node-[2-9]\d*"$', cause) is not None,
+            "names a stranger": "doesn't exist" in cause or re.search(r'= "node-[1-9]\d*"$', cause) is not None,
             "cycle": "refers back to it" in cause,
         }
         return mentions_trigger[self.trigger] and member_count == (2 if self.trigger == "two keys" else 1)
