@@ -50,7 +50,7 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
     },
     ("fuzz reproduce", "fuzz minimize"): {
         0: "The case no longer makes the node fail.",
-        1: "The case still makes the node fail.",
+        1: "The case still makes the node fail, or the node also fails without it.",
         3: f"{_NOT_STARTED} You also get 3 if the failure can't be detected, such as a panic without `--spawn`.",
         **_FUZZ,
     },

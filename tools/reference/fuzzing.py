@@ -24,8 +24,10 @@ OUTCOMES = (
         "An unconfirmed finding",
         "yes",
         "`01-…`",
-        "The case wasn't retried on a fresh node, because time ran out or you didn't use `--spawn`.",
+        "The case wasn't retried on a fresh node, or its idle control didn't finish, because time ran out or you "
+        "didn't use `--spawn`.",
     ),
+    ("A failure of the node's own", "yes", "`01-…`", "The node also fails [when left alone](#the-idle-control)."),
     (
         "A known bug in the crate",
         "unless `--known crate`",
@@ -34,7 +36,12 @@ OUTCOMES = (
     ),
     ("A known finding", "no", "`known-01-…`", "It is listed in `--known`, so it is counted but not minimized."),
     ("Allowed by the protocol", "no", "`allowed-01-…`", "The attack works because chitchat has no authentication."),
-    ("Not reproduced on a fresh node", "no", "none", "A state check failed, but not on every retry."),
+    (
+        "Not reproduced on a fresh node",
+        "no",
+        "none",
+        "A state check failed, but not on every retry, or a supervisor also restarts the node when it is left alone.",
+    ),
 )
 
 KNOWN_ENTRIES = (
@@ -162,6 +169,18 @@ def _sections_on_results() -> Iterator[str]:
         overflow and a failed allocation, count as separate findings. If a failure doesn't point to a line in your
         application, as with a panic in Rust's standard library, you get one finding per key that causes it."""
     )
+    yield "## The idle control"
+    yield paragraph(
+        """A node can fail for reasons of its own, for example when a background thread panics. So before a case counts
+        as reproduced, the fuzzer leaves a fresh node alone for longer than the failure took: twice as long for the
+        first five seconds, and at least one and a half times as long after that. If that node fails too, the fuzzer
+        says so, shows its log, and blames no message. `fuzz reproduce`, `fuzz minimize` and `assert_survives` then fail
+        without changing the saved finding."""
+    )
+    yield paragraph(
+        """For a crash with simulated members, a node that has already lasted that long with other members stands in for
+        the idle one. The control can miss a failure that comes at random, and it needs `--spawn` or a supervisor."""
+    )
     yield "## The --known file"
     yield paragraph(
         """A `--known` file lists the findings that shouldn't fail the run, one per line. Lines that start with `#` are
@@ -209,8 +228,8 @@ def _sections_on_running() -> Iterator[str]:
     yield paragraph(
         """If your node listens on `0.0.0.0`, use `--to 127.0.0.1:PORT`. It may advertise any address of this
         machine. The fuzzer recognizes panics logged by Rust's default hook, tracing-panic, log-panics and
-        color-eyre. A panic that isn't logged to standard output or standard error is only noticed if the node exits
-        or stops gossiping."""
+        color-eyre, and ignores lines that only mention one, such as `panics=0`. A panic that isn't logged to standard
+        output or standard error is only noticed if the node exits or stops gossiping."""
     )
     yield paragraph(
         """To test a node that is already running, or any node on Windows, use `--to` without `--spawn`. The fuzzer

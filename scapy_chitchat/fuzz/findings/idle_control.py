@@ -31,8 +31,8 @@ FULL_MARGIN_AGE = 5.0
 """Up to this age, the idle node has to last twice as long, because timers vary from one start to the next. For a later
 failure, the margin is this many seconds or half the age, whichever is more."""
 
-HEADROOM = 1.2
-"""A control runs this much longer than it has to, so that it also covers the next tries if they fail a little later."""
+HEADROOM = 0.1
+"""A control runs this many extra seconds, so that it also covers the next tries if they fail a little later."""
 
 _ANY_FATAL = ""
 """Stands for all panics, exits and hangs, since every control would notice those."""
@@ -84,7 +84,7 @@ class IdleControl:
         """
         needed_age = _with_margin(finding, age)
         if not self._is_settled(finding, age, needed_age):
-            watched_age = needed_age * HEADROOM
+            watched_age = needed_age + HEADROOM
             own = watch(watched_age)
             if own:
                 self.own_failures[own.failure.group] = own
@@ -93,11 +93,11 @@ class IdleControl:
                 self._idle_ages[group] = max(self._idle_ages[group], watched_age)
             if own and own.age < age and not finding.is_like(own.failure.group):
                 raise FailsAloneError(own.failure)  # the node didn't last long enough to tell
-        if own := self._own_failure_like(finding, needed_age * HEADROOM):
+        if own := self._own_failure_like(finding, needed_age + HEADROOM):
             raise FailsAloneError(own.failure)
 
     def _is_settled(self, finding: CampaignFinding, age: float, needed_age: float) -> bool:
-        if self._own_failure_like(finding, needed_age * HEADROOM):
+        if self._own_failure_like(finding, needed_age + HEADROOM):
             return True
         idle_age = self._idle_ages[_watched_group(finding)]
         if idle_age >= needed_age:

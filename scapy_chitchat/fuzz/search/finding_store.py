@@ -86,7 +86,7 @@ class Findings:
     ) -> CampaignFinding:
         """Return an unsaved finding for a failure. ``context``: the target's IDs when the messages were sent."""
         target = self._target
-        return CampaignFinding(
+        finding = CampaignFinding(
             group=failure.group,
             symptom=failure.symptom,
             strategy=strategy,
@@ -109,6 +109,8 @@ class Findings:
             release=failure.release,
             timeout=0.0 if target.patience == PATIENCE else target.patience,
         )
+        self._withdraw_if_own(finding)
+        return finding
 
     # --- looking findings up ---
 
@@ -157,7 +159,6 @@ class Findings:
         If there is already a version of it, keep the better one and count the repeat. ``is_better`` means that the new
         version always wins, and ``may_improve=False`` means that it doesn't get compared.
         """
-        self._withdraw_if_own(finding)
         if has_simulated_members(finding):
             finding.known = accepts(self.plan.known, finding)  # when it was created, it didn't have a cause yet
         earlier = self.same_as(finding)
@@ -216,6 +217,8 @@ class Findings:
 
         This updates the finding's counts. If the node fails in a different way, that is saved as another finding.
         """
+        if fails_alone(finding):
+            return False
         with self.reducing():
             other_failures = confirm_finding(finding, self._target, self._replay_seconds(finding), self._show_status)
         for failure in other_failures:
@@ -249,6 +252,8 @@ class Findings:
 
     def reduce(self, finding: CampaignFinding, history: CaseMessages) -> None:
         """Reduce a finding's case within its share of the time. ``history``: all messages since the node started."""
+        if fails_alone(finding):
+            return
         ends_the_run = self.plan.stop_on_first and finding.fails
         is_minor = bool(finding.section) and not ends_the_run  # the main section has an empty name
         total_seconds = self._time_budget(is_minor=is_minor)
@@ -291,6 +296,7 @@ class Findings:
         for finding in self.progress.findings:
             if not fails_alone(finding) and self._withdraw_if_own(finding):
                 write_finding(finding, Path(finding.folder))
+        self._withdraw_if_own(tried)  # it may not have been saved yet
 
     def _withdraw_if_own(self, finding: CampaignFinding) -> bool:
         """Withdraw the blame from a finding if an idle node has ever failed in the same way. Return True if so."""

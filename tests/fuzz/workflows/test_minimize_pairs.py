@@ -26,7 +26,7 @@ def minimize_twice(bug, clock, seconds):
 
 @pytest.mark.parametrize(
     ("seconds", "rules_out_single_culprit"),
-    [pytest.param(20, False, id="stopped early"), pytest.param(150, True, id="stopped halfway")],
+    [pytest.param(20, False, id="stopped early"), pytest.param(200, True, id="stopped halfway")],
 )
 def test_advised_time_is_enough_to_find_a_pair_of_culprits(clock, seconds, rules_out_single_culprit):
     first, second, messages = minimize_twice(NEEDS_TWO_MEMBERS, clock, seconds)

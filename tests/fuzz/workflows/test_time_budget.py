@@ -36,9 +36,12 @@ class SlowTarget(StubTarget):
     def start(self):
         self._clock.sleep(START_SECONDS)
         self.starts += 1
+        self._failure = None
         self.starter._first_answered = self._clock.now
 
     def _handle_batch(self, messages):
+        if not messages:  # the idle control
+            return None
         self._clock.sleep(BATCH_SECONDS)
         if not self._panics:
             return None
