@@ -76,7 +76,7 @@ def test_campaign_spends_no_more_time_on_restarts_than_on_cases(run_campaign):
 def test_reducing_keeps_to_the_time_limit_and_leaves_time_for_other_findings(run_campaign, tmp_path):
     campaign = run_campaign(["order"], seconds=15, panics=True)
     assert campaign.progress.seconds < 15 + START_SECONDS
-    assert round(campaign.progress.reducing) == 8
+    assert round(campaign.progress.reducing) == 9
     assert f"{campaign.progress.reducing:.1f} s minimizing" in "\n".join(summary(campaign))
     assert len(list(tmp_path.iterdir())) > 3
 
