@@ -65,8 +65,8 @@ _HOOK_SETUP = re.compile(
 )
 """A message about installing or removing a panic hook."""
 
-_ROUTINE_LEVEL = re.compile(r"\b(?:TRACE|DEBUG|INFO|WARN|WARNING)\b|(?i:level\W{1,4}(?:trace|debug|info|warn))")
-_ERROR_LEVEL = re.compile(r"\b(?:ERRO|FATAL|CRIT)|(?i:level\W{1,4}(?:error|fatal|crit))")
+_ROUTINE_LEVEL = re.compile(r"\b(?:TRACE|DEBUG|INFO)\b|(?i:level\W{1,4}(?:trace|debug|info))")
+_ERROR_LEVEL = re.compile(r"\b(?:WARN|ERRO|FATAL|CRIT)|(?i:(?:level|severity)\W{1,4}(?:warn|error|fatal|crit))")
 
 _NAME = re.compile(
     r"""
@@ -76,7 +76,7 @@ _NAME = re.compile(
     """,
     _FLAGS,
 )
-"""The name of a module, file or counter. In an error, this may be the only sign that a hook wrote the line."""
+"""The name of a module, file or counter. In a warning or an error, it may be the only sign of a panic hook."""
 
 _PANIC = re.compile("panic", re.IGNORECASE)
 

@@ -48,6 +48,7 @@ REAL_PANICS = [
     "PANIC location=src/a.rs:27",
     f"INFO A panic occurred {AT}",
     f"WARN event=task_panic {AT}",
+    f"WARN app::panic_hook: boom {AT}",
     f"WARN panic handler called {AT}",
     f"ERROR panicked=true {AT}",
     f'ERROR panic="abort requested" {AT}',
@@ -89,7 +90,7 @@ NOT_PANICS = [
     f"app::panic_hook: panic handler registered {AT}",
     # modules and files
     f"INFO app::panic: ready {AT}",
-    f"WARN panic_guard: slow tick {AT}",
+    f"INFO panic_guard: slow tick {AT}",
     f"DEBUG src/panic.rs:12: tick {AT}",
     '{"level":"info","target":"app::panic_guard","location":"src/a.rs:27:9"}',
     # denials

@@ -64,6 +64,9 @@ _MAX_ERROR_LENGTH = 300
 _MAX_COMMENT_LENGTH = 16_000
 """A pcapng comment holds at most 65,535 bytes, and a character takes up to four."""
 
+_IDLE_LOG = "_idle_log"
+"""The attribute in which a finding keeps the log of a node that failed without any case. It isn't a field, because it
+is neither saved nor copied."""
 _IDLE_LOG_LINES = 8
 
 _OMITTED_IF_EMPTY = (
@@ -78,7 +81,7 @@ Section = Literal["", "crate", "known", "allowed"]
 """Where a report lists a finding: as new (empty), as a crate bug, as known, or as allowed by the protocol."""
 
 
-class CampaignFinding(msgspec.Struct):
+class CampaignFinding(msgspec.Struct, dict=True):
     """A fuzzer finding: one way in which the node fails, and the smallest known case that triggers it."""
 
     group: str
@@ -138,8 +141,6 @@ class CampaignFinding(msgspec.Struct):
     """The chitchat release, if the panic is in a vendored copy, whose path doesn't include the version."""
     timeout: float = 0.0
     """How many seconds without an answer counted as a failure, or 0 for the default."""
-    _idle_log: str | None = None
-    """The log of a node that failed without any case, if one did. This isn't saved in finding.json."""
 
     @property
     def context(self) -> Context:
@@ -166,8 +167,8 @@ class CampaignFinding(msgspec.Struct):
             lines.append(f"cause: {self.cause}")
         if self.group.startswith("chitchat/src/") and not self.release:
             lines.append(UNKNOWN_RELEASE)
-        if self._idle_log is not None:
-            lines += about_failing_alone(self._idle_log)
+        if fails_alone(self):
+            lines += about_failing_alone(getattr(self, _IDLE_LOG))
         return [one_line(line) for line in lines]
 
     @property
@@ -277,12 +278,12 @@ def is_unexplained(finding: CampaignFinding) -> bool:
 
 def fails_alone(finding: CampaignFinding) -> bool:
     """Return True if the idle control has shown that the node also fails without the finding's case."""
-    return finding._idle_log is not None
+    return hasattr(finding, _IDLE_LOG)
 
 
 def withdraw_blame(finding: CampaignFinding, idle_log: str) -> None:
     """Record that the node also fails without the finding's case, so that no try counts as a reproduction."""
-    finding._idle_log = idle_log
+    setattr(finding, _IDLE_LOG, idle_log)
     finding.reproduced = 0
     finding.tries = max(finding.tries, 1)
     finding.subject = ""
@@ -371,7 +372,7 @@ def write_finding(finding: CampaignFinding, folder: Path) -> None:
 def _text_files(finding: CampaignFinding, folder: Path) -> dict[str, bytes]:
     """Return the contents of every file in a finding's folder except the capture, by file name."""
     fields = msgspec.to_builtins(msgspec.structs.replace(finding, messages=()))
-    del fields["messages"], fields["stderr"], fields["folder"], fields["_idle_log"]
+    del fields["messages"], fields["stderr"], fields["folder"]
     for name in _OMITTED_IF_EMPTY:
         if not fields[name]:
             del fields[name]
@@ -422,7 +423,7 @@ def read_finding(folder: str | Path) -> CampaignFinding:
     except (CaptureError, ValueError) as error:
         why = str(error).removeprefix(f"{folder}{os.sep}")
         raise ValueError(f"{folder}: not a finding's folder: {without_middle(why, _MAX_ERROR_LENGTH)}") from None
-    return msgspec.structs.replace(finding, messages=messages, folder=str(folder), _idle_log=None)
+    return msgspec.structs.replace(finding, messages=messages, folder=str(folder))
 
 
 def _read_fields(path: Path) -> CampaignFinding:

@@ -19,6 +19,7 @@ from weakref import WeakKeyDictionary
 
 from scapy_chitchat.fuzz.failures.failure import FATAL_KINDS, Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_members
+from scapy_chitchat.fuzz.targets.launcher import Launcher
 from scapy_chitchat.fuzz.targets.target import Target
 
 MIN_MARGIN = 0.1
@@ -70,8 +71,13 @@ class IdleControl:
 
     @staticmethod
     def of(target: Target) -> IdleControl:
-        """Return the control for the target's current commands."""
-        return _CONTROLS.setdefault(target, {}).setdefault((target.command, target.check), IdleControl())
+        """Return the control for a target."""
+        return _CONTROLS.setdefault(target.launcher, IdleControl())
+
+    @staticmethod
+    def reset(target: Target) -> None:
+        """Forget the results for a target, whose node may have changed since."""
+        _CONTROLS.pop(target.launcher, None)
 
     def note_pass(self, age: float) -> None:
         """Record that a node of this age has passed a test with simulated members."""
@@ -83,27 +89,29 @@ class IdleControl:
         ``watch`` leaves a node alone until it has the given age. We only call it if earlier results aren't enough.
         """
         needed_age = _with_margin(finding, age)
-        if not self._is_settled(finding, age, needed_age):
+        if not self._is_settled(finding, needed_age):
             watched_age = needed_age + HEADROOM
             own = watch(watched_age)
             if own:
                 self.own_failures[own.failure.group] = own
-                watched_age = own.age
-            for group in (_ANY_FATAL, _watched_group(finding)):
-                self._idle_ages[group] = max(self._idle_ages[group], watched_age)
-            if own and own.age < age and not finding.is_like(own.failure.group):
-                raise FailsAloneError(own.failure)  # the node didn't last long enough to tell
+            self._raise_idle_age(_ANY_FATAL, own.age if own else watched_age)
+            # A failure of another kind says nothing about this one. It gets a finding of its own.
+            is_like_finding = own is not None and finding.is_like(own.failure.group)
+            self._raise_idle_age(finding.group, own.age if own and is_like_finding else watched_age)
         if own := self._own_failure_like(finding, needed_age + HEADROOM):
             raise FailsAloneError(own.failure)
 
-    def _is_settled(self, finding: CampaignFinding, age: float, needed_age: float) -> bool:
+    def _raise_idle_age(self, group: str, age: float) -> None:
+        self._idle_ages[group] = max(self._idle_ages[group], age)
+
+    def _is_settled(self, finding: CampaignFinding, needed_age: float) -> bool:
         if self._own_failure_like(finding, needed_age + HEADROOM):
             return True
-        idle_age = self._idle_ages[_watched_group(finding)]
-        if idle_age >= needed_age:
+        if self._idle_ages[finding.group] >= needed_age:
             return True
-        if idle_age >= age and self._fails_in_another_way(finding):
-            return True  # no idle node would get any older
+        is_always_noticed = finding.kind in FATAL_KINDS and not finding.is_restart
+        if is_always_noticed and self._idle_ages[_ANY_FATAL] >= needed_age:
+            return True
         # A node that has lasted that long with other members doesn't crash by itself either. But a test can miss a
         # hang or a failing check that goes away again, so those always need an idle node.
         is_crash = finding.kind in ("panic", "exit") and not finding.is_restart
@@ -115,23 +123,14 @@ class IdleControl:
                 return own
         return None
 
-    def _fails_in_another_way(self, finding: CampaignFinding) -> bool:
-        return any(
-            own.failure.kind in FATAL_KINDS and not finding.is_like(group) for group, own in self.own_failures.items()
-        )
 
-
-_CONTROLS: WeakKeyDictionary[Target, dict[tuple[str, str], IdleControl]] = WeakKeyDictionary()
+_CONTROLS: WeakKeyDictionary[Launcher, IdleControl] = WeakKeyDictionary()
+"""The key is the target's launcher, because a user's subclass of Target may not be hashable."""
 
 
 def _with_margin(finding: CampaignFinding, age: float) -> float:
     min_margin = MIN_RESTART_MARGIN if finding.is_restart else MIN_MARGIN
     return age + max(min_margin, min(age, FULL_MARGIN_AGE), age / 2)
-
-
-def _watched_group(finding: CampaignFinding) -> str:
-    is_always_noticed = finding.kind in FATAL_KINDS and not finding.is_restart
-    return _ANY_FATAL if is_always_noticed else finding.group
 
 
 def age_at_failure(target: Target, failure: Failure | CampaignFinding, patience: float) -> float:

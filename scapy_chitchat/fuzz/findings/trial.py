@@ -36,7 +36,7 @@ from scapy_chitchat.fuzz.findings.idle_control import IdleControl, OwnFailure, a
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
-from scapy_chitchat.fuzz.strategies.references import node_renamer
+from scapy_chitchat.fuzz.strategies.references import with_node_renamed
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.strategies.variation import as_new_generations, readdress, with_texts
 from scapy_chitchat.fuzz.targets.readiness import Startup, translator
@@ -183,12 +183,18 @@ class Trial:
         if time.monotonic() + final_age > self._deadline + MAX_OVERRUN:
             raise TimeUpError
         self._prepare_node(use_running_node)
-        seconds = max(final_age - target.age, 0.0)
-        failure, _ = self._delivery(None, IDLE_PROBE_INTERVAL).run((), seconds)
-        failure = failure or target.failure() or self._check_state()
-        if failure is None:
-            return None
-        return OwnFailure(failure, min(age_at_failure(target, failure, target.patience), final_age))
+        own = None
+        while True:
+            failure, _ = self._delivery(None, IDLE_PROBE_INTERVAL).run((), max(final_age - target.age, 0.0))
+            failure = failure or target.failure() or self._check_state()
+            if failure is None:
+                return own
+            latest = OwnFailure(failure, min(age_at_failure(target, failure, target.patience), final_age))
+            if self.finding.is_like(failure.group):
+                return latest
+            own = own or latest
+            if failure.kind != "silence" or target.age >= final_age:  # a node can recover from a pause
+                return own
 
     # --- the parts of one try ---
 
@@ -252,9 +258,7 @@ class Trial:
         """Adapt a stored case to the running node, whose identity and keys may change with every start."""
         finding, target = self.finding, self.target
         messages = readdress(messages, finding.context, target.context)
-        if has_simulated_members(finding):
-            rename = node_renamer(finding.receiver, target.context.receiver)
-            messages = with_texts(messages, lambda key, value: (rename(key), rename(value)))
+        messages = with_node_renamed(messages, finding.deviations.values(), finding.receiver, target.context.receiver)
         if finding.node_keys:
             translate = translator(finding.node_keys, target.prober.own_keys())
             messages = with_texts(messages, lambda key, value: (translate(key), translate(value)))

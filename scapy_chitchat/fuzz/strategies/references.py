@@ -14,13 +14,16 @@ The rows of LIFE_KINDS with ``refers_to`` say whom the placeholder stands for.
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 from typing import NamedTuple
 
 from scapy_chitchat.fuzz.strategies.deviations import LIKELIEST, LIKELY, Deviation, key_pattern
 from scapy_chitchat.fuzz.strategies.life_kinds import LIFE_KINDS, Referent
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.fuzz.strategies.variation import with_texts
 from scapy_chitchat.net.hosts import to_loopback
 from scapy_chitchat.records.identity import ChitchatId
 
@@ -78,6 +81,25 @@ def referring_to(member: ChitchatId, deviation: Deviation) -> Deviation:
     address = member.gossip_advertise_addr
     texts = str.maketrans({_NAME: member.node_id, _HOST: _host_of(member), _GOSSIP_ADDRESS: address})
     return deviation._replace(name=deviation.name.translate(texts), value=(deviation.value or "").translate(texts))
+
+
+def with_node_renamed(
+    messages: CaseMessages, descriptions: Iterable[str], old: ChitchatId, new: ChitchatId
+) -> CaseMessages:
+    """Update the keys that refer to the node, according to the ``descriptions`` of a case's members, for a new node.
+
+    Other keys stay as they are, because they may contain the node's name by coincidence, as in ``role=worker``.
+    """
+    about_node = [text for text in descriptions if LIFE_KINDS["refers-to-node"].reference in text]
+    if not about_node:
+        return messages
+    rename = node_renamer(old, new)
+
+    def update(key: str, value: str) -> tuple[str, str]:
+        is_reference = any(json.dumps(key, ensure_ascii=False) in text for text in about_node)
+        return to_loopback(rename(key), rename(value)) if is_reference else (key, value)
+
+    return with_texts(messages, update)
 
 
 def node_renamer(old: ChitchatId, new: ChitchatId) -> Callable[[str], str]:

@@ -11,9 +11,11 @@ import pytest
 from msgspec import structs
 
 from scapy_chitchat.fuzz import read_finding
+from scapy_chitchat.fuzz.failures.catalogue import SILENCE
 from scapy_chitchat.fuzz.findings.finding import write_finding
 from tests.support.failing_nodes import FATAL, HARMLESS, LATE_PANIC, LOG, OWN_FAILURES, Judge, Scenario, mistakes_of
-from tests.support.model_applications import KEYS, Application, Bug
+from tests.support.fuzzing import sample_finding
+from tests.support.model_applications import KEYS, NODE, Application, Bug
 
 FAILS_ALONE = "the node also fails when it is left alone"
 CRASHES = ("exit", "panic")
@@ -116,3 +118,15 @@ def test_real_bug_still_gets_its_cause_if_the_node_only_fails_alone_much_later()
 @pytest.mark.long
 def test_no_workflow_makes_a_mistake_on_random_scenarios():
     assert sum(map(mistakes_of, range(1, 41)), Counter()) == {}
+
+
+def test_real_bug_is_still_reproduced_if_the_idle_node_only_fails_in_another_way():
+    with Judge(Scenario(own="pause", own_after=1, late_bug=2.5)) as judge:
+        finding = sample_finding((FATAL,), group=LATE_PANIC.group, kind="panic", receiver=NODE)
+        message = judge.assert_survives(judge.stored(finding), known=[SILENCE.group])
+    assert FAILS_ALONE not in message
+    assert LATE_PANIC.group in message
+
+
+def test_idle_control_adds_no_field_to_a_finding():
+    assert "idle" not in repr(sample_finding())

@@ -124,3 +124,18 @@ def test_reference_to_the_node_reproduces_after_its_name_has_changed(clock, monk
     finding = only_finding(application, clock)
     monkeypatch.setattr(model_applications, "NODE", ChitchatId("renamed", 1, "127.0.0.1:7290"))
     assert reproduce_outcome(application, clock, 1, finding) == "fails"
+
+
+@pytest.mark.parametrize("node_id", ["127.0.0.1:7280", "127.0.0.1", "localhost:7280"])
+def test_unusual_name_never_becomes_a_host_if_the_node_is_named_after_its_address(node_id):
+    node = ChitchatId(node_id, 1, "127.0.0.1:7280")
+    keys = {"url": f"http://{node_id}/api", "grpc": "127.0.0.1:7281"}
+    members = MemberFactory(node, []).members(keys, life_deviations(node, keys))
+    assert [member.keys for member in members if any(map(has_other_host, member.keys, member.keys.values()))] == []
+
+
+def test_replay_on_a_renamed_node_leaves_keys_that_merely_contain_its_name_alone(clock):
+    application = Application((Bug("key", "panic"),), {"slots": "4"})
+    (finding,) = campaign_findings(application, clock, seed=1, seconds=20, stop_on_first=True)
+    finding.receiver = finding.receiver._replace(node_id="slots")
+    assert reproduce_outcome(application, clock, 1, finding) == "fails"

@@ -10,6 +10,7 @@ from scapy_chitchat.cli.commands.fuzz.options import TOOL_FAILED
 from scapy_chitchat.cli.common import INTERRUPTED, counted
 from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
+from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
 from scapy_chitchat.fuzz.failures.titles import title_of
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.known import CRATE
@@ -24,6 +25,8 @@ WIDTH = 80
 
 LONGEST_LINE = 100
 """The details of a finding continue on a new line beyond this length, even in a file or a pipe."""
+
+_RESTARTS_ALONE = "the node restarts even when it is left alone"
 
 
 def status_line(campaign: Campaign) -> str:
@@ -77,9 +80,16 @@ def verdict(campaign: Campaign, code: int, problem: str) -> str:
 
     found = "no new findings" if progress.findings else "no findings"
     line = f"the run was interrupted: {found} so far" if code == INTERRUPTED else f"the run passed: {found}"
-    if progress.suspicions:
-        line += f"; {counted(len(progress.suspicions), 'suspected failure')} couldn't be reproduced"
+    if RESTARTED.group in progress.suspicions:
+        line += f"; {_RESTARTS_ALONE}"
+    if unreproduced := _unreproduced(progress):
+        line += f"; {counted(len(unreproduced), 'suspected failure')} couldn't be reproduced"
     return line
+
+
+def _unreproduced(progress: CampaignProgress) -> dict[str, int]:
+    """Return the suspicions, except for a restart, which only becomes one if it also happens to an idle node."""
+    return {group: times for group, times in progress.suspicions.items() if group != RESTARTED.group}
 
 
 def _failures(findings: list[CampaignFinding]) -> str:
@@ -216,9 +226,11 @@ def _all_findings(campaign: Campaign, full_report: Path | None) -> Iterable[str]
             yield f"{heading}:"
         for number, finding in enumerate(others, 1):
             yield from _joined(f"  {number}. {printable(finding.title)}", f"seen {counted(finding.seen, 'time')}")
-    if progress.suspicions:
+    if times := progress.suspicions.get(RESTARTED.group):
+        yield f"{_RESTARTS_ALONE}, so no message is blamed; seen {counted(times, 'time')}"
+    if unreproduced := _unreproduced(progress):
         yield "not reproduced on a fresh node:"
-    for group, times in progress.suspicions.items():
+    for group, times in unreproduced.items():
         yield f"  {printable(title_of(group))}; seen {counted(times, 'time')}"
     if unmet := Report.of(campaign).unmet:
         yield f"known findings that did not occur: {', '.join(map(printable, unmet))}"
