@@ -209,11 +209,16 @@ class KeySearch:
         has_untested_key = not tested_fields.issuperset(key_fields)
         return _Payoff(has_untested_key, len(fields) / seconds)
 
-    def confirm_task(self) -> Task | None:
-        """Return the quickest first replay of a finding. Findings that the user listed as known come last."""
+    def confirm_task(self, max_test_seconds: float = math.inf) -> Task | None:
+        """Return the quickest first replay of a finding. Findings that the user listed as known come last.
+
+        ``max_test_seconds``: leave out a finding if its open failure takes longer than this to reproduce.
+        """
         if not self._can_restart:
             return None
         untried = [finding for finding in self._findings.progress.findings if finding.deviations and not finding.tries]
+        slow = {failure.group for failure in self._failures.open if self._seconds_per_test(failure) > max_test_seconds}
+        untried = [finding for finding in untried if finding.group not in slow]
         if not untried:
             return None
         quickest = min(untried, key=lambda finding: (finding.known, Trial(self._target, finding).seconds))

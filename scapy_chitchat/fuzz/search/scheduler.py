@@ -54,8 +54,8 @@ CHEAP_TEST_SECONDS = 0.5
 of a full life cycle, so we explain it at once. With a higher limit, explaining would delay finding."""
 
 QUICK_TEST_SECONDS = 3.0
-"""If a failing test takes no longer than this, including the restart, we explain it rather than just confirm it. With a
-higher limit, one slow explanation could leave the other findings unconfirmed."""
+"""If a failing test takes no longer than this, including the restart, we explain it before we confirm any finding.
+With a higher limit, one slow explanation could leave the quick findings unconfirmed."""
 
 MIN_TASK_SECONDS = 0.5
 """Even a task that starts at the last moment may run this long, so that it gets to send a test."""
@@ -135,7 +135,7 @@ class Scheduler:
 
         # When tests are this cheap, a whole explanation takes less time than one more test of a full life cycle.
         if cheap_explanation := search.explain_task(CHEAP_TEST_SECONDS):
-            return search.confirm_task() or cheap_explanation
+            return search.confirm_task(QUICK_TEST_SECONDS) or cheap_explanation
 
         elapsed = self._findings.progress.seconds - self._period_start
         if elapsed >= FIND_FIRST_SECONDS:
@@ -148,9 +148,7 @@ class Scheduler:
         # An explanation includes a replay, so doing a quick one first saves a separate confirmation.
         if task := search.explain_task(QUICK_TEST_SECONDS, only_new=True):
             return task
-        if task := search.confirm_task():
-            return task
-        if task := search.explain_task():
+        if task := self._confirm_or_explain():
             return task
         return search.continue_task(use_spare_time=use_spare_time)
 
@@ -158,4 +156,13 @@ class Scheduler:
         """Return the remaining work of a campaign that stops at its first finding and has one: getting its cause."""
         if any(finding.fails and finding.cause for finding in self._findings.progress.findings):
             return None
-        return self._search.confirm_task() or self._search.explain_task()
+        return self._confirm_or_explain()
+
+    def _confirm_or_explain(self) -> Task | None:
+        """Confirm quick failures first, but explain slow ones first.
+
+        Confirming takes a replay and a longer idle control. The tests of an explanation often make that control
+        unnecessary, because they show that a node lasts that long.
+        """
+        search = self._search
+        return search.confirm_task(QUICK_TEST_SECONDS) or search.explain_task() or search.confirm_task()

@@ -58,7 +58,7 @@ def findings_of(application, clock, seconds):
 def test_members_stay_live_until_a_slow_timer_sees_them(clock, symptom):
     """The failure detector gives up on a silent member within a second, but the application only looks every 5 s."""
     application = Application((Bug("key", symptom),), KEYS, timer=5, is_punctual=True, initial_interval=0.1)
-    (finding,) = findings_of(application, clock, seconds=25)
+    (finding,) = findings_of(application, clock, seconds=200)
     assert finding.reproduced == 1
     assert reproduce_outcome(application, clock, 1, finding) == "fails"
 
