@@ -35,6 +35,9 @@ failure, the margin is this many seconds or half the age, whichever is more."""
 HEADROOM = 0.1
 """A control runs this many extra seconds, so that it also covers the next tries if they fail a little later."""
 
+MAX_ATTEMPTS = 5
+"""How many idle nodes may crash in another way before we conclude that none would fail like the finding."""
+
 _ANY_FATAL = ""
 """Stands for all panics, exits and hangs, since every control would notice those."""
 
@@ -90,16 +93,25 @@ class IdleControl:
         """
         needed_age = _with_margin(finding, age)
         if not self._is_settled(finding, needed_age):
-            watched_age = needed_age + HEADROOM
-            own = watch(watched_age)
-            if own:
-                self.own_failures[own.failure.group] = own
-            self._raise_idle_age(_ANY_FATAL, own.age if own else watched_age)
-            # A failure of another kind says nothing about this one. It gets a finding of its own.
-            is_like_finding = own is not None and finding.is_like(own.failure.group)
-            self._raise_idle_age(finding.group, own.age if own and is_like_finding else watched_age)
+            self._watch_until_conclusive(finding, needed_age + HEADROOM, watch)
         if own := self._own_failure_like(finding, needed_age + HEADROOM):
             raise FailsAloneError(own.failure)
+
+    def _watch_until_conclusive(
+        self, finding: CampaignFinding, final_age: float, watch: Callable[[float], OwnFailure | None]
+    ) -> None:
+        for _ in range(MAX_ATTEMPTS):
+            own = watch(final_age)
+            self._raise_idle_age(_ANY_FATAL, own.age if own else final_age)
+            if own is None:
+                break
+            self.own_failures[own.failure.group] = own
+            if finding.is_like(own.failure.group):
+                return
+            # Another crash may only have won a race against this failure, so that deserves a new attempt.
+            if own.failure.kind not in ("panic", "exit"):
+                break
+        self._raise_idle_age(finding.group, final_age)
 
     def _raise_idle_age(self, group: str, age: float) -> None:
         self._idle_ages[group] = max(self._idle_ages[group], age)

@@ -24,6 +24,9 @@ from scapy_chitchat.fuzz.strategies.differences import difference, quoted
 from scapy_chitchat.fuzz.strategies.life_kinds import LIFE_KINDS, LifeKind, LifeStep
 from scapy_chitchat.fuzz.strategies.wrong_values import Fault
 
+MAX_DESCRIBED_KEY = 120
+"""How many characters of a key a description shows."""
+
 LIKELIEST = 0
 """The rank of a missing key, and of the first value with each fault if it replaces the whole real value."""
 
@@ -86,7 +89,7 @@ class Deviation(NamedTuple):
 
     def __str__(self) -> str:
         """Return what the member does, as a sentence without a full stop."""
-        key = quoted(self.name or self.key, 120)
+        key = quoted(self.name or self.key, MAX_DESCRIBED_KEY)
         value = quoted(self.value or "")
         if self.life_kind.description:
             return self.life_kind.description.format(key=key, value=value)
@@ -132,11 +135,11 @@ class Deviation(NamedTuple):
         """Return a sentence that admits to replaced hosts, if ``str`` would wrongly call the keys real. Else ""."""
         kind = self.life_kind
         if not kind.has_real_keys and key_pattern(self.key) in map(key_pattern, rewritten):
-            key = quoted(self.key, 120)
+            key = quoted(self.key, MAX_DESCRIBED_KEY)
             value = quoted(self.value or "")
             return f"a member joins with the key {key} = {value}, in which {_REPLACED_HOSTS}"
         if rewritten and kind.is_plain and not self.key:
-            keys = ", ".join(quoted(key, 120) for key in rewritten)
+            keys = ", ".join(quoted(key, MAX_DESCRIBED_KEY) for key in rewritten)
             return f"{kind.who} {_ALMOST_REAL} in {keys}"
         return ""
 

@@ -14,13 +14,13 @@ The rows of LIFE_KINDS with ``refers_to`` say whom the placeholder stands for.
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 from typing import NamedTuple
 
-from scapy_chitchat.fuzz.strategies.deviations import LIKELIEST, LIKELY, Deviation, key_pattern
+from scapy_chitchat.fuzz.strategies.deviations import LIKELIEST, LIKELY, MAX_DESCRIBED_KEY, Deviation, key_pattern
+from scapy_chitchat.fuzz.strategies.differences import quoted
 from scapy_chitchat.fuzz.strategies.life_kinds import LIFE_KINDS, Referent
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.strategies.variation import with_texts
@@ -96,7 +96,7 @@ def with_node_renamed(
     rename = node_renamer(old, new)
 
     def update(key: str, value: str) -> tuple[str, str]:
-        is_reference = any(json.dumps(key, ensure_ascii=False) in text for text in about_node)
+        is_reference = any(quoted(key, MAX_DESCRIBED_KEY) in text for text in about_node)
         return to_loopback(rename(key), rename(value)) if is_reference else (key, value)
 
     return with_texts(messages, update)

@@ -13,6 +13,7 @@ from msgspec import structs
 from scapy_chitchat.fuzz import read_finding
 from scapy_chitchat.fuzz.failures.catalogue import SILENCE
 from scapy_chitchat.fuzz.findings.finding import write_finding
+from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError, IdleControl, OwnFailure
 from tests.support.failing_nodes import FATAL, HARMLESS, LATE_PANIC, LOG, OWN_FAILURES, Judge, Scenario, mistakes_of
 from tests.support.fuzzing import sample_finding
 from tests.support.model_applications import KEYS, NODE, Application, Bug
@@ -130,3 +131,10 @@ def test_real_bug_is_still_reproduced_if_the_idle_node_only_fails_in_another_way
 
 def test_idle_control_adds_no_field_to_a_finding():
     assert "idle" not in repr(sample_finding())
+
+
+def test_control_is_repeated_if_another_crash_ends_it_early():
+    exit_, panic = OWN_FAILURES["exit"], OWN_FAILURES["panic"]
+    results = iter([OwnFailure(exit_, age=1.8), OwnFailure(panic, age=2.1)])
+    with pytest.raises(FailsAloneError):
+        IdleControl().run(sample_finding(group=panic.group, kind="panic"), 2.0, lambda age: next(results))

@@ -3,11 +3,16 @@
 
 import pytest
 
+from scapy_chitchat import encode
 from scapy_chitchat.fuzz.search.members import MemberFactory, life_deviations
 from scapy_chitchat.fuzz.strategies.deviations import PLAIN, Deviation
-from scapy_chitchat.fuzz.strategies.references import node_renamer, reference_deviations
+from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
+from scapy_chitchat.fuzz.strategies.keys import keys_in
+from scapy_chitchat.fuzz.strategies.messages import ack, section
+from scapy_chitchat.fuzz.strategies.references import node_renamer, reference_deviations, with_node_renamed
 from scapy_chitchat.fuzz.strategies.wrong_values import wrong_values
 from scapy_chitchat.net.hosts import has_other_host
+from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support import model_applications
 from tests.support.model_applications import (
@@ -139,3 +144,11 @@ def test_replay_on_a_renamed_node_leaves_keys_that_merely_contain_its_name_alone
     (finding,) = campaign_findings(application, clock, seed=1, seconds=20, stop_on_first=True)
     finding.receiver = finding.receiver._replace(node_id="slots")
     assert reproduce_outcome(application, clock, 1, finding) == "fails"
+
+
+@pytest.mark.parametrize("key", ["leader", 'svc{"a"}.leader', "k" * 200])
+def test_key_that_refers_to_the_node_follows_its_new_name(key):
+    description = Deviation(key, NODE.node_id, life="refers-to-node").described(dies=False)
+    message = encode(ack(section(FAKE_NODES[0], [KeyValueOp(key, NODE.node_id, 1, "Set")])))
+    renamed = with_node_renamed((message,), [description], NODE, NODE._replace(node_id="node-77"))
+    assert [op.value for op in keys_in(renamed)] == ["node-77"]
