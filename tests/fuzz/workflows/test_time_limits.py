@@ -35,7 +35,7 @@ def fuzz(clock, tmp_path):
 @pytest.fixture
 def unfinished_folder(fuzz):
     """The folder of a finding from a run that had no time left to replay it."""
-    (finding,) = fuzz(seconds=12).findings
+    (finding,) = fuzz(seconds=9).findings
     return finding.folder
 
 
