@@ -52,7 +52,7 @@ class Probe(OpaqueBytes):
         """Whether the function got its length as a plain number."""
         self.offsets_read: set[int] = set()
         self.next_length = MAX_MESSAGE_SIZE + 1
-        """The shortest of the longer messages that the function could have told apart from this one."""
+        """The next message length at which the function might make a different choice."""
 
     def may_differ_from(self, length: int) -> None:
         """Record that the function can tell messages of this length from shorter ones."""
