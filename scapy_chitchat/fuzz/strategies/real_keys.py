@@ -23,6 +23,7 @@ from typing import NamedTuple
 from scapy_chitchat.fuzz.strategies.deviations import LIKELIEST, LIKELY, RANDOM_PART, UNLIKELY, Deviation, key_pattern
 from scapy_chitchat.fuzz.strategies.draw import Draw
 from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
+from scapy_chitchat.fuzz.strategies.list_lengths import with_short_lists
 from scapy_chitchat.fuzz.strategies.wrong_values import GARBAGE, Wrong, other_parts, parts, wrong_values
 from scapy_chitchat.net.hosts import HOST_KEY, has_host, has_other_host, to_loopback
 from scapy_chitchat.records.classes import KeyValueOp
@@ -37,8 +38,8 @@ MAX_BYTES = 32 * 1024
 """The limit for a member's real values together, and for one wrong value. A member's keys are sent in one datagram."""
 
 MAX_SHAPES = 4
-"""How many shapes of one key's value get deviations. A growing list has a new shape with every item, so without a
-limit we would never finish. With too low a limit, we would miss the value that a node settles on after starting."""
+"""How many shapes of one key's value get deviations. Free text has a new shape every time, so without a limit we
+would never finish. With too low a limit, we would miss the value that a node settles on after starting."""
 
 MAX_REAL_VALUES = 4
 """How many of the values that one call to ``learn`` sees for a key are used. They are tried as deviations."""
@@ -54,6 +55,12 @@ class _RankedValue(NamedTuple):
     wrong: Wrong
     rank: int
     turn: int
+
+
+class _Shape(NamedTuple):
+    text: str
+    has_list: bool
+    """A value only reveals that it is a list once it has several items. It then gets the wrong values for a list."""
 
 
 class RealKeys:
@@ -72,7 +79,7 @@ class RealKeys:
         """An ordered set of the keys and the parts of their values, such as ``meta/cores``, even the untested ones."""
         self._is_fixed = is_fixed
         self._keys_by_pattern: dict[str, list[str]] = {}
-        self._shapes: dict[str, set[str]] = {}
+        self._shapes: dict[str, set[_Shape]] = {}
         """For each key, the shapes that have been given deviations."""
         self._omitted_patterns: set[str] = set()
 
@@ -89,7 +96,7 @@ class RealKeys:
         deviations: list[Deviation] = []
         for key, values in values_seen.items():
             if self._needs_deviations(key):
-                self._shapes.setdefault(key, set()).add(_shape_of(self.values[key]))
+                self._shapes.setdefault(key, set()).add(self._shape_of(self.values[key]))
                 deviations += self._deviations(key, list(values)[-MAX_REAL_VALUES:])
         return [deviation for deviation in deviations if self._is_safe(deviation)]
 
@@ -158,7 +165,7 @@ class RealKeys:
             keeps_changing = len(shapes) >= MAX_SHAPES
             if key not in earlier:
                 deviations.append(Deviation(key))
-            elif not keeps_changing and _shape_of(earlier[key]) != _shape_of(self.values[key]):
+            elif not keeps_changing and self._shape_of(earlier[key]).text != self._shape_of(self.values[key]).text:
                 deviations.append(Deviation(key, earlier[key], fault="other", part="/real"))
         return deviations
 
@@ -179,7 +186,15 @@ class RealKeys:
         if key != self._keys_by_pattern[key_pattern(key)][0]:
             return False
         known_shapes = self._shapes.get(key, set())
-        return _shape_of(self.values[key]) not in known_shapes and len(known_shapes) < MAX_SHAPES
+        return self._shape_of(self.values[key]) not in known_shapes and len(known_shapes) < MAX_SHAPES
+
+    def _shape_of(self, value: str) -> _Shape:
+        """Return what a value looks like, whatever its numbers, its IDs, its field order and its lists' lengths."""
+        masked = with_sorted_fields(key_pattern(value))
+        if self._is_fixed:
+            return _Shape(masked, has_list=False)
+        text = with_short_lists(masked)
+        return _Shape(text, has_list=text != masked)
 
     def _is_safe(self, deviation: Deviation) -> bool:
         """Return False if a deviation could make the application connect to another machine."""
@@ -241,11 +256,6 @@ class RealKeys:
             seen_hashes.add(hash(wrong.text))
             seen_faults.add((wrong.fault, wrong.part))
             turns[wrong.part, rank] += 1
-
-
-def _shape_of(value: str) -> str:
-    """Return what a value looks like, regardless of its numbers, its IDs and the order of its JSON fields."""
-    return with_sorted_fields(key_pattern(value))
 
 
 def _with_random_word(value: str, draw: Draw) -> str:
