@@ -21,6 +21,7 @@ from scapy_chitchat.fuzz.findings.known import Known
 from scapy_chitchat.fuzz.oracles import all_oracles
 from scapy_chitchat.fuzz.process import TargetDownError, require_startable
 from scapy_chitchat.fuzz.strategies.pause import with_pauses
+from scapy_chitchat.fuzz.strategies.registry import Case
 from scapy_chitchat.fuzz.strategies.variation import with_loopback_values
 from scapy_chitchat.fuzz.targets.launcher import START_SECONDS
 from scapy_chitchat.fuzz.targets.port import free_address
@@ -38,6 +39,10 @@ from scapy_chitchat.util.text import counted, printable
 __tracebackhide__ = methodcaller("errisinstance", (AssertionError, TargetDownError))
 
 _UNSAFE_ADDRESSES = "non-loopback addresses, or addresses that can't be checked"
+
+_SINGLE_MESSAGE_SECONDS = 10.0
+"""The time for reducing a test's only message. If each try is slow, the test's author would wait a minute or two just
+to learn what they have written."""
 
 
 class NodeUnderTest:
@@ -144,19 +149,25 @@ class NodeUnderTest:
                 campaign.run()
         else:
             given_cases = read_cases(cases)
-            campaign = self._new_campaign(None, seed, strategies, known, capture)
+            campaign = self._new_campaign(None, seed, strategies, known, capture, _reducing_seconds(given_cases))
             GivenRun(campaign).run(given_cases)
             _warn_about_unsent_cases(campaign.progress)
         _assert_no_findings(campaign.progress)
         return campaign.progress
 
     def _new_campaign(
-        self, count: int | None, seed: int, strategies: Sequence[str], known: Iterable[str], capture: str | Path | None
+        self,
+        count: int | None,
+        seed: int,
+        strategies: Sequence[str],
+        known: Iterable[str],
+        capture: str | Path | None,
+        reducing_seconds: float = Plan.narrow_seconds,
     ) -> Campaign:
         """Return a campaign that stops at the first finding. ``count``: None if the test supplies the cases."""
         check_type("strategies", strategies, Iterable, "a list of names")
         names = (strategies,) if isinstance(strategies, str) else tuple(strategies)
-        plan = Plan(seed, names, count, stop_on_first=True, known=Known(known))
+        plan = Plan(seed, names, count, stop_on_first=True, narrow_seconds=reducing_seconds, known=Known(known))
         captured = _read_capture(capture) if capture else []
         campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}", captured=captured)
         campaign.is_patient = True
@@ -224,6 +235,11 @@ def _warn_about_unsent_cases(progress: CampaignProgress) -> None:
     """Warn if only some of a test's own cases were sent, because its pass says nothing about the others."""
     if progress.cases and progress.kept_back:
         warnings.warn(f"skipped {counted(progress.kept_back, 'case')} with {_UNSAFE_ADDRESSES}", stacklevel=3)
+
+
+def _reducing_seconds(cases: Iterable[CampaignFinding | Case]) -> float:
+    is_single_message = isinstance(cases, list) and sum(len(case.messages) for case in cases) == 1
+    return _SINGLE_MESSAGE_SECONDS if is_single_message else Plan.narrow_seconds
 
 
 def _assert_no_findings(progress: CampaignProgress) -> None:
