@@ -81,6 +81,8 @@ class Scenario:
     strategies: tuple[str, ...] = ("model",)
     seconds: float | None = 20
     cases: int | None = None
+    needs_peers: bool = False
+    """True if the node's timer only runs while it has no live members, like a watchdog against isolation."""
 
     @classmethod
     def of(cls, seed):
@@ -106,6 +108,7 @@ class Scenario:
             else rng.choice([("model",), ("keys", "model")]),
             seconds=round(rng.uniform(2, 40), 1) if is_timed else None,
             cases=None if is_timed else rng.randrange(2, 14),
+            needs_peers=own in ("exit", "panic") and rng.random() < 0.4,
         )
 
     @property
@@ -151,6 +154,10 @@ class FailingTarget(ModelTarget):
         self.node = None
 
     def _own(self, kind, lasting=math.inf):
+        if self.scenario.needs_peers and self.clock.now < self._own_at:
+            self.node.run_until(self.clock.now)
+            if self.node.live:
+                self._own_at = self.clock.now + self.scenario.own_after
         return self.scenario.own == kind and self._own_at <= self.clock.now < self._own_at + lasting
 
     def _crash(self):

@@ -21,7 +21,7 @@ from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import LONG_WAIT
 
-PROBE_INTERVAL = 2.0
+PROBE_INTERVAL = 1.0
 """Seconds between probes during the wait after a case. A hang or a failing check isn't noticed any sooner."""
 
 
@@ -115,6 +115,6 @@ class MemberDelivery(Delivery):
         return failure
 
     def _first_probe_interval(self, messages: CaseMessages) -> float:
-        if ends_lives(messages):  # the user's check may not pass until the members are dead
+        if self._finding.kind == "check" and ends_lives(messages):  # it may not pass until the members are dead
             return delayed_failures.LONGEST_DYING
         return self._probe_interval

@@ -11,6 +11,7 @@ The results are remembered for each target. Once a node has been idle for 4 s, n
 
 from __future__ import annotations
 
+import time
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -19,6 +20,8 @@ from weakref import WeakKeyDictionary
 
 from scapy_chitchat.fuzz.failures.failure import FATAL_KINDS, Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, has_simulated_members
+from scapy_chitchat.fuzz.strategies.heartbeats import ends_lives
+from scapy_chitchat.fuzz.strategies.pause import steps_of
 from scapy_chitchat.fuzz.targets.launcher import Launcher
 from scapy_chitchat.fuzz.targets.target import Target
 
@@ -69,8 +72,10 @@ class IdleControl:
     """The ways in which idle nodes have failed, by group."""
     _idle_ages: defaultdict[str, float] = field(default_factory=lambda: defaultdict(float))
     """For each group that we have watched for, the greatest age that an idle node has reached without it."""
-    _passed_age: float = 0.0
-    """The greatest age at which a node has passed a test with simulated members."""
+    _survived_age: float = 0.0
+    """The greatest age that a node with simulated members has reached without crashing."""
+    _answered_age: float = 0.0
+    """The same, for a node that has certainly not hung on the way either."""
 
     @staticmethod
     def of(target: Target) -> IdleControl:
@@ -82,9 +87,14 @@ class IdleControl:
         """Forget the results for a target, whose node may have changed since."""
         _CONTROLS.pop(target.launcher, None)
 
-    def note_pass(self, age: float) -> None:
-        """Record that a node of this age has passed a test with simulated members."""
-        self._passed_age = max(self._passed_age, age)
+    def note_survival(self, target: Target) -> None:
+        """Record how long the running node has lasted in a test with simulated members, even if it failed then."""
+        born = time.monotonic() - target.age
+        age = target.classifier.last_healthy - born
+        self._survived_age = max(self._survived_age, age)
+        unwatched_seconds = target.classifier.watched_since - born - target.ready_age
+        if unwatched_seconds < target.patience:
+            self._answered_age = max(self._answered_age, age)
 
     def run(self, finding: CampaignFinding, age: float, watch: Callable[[float], OwnFailure | None]) -> None:
         """Raise FailsAloneError unless a node outlasts ``age``, at which one has failed like ``finding``, when idle.
@@ -92,8 +102,13 @@ class IdleControl:
         ``watch`` leaves a node alone until it has the given age. We only call it if earlier results aren't enough.
         """
         needed_age = _with_margin(finding, age)
-        if not self._is_settled(finding, needed_age):
-            self._watch_until_conclusive(finding, needed_age + HEADROOM, watch)
+        idle_age = needed_age
+        if self._age_with_members(finding) >= needed_age:
+            # That rules out a timer, except for one that only runs while the node has no live members.
+            seconds_alone = _seconds_after_deaths(finding, age)
+            idle_age = _with_margin(finding, seconds_alone) if seconds_alone else 0.0
+        if not self._is_settled(finding, idle_age):
+            self._watch_until_conclusive(finding, idle_age + HEADROOM, watch)
         if own := self._own_failure_like(finding, needed_age + HEADROOM):
             raise FailsAloneError(own.failure)
 
@@ -122,12 +137,17 @@ class IdleControl:
         if self._idle_ages[finding.group] >= needed_age:
             return True
         is_always_noticed = finding.kind in FATAL_KINDS and not finding.is_restart
-        if is_always_noticed and self._idle_ages[_ANY_FATAL] >= needed_age:
-            return True
-        # A node that has lasted that long with other members doesn't crash by itself either. But a test can miss a
-        # hang or a failing check that goes away again, so those always need an idle node.
-        is_crash = finding.kind in ("panic", "exit") and not finding.is_restart
-        return is_crash and has_simulated_members(finding) and self._passed_age >= needed_age
+        return is_always_noticed and self._idle_ages[_ANY_FATAL] >= needed_age
+
+    def _age_with_members(self, finding: CampaignFinding) -> float:
+        """Return the greatest age at which a node with other members is known not to have had a finding's failure."""
+        if not has_simulated_members(finding) or finding.is_restart:
+            return 0.0
+        if finding.kind in ("panic", "exit"):
+            return self._survived_age
+        if finding.kind == "silence":
+            return self._answered_age
+        return 0.0  # a test can miss a failing check that recovers, or high CPU use
 
     def _own_failure_like(self, finding: CampaignFinding, max_age: float) -> OwnFailure | None:
         for group, own in self.own_failures.items():
@@ -143,6 +163,17 @@ _CONTROLS: WeakKeyDictionary[Launcher, IdleControl] = WeakKeyDictionary()
 def _with_margin(finding: CampaignFinding, age: float) -> float:
     min_margin = MIN_RESTART_MARGIN if finding.is_restart else MIN_MARGIN
     return age + max(min_margin, min(age, FULL_MARGIN_AGE), age / 2)
+
+
+def _seconds_after_deaths(finding: CampaignFinding, age: float) -> float:
+    """Return the longest that a node which failed at this age can have waited after the case's members had died."""
+    longest = 0.0
+    remaining = age
+    for step, pause in steps_of(finding.messages):
+        if ends_lives(step):
+            longest = max(longest, min(pause or finding.waits, remaining))
+        remaining -= pause
+    return longest
 
 
 def age_at_failure(target: Target, failure: Failure | CampaignFinding, patience: float) -> float:

@@ -224,7 +224,7 @@ class Trial:
         failure, results.last_delay = self._delivery(patience).run(adapted, final_wait)
         failure = failure or self._check_state()
         if failure is None and has_simulated_members(self.finding):
-            IdleControl.of(self.target).note_pass(self.target.age)
+            IdleControl.of(self.target).note_survival(self.target)
         return failure
 
     def _delivery(self, patience: float | None, probe_interval: float = PROBE_INTERVAL) -> Delivery:

@@ -110,8 +110,8 @@ class Tester:
     def run_exactly(self, test: Test) -> FailedTest | None:
         """Run a test just as it is given. Save and return the failure, if there is one."""
         failed = self._player.play(test)
+        IdleControl.of(self._target).note_survival(self._target)
         if failed is None:
-            IdleControl.of(self._target).note_pass(self._target.age)
             return None
         self._findings.progress.failures += 1
         self.death_timings.record(failed)

@@ -6,6 +6,7 @@ Faults in a node that still works are left to the oracles. failures/catalogue.py
 
 from __future__ import annotations
 
+import math
 import time
 from dataclasses import replace
 
@@ -33,6 +34,10 @@ class Classifier:
         self._prober = prober
         self.slowest = 0.0
         """Seconds that the slowest answer to a probe took."""
+        self.last_healthy = -math.inf
+        """When a probe last found the node healthy, as a ``time.monotonic`` value."""
+        self.watched_since = -math.inf
+        """Since when those probes have been so frequent that a hang can't have come and gone between two of them."""
 
     def failure(self, patience: float | None = None) -> Failure | None:
         """Probe the node. Return how it has failed, or None. By default, use the prober's patience."""
@@ -41,7 +46,11 @@ class Classifier:
         self._launcher.require_no_stray_listener()
         if answer is None or self._launcher.has_panicked():
             return self._classify(answered=answer is not None)
-        self.slowest = max(self.slowest, time.monotonic() - started)
+        now = time.monotonic()
+        self.slowest = max(self.slowest, now - started)
+        if now - self.last_healthy >= self._prober.patience:
+            self.watched_since = now
+        self.last_healthy = now
         return None
 
     def seen_panic(self) -> Failure | None:

@@ -5,7 +5,9 @@ The nodes are the models in tests/support/failing_nodes.py, on a virtual clock.
 """
 
 from collections import Counter
+from contextlib import closing
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from msgspec import structs
@@ -14,6 +16,8 @@ from scapy_chitchat.fuzz import read_finding
 from scapy_chitchat.fuzz.failures.catalogue import SILENCE
 from scapy_chitchat.fuzz.findings.finding import write_finding
 from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError, IdleControl, OwnFailure
+from scapy_chitchat.fuzz.findings.trial import Trial
+from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
 from tests.support.failing_nodes import FATAL, HARMLESS, LATE_PANIC, LOG, OWN_FAILURES, Judge, Scenario, mistakes_of
 from tests.support.fuzzing import sample_finding
 from tests.support.model_applications import KEYS, NODE, Application, Bug
@@ -114,6 +118,40 @@ def test_real_bug_still_gets_its_cause_if_the_node_only_fails_alone_much_later()
     with Judge(Scenario(application, own="exit", own_after=20, strategies=("keys",), seconds=60)) as judge:
         causes = [finding.cause for finding in judge.run() if finding.kind == "panic"]
     assert causes == ['a member joins with the key "slots" = "0"']
+
+
+@pytest.mark.parametrize("seconds_alone", [1, 3])
+def test_dying_member_is_not_blamed_if_the_node_exits_whenever_it_has_no_peers(seconds_alone):
+    scenario = Scenario(own="exit", own_after=seconds_alone, needs_peers=True, strategies=("keys",), seconds=120)
+    with Judge(scenario) as judge:
+        (finding,) = judge.run()
+    assert (finding.reproduced, finding.cause) == (0, "")
+
+
+@pytest.mark.parametrize("kind", ["panic", "silence"])
+def test_node_that_has_lasted_with_members_stands_in_for_the_idle_one(kind):
+    with (
+        mock.patch.object(Trial, "_watch_idle_node") as watch_idle_node,
+        Judge(Scenario()) as judge,
+        closing(judge._new_target()) as target,
+    ):
+        target.start()
+        for _ in range(40):
+            await_failure(target, 0.5)
+        IdleControl.of(target).note_survival(target)
+        finding = sample_finding(group="g", kind=kind, deviations={"a": ""})
+        Trial(target, finding).run_idle_control(5.0)
+    watch_idle_node.assert_not_called()
+
+
+def test_node_that_was_not_probed_for_a_while_is_no_evidence_against_a_pause():
+    with Judge(Scenario(own="pause", own_after=2)) as judge, closing(judge._new_target()) as target:
+        target.start()
+        assert await_failure(target, 20.0) is None
+        IdleControl.of(target).note_survival(target)
+        finding = sample_finding(group=SILENCE.group, kind="silence", deviations={"a": ""})
+        with pytest.raises(FailsAloneError):
+            Trial(target, finding).run_idle_control(2.0)
 
 
 @pytest.mark.long
