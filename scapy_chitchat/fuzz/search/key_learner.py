@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Learns which keys real members have, by reading them from the node. Two things make that harder than it sounds.
+"""Learns which keys real members have, by reading them from the node. Three things make that harder than it sounds.
 
 A node may set some keys *late*, seconds after it has begun to gossip. Members that we created before then don't have
 those keys, so we keep looking during tests, and report when tests need to be repeated.
@@ -7,6 +7,8 @@ those keys, so we keep looking during tests, and report when tests need to be re
 A node may also put new IDs in its keys each time it starts, such as ``shard:01JAAA`` and then ``shard:01JBBB``. That
 must not look like a new key. So we store all keys with the IDs that they had when we first saw them, and translate in
 both directions: ``learn`` from the running node's IDs, and ``adapt_to_node`` back to them.
+
+Finally, a node may change its keys because of our members. reactions.py deals with that.
 """
 
 from __future__ import annotations
@@ -15,7 +17,8 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
 
 from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
-from scapy_chitchat.fuzz.strategies.deviations import Deviation
+from scapy_chitchat.fuzz.search.reactions import ReactionFilter
+from scapy_chitchat.fuzz.strategies.deviations import Deviation, key_pattern
 from scapy_chitchat.fuzz.strategies.keys import keys_in
 from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.fuzz.targets.prober import OBSERVER
@@ -25,8 +28,11 @@ from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 
 MAX_SETTLING_SECONDS = 6.0
-"""How long to watch the first node for more keys after its check has passed. This delays the first test, but a key
-that we only notice later means repeating tests."""
+"""How long to watch an idle node for more keys, after its check has passed or once a test has seen a late key. This
+delays the next test, but a key that we only notice later means repeating tests."""
+
+MIN_SETTLING_SECONDS = 3.5
+"""The age up to which we watch it even if the late keys so far have all come much sooner."""
 
 MAX_REPEATS = 4
 """How many times late keys may cause the tests to be repeated. Some nodes have keys that look new after every start, so
@@ -50,8 +56,10 @@ class KeyLearner:
     ) -> None:
         """Pass ``captured`` with its original hosts, so that ``real`` knows which keys it has rewritten."""
         self.real = RealKeys()
-        self.oldest_age = 0.0
-        """The highest age at which we have read a node's keys. Any keys that it sets later are still unknown."""
+        self.reactions = ReactionFilter()
+        self._oldest_age = 0.0
+        self._keys_from_tests: set[str] | None = None
+        """The keys that were new when a test last saw a late key or value, or None if that hasn't happened."""
         self._target = target
         self._on_keys = on_keys
         self._repeats = 0
@@ -71,26 +79,67 @@ class KeyLearner:
             while target.age < watch.longest:
                 if await_failure(target, _PROBE_INTERVAL):
                     break
-                self.learn()
+                self.learn(is_idle=True)
             watch.longest = 0
             self._repeats = 0  # no tests have run yet, so nothing had to be repeated
-        self.learn()
+        self.learn(is_idle=True)
 
-    def node_restarted(self) -> None:
-        """Take note of the keys that a fresh node starts with."""
-        self._startup_watch.restart(self._target.prober.own_keys())
+    @property
+    def oldest_age(self) -> float:
+        """The highest age at which we have learned a node's keys. Any keys that it sets later are still unknown."""
+        return self.reactions.idle_age if self.reactions.may_hide_late_keys else self._oldest_age
 
-    def learn(self) -> bool:
-        """Learn the keys that real members have set by now. Return True if tests have to be repeated for late keys."""
-        current_keys = self._target.prober.own_keys()
-        self.oldest_age = max(self.oldest_age, self._target.age)
-        has_late_keys = self._startup_watch.see(current_keys, self._target.age)
+    def node_restarted(self) -> bool:
+        """Take note of a fresh node's keys. Return True if it has set new ones, so that tests have to be repeated."""
+        keys, age = self._target.prober.own_keys(), self._target.age
+        self._startup_watch.restart(keys)
+        self.reactions.see_idle(keys, age)
+        if self._keys_from_tests is None or self.reactions.is_active:
+            return False
+
+        repeats_before = self._repeats
+        self._settle(self._keys_from_tests)
+        return self._repeats > repeats_before
+
+    def _settle(self, keys_from_tests: set[str]) -> None:
+        """Watch an idle node for further late keys, and forget those from tests that it doesn't set by itself."""
+        target = self._target
+        self.learn(is_idle=True)
+        while target.age < self._settling_age():
+            if await_failure(target, _PROBE_INTERVAL):
+                return
+            self.learn(is_idle=True)
+        self.reactions.is_active = True
+        own_patterns = set(map(key_pattern, target.prober.own_keys()))
+        for key in keys_from_tests:
+            if key_pattern(key) not in own_patterns:
+                self.real.leave_out(key)
+
+    def _settling_age(self) -> float:
+        latest = max(self._target.startup.late_keys.values(), default=0.0)
+        return min(max(2 * latest, MIN_SETTLING_SECONDS), MAX_SETTLING_SECONDS)
+
+    def learn(self, *, is_idle: bool = False) -> bool:
+        """Learn the keys that real members have set by now. Return True if tests have to be repeated for late keys.
+
+        ``is_idle``: the node hasn't seen any of our members.
+        """
+        current_keys, age = self._target.prober.own_keys(), self._target.age
+        self._oldest_age = max(self._oldest_age, age)
+        if is_idle:
+            self.reactions.see_idle(current_keys, age)
+        else:
+            current_keys = self.reactions.filter(current_keys, age)
+        has_late_keys = self._startup_watch.see(current_keys, age)
 
         to_original = translator(current_keys, self._original_keys)
         node_keys = {to_original(key): to_original(value) for key, value in current_keys.items()}
         for key, value in islice(node_keys.items(), _MAX_TRACKED_KEYS):
             if has_late_keys or key in self.real.values:
                 self._original_keys[key] = value
+
+        if has_late_keys and not is_idle:
+            self._keys_from_tests = node_keys.keys() - self.real.values.keys()
 
         node_ops = [KeyValueOp(key, value, 1, "Set") for key, value in node_keys.items()]
         other_ops = self._keys_of_other_members()

@@ -130,6 +130,12 @@ class Schedule:
             if deviation not in self._dropped:
                 self._start_at_first_stage(deviation)
 
+    def skip_joining(self) -> None:
+        """Leave out the JOINING stage from now on."""
+        self._stages = [stage for stage in self._stages if stage is not Stage.JOINING]
+        joining = [deviation for deviation, stage in self._next_stage.items() if stage is Stage.JOINING]
+        self.advance(joining, passed=Stage.JOINING)
+
     def _start_at_first_stage(self, deviation: Deviation) -> None:
         stages = self._stages
         if deviation.is_later or deviation.life:  # a key listener has nothing to see when these members join

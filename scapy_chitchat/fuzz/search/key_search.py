@@ -32,6 +32,7 @@ from typing import NamedTuple
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.trial import Trial
+from scapy_chitchat.fuzz.search.bisection import QUICK_START
 from scapy_chitchat.fuzz.search.controls import Controls
 from scapy_chitchat.fuzz.search.culprits import CulpritSearch
 from scapy_chitchat.fuzz.search.finding_store import Findings
@@ -46,6 +47,7 @@ from scapy_chitchat.fuzz.search.tester import Tester
 from scapy_chitchat.fuzz.strategies.deviations import LATE, PLAIN, UNLIKELY, Deviation
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
+from scapy_chitchat.fuzz.targets.readiness import LONGEST_START
 from scapy_chitchat.fuzz.targets.target import Target
 
 RANDOM_DEVIATIONS = 500
@@ -141,6 +143,7 @@ class KeySearch:
         self._explained_fields: set[KeyField] = set()
         """The fields that a failure has been narrowed down to. Testing them again is unlikely to find a new bug."""
         self._has_tried_plain_death = False
+        self._has_awaited_keys = False
 
     def begin(self) -> None:
         """Read the running node's keys, and schedule the first deviations."""
@@ -157,6 +160,8 @@ class KeySearch:
                 # If plain members made the node fail, tests have been stopping before that step. But those members may
                 # just have been missing the new keys, so the step gets another chance.
                 were_tests_limited = self._controls.lift_limits()
+            if max(self._target.startup.late_keys.values(), default=0.0) >= QUICK_START:
+                self.schedule.skip_joining()  # it costs a restart, and each one now has to wait for those keys
             if has_late_keys or were_tests_limited:
                 self.schedule.repeat()
         node = self._target.context.receiver
@@ -249,6 +254,9 @@ class KeySearch:
         and after that, any search adds random ones.
         """
         planned = self._plan_test(include_deferred=use_spare_time and self.is_patient)
+        has_quick_test = planned is not None and planned.stage <= Stage.QUICK
+        if self._learner.reactions.may_hide_late_keys and not has_quick_test and not self._has_awaited_keys:
+            return self._await_late_keys
         if planned is None and use_spare_time and self.real.values:
             self.schedule.add(self.real.drawn(self._draw) for _ in range(RANDOM_DEVIATIONS))
             planned = self._plan_test(include_deferred=False)
@@ -293,6 +301,10 @@ class KeySearch:
             # We can't bisect without restarting the node. Skip these members, and wait for the node to come back.
             self.schedule.drop(test.deviations)
             self._target.start()
+
+    def _await_late_keys(self) -> None:
+        self._has_awaited_keys = True
+        self.player.await_late_keys(LONGEST_START)
 
     def _halve(self, failure: OpenFailure) -> None:
         """Test half of the fields that a failure is holding back. Whatever the result, one half can be released."""

@@ -18,7 +18,7 @@ from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failur
 from scapy_chitchat.fuzz.search.bisection import QUICK_START
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.life_cycle import generations_of, seconds_until_dead, step_messages
-from scapy_chitchat.fuzz.search.member_tests import AGE_TOLERANCE, FailedTest, Test
+from scapy_chitchat.fuzz.search.member_tests import AGE_TOLERANCE, FailedTest, NewKeysError, Test
 from scapy_chitchat.fuzz.search.members import MemberFactory
 from scapy_chitchat.fuzz.search.step_watcher import PROBE_INTERVAL, StepWatcher
 from scapy_chitchat.fuzz.strategies.deviations import Deviation
@@ -113,7 +113,9 @@ class Player:
 
     def play(self, test: Test) -> FailedTest | None:
         """Run a test, and return how the node failed, if it did. Raises TimeUpError and NewKeysError."""
-        self._prepare_node(test)
+        has_new_keys = self._prepare_node(test)
+        if has_new_keys and test.keys is None:
+            raise NewKeysError
         prober = self._target.prober
         node_keys = prober.own_keys()
         keys = self._real_keys_for(test)
@@ -206,20 +208,23 @@ class Player:
         while self._learner.oldest_age < age:
             if await_failure(self._target, PROBE_INTERVAL):
                 return False
-            self._learner.learn()
+            self._learner.learn(is_idle=True)
             self._target.waiter.require_time()
         return True
 
-    def _prepare_node(self, test: Test) -> None:
-        """Restart the node if the test needs that, and wait until it is old enough."""
+    def _prepare_node(self, test: Test) -> bool:
+        """Restart the node if the test needs that, and wait until it is old enough. Return True if it has new keys."""
         target = self._target
         target.waiter.require_time()
+        has_new_keys = False
         if target.command and self._needs_restart(test):
             self._start()
-            self._learner.node_restarted()
             self._forget_members()
+            self._is_node_spent = False
+            has_new_keys = self._learner.node_restarted()
         if test.min_age > target.age:
             await_failure(target, test.min_age - target.age)
+        return has_new_keys
 
     def _needs_restart(self, test: Test) -> bool:
         if self._is_node_spent:

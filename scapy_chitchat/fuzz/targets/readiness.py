@@ -51,9 +51,9 @@ def shapes(keys: Keys) -> list[str]:
     return [with_sorted_fields(_masked(f"{key}={value}")) for key, value in keys.items()]
 
 
-def _keys_by_shape(keys: Keys) -> dict[str, str]:
-    """Return the masked key for each shape. When we watch a start, lists of any length have the same shape."""
-    return dict(zip(map(with_short_lists, shapes(keys)), map(_masked, keys), strict=True))
+def start_shapes(keys: Keys) -> dict[str, str]:
+    """Return the shape of each key-value, by key. When we watch a start, lists of any length have the same shape."""
+    return dict(zip(keys, map(with_short_lists, shapes(keys)), strict=True))
 
 
 def _masked(text: str) -> str:
@@ -99,13 +99,10 @@ class Startup(msgspec.Struct, omit_defaults=True):
 
         Overdue keys are removed from ``late_keys``, so that we don't wait for them again.
         """
-        present = set(_keys_by_shape(keys))
+        present = set(start_shapes(keys).values())
         # Findings from earlier releases store their shapes with unsorted fields and whole lists.
-        missing = {
-            shape
-            for shape in self.late_keys
-            if present.isdisjoint((shape, with_short_lists(with_sorted_fields(shape))))
-        }
+        absent = [shape for shape in self.late_keys if shape not in present]
+        missing = {shape for shape in absent if with_short_lists(with_sorted_fields(shape)) not in present}
         longest_delay = max(self.late_keys.values(), default=0.0)
         if age > OVERDUE_FACTOR * longest_delay + OVERDUE_MARGIN:
             self.late_keys = {shape: seconds for shape, seconds in self.late_keys.items() if shape not in missing}
@@ -122,42 +119,26 @@ class StartupWatch:
         """Once the node is older than this many seconds, changes no longer count as part of its start."""
         self._startup = startup
         self._initial_keys = set(keys)
-        self._known_shapes = set(_keys_by_shape(keys))
+        self._known_shapes = set(start_shapes(keys).values())
         """The shapes seen so far, over all starts."""
-        self._awaited_keys: dict[str, str] = {}
-        """The masked key of each shape that we have put in ``late_keys``."""
-        self._reacting_keys: set[str] = set()
-        """The masked keys that only change because of our members, such as a list of the node's partitions."""
         self._never_settles = False
         self.restart(keys)
 
     def restart(self, keys: Keys) -> None:
-        """Begin watching a fresh node, which has these keys once we have waited for its late ones."""
-        self._find_reacting_keys(keys)
+        """Begin watching a fresh node, whose first answer has these keys."""
         # A key that was there from the beginning isn't late, even if a random ID has given it a new shape.
         initial = {key: value for key, value in keys.items() if key in self._initial_keys}
-        self._known_shapes.update(_keys_by_shape(initial))
+        self._known_shapes.update(start_shapes(initial).values())
         self._shapes_since_restart: set[str] = set()
         self._changes = 0
-
-    def _find_reacting_keys(self, keys: Keys) -> None:
-        """Stop watching the keys that we have just waited for in vain, since every new shape would cost another wait.
-
-        A key that has taken a shape we haven't seen before did change by itself. It probably holds a random word.
-        """
-        overdue = {key for shape, key in self._awaited_keys.items() if shape not in self._startup.late_keys}
-        changed = {key for shape, key in _keys_by_shape(keys).items() if shape not in self._known_shapes}
-        self._reacting_keys |= overdue - changed
-        self._awaited_keys.clear()
 
     def see(self, keys: Keys, age: float) -> bool:
         """Record the node's keys, ``age`` seconds after its first answer. Return True if there is a new late key."""
         if self._never_settles or age > self.longest:
             return False
-        key_of = _keys_by_shape(keys)
-        present = set(key_of)
+        present = set(start_shapes(keys).values())
         self._shapes_since_restart |= present
-        new_shapes = {shape for shape in present - self._known_shapes if key_of[shape] not in self._reacting_keys}
+        new_shapes = present - self._known_shapes
         if not new_shapes:
             return False
 
@@ -170,8 +151,6 @@ class StartupWatch:
         # A shape that has come and gone, such as state=loading, was only a step along the way. Don't wait for it.
         for shape in self._shapes_since_restart - present:
             late_keys.pop(shape, None)
-            self._awaited_keys.pop(shape, None)
-        self._awaited_keys.update({shape: key_of[shape] for shape in new_shapes})
         late_keys.update(dict.fromkeys(sorted(new_shapes), round(age, 2)))
         self._known_shapes |= present
         return True

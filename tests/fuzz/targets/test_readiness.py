@@ -48,33 +48,6 @@ def test_translator_replaces_the_ids_of_one_start_with_those_of_the_next():
     assert translate("shard:01JAAAAAAAAA:5") == "shard:01JBBBBBBBBB:5"
 
 
-def restart_alone(watch, startup, keys):
-    """Start a node that gets no members, and still has these keys when every late key is overdue."""
-    assert startup.is_over(keys, age=60.0)
-    watch.restart(keys)
-
-
-@pytest.mark.parametrize("alone", [{"role": "leader"}, {}])
-def test_key_that_only_changes_when_members_join_is_not_waited_for_again(alone):
-    startup = Startup()
-    watch = StartupWatch(startup, alone)
-    assert watch.see({"role": "follower"}, age=1.0)
-    restart_alone(watch, startup, alone)
-    assert not watch.see({"role": "candidate"}, age=9.0)
-    assert startup.late_keys == {}
-    assert watch.see({"role": "observer", "state": "ready"}, age=10.0)
-    assert startup.late_keys == {"state=ready": 10.0}
-
-
-def test_late_key_with_a_random_word_is_still_waited_for():
-    startup = Startup()
-    watch = StartupWatch(startup, {})
-    assert watch.see({"owner": "KdTwbqZr"}, age=4.0)
-    restart_alone(watch, startup, {"owner": "EfxbQxyp"})
-    assert watch.see({"owner": "EfxbQxyp"}, age=5.3)
-    assert not startup.is_over({}, age=4.0)
-
-
 @pytest.mark.parametrize(
     ("before", "after"),
     [("0:7,1:9,2:4,3:8", "0:9,3:12"), ('["node-1", "node-2"]', '["node-1", "node-2", "node-3"]'), ("1 2 3", "1")],
