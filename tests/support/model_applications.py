@@ -312,6 +312,8 @@ class Application:
     """Those of its ``keys`` that it only sets some time after starting, each with that time."""
     shuffles_json: bool = False
     """True if the JSON fields in its ``keys`` have a different order on each start, like those of a Rust HashMap."""
+    echoes_members: bool = False
+    """True if it publishes a key for each other "zone" that its live members have, garbage and all."""
 
     def keys_at(self, now, age, keys):
         """Return the key-values of a node that is ``age`` seconds old. ``keys``: how this node serializes its keys."""
@@ -551,6 +553,9 @@ class ModelTarget(Target):
 
     def _own_keys(self, _):
         keys = self.application.keys_at(self.clock.now, self.clock.now - self.node.started, self.node.keys)
+        if self.application.echoes_members:
+            zones = [member_keys.get("zone", "") for member_keys in self.node.seen.values()]
+            keys |= {f"seen/{zone[:20]}": "1" for zone in zones if zone != keys["zone"]}
         return {key: KeyValueOp(key, value, 1, "Set") for key, value in keys.items()}
 
     def _has_crashed(self):

@@ -92,8 +92,7 @@ class IdleControl:
         born = time.monotonic() - target.age
         age = target.classifier.last_healthy - born
         self._survived_age = max(self._survived_age, age)
-        unwatched_seconds = target.classifier.watched_since - born - target.ready_age
-        if unwatched_seconds < target.patience:
+        if target.classifier.longest_gap < target.patience:
             self._answered_age = max(self._answered_age, age)
 
     def run(self, finding: CampaignFinding, age: float, watch: Callable[[float], OwnFailure | None]) -> None:

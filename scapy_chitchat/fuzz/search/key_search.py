@@ -144,6 +144,7 @@ class KeySearch:
         """The fields that a failure has been narrowed down to. Testing them again is unlikely to find a new bug."""
         self._has_tried_plain_death = False
         self._has_awaited_keys = False
+        self._has_passed_life_cycle = False
 
     def begin(self) -> None:
         """Read the running node's keys, and schedule the first deviations."""
@@ -243,6 +244,12 @@ class KeySearch:
         quickest = min(candidates, key=self._seconds_per_test)
         return partial(self._try_plain_death if self._may_be_plain_death(quickest) else self._explain, quickest)
 
+    @property
+    def seems_to_have_one_bug(self) -> bool:
+        """True if all failures so far look the same, and members have come through a whole life cycle without one."""
+        groups = {finding.group for finding in self._findings.progress.findings if finding.deviations}
+        return len(groups) == 1 and self._has_passed_life_cycle
+
     def _may_be_plain_death(self, failure: OpenFailure) -> bool:
         """Return True for a failure at DEATH, unless we have already tested whether plain members can die safely."""
         return failure.failed.test.last_step is LifeStep.DEATH and not self._has_tried_plain_death
@@ -295,6 +302,7 @@ class KeySearch:
         failed = self._tester.run(test)
         if failed is None:
             self._stages.record_pass(stage, test)
+            self._has_passed_life_cycle |= stage is not Stage.JOINING
         elif self._can_restart:
             self._failures.add(failed)
         else:

@@ -15,7 +15,7 @@ restart of the node. Explaining each failure straight away would be simpler, but
 the first few bugs and never see the rest. When we tried it on model applications, one-minute runs found 30 of 48 bugs
 instead of 45, while five-minute runs did equally well. So for the first minute, finding comes first, and
 ``fuzz minimize`` can supply the causes later. After that, explaining comes first, because a finding without a cause is
-of little use.
+of little use. It also comes first as soon as the application seems to have only one bug.
 
 There is no queue. Priorities are worked out afresh at every step, so a new failure can change what happens next.
 """
@@ -138,7 +138,7 @@ class Scheduler:
             return search.confirm_task(QUICK_TEST_SECONDS) or cheap_explanation
 
         elapsed = self._findings.progress.seconds - self._period_start
-        if elapsed >= FIND_FIRST_SECONDS:
+        if elapsed >= FIND_FIRST_SECONDS or search.seems_to_have_one_bug:
             overdue_explanation = search.explain_task(only_new=True)
             if overdue_explanation:
                 return overdue_explanation

@@ -6,7 +6,6 @@ Faults in a node that still works are left to the oracles. failures/catalogue.py
 
 from __future__ import annotations
 
-import math
 import time
 from dataclasses import replace
 
@@ -34,10 +33,14 @@ class Classifier:
         self._prober = prober
         self.slowest = 0.0
         """Seconds that the slowest answer to a probe took."""
-        self.last_healthy = -math.inf
+        self.begin_test()
+
+    def begin_test(self) -> None:
+        """Start keeping track of a fresh node, which has just answered."""
+        self.last_healthy = time.monotonic()
         """When a probe last found the node healthy, as a ``time.monotonic`` value."""
-        self.watched_since = -math.inf
-        """Since when those probes have been so frequent that a hang can't have come and gone between two of them."""
+        self.longest_gap = 0.0
+        """The most seconds between two such probes. A hang that was shorter than this may have gone unnoticed."""
 
     def failure(self, patience: float | None = None) -> Failure | None:
         """Probe the node. Return how it has failed, or None. By default, use the prober's patience."""
@@ -48,8 +51,7 @@ class Classifier:
             return self._classify(answered=answer is not None)
         now = time.monotonic()
         self.slowest = max(self.slowest, now - started)
-        if now - self.last_healthy >= self._prober.patience:
-            self.watched_since = now
+        self.longest_gap = max(self.longest_gap, now - self.last_healthy)
         self.last_healthy = now
         return None
 

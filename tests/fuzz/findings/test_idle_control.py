@@ -38,6 +38,13 @@ def test_assert_survives_fails_if_the_node_crashes_during_a_passing_check():
         assert "src/late.rs:1" in judge.assert_survives([FATAL])
 
 
+def test_assert_survives_reports_a_single_message_within_a_minute_if_the_check_is_slow():
+    with Judge(Scenario(late_bug=1, check_seconds=3)) as judge:
+        started = judge.clock.now
+        assert "src/late.rs:1" in judge.assert_survives([FATAL])
+        assert judge.clock.now - started < 60
+
+
 @pytest.mark.parametrize(("cases", "seconds"), [(1, None), (None, 2)], ids=["last batch", "time runs out"])
 def test_run_fails_if_the_node_crashes_during_its_last_check(cases, seconds):
     with Judge(Scenario(late_bug=1, check_seconds=3, cases=cases, seconds=seconds)) as judge:

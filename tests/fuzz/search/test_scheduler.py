@@ -50,6 +50,14 @@ def test_one_minute_run_finds_three_quarters_of_the_bugs_and_names_no_wrong_caus
     assert counts["reproduce: passes"] == 0
 
 
+def test_only_bug_of_an_application_with_a_timer_is_explained_within_a_minute(clock):
+    bug = Bug("url", "panic")
+    keys = {"zone": "north", **KEYS, "role": "worker", "url": "http://127.0.0.1:8080"}
+    application = Application((bug,), keys, timer=2.5, interval=1.0, is_punctual=True)
+    (finding,) = campaign_findings(application, clock, seed=1, seconds=60)
+    assert bug.is_described_by(finding.cause)
+
+
 def findings_of(application, clock, seconds):
     return list(campaign_findings(application, clock, seed=1, seconds=seconds, stop_on_first=True))
 
