@@ -38,11 +38,11 @@ def test_assert_survives_fails_if_the_node_crashes_during_a_passing_check():
         assert "src/late.rs:1" in judge.assert_survives([FATAL])
 
 
-def test_assert_survives_reports_a_single_message_within_a_minute_if_the_check_is_slow():
+def test_assert_survives_stops_reducing_a_single_message_early_if_the_check_is_slow():
     with Judge(Scenario(late_bug=1, check_seconds=3)) as judge:
         started = judge.clock.now
         assert "src/late.rs:1" in judge.assert_survives([FATAL])
-        assert judge.clock.now - started < 60
+        assert judge.clock.now - started < 45
 
 
 @pytest.mark.parametrize(("cases", "seconds"), [(1, None), (None, 2)], ids=["last batch", "time runs out"])
