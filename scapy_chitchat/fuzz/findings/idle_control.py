@@ -104,7 +104,7 @@ class IdleControl:
         idle_age = needed_age
         if self._age_with_members(finding) >= needed_age:
             # That rules out a timer, except for one that only runs while the node has no live members.
-            seconds_alone = _seconds_after_deaths(finding, age)
+            seconds_alone = _seconds_without_members(finding, age)
             idle_age = _with_margin(finding, seconds_alone) if seconds_alone else 0.0
         if not self._is_settled(finding, idle_age):
             self._watch_until_conclusive(finding, idle_age + HEADROOM, watch)
@@ -164,9 +164,9 @@ def _with_margin(finding: CampaignFinding, age: float) -> float:
     return age + max(min_margin, min(age, FULL_MARGIN_AGE), age / 2)
 
 
-def _seconds_after_deaths(finding: CampaignFinding, age: float) -> float:
-    """Return the longest that a node which failed at this age can have waited after the case's members had died."""
-    longest = 0.0
+def _seconds_without_members(finding: CampaignFinding, age: float) -> float:
+    """Return the longest that a case can have left a node without live members, if it failed at this age."""
+    longest = min(finding.startup.least_age, age)
     remaining = age
     for step, pause in steps_of(finding.messages):
         if ends_lives(step):

@@ -28,7 +28,7 @@ from scapy_chitchat.fuzz.findings.finding import (
     withdraw_blame,
     write_finding,
 )
-from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError, IdleControl, age_at_failure
+from scapy_chitchat.fuzz.findings.idle_control import FailsAloneError, IdleControl, OwnFailure, age_at_failure
 from scapy_chitchat.fuzz.findings.known import accepts, accepts_failure
 from scapy_chitchat.fuzz.findings.narrowing import QUICK_SECONDS, confirm_finding, narrow_finding
 from scapy_chitchat.fuzz.findings.trial import Trial
@@ -286,6 +286,14 @@ class Findings:
                 Trial(self._target, finding, deadline).run_idle_control(age, use_running_node=use_running_node)
         except FailsAloneError as error:
             withdraw_blame(finding, error.failure.stderr)
+
+    def save_own_failure(self, failure: Failure, strategy: str) -> None:
+        """Report the failure of the running node, which hasn't been sent any case."""
+        target = self._target
+        age = age_at_failure(target, failure, target.patience)
+        IdleControl.of(target).own_failures[failure.group] = OwnFailure(failure, age)
+        self.progress.failures += 1
+        self.record_own_failures(self.new(failure, strategy, 0, (), target.context))
 
     def record_own_failures(self, tried: CampaignFinding) -> None:
         """Report every crash that an idle control for ``tried`` has seen, and make sure that no finding blames one."""

@@ -62,7 +62,8 @@ class KeyLearner:
         """The keys that were new when a test last saw a late key or value, or None if that hasn't happened."""
         self._target = target
         self._on_keys = on_keys
-        self._repeats = 0
+        self.repeats = 0
+        """How many times we have seen new late keys."""
         latest_captured = {op.key: op for op in keys_in(captured)}
         self._captured = list(latest_captured.values())
         self._initial_members = [member for member in target.view.generations if not _is_fake(member)]
@@ -81,7 +82,7 @@ class KeyLearner:
                     break
                 self.learn(is_idle=True)
             watch.longest = 0
-            self._repeats = 0  # no tests have run yet, so nothing had to be repeated
+            self.repeats = 0  # no tests have run yet, so nothing had to be repeated
         self.learn(is_idle=True)
 
     @property
@@ -89,35 +90,30 @@ class KeyLearner:
         """The highest age at which we have learned a node's keys. Any keys that it sets later are still unknown."""
         return self.reactions.idle_age if self.reactions.may_hide_late_keys else self._oldest_age
 
-    def node_restarted(self) -> bool:
-        """Take note of a fresh node's keys. Return True if it has set new ones, so that tests have to be repeated."""
-        keys, age = self._target.prober.own_keys(), self._target.age
+    def node_restarted(self) -> None:
+        """Take note of the keys that a fresh node starts with."""
+        keys = self._target.prober.own_keys()
         self._startup_watch.restart(keys)
-        self.reactions.see_idle(keys, age)
-        if self._keys_from_tests is None or self.reactions.is_active:
-            return False
+        self.reactions.see_idle(keys, self._target.age)
 
-        repeats_before = self._repeats
-        self._settle(self._keys_from_tests)
-        return self._repeats > repeats_before
+    @property
+    def needs_settling(self) -> bool:
+        """True if a test has seen a late key, so that we should watch an idle node until ``settling_age``."""
+        return self._keys_from_tests is not None and not self.reactions.is_active
 
-    def _settle(self, keys_from_tests: set[str]) -> None:
-        """Watch an idle node for further late keys, and forget those from tests that it doesn't set by itself."""
-        target = self._target
-        self.learn(is_idle=True)
-        while target.age < self._settling_age():
-            if await_failure(target, _PROBE_INTERVAL):
-                return
-            self.learn(is_idle=True)
-        self.reactions.is_active = True
-        own_patterns = set(map(key_pattern, target.prober.own_keys()))
-        for key in keys_from_tests:
-            if key_pattern(key) not in own_patterns:
-                self.real.leave_out(key)
-
-    def _settling_age(self) -> float:
+    @property
+    def settling_age(self) -> float:
+        """How old an idle node has to be before we assume that no more late keys will follow soon."""
         latest = max(self._target.startup.late_keys.values(), default=0.0)
         return min(max(2 * latest, MIN_SETTLING_SECONDS), MAX_SETTLING_SECONDS)
+
+    def settled(self) -> None:
+        """Forget the keys from tests that the idle node hasn't set, and only trust idle nodes from now on."""
+        self.reactions.is_active = True
+        own_patterns = set(map(key_pattern, self._target.prober.own_keys()))
+        for key in self._keys_from_tests or ():
+            if key_pattern(key) not in own_patterns:
+                self.real.forget(key)
 
     def learn(self, *, is_idle: bool = False) -> bool:
         """Learn the keys that real members have set by now. Return True if tests have to be repeated for late keys.
@@ -126,10 +122,11 @@ class KeyLearner:
         """
         current_keys, age = self._target.prober.own_keys(), self._target.age
         self._oldest_age = max(self._oldest_age, age)
+        deviations: list[Deviation] = []
         if is_idle:
             self.reactions.see_idle(current_keys, age)
         else:
-            current_keys = self.reactions.filter(current_keys, age)
+            current_keys, deviations = self.reactions.filter(current_keys, age)
         has_late_keys = self._startup_watch.see(current_keys, age)
 
         to_original = translator(current_keys, self._original_keys)
@@ -146,11 +143,11 @@ class KeyLearner:
         captured_ops = [op for op in self._captured if op.key not in node_keys]
         self._captured = []  # a capture doesn't change, so we only need to learn it once
         # The node's own keys go first so that there is room for them, and last so that their values win.
-        deviations = self.real.learn([*node_ops, *other_ops, *captured_ops, *node_ops])
+        deviations += self.real.learn([*node_ops, *other_ops, *captured_ops, *node_ops])
 
         if has_late_keys:
-            self._repeats += 1
-        must_repeat = has_late_keys and self._repeats <= MAX_REPEATS
+            self.repeats += 1
+        must_repeat = has_late_keys and self.repeats <= MAX_REPEATS
         self._on_keys(deviations, must_repeat)
         return must_repeat
 

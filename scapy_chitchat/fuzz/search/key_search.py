@@ -47,6 +47,7 @@ from scapy_chitchat.fuzz.search.tester import Tester
 from scapy_chitchat.fuzz.strategies.deviations import LATE, PLAIN, UNLIKELY, Deviation
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
+from scapy_chitchat.fuzz.strategies.registry import KEYS
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START
 from scapy_chitchat.fuzz.targets.target import Target
 
@@ -125,7 +126,7 @@ class KeySearch:
         self._learner = KeyLearner(target, captured, on_keys=self._schedule_new_keys)
         self.real = self._learner.real
         """The keys that real members have, as far as we know."""
-        self.player = Player(target, start, self._learner)
+        self.player = Player(target, start, self._learner, partial(findings.save_own_failure, strategy=KEYS))
         self._tester = Tester(target, self.player, findings)
 
         # Choosing what to test.

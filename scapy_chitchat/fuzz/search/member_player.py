@@ -14,6 +14,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
+from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure
 from scapy_chitchat.fuzz.search.bisection import QUICK_START
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
@@ -49,9 +50,19 @@ SPARE_MEMBERS = 20
 
 
 class Player:
-    """Runs tests against the target. ``start`` is called to start a fresh node."""
+    """Runs tests against the target. ``start`` is called to start a fresh node.
 
-    def __init__(self, target: Target, start: Callable[[], None], learner: KeyLearner) -> None:
+    ``on_own_failure`` is called if a node fails while we are watching it without any members.
+    """
+
+    def __init__(
+        self,
+        target: Target,
+        start: Callable[[], None],
+        learner: KeyLearner,
+        on_own_failure: Callable[[Failure], None] = lambda failure: None,
+    ) -> None:
+        self._on_own_failure = on_own_failure
         self._target = target
         self._start = start
         self._learner = learner
@@ -205,8 +216,13 @@ class Player:
             return False
         self._prepare_node(Test((), LifeStep.JOIN, wait=0.0, needs_fresh_node=True))
         self._is_node_spent = True
-        while self._learner.oldest_age < age:
-            if await_failure(self._target, PROBE_INTERVAL):
+        return self._watch_idle_node(lambda: self._learner.oldest_age >= age)
+
+    def _watch_idle_node(self, is_done: Callable[[], bool]) -> bool:
+        """Learn the keys of a node without members. Return False if it fails before we are done."""
+        while not is_done():
+            if failure := await_failure(self._target, PROBE_INTERVAL):
+                self._on_own_failure(failure)
                 return False
             self._learner.learn(is_idle=True)
             self._target.waiter.require_time()
@@ -214,17 +230,26 @@ class Player:
 
     def _prepare_node(self, test: Test) -> bool:
         """Restart the node if the test needs that, and wait until it is old enough. Return True if it has new keys."""
-        target = self._target
+        target, learner = self._target, self._learner
         target.waiter.require_time()
-        has_new_keys = False
+        repeats_before = learner.repeats
         if target.command and self._needs_restart(test):
-            self._start()
-            self._forget_members()
-            self._is_node_spent = False
-            has_new_keys = self._learner.node_restarted()
+            self._restart()
+            if learner.needs_settling:
+                learner.learn(is_idle=True)
+                is_running = self._watch_idle_node(lambda: target.age >= learner.settling_age)
+                learner.settled()
+                if not is_running:
+                    self._restart()
         if test.min_age > target.age:
             await_failure(target, test.min_age - target.age)
-        return has_new_keys
+        return learner.repeats > repeats_before
+
+    def _restart(self) -> None:
+        self._start()
+        self._learner.node_restarted()
+        self._forget_members()
+        self._is_node_spent = False
 
     def _needs_restart(self, test: Test) -> bool:
         if self._is_node_spent:

@@ -145,6 +145,11 @@ class RealKeys:
             return False
         return with_sorted_fields(value) == with_sorted_fields(self.values[key])
 
+    def forget(self, key: str) -> None:
+        """Remove a key until ``learn`` sees it again."""
+        if self.values.pop(key, None) is not None:
+            self._keys_by_pattern[key_pattern(key)].remove(key)
+
     def leave_out(self, key: str) -> list[str]:
         """Permanently remove a key and all others with the same pattern. Return the removed keys."""
         pattern = key_pattern(key)

@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests for applications that change their own keys when members join. They are models, on a virtual clock."""
 
+from unittest import mock
+
+import pytest
+
 from scapy_chitchat.fuzz.search.members import MemberFactory, life_deviations
 from scapy_chitchat.fuzz.strategies.deviations import PLAIN
 from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.records.classes import KeyValueOp
-from tests.support.model_applications import KEYS, MORE_KEYS, NODE, Application, Bug, run_campaign
+from tests.support.failing_nodes import Judge, Scenario
+from tests.support.model_applications import KEYS, MORE_KEYS, NODE, Application, Bug, ModelTarget, run_campaign
 
 ALL_KEYS = KEYS | MORE_KEYS
 
@@ -33,3 +38,51 @@ def test_members_that_name_each_other_are_older_than_the_rest():
     cycles = [deviation for deviation in life_deviations(NODE, keys) if deviation.life == "refers-to-each-other"]
     plain, in_cycle = MemberFactory(NODE, ()).members(keys, [PLAIN, *cycles])
     assert in_cycle.id.generation_id == in_cycle.companion.id.generation_id < plain.id.generation_id
+
+
+def findings_with(clock, application, change_keys, seconds):
+    """Run a campaign in which ``change_keys(target, keys)`` may edit the node's keys each time that they are read."""
+    read_keys = ModelTarget._own_keys
+
+    def own_keys(target, member):
+        keys = read_keys(target, member)
+        change_keys(target, keys)
+        return keys
+
+    with mock.patch.object(ModelTarget, "_own_keys", own_keys):
+        return run_campaign(application, clock, seed=1, seconds=seconds).progress.findings
+
+
+def test_key_that_only_appears_once_the_node_has_peers_is_still_varied(clock):
+    def hide_url_without_peers(target, keys):
+        if not target.node.seen or target.age < 2:
+            del keys["url"]
+
+    application = Application((Bug("url", "panic"),), ALL_KEYS, late_keys={"zone": 1})
+    (finding,) = findings_with(clock, application, hide_url_without_peers, seconds=300)
+    assert application.bugs[0].is_described_by(finding.cause)
+
+
+def test_one_slow_start_does_not_remove_a_real_key_for_good(clock):
+    def set_role_late(target, keys):
+        if target.age < (5 if target.starts == 3 else 1):
+            del keys["role"]
+
+    application = Application((Bug("no role", "panic"),), ALL_KEYS, timer=2, is_punctual=True)
+    (finding,) = findings_with(clock, application, set_role_late, seconds=120)
+    assert application.bugs[0].is_described_by(finding.cause)
+
+
+@pytest.mark.parametrize(
+    ("own", "seconds_alone", "application"),
+    [
+        ("exit", 3, Application((), ALL_KEYS, late_keys={"zone": 0.5})),
+        ("panic", 11, Application((), ALL_KEYS, echoes_members=True)),
+        ("exit", 6.3, Application((), ALL_KEYS, late_keys={"zone": 3})),
+    ],
+)
+def test_failure_while_watching_for_late_keys_fails_the_run_and_blames_nobody(own, seconds_alone, application):
+    scenario = Scenario(application, own, seconds_alone, needs_peers=True, strategies=("keys",), seconds=90)
+    with Judge(scenario) as judge:
+        (finding,) = judge.run()
+    assert (finding.fails, finding.reproduced, finding.cause) == (True, 0, "")
