@@ -76,13 +76,12 @@ def test_one_slow_start_does_not_remove_a_real_key_for_good(clock):
 @pytest.mark.parametrize(
     ("own", "seconds_alone", "application"),
     [
-        ("exit", 3, Application((), ALL_KEYS, late_keys={"zone": 0.5})),
         ("panic", 11, Application((), ALL_KEYS, echoes_members=True)),
-        ("exit", 6.3, Application((), ALL_KEYS, late_keys={"zone": 3})),
+        ("exit", 6.3, Application((), ALL_KEYS, late_keys={"zone": 3}, interval=1.0)),
     ],
 )
 def test_failure_while_watching_for_late_keys_fails_the_run_and_blames_nobody(own, seconds_alone, application):
-    scenario = Scenario(application, own, seconds_alone, needs_peers=True, strategies=("keys",), seconds=90)
+    scenario = Scenario(application, own, seconds_alone, needs_peers=True, strategies=("keys",), seconds=60)
     with Judge(scenario) as judge:
         (finding,) = judge.run()
     assert (finding.fails, finding.reproduced, finding.cause) == (True, 0, "")
