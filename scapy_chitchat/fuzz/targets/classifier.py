@@ -35,9 +35,9 @@ class Classifier:
         """Seconds that the slowest answer to a probe took."""
         self.begin_test()
 
-    def begin_test(self) -> None:
-        """Start keeping track of a fresh node, which has just answered."""
-        self.last_healthy = time.monotonic()
+    def begin_test(self, age: float = 0.0) -> None:
+        """Start keeping track of a fresh node. It first answered ``age`` seconds ago, and may have hung since."""
+        self.last_healthy = time.monotonic() - age
         """When a probe last found the node healthy, as a ``time.monotonic`` value."""
         self.longest_gap = 0.0
         """The most seconds between two such probes. A hang that was shorter than this may have gone unnoticed."""

@@ -184,7 +184,7 @@ class Target(TargetLook):
         self.starter.await_check()
         self.begin_oracles()
         self.starter.became_ready(started)
-        self.classifier.begin_test()
+        self.classifier.begin_test(self.age)
 
     def start_unchecked(self) -> None:
         """Start a node for testing its application, and wait until that is ready.

@@ -166,6 +166,17 @@ def test_no_workflow_makes_a_mistake_on_random_scenarios():
     assert sum(map(mistakes_of, range(1, 41)), Counter()) == {}
 
 
+def test_node_that_paused_during_its_first_check_is_no_evidence_against_a_pause():
+    with Judge(Scenario(own="pause", own_after=2.9, check_seconds=3)) as judge, closing(judge._new_target()) as target:
+        target.start()
+        for _ in range(40):
+            assert await_failure(target, 0.5) is None
+        IdleControl.of(target).note_survival(target)
+        watch = mock.Mock(return_value=None)
+        IdleControl.of(target).run(sample_finding(group=SILENCE.group, kind="silence", deviations={"a": ""}), 3, watch)
+    watch.assert_called_once()
+
+
 def test_real_bug_is_still_reproduced_if_the_idle_node_only_fails_in_another_way():
     with Judge(Scenario(own="pause", own_after=1, late_bug=2.5)) as judge:
         finding = sample_finding((FATAL,), group=LATE_PANIC.group, kind="panic", receiver=NODE)
