@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Judges what ``timeline``, ``watch`` and ``state`` show. ``watch`` is checked every few seconds while it plays."""
+"""Judges what ``timeline``, ``watch``, ``follow`` and ``state`` show. ``watch`` is checked every few seconds."""
 
+import json
 import re
 from collections import Counter, defaultdict
 from contextlib import contextmanager
@@ -38,7 +39,7 @@ _FORMER = ("earlier run", "superseded", "replaced", "shut down", "left")
 def mistakes(simulation, view, capture):
     """Yield the first example of each kind of mistake in each command, and how many there are."""
     judge = _EventJudge(simulation, view, capture)
-    for command in (judge.timeline, judge.watch, judge.state):
+    for command in (judge.timeline, judge.watch, judge.follow, judge.state):
         found = defaultdict(list)
         for check, subject in command():
             found[check].append(subject)
@@ -73,7 +74,7 @@ class _EventJudge:
             yield from _check_hidden_lines(output, run("timeline", "--all", self.capture).stdout)
 
     def watch(self):
-        model = WatchModel(Settings(), ["capture"])
+        model = WatchModel(Settings(follow=("*", ("*",))), ["capture"])
         badges = {}
         with _recording_folds() as events_behind:
             for snapshot in _snapshots(model, self.capture, self.clock.first):
@@ -89,6 +90,17 @@ class _EventJudge:
             since, until = _story_time(events[0].time), _story_time(events[-1].time)
             checks = [*self._check_sentence(row.unshortened, since, until), *self._check_fold(text, events)]
             yield from ((check, text[:200]) for check in checks)
+            old = [event for event in events if event.event == "changed" and self._is_old(event)]
+            if old and (row.style != colors.DIM or "changes since" in text):
+                yield "old value stands out", text[:200]
+        yield from self._check_verdict_times(events_behind)
+        yield from self._check_propagation(model.snapshot(snapshot.now, with_steps=True).steps)
+
+    def follow(self):
+        for step in map(json.loads, run("follow", "--json", "*", self.capture).stdout.splitlines()):
+            delays = [observer["seconds"] for observer in step["observers"] if observer["seconds"] is not None]
+            if delays and self.truth.is_old(step["node_id"], step["version"], step["since"] - EPOCH):
+                yield "old value with a delay", f"{step['node_id']} {step['key']} took {max(delays)} s"
 
     def state(self):
         """Look at a moment during the last incident, or for every third story, after the traffic has stopped."""
@@ -108,8 +120,33 @@ class _EventJudge:
     def _event_rows(self, entries, cluster):
         return rows.EventRows().rows(entries, cluster, self.clock, 10_000, NodeNames())
 
+    def _is_old(self, event):
+        return self.truth.is_old(event.node_id, event.version, _story_time(event.time))
+
+    def _check_verdict_times(self, events_behind):
+        """However often ``watch`` looks at the cluster, its verdicts must be those of ``timeline``."""
+        expected = set(run("timeline", "--json", "--kind", "alive,dead", self.capture).stdout.splitlines())
+        for event in (event for events in events_behind.values() for event in events):
+            if event.event in ("alive", "dead") and event.as_json().decode() not in expected:
+                yield "verdict not in timeline", f"{self.clock.text(event.time)} {event.node_id} {event.event}"
+
+    def _check_propagation(self, steps):
+        for step in steps:
+            if self.truth.is_old(step.subject.node_id, step.version, _story_time(step.first_time)):
+                for row in rows.propagation([step], self.clock, NodeNames()):
+                    if re.search(r"changed it|\d s\b", text := "  ".join(row.plain)):
+                        yield "old value with a delay", text[:200]
+
     def _check_sentence(self, text, since, until):
         truth = self.truth
+        if match := re.match(r"(\S+) (already had )?\S+ = .* at version (\d+)", text):
+            name, is_marked, version = match.groups()
+            if not is_marked and truth.is_old(name, int(version), until):
+                yield "old value as a change"
+            if is_marked and truth.is_news(name, int(version), until):
+                yield "change as an old value"
+        if (match := re.match(r"(\S+) version (\d+) reached", text)) and truth.is_old(match[1], int(match[2]), until):
+            yield "old value with a delay"
         if match := re.match(r"(\S+) considers (\S+)(?: \(.*?\))? (alive|dead)", text):
             observer, name, verdict = match.groups()
             if observer not in {pod.name for pod in truth.holders(verdict, name, since - RECENT, until + EARLY)}:

@@ -3,9 +3,16 @@
 
 from bisect import bisect_left
 from collections import defaultdict
+from functools import cached_property
+from itertools import chain
 
 from scapy_chitchat.records.codec import decode
 from tests.support.trust.simulation import address_of
+from tests.support.trust.stories import WARM_UP
+
+_SPREAD = 3
+"""For how many seconds a version may still count as news."""
+_SYN = b"\0"
 
 
 class NodeTruth:
@@ -60,3 +67,33 @@ class NodeTruth:
             if digest := getattr(decode(datagram.payload), "digest", None):
                 return not any(entry.node_id == name and entry.max_version >= version for entry in digest)
         return False
+
+    def is_old(self, name, version, time):
+        """Return whether a version of a node's keys, seen at ``time``, was set well before the capture began."""
+        announced = self._announced(name, version, time)
+        return bool(announced) and max(announced) < WARM_UP - _SPREAD
+
+    def is_news(self, name, version, time):
+        """Return whether a version of a node's keys was set during the capture, and only just before ``time``."""
+        announced = self._announced(name, version, time)
+        return bool(announced) and min(announced) > max(WARM_UP + _SPREAD, time - _SPREAD)
+
+    def _announced(self, name, version, time):
+        """Return when a Syn first listed a version, for each generation of the node that had it by ``time``."""
+        times = []
+        for first_listed in self._first_listed[name].values():
+            listed = [sent for number, sent in first_listed.items() if number >= version]
+            if listed and min(listed) < time + _SPREAD:
+                times.append(min(listed))
+        return times
+
+    @cached_property
+    def _first_listed(self):
+        """When a Syn first listed each max_version, by node_id and then by generation_id."""
+        first_listed, previous_syn = defaultdict(lambda: defaultdict(dict)), {}
+        for sent, _, source, _, payload in sorted(chain.from_iterable(self._sent.values())):
+            if payload[3:4] == _SYN and previous_syn.get(source) != payload:
+                previous_syn[source] = payload
+                for entry in decode(payload).digest:
+                    first_listed[entry.node_id][entry.generation_id].setdefault(entry.max_version, sent)
+        return first_listed

@@ -18,6 +18,7 @@ from math import inf
 from scapy_chitchat.records.codec import decode
 from tests.support.member_views import chart_data, report_about, trouble_in
 from tests.support.trust.judge import MARGIN, Judge, false_all_clear, overlap
+from tests.support.trust.outputs.node_truth import NodeTruth
 from tests.support.trust.simulation import address_of
 from tests.support.trust.stories import CUT_FAULTS, WARM_UP, HealthyStory, Incident
 
@@ -237,6 +238,15 @@ def wrong_spread(report):
                 yield f"{ladder['title']} really took {real:.1f} s"
 
 
+def old_value_spreads(report):
+    """A value from before the capture has no delays, even though it is sent to each node that joins."""
+    truth = NodeTruth(report.simulation)
+    for ladder in report.charts["spread"]["ladders"]:
+        named = re.match(r"(\S+): .*, version (\d+)", ladder["title"])
+        if named and (ladder["there"] or ladder["late"]) and truth.is_old(named[1], int(named[2]), report.end):
+            yield ladder["title"]
+
+
 def wrong_lag(report):
     """An observer isn't shown as behind on a node if it has had all that node's versions for a long time."""
     chart = report.charts["matrix"]
@@ -305,6 +315,7 @@ CHECKS = {
     "wrong phi": wrong_phi,
     "wrong rate": wrong_rate,
     "wrong spread": wrong_spread,
+    "old value spreads": old_value_spreads,
     "wrong lag": wrong_lag,
     "wrong label": wrong_label,
     "wrong restarts": wrong_restarts,
