@@ -82,12 +82,12 @@ def _by_cluster(
 def _coverage(tracker: Tracker, generation_pairs: Iterable[GenerationPair]) -> Coverage:
     ids, lives = tracker.ids, tracker.lives
     nodes = sorted({ids[generation].node_id for generation, life in lives.items() if life.lives_since})
-    captured = sorted({ids[generation].node_id for generation in lives if tracker.losses.has_traffic_of(generation)})
     pairs = [
         pair_coverage(ids, source, destination, pair)
         for source, destination, pair in generation_pairs
         if destination is not None and destination in lives
     ]
+    captured = _captured_nodes(tracker, pairs)
     return Coverage(
         cluster_id=tracker.cluster_id,
         nodes=nodes,
@@ -96,6 +96,17 @@ def _coverage(tracker: Tracker, generation_pairs: Iterable[GenerationPair]) -> C
         pairs=pairs,
         text=" ".join(_sentences(tracker, nodes, captured, pairs)),
     )
+
+
+def _captured_nodes(tracker: Tracker, pairs: list[PairCoverage]) -> list[str]:
+    """Return the nodes whose traffic was captured."""
+    losses = tracker.losses
+    captured = {tracker.ids[generation].node_id for generation in tracker.lives if losses.has_traffic_of(generation)}
+    # A new node seems to be captured too, for as long as it has only heard from nodes that are.
+    links = [{pair.source, pair.destination} for pair in pairs if pair.messages]
+    vantage_points = {node for link in links if not link <= captured for node in link & captured}
+    is_partial = losses.not_captured > MISSING_SHARE * losses.read
+    return sorted(vantage_points if is_partial and vantage_points else captured)
 
 
 def pair_coverage(ids: Sequence[ChitchatId], source: int, destination: int, pair: Pair) -> PairCoverage:

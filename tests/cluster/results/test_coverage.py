@@ -91,3 +91,16 @@ def test_capture_without_timestamps_gives_no_liveness_verdicts_and_says_why():
     assert engine.events_of("dead") == []
     (coverage,) = engine.cluster.coverage()
     assert coverage.text == "The frames have no timestamps, so there is no way to tell which nodes are alive."
+
+
+def test_new_node_that_has_only_talked_to_the_captured_one_does_not_count_as_captured():
+    engine = ScriptedEngine()
+    engine.syn(B, A, {A: Entry(heartbeat=1), B: Entry(heartbeat=2)})
+    engine.syn_ack(A, B, {A: Entry(heartbeat=2), B: Entry(heartbeat=2)})
+    engine.syn(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=20)})  # B has read messages that we didn't see
+    engine.syn_ack(A, B, {A: Entry(heartbeat=3), B: Entry(heartbeat=20)})
+    engine.syn(C, A, {C: Entry(heartbeat=2)})
+    engine.syn_ack(A, C, {A: Entry(heartbeat=4), B: Entry(heartbeat=20), C: Entry(heartbeat=2)})
+    engine.syn(C, A, {A: Entry(heartbeat=4), B: Entry(heartbeat=20), C: Entry(heartbeat=4)})
+    (coverage,) = engine.cluster.coverage()
+    assert coverage.captured == [A.node_id]
