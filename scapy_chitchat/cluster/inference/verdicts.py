@@ -44,13 +44,15 @@ class Verdicts:
         self._has_traffic_of = has_traffic_of
         self._clock = clock
         self._emit = emit
+        self.is_postponed = False
+        """While this is set, no round ends. Ending one before the observer's next digest can change later events."""
 
     def round_ended(self, observer: Observer, digest: Digest | None = None) -> None:
         """Calculate an observer's verdicts at the end of its last round, unless that has already been done.
 
         ``digest`` is the observer's first digest after that round, or None if it hasn't sent one yet.
         """
-        if observer.rounds.is_judged or not self._clock.has_times:
+        if observer.rounds.is_judged or self.is_postponed or not self._clock.has_times:
             return
         observer.rounds.judged()
         for subject in observer.detector.subjects_to_judge(observer.rounds.end):

@@ -17,6 +17,7 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_summaries
 from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.results.state import ClusterState, view
 from scapy_chitchat.records.identity import ChitchatId
 
 
@@ -68,6 +69,14 @@ def figures(tracker: Tracker, syn_bytes: Mapping[int, int], time: int) -> Cluste
         interval=tracker.interval / SECOND,
         nodes=[node_figures(tracker, generation, speaking, time) for generation in members],
     )
+
+
+def live_view(tracker: Tracker, time: int) -> ClusterState:
+    """Return the state of a cluster with the verdicts of the completed rounds, without affecting later events."""
+    tracker.verdicts.is_postponed = True
+    state = view(tracker, time)
+    tracker.verdicts.is_postponed = False
+    return state
 
 
 def speaking_observers(tracker: Tracker, time: int) -> list[Observer]:
