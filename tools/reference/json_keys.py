@@ -232,7 +232,8 @@ def timeline() -> Keys:
         what="What the messages disagree about.",
         silent="Which node stopped sending: `subject` (the node that was considered dead) or `observer`.",
         sides="A list of node_ids for each side of the partition, largest side first.",
-        since="When the sides last heard from each other.",
+        since="When the sides last heard from each other. A `changed` or `deleted` event only has this key if the "
+        "value is old, as when it is sent to a node that joins. It is then a time by which the value had been set.",
         until="When the sides heard from each other again. Only in the event that marks the end of the partition.",
         from_start="True if the partition began before the capture, in which case `since` is when the capture began.",
     )
@@ -245,7 +246,7 @@ class EventKind(NamedTuple):
     """The keys that these events add, separated by spaces."""
 
 
-_CHANGE = "key value earlier version status"
+_CHANGE = "key value earlier version status since"
 _SECTION = "from_version_excluded max_version last_gc_version"
 
 EVENTS = {
@@ -331,9 +332,11 @@ def follow() -> Keys:
     return {
         **_shared("", "cluster_id", *_IDENTITY_KEYS, "key", "value", "status"),
         "version": "The version of this change.",
-        "time": "When the node that owns the key first announced this version or a later one.",
+        "time": "When the node that owns the key first announced this version or a later one. For an old value, "
+        "it is a time by which the value had been set.",
         "since": "When the value was first sent.",
-        "observers": "All other nodes, in the order in which they received the version.",
+        "observers": "All other nodes, in the order in which they received the version. For an old value, which was "
+        "set well before it was captured, only the nodes that don't have it are listed.",
         **_shared("observers[].", *_IDENTITY_KEYS),
         "observers[].time": "When the observer received the version, or null if it hasn't.",
         "observers[].seconds": "How long the version took to reach the observer, or null if it hasn't.",

@@ -28,6 +28,20 @@ STYLES = {
 """The colour for each kind of event. Kinds that aren't listed have no colour."""
 
 
+def is_old_value(event: Event) -> bool:
+    """Return whether an event only shows a value that was set earlier, as when it is sent to a node that joins."""
+    return event.event in ("changed", "deleted") and event.since is not UNSET
+
+
+def style_of(event: Event) -> str | None:
+    """Return the colour of an event, if it has one."""
+    if is_old_value(event):
+        return "dim"
+    if (event.event, event.key, event.value) == ("changed", "readiness", "NOT_READY"):
+        return "yellow"
+    return STYLES.get(event.event)
+
+
 def _change(event: Event) -> str:
     earlier = f", was {quoted(event.earlier)}" if event.earlier not in (UNSET, None) else ""
     expires = ", expires later" if event.status == "DeleteAfterTtl" else ""
@@ -159,6 +173,8 @@ def sentence(event: Event) -> str:
     subject = printable(event.node_id) if event.node_id is not None else unnamed
     if event.event in ("alive", "dead") and event.observer is not None:
         return f"{_observer(event)} considers {subject} {event.event}{_phi(event)}"
+    if is_old_value(event):
+        return f"{subject} already had {SENTENCES[event.event](event)} (old value)"
     text = f"{subject} {SENTENCES[event.event](event)}"
     if event.observer is None or event.event == "bad-cluster":  # a bad-cluster sentence already names the observer
         return text

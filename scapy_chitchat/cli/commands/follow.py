@@ -32,6 +32,7 @@ from scapy_chitchat.cli.printing.terminal_width import (
 )
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import Cluster, Step
+from scapy_chitchat.cluster.inference.propagation import OldStep
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import literal, matches, printable
@@ -122,7 +123,7 @@ def print_step(step: Step, clock: Clock) -> bool:
             last_column = _bar(delay, longest_delay, min(room, _MAX_BAR_WIDTH))
             style = "green"
         out.print(f"  {name:<{name_width}}  {delay_text:>10}  {last_column}", style=style, soft_wrap=True)
-    out.print(f"  {_outcome(len(step.rungs), len(delays), longest_delay)}\n")
+    out.print(f"  {_outcome(step, len(delays), longest_delay)}\n")
     return names != full_names or _max_length(reasons) > room
 
 
@@ -132,9 +133,10 @@ def _max_length(texts: list[str]) -> int:
 
 def _heading(step: Step, clock: Clock) -> str:
     status = "" if step.status == "Set" else f" ({step.status})"
+    seen = "set before" if isinstance(step, OldStep) else "first seen at"
     return (
         f"{_full_name(step.subject)}: {printable(step.key)} = {quoted(step.value)}{status}, version {step.version}, "
-        f"first seen at {clock.text(step.owner_time)}"
+        f"{seen} {clock.text(step.owner_time)}"
     )
 
 
@@ -146,7 +148,10 @@ def _bar(delay: int, longest_delay: int, width: int) -> str:
     return "━" * max(1, length)
 
 
-def _outcome(observers: int, reached: int, longest_delay: int) -> str:
+def _outcome(step: Step, reached: int, longest_delay: int) -> str:
+    if isinstance(step, OldStep):
+        return "this is an old value, so the capture doesn't show how fast it spread"
+    observers = len(step.rungs)
     if not observers:
         return "no other node was there to receive it"
     if reached < observers:  # The total would be misleading, because it includes nodes that exited long ago.

@@ -14,7 +14,7 @@ from msgspec import UNSET, structs
 
 from scapy_chitchat.analysis.event_log import MERGED_WITHIN, Log
 from scapy_chitchat.analysis.feed import EngineFeed
-from scapy_chitchat.analysis.formatting.events import AFTERMATH, NOT_READ, STYLES, sentence
+from scapy_chitchat.analysis.formatting.events import AFTERMATH, NOT_READ, sentence, style_of
 from scapy_chitchat.analysis.formatting.nodes import EARLIER, lacks
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
@@ -299,10 +299,12 @@ class _LinePrinter(_EventPrinter):
         time = self.reader.clock(self.options.zone).text(event.time)
         frame = f"#{event.frame}" if event.frame is not None else ""
         start = f"{time:>12}  {frame:>8}  {event.event:<17} "
-        indent = len(start) if self.width >= 3 * len(start) else 16  # a narrow terminal has no room to spare
+        if 0 < self.width < 3 * len(start):  # a narrow terminal has no room to spare
+            start = f"{time:>9} {frame:>7}  {event.event:<10} "
+        indent = len(start) if self.width >= 2 * len(start) else 4
         line = wrapped(f"{start}{cluster}{text}", self.width, indent)
         if self.out.color_system:
-            self.out.print(line, style=STYLES.get(event.event), soft_wrap=True)
+            self.out.print(line, style=style_of(event), soft_wrap=True)
         else:
             print(line, flush=True)  # Rich would take a third of the time of the whole command
 

@@ -149,7 +149,8 @@ class Event(Result, frozen=True, kw_only=True, gc=False):
     sides: list[list[str]] | UnsetType = UNSET
     """The node IDs on each side of a partition, largest side first."""
     since: int | UnsetType = UNSET
-    """When the sides of a partition last heard from each other, in nanoseconds since 1970."""
+    """When the sides of a partition last heard from each other, in nanoseconds since 1970. A ``changed`` or
+    ``deleted`` event only has this field if the value is old, and then it is a time by which it had been set."""
     until: int | UnsetType = UNSET
     """When the sides heard from each other again. It is only set on the event that ends a partition."""
     from_start: bool | UnsetType = UNSET

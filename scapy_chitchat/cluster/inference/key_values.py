@@ -6,6 +6,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 
+from msgspec import UNSET
+
 from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.inference.propagation import Propagation
 from scapy_chitchat.cluster.nodes.key_history import History, Version
@@ -47,9 +49,13 @@ class KeyValues:
             owner = self._observers.get(subject)
             is_stated = owner is not None and owner.replicas.max_version_of(subject) >= version.version
             owner_time = life.versions.own_since if is_stated else 0
-            self._propagation.follow_version(subject, version, owner_time, now, self._observers.values())
+            # After a restart with the same generation_id, earlier digests may be about another run's versions.
+            old_since = life.versions.old_since(version.version, life.heartbeat, now) if life.starts == 1 else None
+            self._propagation.follow_version(
+                subject, version, old_since or owner_time, now, self._observers.values(), is_old=bool(old_since)
+            )
             if history.newest(version.key) is version:
-                self._report_change(subject, life, version, now)
+                self._report_change(subject, life, version, now, old_since)
         for version in contested:
             if life.starts > 1:
                 self._emit("contested", subject, version=version.version, key=version.key)
@@ -59,8 +65,8 @@ class KeyValues:
         if len(history.order) > _TIDY_GROWTH * history.size_when_tidied:
             self.tidy(subject, history)
 
-    def _report_change(self, subject: int, life: Life, version: Version, now: int) -> None:
-        """Report the newest version of a key."""
+    def _report_change(self, subject: int, life: Life, version: Version, now: int, old_since: int | None) -> None:
+        """Report the newest version of a key. ``old_since`` is None unless it was set some time ago."""
         history = self.histories[subject]
         earlier = history.before(version)
         # A key only gets a new version when its value changes. So if the first value that we see for it is READY, and
@@ -76,6 +82,7 @@ class KeyValues:
             earlier=earlier.value if earlier else None,
             version=version.version,
             status=version.status,
+            since=old_since or UNSET,
         )
 
     def gc_version_rose(self, subject: int, before: int, after: int) -> list[Version]:

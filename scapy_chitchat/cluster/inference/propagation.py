@@ -70,7 +70,8 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
     first_time: int
     """When the value was first sent."""
     rungs: list[Rung]
-    """The observers other than the owner, in the order they received the version. Those without it come last."""
+    """The observers other than the owner, in the order they received the version. Those without it come last.
+    For an old value, which was set well before it was captured, only those without it are listed."""
     decimals: int = 6
     """The number of decimal places in the capture's timestamps."""
 
@@ -99,6 +100,10 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
             time = seconds(rung.time, self.decimals)
             delay = seconds(rung.time - self.owner_time, self.decimals)
         return {**rung.observer._asdict(), "time": time, "seconds": delay, "why": rung.why}
+
+
+class OldStep(Step, frozen=True, kw_only=True, gc=False):
+    """A version that was set well before its value was captured. It only has rungs for the observers without it."""
 
 
 _MAX_SPREADING = 32
@@ -215,7 +220,8 @@ class Propagation:
         for _, step, awaited in followed:
             if step.version <= version and observer in awaited:
                 awaited.discard(observer)
-                step.rungs.append(Rung(self._ids[observer], time))
+                if not isinstance(step, OldStep):
+                    step.rungs.append(Rung(self._ids[observer], time))
         followed[:] = [entry for entry in followed if entry.awaited]
         if not followed:
             del self._followed[subject]
@@ -252,7 +258,14 @@ class Propagation:
                 entry.awaited.difference_update(generations)
 
     def follow_version(
-        self, subject: int, version: Version, owner_time: int, time: int, observers: Iterable[Observer]
+        self,
+        subject: int,
+        version: Version,
+        owner_time: int,
+        time: int,
+        observers: Iterable[Observer],
+        *,
+        is_old: bool = False,
     ) -> None:
         """Start following a new version of a key, if the settings select that key.
 
@@ -267,7 +280,8 @@ class Propagation:
         node_id = self._ids[subject].node_id
         if not any(fnmatchcase(node_id, pattern) for pattern in as_patterns(node_patterns)):
             return
-        step = Step(
+        step_type = OldStep if is_old else Step
+        step = step_type(
             cluster_id=self._cluster_id,
             subject=self._ids[subject],
             key=version.key,

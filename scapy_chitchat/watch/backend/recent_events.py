@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from scapy_chitchat.analysis.event_log import Entry, Log
+from scapy_chitchat.analysis.formatting.events import is_old_value
 from scapy_chitchat.cluster import Event
 
 _KEY_CHANGES = frozenset(("changed", "deleted"))
@@ -31,6 +32,8 @@ class RecentEvents:
 
     def add(self, event: Event) -> None:
         """Add an event to the log for its kind."""
+        if is_routine(event) and is_old_value(event):
+            return  # a node that joins is sent all of them, and the log would count them as changes
         log = self._routine if is_routine(event) else self._notable
         log.add(event)
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from scapy_chitchat.analysis.conditions import Condition
 from scapy_chitchat.analysis.event_log import Entry
-from scapy_chitchat.analysis.formatting.events import AFTERMATH, STYLES, together
+from scapy_chitchat.analysis.formatting.events import AFTERMATH, STYLES, is_old_value, together
 from scapy_chitchat.analysis.formatting.nodes import EARLIER
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cluster import Event
@@ -144,6 +144,8 @@ def _split_off_nodes(text: str, room: int) -> tuple[str, str]:
 def _kind_and_style(entry: Entry, former: _Former) -> tuple[Cell, str]:
     """Return the cell for an entry's kind, and the style of its row."""
     event = entry.events[-1]
+    if is_old_value(event):
+        return Cell("old value"), colors.DIM
     if is_readiness_change(event):
         return Cell("readiness"), colors.GREEN if str(event.value).lower() == "ready" else colors.AMBER
     if all(map(former.mark_in, entry.events)):

@@ -9,6 +9,7 @@ from math import inf
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.cluster import NodeState, Step
+from scapy_chitchat.cluster.inference.propagation import OldStep
 from scapy_chitchat.util.text import natural_order, printable, without_middle
 from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, number_cell, row, time_cell
 from scapy_chitchat.watch.style import colors
@@ -22,7 +23,7 @@ KEYS = Table(
         TableColumn("version", is_number=True),
         TableColumn("value"),
         TableColumn("status"),
-        TableColumn("since", is_number=True),
+        TableColumn("seen at", is_number=True),
     ),
     when_empty="None of its keys were captured, because nodes only send changes.",
     has_selection=True,
@@ -69,7 +70,8 @@ def propagation(versions: Iterable[Step], clock: Clock, names: NodeNames) -> lis
 
 def _version_rows(step: Step, clock: Clock, names: NodeNames) -> Iterator[TableRow]:
     version = number_cell(step.version)
-    changed = Cell(f"changed it at {clock.text(step.owner_time)}", -inf)
+    action = "set it before" if isinstance(step, OldStep) else "changed it at"
+    changed = Cell(f"{action} {clock.text(step.owner_time)}", -inf)
     owner = names.of(step.subject.node_id)
     yield row((step.version,), version, owner, Cell("", -inf), changed, printable(step.value), style="bold")
 

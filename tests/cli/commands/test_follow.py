@@ -12,6 +12,7 @@ from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.cli.commands.follow import print_step
 from scapy_chitchat.cluster.inference.propagation import Rung, Step
 from scapy_chitchat.records.identity import ChitchatId
+from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run
 
@@ -105,3 +106,11 @@ def test_follow_summary_counts_the_observers_reached_if_some_are_behind(capsys):
 def test_follow_does_not_call_an_observer_behind_if_the_version_was_just_sent_to_it(capsys):
     row, _summary = lines_below_heading(capsys, Rung(observer("b"), time=None, why="not-read"))
     assert row.endswith("not seen  sent, but not confirmed")
+
+
+def test_value_from_before_the_capture_is_shown_without_delays():
+    capture = PCAPS / "quickwit-rolling-restart.pcap.gz"
+    output = run("follow", "readiness", "--node", "quickwit-metastore-*", capture).stdout
+    heading, outcome, *_ = output.splitlines()
+    assert heading.endswith("set before +0.000")
+    assert outcome == "  this is an old value, so the capture doesn't show how fast it spread"

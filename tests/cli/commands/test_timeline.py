@@ -12,6 +12,7 @@ from scapy_chitchat.cluster import Event
 from tests.support import PCAPS
 from tests.support.captures import CRASH_AND_SPLIT_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run
+from tests.support.fake_terminal import printed_by_command
 from tests.support.systems import needs_unix
 
 
@@ -197,3 +198,20 @@ def test_timeline_summary_sorts_by_kind_and_then_by_frequency(capsys):
     _, _, table_body = capsys.readouterr().out.rpartition("─")
     rows = [line.split() for line in table_body.strip().splitlines()]
     assert rows == [["joined", "c", "3"], ["joined", "a", "1"], ["joined", "b", "1"], ["dead", "a", "1"]]
+
+
+# --- on a terminal ---
+
+
+def test_narrow_terminal_wraps_sentences_under_their_own_column():
+    lines = printed_by_command("timeline", "--kind", "joined", THREE_NODES_PCAP, columns=60).splitlines()
+    start = lines[0].index("node-")
+    assert lines[1][:start].isspace()
+    assert lines[1][start] != " "
+
+
+def test_not_ready_is_yellow_and_an_old_value_is_dim():
+    capture = PCAPS / "quickwit-rolling-restart.pcap.gz"
+    lines = printed_by_command("timeline", "--key", "readiness", capture, columns=200, no_color="").splitlines()
+    assert {line[:4] for line in lines if "old value" in line} == {"\x1b[2m"}
+    assert {line[:5] for line in lines if '= "NOT_READY"' in line and "old value" not in line} == {"\x1b[33m"}
