@@ -7,6 +7,7 @@ from math import inf
 import pytest
 
 from tests.support.alerts import needs_promtool
+from tests.support.trust.outage_stories import MetastoreOutageStory, SearcherCrashLoopStory
 from tests.support.trust.stories import WARM_UP, HealthyStory, Incident, Story
 from tests.support.trust.trial import try_seed
 
@@ -29,7 +30,16 @@ class ZoneFailureStory(HealthyStory):
 
 
 @pytest.mark.parametrize(
-    ("kind", "seed"), [(HealthyStory, 1), (HealthyStory, 6), (HealthyStory, 7), (Story, 7), (ZoneFailureStory, 4)]
+    ("kind", "seed"),
+    [
+        (HealthyStory, 1),
+        (HealthyStory, 6),
+        (HealthyStory, 7),
+        (Story, 7),
+        (ZoneFailureStory, 4),
+        (MetastoreOutageStory, 3),
+        (SearcherCrashLoopStory, 3),
+    ],
 )
 def test_alerts_and_stat_panels_match_what_really_happened(kind, seed, tmp_path):
     failures = [str(result) for result in try_seed(seed, tmp_path, kind, outputs=["monitoring"]) if result.mistakes]

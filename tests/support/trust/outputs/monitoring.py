@@ -13,7 +13,7 @@ from unittest.mock import Mock
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
 from scapy_chitchat.metrics.exporter import MetricsExporter
-from tests.support.alerts import LAST_MESSAGE, SECOND, is_increasing, series_name
+from tests.support.alerts import LAST_MESSAGE, SECOND, alert_rules, is_increasing, series_name
 from tests.support.prometheus import STEP, screens
 from tests.support.trust.judge import CAUSES, MARGIN, OFTEN, Judge
 from tests.support.trust.stories import EPOCH, LINK_FAULTS, WARM_UP
@@ -24,6 +24,12 @@ MAX_AGE = 120
 """After this many seconds without traffic or scrapes, the panels must have stopped showing their values."""
 MAX_DELAY = 240
 """After this many seconds without traffic or scrapes, an alert must have said so."""
+MAX_NONE_READY = 240
+"""After this many seconds without a ready node, a critical alert must be firing."""
+MAX_NO_METASTORE = 360
+"""After the only metastore has been down or crash-looping for this many seconds, a critical alert must be firing."""
+LATE_START = 100
+"""How many seconds into an outage of the metastore we start a second exporter."""
 
 ALERT_CAUSES = {
     "ChitchatSplit": CAUSES["split"],
@@ -56,6 +62,10 @@ def mistakes(simulation, view, capture):
     yield from _false_alarms(story, seen)
     yield from _missed_faults(Judge(simulation, view, []), seen)
     yield from _wrong_member_counts(story, view, seen)
+    yield from _missed_pages("no node is ready", _times_without_ready_node(simulation), MAX_NONE_READY, seen)
+    yield from _missed_pages("no metastore", _metastore_outages(story), MAX_NO_METASTORE, seen)
+    yield from _pages_missed_by_late_exporter(story, capture, interval)
+    yield from _needless_pages(story, view, seen)
 
     checks = [end + MAX_AGE, end + MAX_DELAY, end + ENDING]
     yield from _stale_values("ChitchatSilent", *watch(scrapes, checks).values())
@@ -65,10 +75,13 @@ def mistakes(simulation, view, capture):
 # --- what Prometheus stores ---
 
 
-def _scrapes(capture, seconds):
-    """Yield each of these seconds of a capture, with the value of every series at that time."""
+def _scrapes(capture, seconds, started=0):
+    """Yield each of these seconds of a capture, with the value of every series at that time.
+
+    The exporter doesn't see the messages from before the second at which it ``started``.
+    """
     exporter, start = MetricsExporter(Mock(), Counters(), print), EPOCH + WARM_UP
-    waiting = deque(read_messages(capture))
+    waiting = deque(message for message in read_messages(capture) if message.nanoseconds >= (start + started) * SECOND)
     for second in seconds:
         now = (start + second) * SECOND
         while waiting and waiting[0].nanoseconds <= now:
@@ -146,6 +159,74 @@ def _is_lasting(fault, story):
     if until >= story.end:
         return story.end - since >= 60
     return fault.kind not in LINK_FAULTS and until - since >= 195  # alerts about links wait for up to ten minutes
+
+
+def _critical_alerts(screen):
+    """Return the alerts on a screen that page whoever is on call."""
+    return screen.alerts & {rule["alert"] for rule in alert_rules() if rule["labels"]["severity"] == "critical"}
+
+
+def _missed_pages(what, outages, max_delay, seen):
+    """From ``max_delay`` seconds into each outage until its end, a critical alert must be firing."""
+    for since, until in outages:
+        due = [second for second in seen if since + max_delay <= WARM_UP + second < until]
+        quiet = [second for second in due if not _critical_alerts(seen[second])]
+        if quiet:
+            yield "missed page", f"{what} since {since - WARM_UP:.0f} s, but no page at {quiet[0]} to {quiet[-1]} s"
+
+
+def _pages_missed_by_late_exporter(story, capture, interval):
+    """An exporter that starts during an outage has missed the changes to NOT_READY, but it must still page."""
+    end = story.end - WARM_UP
+    for since, until in _metastore_outages(story):
+        start = since + LATE_START
+        if start + MAX_NO_METASTORE >= until:
+            continue
+        started = round(start - WARM_UP)
+        seconds = [second for second in range(interval, end + 1, interval) if second > started]
+        series = _series(dict(_scrapes(capture, seconds, started)))
+        seen = screens(capture.parent, series, range(seconds[0], end, STEP))
+        yield from _missed_pages("a new exporter has seen no metastore", [(start, until)], MAX_NO_METASTORE, seen)
+
+
+def _needless_pages(story, view, seen):
+    """A searcher that keeps crashing must not page while the rest of the cluster works."""
+    if story.routine or [fault.kind for fault in story.faults] != ["crash-loop"]:
+        return
+    (victim,) = story.faults[0].machines
+    if victim.role != "searcher" or view.machines == [victim]:  # an exporter on its host stops seeing the cluster
+        return
+    in_story = [screen for second, screen in seen.items() if WARM_UP + second < story.end]
+    for alert in sorted(set().union(*map(_critical_alerts, in_story))):
+        yield "needless page", alert
+
+
+def _times_without_ready_node(simulation):
+    """Yield the start and end of each period in which no node of a Quickwit cluster was READY."""
+    story = simulation.story
+    if story.platform == "plain":
+        return
+    ready = [
+        span
+        for machine in story.machines
+        for span in simulation.times_when(machine, lambda view: view["readiness"] == "READY")
+    ]
+    last_ready = WARM_UP
+    for since, until in [*sorted(ready), (story.end, story.end)]:
+        if since > last_ready:
+            yield last_ready, since
+        last_ready = max(last_ready, until)
+
+
+def _metastore_outages(story):
+    """Yield the start and end of each period in which Quickwit's only metastore was down or crash-looping."""
+    metastores = [machine for machine in story.machines if machine.role == "metastore"]
+    if story.platform == "plain" or len(metastores) != 1:
+        return
+    for fault in story.faults:
+        if fault.kind in ("crash", "crash-loop") and metastores[0] in fault.machines:
+            (since, _), (_, until) = fault.spans[0], fault.spans[-1]
+            yield since, min(until, story.end)
 
 
 def _wrong_member_counts(story, view, seen):
