@@ -11,8 +11,9 @@ For example, in a cluster of five nodes, a to e:
     a-b, a-c, a-d           a        a, because most of its links fail
     a-b                     a        a and b, because the cause could be at either end
 
-Several hubs are merged if they have trouble with the same peers, as the nodes at one remote site would. If all
-links fail about equally often, the series is *widespread*, and every node counts as a hub.
+Several hubs are merged if they have trouble with the same peers, as the nodes at one remote site would. They
+are only blamed if the other side is at least twice as large. If all links fail about equally often, apart from a few
+that are worse, the series is *widespread*, and every node counts as a hub.
 """
 
 from __future__ import annotations
@@ -38,6 +39,8 @@ _MIN_FAILURES_ELSEWHERE = 4
 """How many of a widespread series' failures must be away from its worst node. A capture on one host never has any."""
 _MAX_DEVIATION = 25
 """A node or a pair of nodes stands out above this chi-square value, which is five standard deviations."""
+_MAX_OUTLIERS = 3
+"""How many nodes or pairs of nodes may be worse than the rest of a widespread series."""
 
 OutcomeTest = Callable[[Outcome], bool]
 
@@ -167,10 +170,7 @@ def ongoing_series(
 
 def widespread_series(links: Sequence[Link], has_failed: OutcomeTest, *, min_length: int) -> Series | None:
     """Return the latest series in which all the links failed about equally often, even if it is over."""
-    troubled = [link for link in links if link.is_troubled]
-    if not troubled or frozenset.intersection(*(link.ends for link in troubled)):
-        return None  # This is the usual case, so don't spend time on the outcomes.
-    failed = _failed_requests(troubled, has_failed)
+    failed = _scattered_failures(links, has_failed)
     times = sorted(outcome.time for outcomes in failed.values() for outcome in outcomes)
     if not times:
         return None
@@ -189,26 +189,67 @@ def widespread_series(links: Sequence[Link], has_failed: OutcomeTest, *, min_len
     return None
 
 
+def worst_links(links: Sequence[Link], has_failed: OutcomeTest, now: int, *, min_length: int) -> list[Link]:
+    """Return the links of the few worst nodes or pairs of nodes, provided that all other links are failing alike."""
+    rest = links
+    outliers: list[Link] = []
+    for _ in range(_MAX_OUTLIERS):
+        failed = _scattered_failures(rest, has_failed)
+        if not failed:
+            break
+        counts = [
+            LinkCount(link.source, link.destination, len(failed.get(link, ())), len(link.outcomes)) for link in rest
+        ]
+        deviations = _deviations(counts)
+        worst = max(deviations, key=deviations.__getitem__)
+        if deviations[worst] < -min(deviations.values()):
+            break  # It's the healthy links that stand out, as they do when the loss is between two sites.
+        outliers += [link for link in rest if worst <= link.ends]
+        rest = [link for link in rest if not worst <= link.ends]
+        series = widespread_series(rest, has_failed, min_length=min_length)
+        if series and not series.is_over(now):
+            return outliers
+    return []
+
+
+def _scattered_failures(links: Sequence[Link], has_failed: OutcomeTest) -> dict[Link, list[Outcome]]:
+    """Return the failed requests on each link, or nothing if all the trouble involves the same node."""
+    troubled = [link for link in links if link.is_troubled]
+    if not troubled or frozenset.intersection(*(link.ends for link in troubled)):
+        return {}  # This is the usual case, so don't spend time on the outcomes.
+    return _failed_requests(troubled, has_failed)
+
+
 def _are_evenly_spread(counts: Sequence[LinkCount]) -> bool:
     """Return whether chance explains the differences in the failure rates of the nodes, and of the pairs of nodes."""
     total_failures = sum(count.failed for count in counts)
-    rate = total_failures / sum(count.total for count in counts)
+    by_node: Counter[str] = Counter()
+    for source, destination, failed, _ in counts:
+        by_node.update({source: failed, destination: failed})
+    if total_failures < MANY_REQUESTS or total_failures - max(by_node.values()) < _MIN_FAILURES_ELSEWHERE:
+        return False
+    deviations = [abs(deviation) for deviation in _deviations(counts).values()]
+    # By chance, they average about 1. Loss between two large sites raises them all, without making any stand out.
+    return max(deviations) <= _MAX_DEVIATION and sum(deviations) <= _MAX_DEVIATION + 1.5 * len(deviations)
+
+
+def _deviations(counts: Sequence[LinkCount]) -> dict[frozenset[str], float]:
+    """Return the chi-square value of each node and pair of nodes, negated for those with fewer failures than usual."""
+    rate = sum(count.failed for count in counts) / sum(count.total for count in counts)
     failures: Counter[frozenset[str]] = Counter()
     requests: Counter[frozenset[str]] = Counter()
     for source, destination, failed, total in counts:
         for nodes in map(frozenset, ([source], [destination], [source, destination])):
             failures[nodes] += failed
             requests[nodes] += total
-    if total_failures < MANY_REQUESTS or total_failures - max(failures.values()) < _MIN_FAILURES_ELSEWHERE:
-        return False
 
-    deviations = []
+    deviations = {}
     for nodes, total in requests.items():
         expected = rate * total
+        excess = failures[nodes] - expected
         # Without the 1, a single failure would make a rarely used link stand out.
-        deviations.append((failures[nodes] - expected) ** 2 / (expected + 1))
-    # By chance, they average about 1. Loss between two large sites raises them all, without making any stand out.
-    return max(deviations) <= _MAX_DEVIATION and sum(deviations) <= _MAX_DEVIATION + 1.5 * len(deviations)
+        deviations[nodes] = excess * abs(excess) / (expected + 1)
+    return deviations
 
 
 def _patience(times: Sequence[int]) -> int:
@@ -268,7 +309,7 @@ def _group_by_hub(failing: list[Link], all_links: Iterable[Link]) -> list[_Group
             _add_to_site(sites, hub, hub_links)
         else:
             groups.append(_Group([hub], hub_links, is_hub_to_blame=False))
-    return groups + [_Group(sorted(site.hubs), site.links, is_hub_to_blame=True) for site in sites]
+    return groups + [_Group(sorted(site.hubs), site.links, 2 * len(site.hubs) <= len(site.peers)) for site in sites]
 
 
 def _count_peers(links: Iterable[Link]) -> Counter[str]:

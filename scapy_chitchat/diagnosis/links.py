@@ -26,7 +26,14 @@ from scapy_chitchat.cluster.results.reachability import Link, Reach
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER, SLOW, Outcome
 from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.link_series import LinkDirection, OutcomeTest, Series, ongoing_series, widespread_series
+from scapy_chitchat.diagnosis.link_series import (
+    LinkDirection,
+    OutcomeTest,
+    Series,
+    ongoing_series,
+    widespread_series,
+    worst_links,
+)
 
 # Lowering any of these thresholds reports milder faults, at the price of more false alarms.
 _MIN_RATE = 0.1
@@ -162,20 +169,27 @@ def _lost(links: Sequence[Link], facts: ClusterFacts) -> _Found:
     reach = facts.reach
     captured_fraction = reach.share or 1
     min_rate = max(_MIN_RATE, _CAPTURE_LOSS_FACTOR * (1 - captured_fraction))
-    everywhere, by_hub = _explanations(links, _is_lost, facts.now, min_failures=MANY_REQUESTS)
-    serious = (series for series in by_hub if _fair_loss_rate(series, links) >= min_rate)
+    explain = partial(_explanations, has_failed=_is_lost, now=facts.now, min_failures=MANY_REQUESTS)
+
+    def is_serious(series: Series) -> bool:
+        return _fair_loss_rate(series, links) >= min_rate
+
+    everywhere, by_hub = explain(links)
+    outliers = [] if everywhere else worst_links(links, _is_lost, facts.now, min_length=_MIN_LENGTH)
+    if outliers:
+        everywhere, by_hub = explain([link for link in links if link not in outliers])
     if everywhere:
         rate = everywhere.failure_rate(_is_lost)
         # If the overall rate is just under the threshold, some nodes exceed it by chance. They aren't to blame.
-        if rate >= min_rate or any(serious):
+        if rate >= min_rate or any(map(is_serious, by_hub)):
             route = _route(everywhere.hubs, everywhere.directions)
             yield (
                 everywhere,
                 everywhere.episode("lossy", partial(wording.lost, rate, "lost", route, everywhere.counts())),
             )
-        return
+        by_hub = ongoing_series(outliers, _is_lost, facts.now, min_failures=MANY_REQUESTS, min_length=_MIN_LENGTH)
 
-    for series in serious:
+    for series in filter(is_serious, by_hub):
         fate, directions = _common_fate(series, reach)
         blamed: set[str] = set()
         if fate == "large-lost" and not series.is_hub_to_blame:

@@ -171,9 +171,26 @@ def test_bad_node_is_still_blamed_if_all_links_lose_a_little():
     assert findings(*bad_links, *full_mesh("wxyz", [*HEALTHY_MINUTE, LOST])) == ["lossy a"]
 
 
-def test_loss_between_two_sites_is_not_blamed_on_the_whole_network():
-    between = [link(near + far, LOSSY_MINUTE) for near in "abcd" for far in "wxyz"]
-    assert findings(*between, *full_mesh("abcd", HEALTHY_MINUTE), *healthy_links()) == ["lossy abcd"]
+@pytest.mark.parametrize(("site", "marked"), [("abcd", "abcdwxyz"), ("abc", "abcwxyz"), ("ab", "ab")])
+def test_loss_between_two_sites_marks_both_unless_one_is_much_smaller(site, marked):
+    between = [link(near + far, LOSSY_MINUTE) for near in site for far in "wxyz"]
+    (episode,) = episodes(*between, *full_mesh(site, HEALTHY_MINUTE), *healthy_links())
+    assert "".join(episode.nodes) == marked
+    assert not episode.is_widespread
+
+
+@pytest.mark.parametrize(
+    ("blocked", "expected"),
+    [
+        pytest.param(["be"], ["lossy abcdef", "lossy be"], id="one link"),
+        pytest.param(["ab", "cd"], ["lossy abcdef", "lossy ab", "lossy cd"], id="two links"),
+        pytest.param(["ab", "ac", "ad", "ae", "af"], ["lossy bcdef", "lossy a"], id="one node"),
+    ],
+)
+def test_loss_on_all_links_is_not_blamed_on_other_nodes_if_some_links_are_worse(blocked, expected):
+    pairs = set(map(frozenset, blocked))
+    lossy = [other for other in full_mesh("abcdef", LOSSY_MINUTE) if other.ends not in pairs]
+    assert findings(*lossy, *(link(ends, [LOST] * 60) for ends in blocked)) == expected
 
 
 @pytest.mark.parametrize("is_really_widespread", [True, False])
