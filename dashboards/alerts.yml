@@ -28,7 +28,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Only {{ $value }} nodes in {{ or $labels.exported_cluster $labels.cluster }} are known to be alive, which is less than 70% of its size earlier in the last hour. If you did not remove the others, look for something they have in common, such as a host, a zone or an update. If the number is 0, check whether any exporter still sees the cluster."
+          summary: "Only {{ $value }} nodes in {{ or $labels.exported_cluster $labels.cluster }} are known to be alive, which is less than 70% of its size earlier in the last hour. If you did not remove the others, look for something they have in common, such as a host, a zone or an update. They may still be running behind a network partition. If the number is 0, check whether any exporter still sees the cluster."
       - alert: ChitchatMemberDead
         expr: >-
           max by (cluster, exported_cluster) (chitchat_problems{kind=~"dead|unreachable"}) > 0
@@ -37,7 +37,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} is considered dead by its peers. It has crashed, is unreachable, was scaled down, or is being ignored because it restarted with the same generation ID. Run scapy-chitchat diagnose to find it. If it has stopped, restart it; if it is running, check its network and its generation ID. If you removed it, silence this alert until the others forget it."
+          summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} is considered dead by its peers. It has crashed, is on the other side of a network partition, was scaled down, or is being ignored because it restarted with the same generation ID. Run scapy-chitchat diagnose to find it. If it has stopped, restart it; if it is running, check its network and its generation ID. If you removed it, silence this alert until the others forget it."
       - alert: ChitchatMemberStaysDead
         # What may be the scale-down of a StatefulSet has the severity "warning". A restarted pod is back within 5 minutes.
         expr: >-
@@ -48,17 +48,18 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} has been considered dead for 5 minutes, and it does not look like a scale-down. If no metastore is left, the nodes that depend on it are not ready either. Run scapy-chitchat diagnose to find the node, then check its process, its host and its network. If it is running but being ignored, restart it with a higher generation ID."
+          summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} has been considered dead for 5 minutes, and it does not look like a scale-down. Run scapy-chitchat diagnose to find the node, then check its process, its host and its network. To an exporter on one host, nodes behind a network partition look dead too, so do not restart a node that is merely cut off. If it is reachable but being ignored, restart it with a higher generation ID."
       - alert: ChitchatNotReady
+        # Only give way to a split that has lasted long enough to page, so that a brief one can't restart the timer.
         expr: >-
           max by (cluster, exported_cluster) (chitchat_problems{kind="not-ready"}) > 0
-          unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (chitchat_problems{kind="split"}) > 0
+          unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (min_over_time(chitchat_problems{kind="split"}[2m])) > 0
         for: 2m
         keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "Some nodes in {{ or $labels.exported_cluster $labels.cluster }} are gossiping but remain NOT_READY, so they receive no requests. Run scapy-chitchat diagnose to find them. Check the metastore and its database first, then the nodes' logs."
+          summary: "Some nodes in {{ or $labels.exported_cluster $labels.cluster }} remain NOT_READY and receive no requests, or the only known metastore is unreachable or keeps exiting. Run scapy-chitchat diagnose to find the nodes. Check the metastore, its database and the network path to it first, then the nodes' logs."
       - alert: ChitchatFlapping
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="paused"}) > 0
         labels:

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Find Quickwit nodes that gossip but aren't ready, and connect them with the outage that may be the reason.
 
-A Quickwit node sets its ``readiness`` key to NOT_READY while it starts, and whenever it can't reach the metastore. So
-one outage often makes many nodes NOT_READY. ``not_ready`` yields an episode for each of them, and ``with_consequences``
-later folds those into the outage, or else merges them with each other.
+A Quickwit node sets its ``readiness`` key to NOT_READY while it starts and, up to Quickwit 0.9.0, whenever it can't
+reach the metastore. So one outage often makes many nodes NOT_READY. ``not_ready`` yields an episode for each of them,
+and ``with_consequences`` later folds those into the outage, or else merges them with each other.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
-from scapy_chitchat.diagnosis.episode import Episode, union, worst
+from scapy_chitchat.diagnosis.assessment import ClusterAssessment
+from scapy_chitchat.diagnosis.episode import MAX_REPEAT_GAP, MIN_REPEATS, Episode, union, worst
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import OutageHistory
 from scapy_chitchat.diagnosis.incidents import OUTAGES
@@ -33,6 +34,12 @@ _LONG_NOT_READY = 30 * SECOND
 _RECOVERY = 20 * SECOND
 """How long nodes may take to be READY again once the metastore is back. Quickwit needs 4 to 7 s. If this is too short,
 one fault is reported twice. If it is too long, a node with a fault of its own is hidden in the outage."""
+_STARTUP = 5 * SECOND
+"""How long a metastore is still out of service after it has restarted."""
+_LONG_WITHOUT_METASTORE = 60 * SECOND
+"""How much recent downtime of the only metastore is more than a few rollouts would cause."""
+_STEADY = 90 * SECOND
+"""How long a metastore has to stay up to end a crash loop. ChitchatNotReady waits for longer than this."""
 _CONTROL_PLANE_WAIT = 300 * SECOND
 """How long a starting Quickwit node waits for the control plane."""
 _CONTROL_PLANE_CLIENTS = ("indexer", "janitor", "compactor")
@@ -94,6 +101,25 @@ def _episode(node_id: str, since: int, severity: Severity, facts: ClusterFacts) 
         from_start=since <= facts.reach.began,
         words=wording.not_ready,
     )
+
+
+def is_out_of_service(cluster: ClusterAssessment) -> bool:
+    """Return whether nodes remain NOT_READY for any reason, or the only metastore is down or keeps exiting.
+
+    The metastore counts on its own, because we may have missed the changes to NOT_READY, or there may not be any.
+    """
+    ongoing = (episode for episode in cluster.episodes if episode.until is None)
+    if any(episode.kind == "not-ready" and episode.severity == "problem" for episode in ongoing):
+        return True
+    if not any(episode.loses_metastore for episode in cluster.episodes):
+        return False
+    now, roles = cluster.facts.now, Roles(cluster.facts.reach.past.members)
+    recent = (outage for outage in cluster.outages if now - outage.end <= MAX_REPEAT_GAP)
+    outages = [outage for outage in recent if roles.is_last_metastore(outage.member, outage.end - 1, outage.end)]
+    if sum(outage.length + _STARTUP for outage in outages) < _LONG_WITHOUT_METASTORE:
+        return False
+    uptime = now - max(outage.end for outage in outages)
+    return uptime == 0 or (len(outages) >= MIN_REPEATS and uptime < _STEADY)
 
 
 # --- nodes that have never been READY ---

@@ -59,7 +59,8 @@ _METRICS = (
         "chitchat_problems",
         "gauge",
         ("cluster", "kind", "severity"),
-        "Number of current problems of each kind, as reported by scapy-chitchat diagnose.",
+        "Number of current problems of each kind, as reported by scapy-chitchat diagnose. An outage that leaves nodes "
+        "NOT_READY, or Quickwit without a metastore, also counts as not-ready.",
     ),
     Metric(
         "chitchat_nodes_captured",

@@ -32,6 +32,7 @@ from scapy_chitchat.cluster.nodes.liveness_rules import Votes, counts_in_summari
 from scapy_chitchat.cluster.traffic.digests import FOREVER
 from scapy_chitchat.diagnosis import KINDS, Problem
 from scapy_chitchat.diagnosis.assessment import Assessment
+from scapy_chitchat.diagnosis.readiness import is_out_of_service
 from scapy_chitchat.metrics.definitions import BUCKETS, TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import EVENT_METRICS, DurationHistogram, Tally, label
 from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
@@ -69,12 +70,17 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
     active = [(name, cluster) for name, cluster in clusters if cluster.cluster_id in active_ids]
     problems = [(label_of(problem.cluster_id or ""), problem) for problem in _current_problems(assessment, active_ids)]
     coverage = [(label_of(part.cluster_id), part) for part in tally.cluster.coverage() if part.cluster_id in active_ids]
+    out_of_service = {
+        label_of(cluster.facts.reach.cluster_id)
+        for cluster in assessment.clusters
+        if cluster.facts.reach.cluster_id in active_ids and is_out_of_service(cluster)
+    }
     result = [
         *_traffic(tally, counters, dropped),
         *_event_counters(tally),
         *_member_gauges(clusters, now),
         *_cluster_gauges(active),
-        _problem_gauge(active, problems),
+        _problem_gauge(active, problems, out_of_service),
         *_captured(coverage),
         _family("chitchat_digest_limit_bytes", {(): MAX_DATAGRAM}),
         _family("chitchat_clusters", {(): len(clusters)}),
@@ -187,9 +193,13 @@ def _current_problems(assessment: Assessment, cluster_ids: set[str]) -> list[Pro
     return [problem for problem in problems if problem.until is None and problem.severity in _SEVERITIES]
 
 
-def _problem_gauge(clusters: list[tuple[str, ClusterFigures]], problems: list[tuple[str, Problem]]) -> Family:
+def _problem_gauge(
+    clusters: list[tuple[str, ClusterFigures]], problems: list[tuple[str, Problem]], out_of_service: set[str]
+) -> Family:
     labels = [cluster for cluster, _ in clusters]
     counts = Counter((cluster, problem.kind, problem.severity) for cluster, problem in problems)
+    # The diagnosis only reports the cause, whose kind doesn't tell the alerts a crashing metastore from a searcher.
+    counts |= Counter((cluster, "not-ready", "problem") for cluster in out_of_service)
     return _family("chitchat_problems", _from_zero(product(labels, KINDS, _SEVERITIES), counts))
 
 

@@ -260,6 +260,12 @@ def test_node_that_stays_not_ready_pages(alerts_for):
     assert paging(alerts) == {"ChitchatNotReady"}
 
 
+@pytest.mark.parametrize(("stopped", "expected"), [("metastore-5d8f7c9b6-x2k4p", 1), ("searcher-1", 0)])
+def test_losing_the_only_metastore_counts_as_not_ready_even_if_all_nodes_stay_ready(stopped, expected):
+    series = series_of(quickwit_cluster(stop_seconds={stopped: 10}), minutes=0)
+    assert sum(values[-1] for name, values in series.items() if "kind='not-ready'" in name) == expected
+
+
 @needs_promtool
 @pytest.mark.long
 def test_advertising_0_0_0_0_fires_the_bad_address_alert(alerts_for):
@@ -300,6 +306,12 @@ def test_more_than_16_clusters_fire_the_flooded_alert(alerts_for):
 
 
 # --- edited time series ---
+
+
+@needs_promtool
+def test_brief_splits_do_not_keep_the_not_ready_alert_from_firing(alerts_for):
+    not_ready, split = (f'chitchat_problems{{kind="{kind}",severity="problem"}}' for kind in ("not-ready", "split"))
+    assert "ChitchatNotReady" in alerts_for({not_ready: [1] * 20, split: [0, 0, 0, 1] * 5})
 
 
 @needs_promtool
