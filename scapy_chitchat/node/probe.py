@@ -366,9 +366,9 @@ class _Probe:
         tried = set(islice(cycle(self.versions), self.tries))
         kind = " or ".join(f"V{version}" for version in sorted(tried))
         return NoAnswerError(
-            f"no answer from {self.name} to {counted(self.tries, 'Syn')} in {kind}: check the address, the port and "
-            "any firewalls; nodes older than 0.8 use a different protocol, those older than 0.12 only support V0, and "
-            f"a node that has panicked doesn't answer at all; {MACOS_HINT}"
+            f"no answer from {self.name} to {counted(self.tries, 'Syn')} in {kind}: the node may be stopped or hung, "
+            "or it may have panicked; if not, check the address, the port and any firewalls; nodes older than 0.8 use "
+            f"a different protocol, and those older than 0.12 only support V0; {MACOS_HINT}"
         )
 
     # --- a single request ---

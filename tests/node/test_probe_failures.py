@@ -77,6 +77,11 @@ def test_silent_node_raises_no_answer_error_with_what_was_tried(udp_receiver):
         probe(udp_receiver.endpoint, "c", timeout=0.01, tries=2)
 
 
+def test_no_answer_says_that_the_node_may_be_stopped_or_hung(probe_fake_node):
+    with pytest.raises(NoAnswerError, match="the node may be stopped or hung"):
+        probe_fake_node(scripted())
+
+
 def test_no_answer_error_mentions_the_macos_limit(probe_fake_node):
     with pytest.raises(NoAnswerError, match=f"if the node runs on macOS.*{MACOS_SYSCTL}"):
         probe_fake_node(scripted())

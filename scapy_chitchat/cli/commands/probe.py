@@ -188,11 +188,14 @@ def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> 
     max_rows = limit or max(len(members), keys)
     words = ["node_id", "gossip_advertise_addr"]
     numbers = ["generation_id", "heartbeat", "last_gc_version", "max_version", "told_up_to", "keys"]
+    title = "Members"
     if answer.watched:
-        words.append(f"in {answer.watched:.1f} s")
+        title += f", watched for {answer.watched:.1f} s"
+        words.append("state")
     if_hidden = {"generation_id": _earlier_generation_marker(answer.members)}
     fit = Fit(_OPTIONAL_COLUMNS, if_hidden=if_hidden)
-    print_table(out, "Members", words, numbers, [_member_row(member) for member in members[:max_rows]], fit)
+    styles = [_STYLES.get(member.state, "") for member in members]
+    print_table(out, title, words, numbers, [_member_row(member) for member in members[:max_rows]], fit, styles)
     _print_omitted(out.print, len(members) - max_rows, "member")
     if keys:
         rows: list[list[str]] = []
@@ -200,7 +203,8 @@ def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> 
             room = max_rows - len(rows)
             rows += [_key_row(member, key_value, cut=bool(limit)) for key_value in member.keys[:room]]
         fit = replace(KEYS_FIT, if_hidden={**KEYS_FIT.if_hidden, **if_hidden})
-        print_table(out, "Keys", ["node_id", "key", "value", "status"], ["generation_id", "version"], rows, fit)
+        styles = [_STYLES.get(member.state, "") for member in members for _ in member.keys]
+        print_table(out, "Keys", ["node_id", "key", "value", "status"], ["generation_id", "version"], rows, fit, styles)
         _print_omitted(out.print, keys - max_rows, "key")
 
 
@@ -211,7 +215,7 @@ def _earlier_generation_marker(members: Sequence[ToldMember]) -> Callable[[Row],
 
     def mark(row: Row) -> Row:
         node_id = row["node_id"]
-        if int(row["generation_id"]) < latest[node_id]:
+        if int(row["generation_id"]) < latest.get(node_id, 0):  # a name marked as silent is never an earlier one
             node_id += EARLIER
         return {"node_id": node_id}
 
@@ -232,13 +236,17 @@ def _member_row(member: ToldMember) -> list[str]:
 
 
 _STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost (other generation)", None: "unknown"}
+_STYLES: dict[str | None, str] = {"silent": "red", "ghost": "dim"}
 
 
 def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]:
     key = _truncate(key_value.key) if cut else key_value.key
     value = _truncate(key_value.value) if cut else key_value.value
     numbers = (str(member.generation_id), str(key_value.version))
-    return [printable(member.node_id), printable(key), printable(value), key_value.status, *numbers]
+    owner = printable(member.node_id)
+    if member.state == "silent":  # its last values, such as READY, may no longer be true
+        owner += " (silent)"
+    return [owner, printable(key), printable(value), key_value.status, *numbers]
 
 
 def _truncate(text: str) -> str:

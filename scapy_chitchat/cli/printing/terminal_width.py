@@ -126,10 +126,10 @@ class _NarrowTable:
             self.heading_columns.append(title)
 
     def _restore_optional_columns(self) -> None:
-        """Try each hidden column, the most important first, and keep it if the table still fits."""
+        """Try each hidden column, the most important first, and keep it if that doesn't squeeze the others together."""
         for title in self.hidden.copy():
             self.hidden.remove(title)
-            if not self._fits(self._widths(COMFORTABLE_WIDTH)):
+            if not self._has_room_for_wide_gaps(self._widths(COMFORTABLE_WIDTH)):
                 self.hidden.append(title)
 
     def _shown_rows(self) -> list[Row]:
@@ -163,6 +163,9 @@ class _NarrowTable:
     def _fits(self, widths: Mapping[str, int]) -> bool:
         return self._spare_width(widths) >= 0
 
+    def _has_room_for_wide_gaps(self, widths: Mapping[str, int]) -> bool:
+        return self._spare_width(widths) >= len(widths) - 1
+
     def _final_widths(self) -> dict[str, int]:
         """Return the column widths, after narrowing the widest truncatable column until the table fits, if it can."""
         widths = self._widths(max(self.out.width, SHORTEST_TEXT))
@@ -183,8 +186,7 @@ class _NarrowTable:
                 cells.append(padding + cell)
             else:
                 cells.append(cell + padding)
-        has_room_for_wide_gaps = self._spare_width(widths) >= len(widths)
-        gap = "  " if has_room_for_wide_gaps else " "
+        gap = "  " if self._has_room_for_wide_gaps(widths) else " "
         margin = "   " if self.heading_columns else " "
         return margin + gap.join(cells)
 

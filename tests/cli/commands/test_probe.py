@@ -6,13 +6,14 @@ import re
 import pytest
 
 from scapy_chitchat.cli.commands.probe import MAX_CHARACTERS, _key_row, _print_omitted
-from scapy_chitchat.node.members import KeyValue, Member
+from scapy_chitchat.node.members import KeyValue
+from scapy_chitchat.node.probe_answers import ToldMember
 
 LONGEST_VALUE = "v" * MAX_CHARACTERS
 
 
 def value_cell(value, *, cut):
-    _node_id, _key, cell, *_ = _key_row(Member("a", "127.0.0.1:7280"), KeyValue("k", value), cut=cut)
+    _node_id, _key, cell, *_ = _key_row(ToldMember("a", "127.0.0.1:7280"), KeyValue("k", value), cut=cut)
     return cell
 
 

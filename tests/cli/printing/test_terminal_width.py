@@ -96,6 +96,12 @@ def test_print_table_hides_the_last_optional_column_first(stderr, advice):
     assert f"1 column is hidden. {HINT}{advice}\n" in output
 
 
+def test_print_table_hides_an_optional_column_rather_than_run_cells_together():
+    cells = ["a" * 30, "b" * 30, "c" * 17]
+    output = table_on_80_columns(["a", "b", "c"], cells, Fit(optional=("c",)))
+    assert rows(output) == [f" {'a' * 30}  {'b' * 30}"]
+
+
 def test_print_table_truncates_with_three_dots_on_an_ascii_terminal():
     output = table_on_80_columns(["value"], ["v" * 90], Fit(cut_end=("value",)), encoding="ascii")
     assert f" {'v' * 76}...\n" in output
@@ -191,7 +197,7 @@ def test_state_fits_a_real_80_column_terminal(state_output):
 # --- probe ---
 
 
-def probe_output(members, columns):
+def probe_output(members, columns, **terminal):
     answer = Answer(
         address="10.42.3.12:7282",
         version=1,
@@ -202,7 +208,7 @@ def probe_output(members, columns):
         cluster=Membership("c", members),
         trouble="",
     )
-    return printed_by(lambda: _print_tables(answer, members, limit=200), columns)
+    return printed_by(lambda: _print_tables(answer, members, limit=200), columns, **terminal)
 
 
 def member_with(key_value, *, node_id=POD, generation=1798295980134526397):
@@ -237,6 +243,26 @@ def test_probe_marks_deleted_keys_and_earlier_generations_if_columns_are_hidden(
     assert earlier_key[:3] == [POD, "(earlier)", "role"]
     assert deleted_key[:3] == [POD, "role", "(Delete)"]
     assert re.findall(r"\((earlier|Delete)\)", probe_output(members, columns=300)) == []
+
+
+def test_probe_marks_a_silent_member_and_its_keys():
+    ready = [KeyValue("readiness", "READY")]
+    members = [
+        ToldMember("indexer", "10.42.3.12:7282", 1, key_values=ready, heartbeat_rise=9, state="alive"),
+        ToldMember("metastore", "10.42.3.13:7282", 1, key_values=ready, heartbeat_rise=0, state="ghost"),
+        ToldMember("metastore", "10.42.3.14:7282", 2, key_values=ready, heartbeat_rise=0, state="silent"),
+    ]
+    output = probe_output(members, columns=50)
+    assert "Members, watched for 1.0 s\n" in output
+    assert re.findall(r"(?m)^ (\w+ \(\w+\)|\w+) +readiness", output) == [
+        "indexer",
+        "metastore (earlier)",
+        "metastore (silent)",
+    ]
+
+    lines = probe_output(members, columns=80, no_color="").splitlines()
+    red_lines = [line for line in lines if "\x1b[31m" in line]
+    assert ["silent" in line for line in red_lines] == [True, True]
 
 
 # --- read and replay ---
