@@ -108,6 +108,12 @@
       const values = pair ? pair[2] : worst[subject];
       if (!values) return showText(chart, "phi is unknown: the capture is too short.");
       const name = pair ? data.names[pair[0]] : "highest known phi";
+      /// An observer stops calculating phi for a dead node, so a gap in the curve keeps the verdict that came before it.
+      let isDead = false;
+      const deadHeights = values.map((tenths, at) => {
+        if (tenths !== null) isDead = tenths >= threshold * 10 && values[at + 1] === null;
+        return isDead ? threshold : 0;
+      });
       return draw(chart, [
         {
           type: "scatter", mode: "lines+markers", name: safe(name), line: { color: BLUE, width: 2 }, marker: { size: 4 },
@@ -117,6 +123,10 @@
         {
           type: "scatter", mode: "lines", name: `threshold ${threshold}`, x: data.members.range, y: [threshold, threshold],
           line: { color: ORANGE, dash: "dash", width: 2 }, hoverinfo: "name",
+        },
+        {
+          type: "scatter", mode: "lines", name: "last seen as dead", x: axis.at, y: deadHeights, visible: deadHeights.some(Boolean),
+          line: { shape: "hv", width: 0 }, fill: "tozeroy", fillcolor: `${ORANGE}40`, hoverinfo: "skip",
         },
       ], overTime(block.frame(), { yaxis: { title: { text: "phi" }, rangemode: "tozero" } }));
     },
@@ -264,7 +274,8 @@
     const isSlanted = columns.length > (narrow() ? 1 : 5);
     const below = columns.length > 60 || !isSlanted ? 0 : 6 * Math.min(16, Math.max(...columns.map((name) => name.length)));
     const above = hasNumbers ? 8 : 56;
-    const largest = Math.max(...values.map((row) => Math.max(...row)));
+    /// A 1 or a 2 is normal, so it has to stay pale even if it is the largest number in the chart.
+    const scaleEnd = Math.max(20, ...values.map((row) => Math.max(...row)));
     const only = (isWanted) => values.map((row) => row.map((value) => value !== null && isWanted(value) ? value : null));
     const shared = {
       type: "heatmap", xgap: grid, ygap: grid, hoverinfo: "text", hoverongaps: false,
@@ -275,11 +286,11 @@
     return draw(chart, [
       { ...shared, z: only((value) => value === 0), colorscale: [[0, zeroGrey], [1, zeroGrey]], showscale: false },
       {
-        ...shared, z: only((value) => value > 0), zmin: 1, zmax: Math.max(2, largest),
+        ...shared, z: only((value) => value > 0), zmin: 1, zmax: scaleEnd,
         colorscale: [[0, style("--few")], [1, style("--many")]], showscale: !hasNumbers,
         colorbar: {
           orientation: "h", x: 1, xanchor: "right", y: 1, yanchor: "bottom", lenmode: "pixels", len: 160, thickness: 10,
-          outlinewidth: 0, tickvals: [1, Math.max(2, largest)],
+          outlinewidth: 0, tickvals: [1, scaleEnd],
         },
         text: hasNumbers ? values.map((row) => row.map((value) => value ? String(value) : "")) : undefined,
         texttemplate: hasNumbers ? "%{text}" : undefined, textfont: { color: style("--on-heat"), size: 12 },

@@ -35,6 +35,7 @@ Look = Literal[
     "not-ready",
     "stalled",
     "gone",
+    "gone-warning",
     "cut-off",
     "majority",
     "side-a",
@@ -44,6 +45,7 @@ Look = Literal[
 
 _MEANINGS: dict[Look, str] = {
     "gone": "no heartbeat",
+    "gone-warning": "no heartbeat (a warning)",
     "stalled": "process frozen",
     "majority": "partition",
     "side-a": "partition",
@@ -85,6 +87,8 @@ def look_of(status: Status) -> Look:
         return "majority"
     if status.side is not None:
         return _SIDE_LOOKS[status.side % len(_SIDE_LOOKS)]
+    if status.condition is Condition.GONE and status.severity == "warning":
+        return "gone-warning"
     return _TROUBLE_LOOKS.get(status.condition, "degraded")
 
 

@@ -102,6 +102,25 @@ def test_dropdowns_redraw_charts_and_hovering_shows_a_tooltip(browser, story_rep
         assert tab.requests == []
 
 
+def test_phi_chart_shades_the_time_after_a_death(browser, tmp_path):
+    output_of("report", PCAPS / "quickwit-metastore-killed.pcap.gz", "-o", tmp_path / "report.html")
+    with open_page(browser, tmp_path / "report.html") as tab:
+        expand_sections(tab.page)
+        chart = tab.page.locator("[data-chart=phi]")
+        assert "last seen as dead" in chart.locator(".legendtext").all_text_contents()
+        shading = chart.evaluate("chart => chart.data.at(-1).y")
+        assert (shading[0], shading[-1]) == (0, 8)
+
+        tab.page.select_option("select[data-pick=subject]", label="quickwit-indexer-0")
+        assert "last seen as dead" not in chart.locator(".legendtext").all_text_contents()
+
+
+def test_heat_map_keeps_its_strongest_color_for_large_numbers(browser, story_report):
+    with open_page(browser, story_report) as tab:
+        expand_sections(tab.page)
+        assert tab.page.locator("[data-chart=matrix]").first.evaluate("chart => chart.data.at(-1).zmax") >= 20
+
+
 def test_time_charts_line_up_and_zoom_together(browser, story_report):
     axes = """() => [...document.querySelectorAll("section:not([hidden]) .js-plotly-plot")]
         .map(plot => [plot._fullLayout.xaxis, plot.getBoundingClientRect().left])

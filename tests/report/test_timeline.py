@@ -38,6 +38,11 @@ def bars_of(row):
     return [(bar["label"], round(bar["since"])) for bar in row["bars"]]
 
 
+def test_gone_member_is_only_drawn_in_full_red_if_it_is_a_problem():
+    assert timeline.look_of(GONE) == "gone"
+    assert timeline.look_of(GONE._replace(severity="warning")) == "gone-warning"
+
+
 # --- recorded captures ---
 
 
