@@ -555,7 +555,7 @@ class ModelTarget(Target):
         keys = self.application.keys_at(self.clock.now, self.clock.now - self.node.started, self.node.keys)
         if self.application.echoes_members:
             zones = [member_keys.get("zone", "") for member_keys in self.node.seen.values()]
-            keys |= {f"seen/{zone[:20]}": "1" for zone in zones if zone != keys["zone"]}
+            keys |= {f"seen/{zone[:20]}": "1" for zone in zones if zone != self.application.keys["zone"]}
         return {key: KeyValueOp(key, value, 1, "Set") for key, value in keys.items()}
 
     def _has_crashed(self):

@@ -293,7 +293,11 @@ class Findings:
         age = age_at_failure(target, failure, target.patience)
         IdleControl.of(target).own_failures[failure.group] = OwnFailure(failure, age)
         self.progress.failures += 1
-        self.record_own_failures(self.new(failure, strategy, 0, (), target.context))
+        # A finding needs a case to be tried again. This one has only what the node did get: a probe, and time.
+        finding = self.new(failure, strategy, 0, (target.prober.question(),), target.context)
+        finding.waits = age
+        self.save(finding, may_improve=False)
+        self.record_own_failures(finding)
 
     def record_own_failures(self, tried: CampaignFinding) -> None:
         """Report every crash that an idle control for ``tried`` has seen, and make sure that no finding blames one."""

@@ -5,6 +5,7 @@ from unittest import mock
 
 import pytest
 
+from scapy_chitchat.fuzz import read_finding
 from scapy_chitchat.fuzz.search.members import MemberFactory, life_deviations
 from scapy_chitchat.fuzz.strategies.deviations import PLAIN
 from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
@@ -84,4 +85,5 @@ def test_failure_while_watching_for_late_keys_fails_the_run_and_blames_nobody(ow
     scenario = Scenario(application, own, seconds_alone, needs_peers=True, strategies=("keys",), seconds=60)
     with Judge(scenario) as judge:
         (finding,) = judge.run()
+        assert judge.reproduce(read_finding(finding.folder))
     assert (finding.fails, finding.reproduced, finding.cause) == (True, 0, "")
