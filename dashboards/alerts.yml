@@ -209,12 +209,12 @@ groups:
         annotations:
           summary: "No exporter in the {{ $labels.job }} job has seen a chitchat message from one of its clusters for a minute. Either all of that cluster's nodes are down, or the exporters are listening on the wrong interface or port. Check the nodes first, then the -i and --port options."
       - alert: ChitchatExporterLoses
-        expr: sum by (instance) (rate(chitchat_lost_total{reason=~"kernel|fragments"}[5m])) > 0
+        expr: sum by (instance) (rate(chitchat_lost_total{reason=~"kernel|fragments|cut"}[5m])) > 0
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "The exporter {{ $labels.instance }} is dropping frames, so its figures are too low. Give it more CPU."
+          summary: "The exporter {{ $labels.instance }} is dropping frames or getting truncated ones, so its figures are too low and it may miss problems. Give it more CPU, and check that a mirror port passes on whole frames."
       - alert: ChitchatExporterBlind
         # What nodes on other hosts send to each other does not count.
         expr: min by (cluster, exported_cluster, instance) (chitchat_captured_ratio) < 0.9

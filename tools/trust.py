@@ -3,6 +3,7 @@
 
     python -m tools.trust 1 1000
     python -m tools.trust 1 100 --blips
+    python -m tools.trust 1 100 --truncated
     python -m tools.trust 1 30 --healthy --outputs
 
 By default, ``diagnose`` is judged four times per seed: on the whole network, on one host, on three hosts with their own
@@ -22,6 +23,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.support.peers import peer_skip_reason
+from tests.support.trust.outage_stories import MetastoreOutageStory
 from tests.support.trust.outputs import OUTPUTS
 from tests.support.trust.stories import HealthyStory, ShortFaultsStory, Story
 from tests.support.trust.trial import try_seed
@@ -38,7 +40,9 @@ def main() -> int:
     choose = partial(stories.add_argument, dest="kind", action="store_const", default=Story)
     choose("--blips", const=ShortFaultsStory, help="use stories with short, recurring faults on several nodes")
     choose("--healthy", const=HealthyStory, help="use stories of 3 to 50 healthy nodes, half of them with a rollout")
+    choose("--outages", const=MetastoreOutageStory, help="use stories in which the only metastore fails for minutes")
     parser.add_argument("--outputs", nargs="*", choices=OUTPUTS, help="judge these outputs instead (default: all)")
+    parser.add_argument("--truncated", action="store_true", help="compare truncated captures with whole ones instead")
     options = parser.parse_args()
     if why := peer_skip_reason():
         sys.exit(why)
@@ -47,7 +51,8 @@ def main() -> int:
     by_check: Counter[str] = Counter()
     with ProcessPoolExecutor(options.jobs) as pool:
         seeds = range(options.first, (options.last or options.first) + 1)
-        for results in pool.map(partial(try_seed, keep=options.keep, kind=options.kind, outputs=outputs), seeds):
+        trial = partial(try_seed, keep=options.keep, kind=options.kind, outputs=outputs, truncated=options.truncated)
+        for results in pool.map(trial, seeds):
             judged += len(results)
             for result in results:
                 if result.mistakes:

@@ -19,7 +19,9 @@ from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import caveats
+from scapy_chitchat.diagnosis.assessment import ClusterAssessment
 from scapy_chitchat.diagnosis.problem import duration, names
+from scapy_chitchat.diagnosis.unread import unread_digests
 from scapy_chitchat.util.text import counted, either
 
 
@@ -41,6 +43,8 @@ class Evidence:
     """By cluster ID."""
     cluster_ids: Sequence[str]
     """The clusters that the user asked about, or empty for all."""
+    assessed: Sequence[ClusterAssessment] = ()
+    """The diagnosis of each cluster."""
 
     def why_not_judged(self) -> str:
         """Explain why the captures can't show which nodes are alive, or return "" if they can."""
@@ -56,10 +60,21 @@ class Evidence:
         if absent := [name for name in self.cluster_ids if name not in self.reach_at_part_end]:
             known = names(sorted(self.reach_at_part_end)) or "no known cluster"
             return f"no match for cluster {either(absent)}: the messages are from {known}"
+        if why := self._why_too_truncated():
+            return why
         if self._judged():
             return ""
         # The help text of ``diagnose`` recommends the same duration.
         return f"not enough traffic to tell which nodes are alive ({self._extent()}): capture for 130 s"
+
+    def _why_too_truncated(self) -> str:
+        for cluster in self.assessed:
+            reach = cluster.facts.reach
+            if cluster.why_too_truncated and is_selected(reach.cluster_id, self.cluster_ids):
+                return cluster.why_too_truncated
+            if not self.cluster_ids and (why := unread_digests(reach.past.unread_elsewhere, self.period.start)):
+                return why
+        return ""
 
     def all_clear(self, span: str, *, has_notes: bool, skipped_earlier_files: bool) -> tuple[str, list[str]]:
         """Return the all-clear, and a sentence for each of its caveats. ``span``: the part's times, as text."""

@@ -34,7 +34,7 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis, Problem
-from scapy_chitchat.diagnosis.assessment import Assessment
+from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
 
 NEAR = 120 * SECOND
 """Rotated files are read if they have messages within this time of the part."""
@@ -98,6 +98,9 @@ class Part:
         """For each cluster ID, the engine's facts at the end of the part, such as which nodes it had heard from."""
         self._next_check = 0
         """The capture time at which the read-ahead next checks whether the problems have ended."""
+        self._assessed: list[ClusterAssessment] = []
+        """The steps that led to the latest ``problems``."""
+        self._counters = source.captures.counters
         self._diagnosis = Diagnosis(cluster, capture_words)
         self.feed = EngineFeed(cluster, self._diagnosis, poll)
         origin = source.skip_far_files(period, NEAR)
@@ -150,7 +153,11 @@ class Part:
         period = (self.period.start, self.period.end)
         if not reader.messages:
             return Assessment(problems=[], clusters=[])
-        return self._diagnosis.assess(reader.last_time, origin=reader.origin, period=period, dates=self._suggests_dates)
+        assessment = self._diagnosis.assess(
+            reader.last_time, origin=reader.origin, period=period, dates=self._suggests_dates, counters=self._counters
+        )
+        self._assessed = assessment.clusters
+        return assessment
 
     def clock(self, zone: Zone) -> Clock:
         """Return the clock for times. Seconds become dates if the period ``is_dated``, or if the captures span days."""
@@ -166,7 +173,7 @@ class Part:
         if any(problem.severity != "note" for problem in selected):
             return PartVerdict(selected)
         self._record_end()  # normally done by now, but Ctrl-C may have interrupted it
-        evidence = Evidence(self.reader, self.feed, self.period, self._reach_at_end, cluster_ids)
+        evidence = Evidence(self.reader, self.feed, self.period, self._reach_at_end, cluster_ids, self._assessed)
         if why := evidence.why_not_judged():
             return PartVerdict(selected, why_not_judged=why)
         skipped_earlier_files = self.feed.first_time - self.reader.origin > NEAR

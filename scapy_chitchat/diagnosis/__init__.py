@@ -20,7 +20,7 @@ There are two families of rules:
   every few seconds, and log.py works out when each of their episodes began and ended.
 
 Any rule that explains something away can be wrong, so vetoes.py has the last word, based on plain counts. If nothing
-is left to report, caveats.py says how much that proves.
+is left to report, caveats.py says how much that proves. unread.py withholds what a truncated capture can't show.
 
 For example, in pcaps/quickwit-metastore-killed.pcap.gz, the only metastore is killed 8 s into the capture:
 
@@ -42,9 +42,11 @@ from collections import defaultdict
 from collections.abc import Iterator
 from math import inf
 
+from scapy_chitchat.capture import Counters
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
+from scapy_chitchat.diagnosis import unread
 from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
 from scapy_chitchat.diagnosis.commands import CommandWriter, time_option
 from scapy_chitchat.diagnosis.episode import Episode, Period
@@ -143,8 +145,14 @@ class Diagnosis(ProblemsInFigures):
         period: Period = (-inf, inf),
         dates: bool = False,
         with_dropped: bool = True,
+        counters: Counters | None = None,
     ) -> Assessment:
-        """Return the result of ``problems`` along with the steps that led to it. This isn't part of the public API."""
+        """Return the result of ``problems`` along with the steps that led to it. This isn't part of the public API.
+
+        ``counters``: the counts from reading the capture, without which we can't tell that it drops fragments.
+        """
+        # A port filter keeps the first fragment of each large message, and drops the others.
+        lone_fragments = counters.fragments if counters and not counters.reassembled else 0
         all_facts = list(self._facts(max(now or 0, self._time), with_past=True))
         if dates:
             origin = None
@@ -160,9 +168,11 @@ class Diagnosis(ProblemsInFigures):
         clusters = []
         for facts, outages in zip(all_facts, all_outages, strict=True):
             episodes = self._episodes(facts, outages, moves)
-            incidents = self._judge(episodes, facts, period, with_dropped=with_dropped)
-            problems += [self._problem(incident, facts, origin, period, writer) for incident in incidents]
-            clusters.append(ClusterAssessment(facts, outages.history.outages, episodes, incidents))
+            found = self._judge(episodes, facts, period, with_dropped=with_dropped)
+            assessed = ClusterAssessment(facts, outages.history.outages, episodes, found)
+            assessed = unread.without_unproven(assessed, lone_fragments, max(period[0], self._forgotten_before))
+            problems += [self._problem(incident, facts, origin, period, writer) for incident in assessed.incidents]
+            clusters.append(assessed)
         return Assessment(sorted(problems, key=sort_key), clusters)
 
     def forget(self, before: int) -> None:

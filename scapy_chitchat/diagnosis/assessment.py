@@ -27,6 +27,8 @@ class ClusterAssessment(NamedTuple):
     """Everything that the rules found, before it was merged or dismissed as a symptom."""
     incidents: Sequence[Incident]
     """One for each of the cluster's problems, warnings and notes."""
+    why_too_truncated: str = ""
+    """If truncated messages may have hidden a fault, the explanation and the remedy."""
 
 
 class Assessment(NamedTuple):

@@ -22,7 +22,7 @@ def describe(incident: Incident) -> Words:
     evidence = list(words.evidence)
 
     if main.is_widespread and not main.has_eased:
-        sentences.append("No node or link stands out.")
+        sentences.append("These links are affected about equally.")
     if main.has_eased and main.until is None:
         # Widespread loss may have been just under the threshold all along.
         dropped = "may have dropped since" if main.is_widespread else "has since dropped"

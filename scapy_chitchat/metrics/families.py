@@ -65,7 +65,7 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
     """
     label_of = tally.labels.of
     clusters = [(label_of(cluster.cluster_id), cluster) for cluster in tally.cluster.figures(now)]
-    assessment = tally.diagnosis.assess(now, with_dropped=False)
+    assessment = tally.diagnosis.assess(now, with_dropped=False, counters=counters)
     active_ids = _active_cluster_ids(assessment, now)
     active = [(name, cluster) for name, cluster in clusters if cluster.cluster_id in active_ids]
     problems = [(label_of(problem.cluster_id or ""), problem) for problem in _current_problems(assessment, active_ids)]
@@ -75,12 +75,14 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
         for cluster in assessment.clusters
         if cluster.facts.reach.cluster_id in active_ids and is_out_of_service(cluster)
     }
+    truncated_ids = {cluster.facts.reach.cluster_id for cluster in assessment.clusters if cluster.why_too_truncated}
+    judged = [(name, cluster) for name, cluster in active if cluster.cluster_id not in truncated_ids]
     result = [
         *_traffic(tally, counters, dropped),
         *_event_counters(tally),
         *_member_gauges(clusters, now),
         *_cluster_gauges(active),
-        _problem_gauge(active, problems, out_of_service),
+        _problem_gauge(judged, problems, out_of_service),
         *_captured(coverage),
         _family("chitchat_digest_limit_bytes", {(): MAX_DATAGRAM}),
         _family("chitchat_clusters", {(): len(clusters)}),

@@ -58,7 +58,7 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
     ("fuzz generate",): _FUZZ,
     ("diagnose",): {
         0: "No problems or warnings were found. There may still be notes.",
-        1: """No problems were found, but the capture is too short, couldn't be read to the end, or doesn't contain the
+        1: """No problems were found, but the capture is too short, too truncated or damaged, or doesn't contain the
             cluster given with `--cluster`.""",
         3: "The cluster has problems or warnings.",
         130: "Ctrl-C, SIGTERM or SIGHUP interrupted the reading of a file. The output covers what was read so far.",

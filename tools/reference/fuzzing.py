@@ -178,8 +178,10 @@ def _sections_on_results() -> Iterator[str]:
         without changing the saved finding."""
     )
     yield paragraph(
-        """For a crash with simulated members, a node that has already lasted that long with other members stands in for
-        the idle one. The control can miss a failure that comes at random, and it needs `--spawn` or a supervisor."""
+        """For a crash or a hang with simulated members, a node that has already lasted that long with other members
+        stands in for the idle one. The control still has to cover any time in which the case has no live members,
+        because some nodes give up when they have no peers. It can miss a failure that comes at random, and it needs
+        `--spawn` or a supervisor."""
     )
     yield "## The --known file"
     yield paragraph(
@@ -244,9 +246,10 @@ def _sections_on_running() -> Iterator[str]:
     yield paragraph(
         """Many applications gossip for a few seconds before they read any keys, so the fuzzer waits for `--check` to
         pass after each start. Without a check, it notes which keys the node sets late in its first start, such as
-        `readiness=READY`, and waits for those. If your node routes requests to the simulated members, the check
-        fails simply because nothing is listening there. The fuzzer detects this, and ignores the check's
-        result until those members have died."""
+        `readiness=READY`, and waits for those. To tell them from keys that only change because members have joined, it
+        watches an idle node for up to six seconds. If your node routes requests to the simulated members, the check
+        fails simply because nothing is listening there. The fuzzer detects this, and ignores the check's result
+        until those members have died."""
     )
     yield "## Which hosts are replaced"
     yield paragraph(

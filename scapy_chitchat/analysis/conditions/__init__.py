@@ -139,7 +139,7 @@ def _members(cluster: ClusterAssessment, is_readable: bool) -> Members:
     for node_id in generations:
         spans = [*routine.spans(generations[node_id], outages[node_id]), *faults.spans[node_id]]
         if all(generation.is_gone for generation in generations[node_id]):
-            spans = _with_retirement(spans, generations[node_id], outages[node_id], faults)
+            spans = _with_retirement(spans, generations[node_id], outages[node_id], faults, cluster)
         restarts = sorted(_restarts(outages[node_id], faults, reach.began))
         by_identity = {
             (generation.generation_id, generation.address): generation for generation in generations[node_id]
@@ -151,12 +151,16 @@ def _members(cluster: ClusterAssessment, is_readable: bool) -> Members:
 
 
 def _with_retirement(
-    spans: list[Span], generations: Sequence[Lifetime], outages: Sequence[Outage], faults: Faults
+    spans: list[Span],
+    generations: Sequence[Lifetime],
+    outages: Sequence[Outage],
+    faults: Faults,
+    cluster: ClusterAssessment,
 ) -> list[Span]:
     """Add the time after a member's final exit to its spans, and end those that only apply to a running node."""
     last_generation = max(generations, key=attrgetter("last", "generation_id"))
     is_replaced = any(outage.outcome == "replaced" and outage not in faults.reported for outage in outages)
-    retired = retirement(last_generation, is_replaced=is_replaced)
+    retired = retirement(last_generation, is_replaced=is_replaced, is_truncated=bool(cluster.why_too_truncated))
 
     # A node on the far side of a partition looks as if it has exited, so the diagnosis has the last word on that.
     if last_generation.node_id not in faults.missing:

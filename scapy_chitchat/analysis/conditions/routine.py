@@ -23,6 +23,7 @@ _SHUT_DOWN = Status(Condition.RETIRED, "shut down", "it left after announcing it
 _LEFT = Status(Condition.RETIRED, "left", "it may have been replaced")
 _NOT_JUDGED = Status(Condition.UNKNOWN, "unknown", "there isn't enough usable traffic to tell")
 _NO_MESSAGES = Status(Condition.UNKNOWN, "unknown", "no messages were captured")
+_TRUNCATED = Status(Condition.UNKNOWN, "unknown", "the capture's messages are truncated")
 _NOT_HEARD = Status(Condition.UNKNOWN, "unknown", "no new heartbeat was seen")
 STARTING = Status(Condition.STARTING, "starting", "it isn't READY yet")
 """A start of normal length. faults.py also uses it, for a start that the diagnosis only mentions in a note."""
@@ -40,6 +41,9 @@ class Routine:
         self._pause = pause_threshold(facts.reach.interval)
         self._unknown_readiness = frozenset(facts.reach.unknown_readiness)
         self._blind_spots = [Span(since, until, _NO_MESSAGES) for since, until in facts.reach.gaps]
+        for since, until in facts.reach.past.unread:
+            is_over = facts.now - until > self._pause
+            self._blind_spots.append(Span(since, until if is_over else None, _TRUNCATED))
         if facts.now - facts.reach.ended > self._pause:
             self._blind_spots.append(Span(facts.reach.ended, None, _NO_MESSAGES))
 
@@ -97,15 +101,18 @@ class Routine:
         yield Span(generation.first, until, STARTING)
 
 
-def retirement(last_generation: Lifetime, *, is_replaced: bool) -> Span:
+def retirement(last_generation: Lifetime, *, is_replaced: bool, is_truncated: bool = False) -> Span:
     """Return the span after a member's final exit. If the exit wasn't routine, faults.py overrides it with GONE.
 
-    ``is_replaced``: whether the diagnosis found a successor, and has no doubts about it.
+    ``is_replaced``: whether the diagnosis found a successor, and has no doubts about it. ``is_truncated``: it may have
+    withheld a fault.
     """
     if is_replaced:
         status = _REPLACED
     elif last_generation.announced:
         status = _SHUT_DOWN
+    elif is_truncated:
+        status = _TRUNCATED
     else:
         status = _LEFT
     return Span(last_generation.last, None, status)

@@ -50,7 +50,8 @@ from scapy_chitchat.cluster import (
     ObserverState,
     ReplicaState,
 )
-from scapy_chitchat.diagnosis import Diagnosis, Problem
+from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.diagnosis.assessment import Assessment
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import either, matches, natural_order, printable
@@ -113,9 +114,9 @@ def state(files: Files, options: StateOptions) -> int:
         if options.json:
             _print_json(states, reader)
         elif states:
-            assessment = diagnosis.assess(states[0].unfiltered.time)
+            assessment = diagnosis.assess(states[0].unfiltered.time, counters=source.captures.counters)
             members = members_by_cluster(assessment, feed)
-            _print_clusters(states, reader, assessment.problems, members, capture, options)
+            _print_clusters(states, reader, assessment, members, capture, options)
         sys.stdout.flush()
     is_after_capture = reader.messages and period and not window.has_later_messages
     if is_after_capture and not options.json:
@@ -144,7 +145,7 @@ def _why_no_nodes(state: ClusterState, reader: EngineReader) -> str:
 def _print_clusters(
     states: list[_StatePair],
     reader: EngineReader,
-    problems: list[Problem],
+    assessment: Assessment,
     members: dict[str, Members],
     capture: str,
     options: StateOptions,
@@ -153,12 +154,17 @@ def _print_clusters(
 
     ``capture`` holds the arguments for the suggested ``diagnose`` command, such as ``--port 7281 a.pcap``.
     """
+    problems = assessment.problems
     more = len(states) - _MAX_CLUSTERS
     if more > 0:
         unhealthy = {problem.cluster_id for problem in problems if problem.severity != "note"}
         states = sorted(states, key=lambda pair: (pair.filtered.cluster_id not in unhealthy, -pair.filtered.messages))
     estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
     coverage_notes = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
+    for cluster in assessment.clusters:
+        if why := cluster.why_too_truncated:
+            cluster_id = cluster.facts.reach.cluster_id
+            coverage_notes[cluster_id] = f"{coverage_notes[cluster_id]} No verdict: {why}.".lstrip()
     is_overview = not (options.observer or options.key or options.node or options.differences)
     for filtered, unfiltered in states[:_MAX_CLUSTERS]:
         if not unfiltered.nodes:
@@ -351,6 +357,7 @@ class StateTables:
             words = ["node", "condition", "address"]
             numbers = ["considered alive by", "versions behind", "phi", "max version", "keys"]
         nodes = _by_name(self.filtered.nodes)
+        nodes.sort(key=lambda node: self.members.status_of_generation(node).rank)  # the worst first
         styles = [_style_of(self.members.status_of_generation(node)) for node in nodes]
         self._print_rows(title, words, numbers, map(self._node_row, nodes), styles)
 

@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from copy import copy
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -13,9 +13,10 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredRun
 from scapy_chitchat.cluster.nodes.life import Absence, Life
 from scapy_chitchat.cluster.nodes.liveness_rules import Votes, absence_threshold, is_dead_in_diagnosis, pause_threshold
-from scapy_chitchat.cluster.results.quickwit_keys import YEAR, newest_value
+from scapy_chitchat.cluster.results.quickwit_keys import YEAR, UnreadChanges, newest_value, unread_changes
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures
 from scapy_chitchat.cluster.traffic.peers import Peers
+from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
 from scapy_chitchat.net.addresses import as_in_packets
 
 if TYPE_CHECKING:
@@ -83,14 +84,22 @@ class Past(NamedTuple):
     """``IdlePeriods.watched``, which returns the length of a period minus the gaps in the capture."""
     losses: Sequence[tuple[int, str, str]] = ()
     """The time, the sender and the receiver of the latest lost requests."""
-    # These two are here because programs unpack ``Reach``, so it can't have more fields.
+    # The rest is here because programs unpack ``Reach``, so it can't have more fields.
     ignored: Sequence[IgnoredNode] = ()
     """The nodes that their peers are still ignoring. This is set even if the rest of the history isn't wanted."""
     sends_from: Sequence[tuple[str, str]] = ()
     """The node_id and source address of each node that doesn't send from its advertised address, as behind NAT."""
+    unread: Sequence[tuple[int, int]] = ()
+    """The start and end of each period in which the cluster's digests were too large for the capture."""
+    unread_elsewhere: Sequence[tuple[int, int]] = ()
+    """The same for nodes whose cluster is unknown, because none of their Syns could be read."""
+    unread_changes: Mapping[Lifetime, UnreadChanges] = {}
+    """The members that have changed keys during the capture, according to the digests, which no captured delta has."""
+    cut_messages: int = 0
+    """The number of truncated messages in the whole capture."""
 
 
-def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int) -> Past:
+def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int, unread: UnreadPeriods) -> Past:
     """Return the history of a cluster.
 
     ``observers`` are those that are still sending digests, and ``latest`` is the last time that any heartbeat
@@ -99,12 +108,15 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int)
     listed = generations_named_by(observers)
     ignored = dict(tracker.ignored_nodes.current(tracker.time, tracker.interval))
     members = []
+    unread_by_member = {}
     for generation, life in tracker.lives.items():
         # A starting Quickwit node fetches the states of nodes that are long gone, and gossips them with heartbeat 0.
         if not life.heartbeat:
             continue
         is_gone = _seems_gone(tracker, generation, observers, latest) and generation not in ignored
         members.append(_lifetime(tracker, generation, is_gone=is_gone, is_dropped=generation not in listed))
+        if changes := unread_changes(tracker, generation):
+            unread_by_member[members[-1]] = changes
     losses = [
         (time, tracker.ids[sender].node_id, tracker.ids[receiver].node_id)
         for time, sender, receiver in tracker.losses.lost_requests
@@ -116,6 +128,10 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int)
         losses=losses,
         ignored=ignored_nodes(tracker),
         sends_from=_unadvertised_sources(tracker, peers),
+        unread=unread.of(tracker.cluster_id, pause_threshold(tracker.interval)),
+        unread_elsewhere=unread.of(None, absence_threshold(tracker.interval)),
+        unread_changes=unread_by_member,
+        cut_messages=unread.cut_messages,
     )
 
 

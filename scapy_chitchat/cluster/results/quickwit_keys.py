@@ -8,17 +8,20 @@ whether the value that we have can be trusted.
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import History
-from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
+from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
+from scapy_chitchat.cluster.nodes.version_ranges import add_range, subtract_range
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.inference.tracker import Tracker
 
 YEAR = 365 * 86400 * SECOND
 """A generation_id is taken to be a timestamp if it is this close to the time at which the generation appeared."""
+
+UnreadChanges = Literal["earlier", "latest"]
 
 
 class CapturedValue(NamedTuple):
@@ -40,12 +43,29 @@ def newest_value(tracker: Tracker, generation: int, key: str) -> CapturedValue:
 def is_known(tracker: Tracker, generation: int, key: str) -> bool:
     """Return whether the capture has the current value of a generation's key, or proves that there is no such key."""
     history = tracker.key_values.histories.get(generation) or History()
+    return history.is_current(history.newest(key), _expected_version(tracker, generation, history))
+
+
+def unread_changes(tracker: Tracker, generation: int) -> UnreadChanges | None:
+    """Return which of the keys that a generation has written during the capture are in none of the captured deltas."""
+    history = tracker.key_values.histories.get(generation) or History()
+    life = tracker.lives[generation]
+    is_new = life.first_seen > tracker.clock.began + absence_threshold(tracker.interval) and life.lives_since > 0
+    latest = _expected_version(tracker, generation, history)
+    unread = add_range((), 0 if is_new else life.versions.early, latest)
+    for covered in history.covered:
+        unread = subtract_range(unread, covered.after, covered.up_to)
+    if not unread:
+        return None
+    _, highest_unread = unread[-1]
+    return "latest" if highest_unread == latest else "earlier"
+
+
+def _expected_version(tracker: Tracker, generation: int, history: History) -> int:
+    """Return the version up to which a complete capture would have a generation's keys by now."""
     versions = tracker.lives[generation].versions
-    max_version = versions.claimed
     is_still_spreading = tracker.time - versions.claimed_at < pause_threshold(tracker.interval)
-    if is_still_spreading and history.order:
-        max_version = history.order[-1]  # we can't expect to have captured the very latest versions yet
-    return history.is_current(history.newest(key), max_version)
+    return history.order[-1] if is_still_spreading and history.order else versions.claimed
 
 
 def nodes_with_value(tracker: Tracker, generations: Collection[int], key: str, value: str) -> dict[str, int]:

@@ -30,6 +30,7 @@ from scapy_chitchat.cluster.results.member_history import Past, ignored_nodes, p
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures, still_speaking
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.requests import RECENT, Outcome
+from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.inference.tracker import Tracker
@@ -141,7 +142,7 @@ class Reach(NamedTuple):
     """The start and end of each period of ten or more rounds that may be missing from the capture."""
 
 
-def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
+def reach(tracker: Tracker, peers: Peers, unread: UnreadPeriods, with_past: bool) -> Reach:
     """Return the facts about a cluster. Without ``with_past``, its history and its old splits are left out."""
     living = tracker.owners.live(tracker.interval)
     observers = still_speaking(tracker, living, tracker.time)
@@ -152,7 +153,7 @@ def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
     if with_past:
         splits = tracker.splits.since(0)
         latest_heartbeat = max((life.last_rise for life in living.values()), default=0)
-        history = past(tracker, peers, observers, latest_heartbeat)
+        history = past(tracker, peers, observers, latest_heartbeat, unread)
     else:
         splits = tracker.splits.since(tracker.time)
         history = Past(ignored=ignored_nodes(tracker))

@@ -52,6 +52,9 @@ class Peer:
     """The time of the last BadCluster to here that we couldn't match with a Syn."""
     last_truncated_at: int = 0
     """The time of the last message from here that was truncated in the capture."""
+    implied_syns: int = 0
+    """How many Acks and truncated Syns have come from here since the last whole Syn (see unread.py)."""
+    implied_since: int = 0
 
     def sent_syn(self, data: bytes, contents: MessageContents | None = None) -> None:
         """Remember a new Syn from here, so that its repeats to other peers need not be decoded."""

@@ -123,22 +123,26 @@ class WatchModel:
         """Return the latest frames, as many as fit into KEPT_BYTES."""
         return [frame for frames in self._frames.items() for frame in frames]
 
-    def snapshot(self, now: int, states_at: int | None = None, *, with_steps: bool = False) -> Snapshot:
+    def snapshot(
+        self, now: int, states_at: int | None = None, *, with_steps: bool = False, counters: Counters | None = None
+    ) -> Snapshot:
         """Return what is known at ``now``, without the fields about the source and the playback.
 
         ``states_at``: the time at which the nodes are judged; by default that of the engine's last message.
         """
         made_for = (self.messages, now, states_at, with_steps)
         if made_for != self._snapshot_made_for:
-            snapshot = self._new_snapshot(self._corrected(now), states_at and self._corrected(states_at), with_steps)
+            states_at = states_at and self._corrected(states_at)
+            snapshot = self._new_snapshot(self._corrected(now), states_at, with_steps, counters)
             self._snapshot = snapshot._replace(now=now)
             self._snapshot_made_for = made_for
         return self._snapshot
 
-    def _new_snapshot(self, now: int, states_at: int | None, with_steps: bool) -> Snapshot:
+    def _new_snapshot(self, now: int, states_at: int | None, with_steps: bool, counters: Counters | None) -> Snapshot:
         engine = self._feed.cluster
-        states = [without_overdue_verdicts(state, engine.settings.threshold) for state in engine.states(states_at)]
-        assessment = self._diagnosis.assess(now)
+        states = engine.states(states_at, is_live=True)
+        states = [without_overdue_verdicts(state, engine.settings.threshold) for state in states]
+        assessment = self._diagnosis.assess(now, counters=counters)
         members = members_by_cluster(assessment, self._feed)
         missing_traffic = {coverage.cluster_id: coverage.text for coverage in engine.coverage()}
 
@@ -147,7 +151,8 @@ class WatchModel:
             reach = assessed.facts.reach
             problems = [problem for problem in assessment.problems if problem.cluster_id == reach.cluster_id]
             suspects = suspects_in(state, members[reach.cluster_id], reach.interval)
-            verdict = verdict_on(reach, problems, self._feed, now, missing_traffic.get(reach.cluster_id, ""), suspects)
+            missing = missing_traffic.get(reach.cluster_id, "")
+            verdict = verdict_on(reach, problems, self._feed, now, missing, suspects, assessed.why_too_truncated)
             clusters.append(
                 ClusterView(state, members[reach.cluster_id], problems, verdict, reach.interval, now, suspects)
             )

@@ -221,7 +221,9 @@ class Watcher:
         if is_live:
             self._model.forget(playback.position - FORGOTTEN_AFTER)
         shown_time = max(idle_time or 0, playback.position)
-        snapshot = self._model.snapshot(shown_time, states_at=idle_time, with_steps=self._requests.with_steps)
+        snapshot = self._model.snapshot(
+            shown_time, states_at=idle_time, with_steps=self._requests.with_steps, counters=self.counters
+        )
         notices = (self._fresh_news(), *notes(self.counters))
         self.latest = snapshot._replace(
             first=playback.first,

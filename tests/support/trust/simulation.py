@@ -17,6 +17,7 @@ from tests.support.trust.stories import EPOCH, WARM_UP
 
 _HEAD = struct.Struct(">II4s4sI")
 _IP_AND_UDP = struct.Struct(">BBHHHBBH4s4sHHHH")
+_MORE_FRAGMENTS = 0x2000
 PORT = 7280
 
 
@@ -86,15 +87,22 @@ def address_of(packed):
     return socket.inet_ntoa(packed)
 
 
-def write_simulated_capture(path, captured, clock=0.0, snap_length=65535):
-    """Write (time, datagram) pairs to a pcap file whose clock is ``clock`` seconds ahead, and return its path."""
+def write_simulated_capture(path, captured, clock=0.0, snap_length=65535, mtu=65535):
+    """Write (time, datagram) pairs to a pcap file whose clock is ``clock`` seconds ahead, and return its path.
+
+    Of a packet that is larger than the ``mtu``, the file only gets the first fragment, as with a port filter.
+    """
     with open(path, "wb") as file:
         file.write(pcap_header(RAW_IPV4, snap_length=65535))
-        for time, (_, _, source, destination, payload) in captured:
+        for number, (time, (_, _, source, destination, payload)) in enumerate(captured):
             size = _IP_AND_UDP.size + len(payload)
+            udp_header = (PORT, PORT, size - 20, 0)
+            ident = flags = 0
+            if size > mtu:
+                size, ident, flags = 20 + (mtu - 20) // 8 * 8, number % 65536, _MORE_FRAGMENTS
             kept = min(size, snap_length)
             file.write(struct.pack("<IIII", *divmod(round((EPOCH + time + clock) * 1e6), 10**6), kept, size))
-            file.write(_IP_AND_UDP.pack(0x45, 0, size, 0, 0, 64, 17, 0, source, destination, PORT, PORT, size - 20, 0))
+            file.write(_IP_AND_UDP.pack(0x45, 0, size, ident, flags, 64, 17, 0, source, destination, *udp_header))
             file.write(payload[: kept - _IP_AND_UDP.size])
     return path
 

@@ -24,10 +24,12 @@ from scapy_chitchat.capture import Counters
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support.commands import run
+from tests.support.trust.frames import SYN
 from tests.support.trust.judge import Judge, View, disagreements
 from tests.support.trust.outputs import mistakes_in
 from tests.support.trust.simulation import Simulation, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP, Story
+from tests.support.trust.truncation import truncation_mistakes
 from tests.support.watching import last_watch_snapshot
 
 
@@ -48,17 +50,19 @@ class Result(NamedTuple):
         )
 
 
-def try_seed(seed, keep: Path, kind=Story, *, stop_at=None, outputs=()) -> list[Result]:
+def try_seed(seed, keep: Path, kind=Story, *, stop_at=None, outputs=(), truncated=False) -> list[Result]:
     """Judge four diagnoses of a story. If any is wrong, copy the captures to a folder under ``keep``.
 
     If ``stop_at`` is the name of a check, the remaining diagnoses are skipped once that check has failed. If you
-    name some ``outputs``, those are judged instead, on captures of the whole network and of one host.
+    name some ``outputs``, those are judged instead, on captures of the whole network and of one host. With
+    ``truncated``, those two captures are cut short in two ways, and their diagnoses are compared with the whole ones.
     """
     with TemporaryDirectory() as temporary:
         results = []
         try:
             trial = _Trial(kind(seed), Path(temporary))
-            for result in trial.output_results(outputs) if outputs else trial.results():
+            views = trial.truncated_results() if truncated else trial.results()
+            for result in trial.output_results(outputs) if outputs else views:
                 results.append(result)
                 if any(check == stop_at for check, _ in result.mistakes):
                     break
@@ -120,6 +124,20 @@ class _Trial:
             for output in outputs:
                 mistakes = mistakes_in(output, self.simulation, view, capture)
                 yield Result(story.seed, f"{output} of the {name}", mistakes, [str(capture)], truth)
+
+    def truncated_results(self):
+        story, rng = self.story, self.rng
+        host = rng.choice([machine for machine in story.machines if machine.pods[0].since < WARM_UP])
+        for name, machine in (("network", None), ("host", host)):
+            captured = self.simulation.captured(machine)
+            whole = run("diagnose", "--json", write_simulated_capture(self.folder / f"{name}.pcap", captured))
+            truth = self._truth(View([machine] if machine else story.machines), [*story.faults, *story.routine])
+            syn_sizes = [len(datagram.payload) + 28 for _, datagram in captured if datagram.payload[3] == SYN]
+            for limit in ("snap_length", "mtu"):
+                size = rng.choice(syn_sizes) + rng.choice([-8, 0, 8, 30, 100, 300])
+                path = write_simulated_capture(self.folder / f"{name}-{limit}.pcap", captured, **{limit: size})
+                mistakes = list(truncation_mistakes(whole, run("diagnose", "--json", path)))
+                yield Result(story.seed, f"{name} with {limit} {size}", mistakes, [str(path)], truth)
 
     def _part(self, whole, capture):
         """Judge a random period of a capture, and compare that with the judgement of the ``whole`` of it."""
@@ -183,5 +201,8 @@ def _disagreeing_outputs(capture, entries):
         for entry in ongoing
         if "no longer listed in the digests" in entry["text"] or not members >= {*entry["nodes"]}
     )
-    if not expected - optional <= +measured <= expected:
+    # For the alerts, the metrics also count the loss of service that an outage causes.
+    has_outage = any("NOT_READY" in entry["text"] or "metastore" in str(entry) for entry in ongoing)
+    allowed = expected | Counter({("not-ready", "problem"): has_outage})
+    if not expected - optional <= +measured <= allowed:
         yield "metrics"

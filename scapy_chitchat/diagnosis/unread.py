@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Withhold what a truncated capture can't show, and say why.
+
+While digests can't be read, a fault may begin or end unseen, and what looks like a crash may be a rollout whose next
+step was truncated. So we don't report a fault that reaches into such a period, unless it went on well beyond it. If
+only deltas are truncated, the heartbeats are reliable, but Quickwit's keys are not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import inf
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.results.reachability import Reach
+from scapy_chitchat.diagnosis.assessment import ClusterAssessment
+from scapy_chitchat.diagnosis.episode import DETECTION_LAG, Span, total_length
+from scapy_chitchat.diagnosis.incidents import Incident
+from scapy_chitchat.diagnosis.problem import duration, names
+
+_PROOF = 30 * SECOND
+"""How long a fault has to go on after an unread period to be reported on the strength of that part alone."""
+_REMEDY = "capture whole messages, with -s 0 and a filter that keeps IP fragments"
+
+
+def without_unproven(cluster: ClusterAssessment, lone_fragments: int, start: float) -> ClusterAssessment:
+    """Remove what isn't proven from an assessment, and add why there can be no all-clear from ``start`` on.
+
+    ``lone_fragments``: the number of messages that a filter has cut down to their first fragment.
+    """
+    reach = cluster.facts.reach
+    proven = [incident for incident in cluster.incidents if not _is_unproven(incident, reach, lone_fragments)]
+    has_withheld = any(incident.severity != "note" and incident not in proven for incident in cluster.incidents)
+    return cluster._replace(
+        episodes=[episode for episode in cluster.episodes if not is_unread(episode.since, episode.until, reach)],
+        incidents=proven,
+        why_too_truncated=_why_no_all_clear(reach, lone_fragments, start, has_withheld=has_withheld),
+    )
+
+
+def is_unread(since: int, until: int | None, reach: Reach) -> bool:
+    """Return whether unread digests could change the meaning of a fault. ``until`` is None if it is ongoing."""
+    for unread_since, unread_until in reach.past.unread:
+        is_affected = since <= unread_until + DETECTION_LAG and unread_since <= (until or inf)
+        if is_affected and (until or reach.ended) - unread_until < _PROOF:
+            return True
+    return False
+
+
+def _is_unproven(incident: Incident, reach: Reach, lone_fragments: int) -> bool:
+    """Return whether the truncated messages could explain an incident away."""
+    since, _ = incident.spans[0]
+    if is_unread(since, incident.until, reach):
+        return True
+    main = incident.main
+    if main.kind == "lossy":
+        return lone_fragments > 0  # the engine never sees those answers, so it counts them as lost
+    is_truncated = reach.past.cut_messages + lone_fragments > 0
+    if not is_truncated or reach.is_quickwit is False or incident.severity == "note":
+        return False
+    exited = [outage.member for outage in main.outages if outage.member.is_gone]
+    may_have_announced = [
+        reach.past.unread_changes.get(member) == "latest" and not member.announced for member in exited
+    ]
+    has_unknown_role = main.kind == "removed" and not all(member.services for member in exited)
+    return has_unknown_role or (bool(exited) and all(may_have_announced))
+
+
+def _why_no_all_clear(reach: Reach, lone_fragments: int, start: float, *, has_withheld: bool) -> str:
+    if why := unread_digests(reach.past.unread, start):
+        return why
+    if has_withheld:
+        return f"there are signs of a fault, but the messages that would show it were truncated: {_REMEDY}"
+    truncated = reach.past.cut_messages + lone_fragments
+    members = [member for member in reach.past.unread_changes if member.last >= start]
+    if not truncated or not members or reach.is_quickwit is False:
+        return ""
+    # An occasional cut soon hits one of a busy node's many changes. The all-clear then calls its readiness unknown.
+    is_occasional = truncated * SECOND < reach.ended - reach.began
+    if is_occasional and [reach.past.unread_changes[member] for member in members] == ["earlier"]:
+        return ""
+    who = names(sorted({member.node_id for member in members}), most=3)
+    return f"key changes from {who} were truncated, so there is no way to tell if all nodes were ready: {_REMEDY}"
+
+
+def unread_digests(periods: Sequence[Span], start: float) -> str:
+    """Explain why there is no verdict if any unread periods end after ``start``, or else return ""."""
+    if length := total_length(period for period in periods if period[1] >= start):
+        return f"the digests were truncated or missing for {duration(length)}, so a fault could be hidden: {_REMEDY}"
+    return ""

@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests that the cluster tools claim nothing that a truncated capture can't show."""
+
+import random
+
+import pytest
+
+from scapy_chitchat import analyze_captures, read_messages
+from scapy_chitchat.capture import CaptureFile, Counters
+from scapy_chitchat.metrics.families import families
+from scapy_chitchat.metrics.tally import Tally
+from scapy_chitchat.watch.backend.verdict import Level
+from tests.support import PCAPS
+from tests.support.capture_files import pcap_header, pcap_record_at
+from tests.support.commands import run
+from tests.support.watching import watch_snapshot_at
+
+HEALTHY = PCAPS / "quickwit-healthy.pcap.gz"
+KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
+ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
+REMEDY = "capture whole messages, with -s 0"
+
+
+def cut(source, path, snap_length_of):
+    """Copy a capture. ``snap_length_of(seconds, frame)`` says how much of each frame to keep, or None for all."""
+    with CaptureFile(source) as capture:
+        frames = list(capture)
+    records = []
+    for frame in frames:
+        seconds = (frame.nanoseconds - frames[0].nanoseconds) / 1e9
+        data = frame.data[: snap_length_of(seconds, frame)]
+        records.append(pcap_record_at(frame.nanoseconds // 1000, data, frame.length))
+    path.write_bytes(pcap_header(frames[0].linktype) + b"".join(records))
+    return path
+
+
+@pytest.fixture(scope="module")
+def cut_before_the_kill(tmp_path_factory):
+    """The digests become unreadable after 12 s, which is four seconds after the metastore was killed."""
+    return cut(KILLED, tmp_path_factory.mktemp("cut") / "a.pcap", lambda seconds, _: 200 if seconds > 12 else None)
+
+
+def test_unreadable_digests_get_no_all_clear(cut_before_the_kill):
+    analysis = analyze_captures(cut_before_the_kill)
+    assert (analysis.ok, analysis.problems) == (False, [])
+    assert REMEDY in analysis.why_not_judged
+
+
+@pytest.mark.parametrize("command", ["state", "report -o -"])
+def test_other_commands_say_why_there_is_no_verdict(cut_before_the_kill, command):
+    output = " ".join(run(*command.split(), cut_before_the_kill).stdout.split())
+    assert "No verdict: the digests were truncated" in output
+
+
+def test_watch_gives_no_verdict_while_digests_are_unreadable(cut_before_the_kill):
+    (cluster,) = watch_snapshot_at(cut_before_the_kill).clusters
+    assert cluster.verdict.level is Level.NO_VERDICT
+    assert REMEDY in cluster.verdict.explanation
+
+
+def test_exporter_does_not_count_zero_problems_while_digests_are_unreadable(cut_before_the_kill):
+    tally = Tally()
+    for message in read_messages(cut_before_the_kill):
+        tally.take(message)
+    (problems,) = (
+        family for family in families(tally, Counters(), 0, tally.last) if family.name == "chitchat_problems"
+    )
+    assert problems.samples == []
+
+
+def test_rollout_is_not_reported_as_a_fault_if_its_digests_outgrow_the_snap_length(tmp_path):
+    problems = analyze_captures(cut(ROLLOUT, tmp_path / "a.pcap", lambda *_: 512)).problems
+    assert [problem.text for problem in problems if problem.severity != "note"] == []
+
+
+def test_fault_is_still_reported_if_it_goes_on_long_after_the_unreadable_digests(tmp_path):
+    capture = cut(KILLED, tmp_path / "a.pcap", lambda seconds, _: 200 if 5 < seconds < 15 else None)
+    assert "problem" in {problem.severity for problem in analyze_captures(capture).problems}
+
+
+@pytest.mark.parametrize(("source", "exit_code"), [(HEALTHY, 0), (ROLLOUT, 0), (KILLED, 3)])
+def test_a_few_truncated_messages_do_not_cost_the_verdict(source, exit_code, tmp_path):
+    rng = random.Random(1)
+    capture = cut(source, tmp_path / "a.pcap", lambda *_: 70 if rng.random() < 0.02 else None)
+    assert run("diagnose", capture).returncode == exit_code
