@@ -207,7 +207,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No exporter in the {{ $labels.job }} job has seen a chitchat message from one of its clusters for a minute. Either all of that cluster's nodes are down, or the exporters are listening on the wrong interface or port. Check the nodes first, then the -i and --port options."
+          summary: "No exporter in the {{ $labels.job }} job has been able to read the gossip of one of its clusters for a minute. Either all of that cluster's nodes are down, or the exporters are listening on the wrong interface or port, or they only get truncated messages. Check the nodes first, then the -i and --port options and any mirror port."
       - alert: ChitchatExporterLoses
         expr: sum by (instance) (rate(chitchat_lost_total{reason=~"kernel|fragments|cut"}[5m])) > 0
         for: 10m

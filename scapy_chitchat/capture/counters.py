@@ -8,7 +8,9 @@ from dataclasses import dataclass, field
 
 from scapy_chitchat.capture.gro import TURN_OFF
 from scapy_chitchat.capture.headers.link_types import link_name
+from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.util.text import counted
+from scapy_chitchat.wire.headers import type_of
 
 
 @dataclass
@@ -69,6 +71,9 @@ class Counters:
     def __post_init__(self) -> None:
         self._unknown_headers: dict[int, int] = {}
         """How many of the ``other`` datagrams have chitchat's magic number, by destination port."""
+        self._first_fragments = 0
+        """How many of the ``fragments`` are the start of a chitchat message."""
+        self._has_later_fragments = False
 
     def __setstate__(self, state: dict[str, object]) -> None:
         """Start from the defaults, because a pickle from an earlier release doesn't have the fields added since."""
@@ -83,6 +88,20 @@ def count_unknown_header(counters: Counters, port: int) -> None:
 def unknown_headers_to(counters: Counters, ports: Iterable[int]) -> int:
     """Return how many such datagrams went to these ports. On any other port, the magic number is a coincidence."""
     return sum(counters._unknown_headers.get(port, 0) for port in ports)
+
+
+def count_fragment(counters: Counters, offset: int, data: bytes) -> None:
+    """Count an IP fragment of a UDP packet."""
+    counters.fragments += 1
+    if offset:
+        counters._has_later_fragments = True
+    elif type_of(data[UDP_HEADER_SIZE:]) is not None:
+        counters._first_fragments += 1
+
+
+def filtered_messages(counters: Counters) -> int:
+    """Return how many messages seem to have been cut down to their first fragment by a port filter."""
+    return 0 if counters._has_later_fragments else counters._first_fragments
 
 
 def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:

@@ -24,7 +24,7 @@ from zlib import crc32
 
 from msgspec import Struct, structs
 
-from scapy_chitchat.capture.counters import Counters
+from scapy_chitchat.capture.counters import Counters, count_fragment
 from scapy_chitchat.capture.files.frame import Frame
 
 FRAGMENT_TIMEOUT = 30
@@ -215,7 +215,7 @@ class Reassembler:
         time and the previous frame's. Unlike ``piece.time``, a single bad timestamp can't move it forward.
         """
         now = piece.time
-        self.counters.fragments += 1
+        count_fragment(self.counters, piece.offset, piece.data)
         packet = self._packet_for(packet_id, piece, confirmed_time)
         if packet.state is _PacketState.DROPPED:
             return None

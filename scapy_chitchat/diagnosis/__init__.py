@@ -42,7 +42,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from math import inf
 
-from scapy_chitchat.capture import Counters
+from scapy_chitchat.capture.counters import Counters, filtered_messages
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
@@ -151,8 +151,7 @@ class Diagnosis(ProblemsInFigures):
 
         ``counters``: the counts from reading the capture, without which we can't tell that it drops fragments.
         """
-        # A port filter keeps the first fragment of each large message, and drops the others.
-        lone_fragments = counters.fragments if counters and not counters.reassembled else 0
+        lone_fragments = filtered_messages(counters) if counters else 0
         all_facts = list(self._facts(max(now or 0, self._time), with_past=True))
         if dates:
             origin = None

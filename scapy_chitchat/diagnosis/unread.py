@@ -2,8 +2,8 @@
 """Withhold what a truncated capture can't show, and say why.
 
 While digests can't be read, a fault may begin or end unseen, and what looks like a crash may be a rollout whose next
-step was truncated. So we don't report a fault that reaches into such a period, unless it went on well beyond it. If
-only deltas are truncated, the heartbeats are reliable, but Quickwit's keys are not.
+step was truncated. So we don't report a fault that reaches into such a period, unless the readable part proves it.
+If only deltas are truncated, the heartbeats are reliable, but Quickwit's keys are not.
 """
 
 from __future__ import annotations
@@ -14,12 +14,14 @@ from math import inf
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.assessment import ClusterAssessment
-from scapy_chitchat.diagnosis.episode import DETECTION_LAG, Span, total_length
+from scapy_chitchat.diagnosis.episode import DETECTION_LAG, MANY_REQUESTS, Span, total_length
 from scapy_chitchat.diagnosis.incidents import Incident
 from scapy_chitchat.diagnosis.problem import duration, names
 
 _PROOF = 30 * SECOND
-"""How long a fault has to go on after an unread period to be reported on the strength of that part alone."""
+"""How long a fault has to last before or after an unread period to be reported on the strength of that part."""
+_PARTIAL_SHARE = 0.75
+"""A capture with less than this share of its nodes' messages is missing key changes anyway."""
 _REMEDY = "capture whole messages, with -s 0 and a filter that keeps IP fragments"
 
 
@@ -41,8 +43,12 @@ def without_unproven(cluster: ClusterAssessment, lone_fragments: int, start: flo
 def is_unread(since: int, until: int | None, reach: Reach) -> bool:
     """Return whether unread digests could change the meaning of a fault. ``until`` is None if it is ongoing."""
     for unread_since, unread_until in reach.past.unread:
-        is_affected = since <= unread_until + DETECTION_LAG and unread_since <= (until or inf)
-        if is_affected and (until or reach.ended) - unread_until < _PROOF:
+        if since > unread_until + DETECTION_LAG or (until or inf) < unread_since:
+            continue
+        afterward = (until or reach.ended) - unread_until
+        was_proven_before = unread_since - since >= _PROOF
+        may_have_ended = unread_until - unread_since > DETECTION_LAG and afterward < reach.silence
+        if afterward < _PROOF and (may_have_ended or not was_proven_before):
             return True
     return False
 
@@ -54,8 +60,8 @@ def _is_unproven(incident: Incident, reach: Reach, lone_fragments: int) -> bool:
         return True
     main = incident.main
     if main.kind == "lossy":
-        return lone_fragments > 0  # the engine never sees those answers, so it counts them as lost
-    is_truncated = reach.past.cut_messages + lone_fragments > 0
+        return lone_fragments >= MANY_REQUESTS  # the engine never sees those answers, so it counts them as lost
+    is_truncated = reach.past.cut_deltas + lone_fragments > 0
     if not is_truncated or reach.is_quickwit is False or incident.severity == "note":
         return False
     exited = [outage.member for outage in main.outages if outage.member.is_gone]
@@ -71,13 +77,15 @@ def _why_no_all_clear(reach: Reach, lone_fragments: int, start: float, *, has_wi
         return why
     if has_withheld:
         return f"there are signs of a fault, but the messages that would show it were truncated: {_REMEDY}"
-    truncated = reach.past.cut_messages + lone_fragments
+    truncated = reach.past.cut_deltas + lone_fragments
     members = [member for member in reach.past.unread_changes if member.last >= start]
     if not truncated or not members or reach.is_quickwit is False:
         return ""
     # An occasional cut soon hits one of a busy node's many changes. The all-clear then calls its readiness unknown.
     is_occasional = truncated * SECOND < reach.ended - reach.began
-    if is_occasional and [reach.past.unread_changes[member] for member in members] == ["earlier"]:
+    is_one_busy_node = [reach.past.unread_changes[member] for member in members] == ["earlier"]
+    is_partial = bool(reach.gaps) or (reach.share or 0) < _PARTIAL_SHARE
+    if is_occasional and (is_one_busy_node or is_partial):
         return ""
     who = names(sorted({member.node_id for member in members}), most=3)
     return f"key changes from {who} were truncated, so there is no way to tell if all nodes were ready: {_REMEDY}"

@@ -33,6 +33,7 @@ from scapy_chitchat.cluster.traffic.digests import FOREVER
 from scapy_chitchat.diagnosis import KINDS, Problem
 from scapy_chitchat.diagnosis.assessment import Assessment
 from scapy_chitchat.diagnosis.readiness import is_out_of_service
+from scapy_chitchat.diagnosis.unread import is_unread
 from scapy_chitchat.metrics.definitions import BUCKETS, TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import EVENT_METRICS, DurationHistogram, Tally, label
 from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
@@ -75,7 +76,8 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
         for cluster in assessment.clusters
         if cluster.facts.reach.cluster_id in active_ids and is_out_of_service(cluster)
     }
-    truncated_ids = {cluster.facts.reach.cluster_id for cluster in assessment.clusters if cluster.why_too_truncated}
+    reaches = [cluster.facts.reach for cluster in assessment.clusters]
+    truncated_ids = {reach.cluster_id for reach in reaches if is_unread(reach.ended - reach.silence, None, reach)}
     judged = [(name, cluster) for name, cluster in active if cluster.cluster_id not in truncated_ids]
     result = [
         *_traffic(tally, counters, dropped),

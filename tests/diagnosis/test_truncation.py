@@ -7,17 +7,20 @@ import pytest
 
 from scapy_chitchat import analyze_captures, read_messages
 from scapy_chitchat.capture import CaptureFile, Counters
+from scapy_chitchat.capture.counters import count_fragment, filtered_messages
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.watch.backend.verdict import Level
 from tests.support import PCAPS
 from tests.support.capture_files import pcap_header, pcap_record_at
 from tests.support.commands import run
+from tests.support.packets import EMPTY_ACK
 from tests.support.watching import watch_snapshot_at
 
 HEALTHY = PCAPS / "quickwit-healthy.pcap.gz"
 KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
 ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
+MESSAGE = bytes(8) + EMPTY_ACK
 REMEDY = "capture whole messages, with -s 0"
 
 
@@ -83,3 +86,20 @@ def test_a_few_truncated_messages_do_not_cost_the_verdict(source, exit_code, tmp
     rng = random.Random(1)
     capture = cut(source, tmp_path / "a.pcap", lambda *_: 70 if rng.random() < 0.02 else None)
     assert run("diagnose", capture).returncode == exit_code
+
+
+def test_lasting_fault_is_not_withheld_because_of_a_brief_unreadable_period(tmp_path):
+    capture = cut(KILLED, tmp_path / "a.pcap", lambda seconds, _: 200 if 50 < seconds < 58 else None)
+    assert "problem" in {problem.severity for problem in analyze_captures(capture).problems}
+
+
+@pytest.mark.parametrize(
+    ("fragments", "expected"),
+    [([(0, MESSAGE)] * 3, 3), ([(0, b"12345678 DNS")], 0), ([(0, MESSAGE), (1480, b"rest")], 0)],
+    ids=["port filter", "another protocol", "later fragments get through"],
+)
+def test_only_first_fragments_of_messages_are_taken_for_a_port_filter(fragments, expected):
+    counters = Counters()
+    for offset, data in fragments:
+        count_fragment(counters, offset, data)
+    assert filtered_messages(counters) == expected

@@ -95,8 +95,8 @@ class Past(NamedTuple):
     """The same for nodes whose cluster is unknown, because none of their Syns could be read."""
     unread_changes: Mapping[Lifetime, UnreadChanges] = {}
     """The members that have changed keys during the capture, according to the digests, which no captured delta has."""
-    cut_messages: int = 0
-    """The number of truncated messages in the whole capture."""
+    cut_deltas: int = 0
+    """The number of truncated SynAcks and Acks in the whole capture."""
 
 
 def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int, unread: UnreadPeriods) -> Past:
@@ -131,7 +131,7 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int,
         unread=unread.of(tracker.cluster_id, pause_threshold(tracker.interval)),
         unread_elsewhere=unread.of(None, absence_threshold(tracker.interval)),
         unread_changes=unread_by_member,
-        cut_messages=unread.cut_messages,
+        cut_deltas=unread.cut_deltas,
     )
 
 

@@ -28,8 +28,8 @@ class UnreadPeriods:
     """The unread periods of all clusters."""
 
     def __init__(self) -> None:
-        self.cut_messages = 0
-        """The number of truncated messages of any type."""
+        self.cut_deltas = 0
+        """The number of truncated SynAcks and Acks."""
         self._periods: deque[_Period] = deque(maxlen=_MAX_PERIODS)
         self._latest: dict[str | None, _Period] = {}
 
