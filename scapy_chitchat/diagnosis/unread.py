@@ -64,10 +64,11 @@ def _is_unproven(incident: Incident, reach: Reach, lone_fragments: int) -> bool:
     is_truncated = reach.past.cut_deltas + lone_fragments > 0
     if not is_truncated or reach.is_quickwit is False or incident.severity == "note":
         return False
+    behind = [member for member, changes in reach.past.unread_changes.items() if changes == "latest"]
+    if main.kind == "not-ready" and incident.until is None:
+        return {member.node_id for member in behind if not member.is_gone} >= set(main.nodes)
     exited = [outage.member for outage in main.outages if outage.member.is_gone]
-    may_have_announced = [
-        reach.past.unread_changes.get(member) == "latest" and not member.announced for member in exited
-    ]
+    may_have_announced = [member in behind and not member.announced for member in exited]
     has_unknown_role = main.kind == "removed" and not all(member.services for member in exited)
     return has_unknown_role or (bool(exited) and all(may_have_announced))
 

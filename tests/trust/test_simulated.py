@@ -47,7 +47,7 @@ def test_diagnosis_of_short_recurring_faults_matches_what_really_happened(seed):
     check_story(seed, ShortFaultsStory)
 
 
-@pytest.mark.parametrize("seed", [8, 10])
+@pytest.mark.parametrize("seed", [8, 5036])
 def test_truncation_neither_hides_a_fault_behind_an_all_clear_nor_invents_one(seed):
     failures = [str(result) for result in try_seed(seed, FAILED_CAPTURES, truncated=True) if result.mistakes]
     assert not failures, "\n".join(failures)

@@ -357,7 +357,7 @@ class StateTables:
             words = ["node", "condition", "address"]
             numbers = ["considered alive by", "versions behind", "phi", "max version", "keys"]
         nodes = _by_name(self.filtered.nodes)
-        nodes.sort(key=lambda node: self.members.status_of_generation(node).rank)  # the worst first
+        nodes.sort(key=lambda node: self.members.status_of_generation(node).is_trouble, reverse=True)
         styles = [_style_of(self.members.status_of_generation(node)) for node in nodes]
         self._print_rows(title, words, numbers, map(self._node_row, nodes), styles)
 

@@ -19,7 +19,7 @@ from scapy_chitchat.analysis.formatting.nodes import EARLIER, lacks
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.window import ReadingWindow
-from scapy_chitchat.cli.common import WrongUsage, console, counted
+from scapy_chitchat.cli.common import WrongUsage, complain, console, counted
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import (
@@ -37,7 +37,7 @@ from scapy_chitchat.cli.options.shared import (
     filter_option,
 )
 from scapy_chitchat.cli.printing.tables import table
-from scapy_chitchat.cli.printing.terminal_width import complain_wrapped, print_fitted, terminal_width, wrapped
+from scapy_chitchat.cli.printing.terminal_width import print_fitted, terminal_width, wrapped
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.events import Kind
@@ -126,7 +126,7 @@ def timeline(files: Files, options: TimelineOptions) -> int:
                     has_events = True
         printer.finish()
     for line in lacks(reader.cluster.coverage(), options.cluster):
-        complain_wrapped(line)
+        complain(line)
     no_results = "" if has_events else "no events match the filters"
     return finish(source, reader, no_results, [*options.node, *options.observer])
 

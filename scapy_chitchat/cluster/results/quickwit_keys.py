@@ -52,6 +52,9 @@ def unread_changes(tracker: Tracker, generation: int) -> UnreadChanges | None:
     life = tracker.lives[generation]
     is_new = life.first_seen > tracker.clock.began + absence_threshold(tracker.interval) and life.lives_since > 0
     latest = _expected_version(tracker, generation, history)
+    is_next_overdue = life.versions.old_since(latest + 1, heartbeat=0, now=tracker.time) is not None
+    if is_next_overdue:  # however recently the node has written its very latest version
+        latest = life.versions.claimed
     unread = add_range((), 0 if is_new else life.versions.early, latest)
     for covered in history.covered:
         unread = subtract_range(unread, covered.after, covered.up_to)

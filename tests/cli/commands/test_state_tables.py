@@ -11,6 +11,7 @@ from scapy_chitchat.analysis.formatting.nodes import ViewsInWords
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowed
 from scapy_chitchat.cluster.base.units import SECOND
+from tests.support.captures import CRASH_AND_SPLIT_PCAP
 from tests.support.commands import run
 from tests.support.fake_terminal import printed_by_command
 from tests.support.member_views import METASTORE_KILLED_PCAP, ROLLOUT_PCAP
@@ -118,6 +119,15 @@ def test_only_the_row_of_the_dead_node_is_red(columns):
     output = printed_by_command("state", METASTORE_KILLED_PCAP, columns=columns, no_color="")
     (red_row,) = (line for line in output.splitlines() if "\x1b[31m" in line)
     assert "metastore" in red_row
+
+
+def test_node_in_trouble_is_listed_before_the_healthy_ones():
+    output = run("state", CRASH_AND_SPLIT_PCAP).stdout
+    conditions = [
+        " healthy " in line or " live " in line for line in output.splitlines() if line.startswith("quickwit-")
+    ]
+    assert set(conditions) == {False, True}
+    assert conditions == sorted(conditions)
 
 
 def test_estimated_settings_are_only_printed_with_wide():
