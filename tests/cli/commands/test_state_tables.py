@@ -124,7 +124,7 @@ def test_only_the_row_of_the_dead_node_is_red(columns):
 def test_node_in_trouble_is_listed_before_the_healthy_ones():
     output = run("state", CRASH_AND_SPLIT_PCAP).stdout
     conditions = [
-        " healthy " in line or " live " in line for line in output.splitlines() if line.startswith("quickwit-")
+        " healthy " in line or " live " in line for line in output.splitlines() if line.startswith("  quickwit-")
     ]
     assert set(conditions) == {False, True}
     assert conditions == sorted(conditions)
