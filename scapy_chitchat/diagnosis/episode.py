@@ -113,6 +113,8 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """The senders and receivers of the failed requests. Only a later answer on these links proves a recovery."""
     failures: Failures | None = None
     symptom: LinkSymptom = "loss"
+    holds_up_keys: bool = False
+    """Whether the digests confirm the loss, by showing that keys aren't getting through."""
     is_widespread: bool = False
     """Whether all links fail alike, so that no node is to blame."""
     has_eased: bool = False

@@ -199,7 +199,7 @@ def _lost(links: Sequence[Link], facts: ClusterFacts) -> _Found:
         rate = series.failure_rate(_is_lost)
         episode = series.episode("lossy", partial(wording.lost, rate, fate, route, series.counts()), blamed)
         is_blocked = fate != "large-lost" and rate >= _NEARLY_ALL and _fair_loss_rate(series, links) >= _NEARLY_ALL
-        yield series, replace(episode, symptom="block" if is_blocked else "loss")
+        yield series, replace(episode, symptom="block" if is_blocked else "loss", holds_up_keys=fate == "large-lost")
 
 
 def _is_lost(outcome: Outcome) -> bool:

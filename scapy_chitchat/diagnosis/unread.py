@@ -60,7 +60,8 @@ def _is_unproven(incident: Incident, reach: Reach, lone_fragments: int) -> bool:
         return True
     main = incident.main
     if main.kind == "lossy":
-        return lone_fragments >= MANY_REQUESTS  # the engine never sees those answers, so it counts them as lost
+        # The engine never sees the answers that were filtered, so it counts them as lost.
+        return lone_fragments >= MANY_REQUESTS and not main.holds_up_keys
     is_truncated = reach.past.cut_deltas + lone_fragments > 0
     if not is_truncated or reach.is_quickwit is False or incident.severity == "note":
         return False

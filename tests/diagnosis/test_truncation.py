@@ -8,10 +8,12 @@ import pytest
 from scapy_chitchat import analyze_captures, read_messages
 from scapy_chitchat.capture import CaptureFile, Counters
 from scapy_chitchat.capture.counters import count_fragment, filtered_messages
+from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.watch.backend.verdict import Level
-from tests.support import PCAPS
+from tests.support import PCAPS, ROOT
 from tests.support.capture_files import pcap_header, pcap_record_at
 from tests.support.commands import run
 from tests.support.packets import EMPTY_ACK
@@ -103,3 +105,14 @@ def test_only_first_fragments_of_messages_are_taken_for_a_port_filter(fragments,
     for offset, data in fragments:
         count_fragment(counters, offset, data)
     assert filtered_messages(counters) == expected
+
+
+def test_keys_that_never_arrive_are_reported_even_if_only_first_fragments_are_captured():
+    cluster = Cluster()
+    diagnosis = Diagnosis(cluster)
+    for event in cluster.events(read_messages(ROOT / "tests/diagnosis/captures/faults/large-answers-lost.pcap.xz")):
+        diagnosis.see(event)
+    counters = Counters()
+    for _ in range(100):
+        count_fragment(counters, 0, MESSAGE)
+    assert any("keys do not" in problem.text for problem in diagnosis.assess(counters=counters).problems)
