@@ -68,11 +68,12 @@ class Evidence:
         return f"not enough traffic to tell which nodes are alive ({self._extent()}): capture for 130 s"
 
     def _why_too_truncated(self) -> str:
+        period = (self.period.start, self.period.end)
         for cluster in self.assessed:
             reach = cluster.facts.reach
             if cluster.why_too_truncated and is_selected(reach.cluster_id, self.cluster_ids):
                 return cluster.why_too_truncated
-            if not self.cluster_ids and (why := unread_digests(reach.past.unread_elsewhere, self.period.start)):
+            if not self.cluster_ids and (why := unread_digests(reach.past.unread_elsewhere, period)):
                 return why
         return ""
 

@@ -73,7 +73,7 @@ class Counters:
         """How many of the ``other`` datagrams have chitchat's magic number, by destination port."""
         self._first_fragments = 0
         """How many of the ``fragments`` are the start of a chitchat message."""
-        self._has_later_fragments = False
+        self._later_fragments = 0
 
     def __setstate__(self, state: dict[str, object]) -> None:
         """Start from the defaults, because a pickle from an earlier release doesn't have the fields added since."""
@@ -94,14 +94,15 @@ def count_fragment(counters: Counters, offset: int, data: bytes) -> None:
     """Count an IP fragment of a UDP packet."""
     counters.fragments += 1
     if offset:
-        counters._has_later_fragments = True
+        counters._later_fragments += 1
     elif type_of(data[UDP_HEADER_SIZE:]) is not None:
         counters._first_fragments += 1
 
 
 def filtered_messages(counters: Counters) -> int:
     """Return how many messages seem to have been cut down to their first fragment by a port filter."""
-    return 0 if counters._has_later_fragments else counters._first_fragments
+    is_filtered = counters._first_fragments > 10 * counters._later_fragments  # a few may belong to other traffic
+    return counters._first_fragments if is_filtered else 0
 
 
 def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:

@@ -163,13 +163,15 @@ class Diagnosis(ProblemsInFigures):
         moves = {move for outages in all_outages for move in outages.moves}
         writer = CommandWriter(facts.reach for facts in all_facts)
 
+        start, end = period
+        remembered = (max(start, self._forgotten_before), end)
         problems = []
         clusters = []
         for facts, outages in zip(all_facts, all_outages, strict=True):
             episodes = self._episodes(facts, outages, moves)
             found = self._judge(episodes, facts, period, with_dropped=with_dropped)
             assessed = ClusterAssessment(facts, outages.history.outages, episodes, found)
-            assessed = unread.without_unproven(assessed, lone_fragments, max(period[0], self._forgotten_before))
+            assessed = unread.without_unproven(assessed, lone_fragments, remembered)
             problems += [self._problem(incident, facts, origin, period, writer) for incident in assessed.incidents]
             clusters.append(assessed)
         return Assessment(sorted(problems, key=sort_key), clusters)

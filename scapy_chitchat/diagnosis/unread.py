@@ -14,7 +14,7 @@ from math import inf
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.assessment import ClusterAssessment
-from scapy_chitchat.diagnosis.episode import DETECTION_LAG, MANY_REQUESTS, Span, total_length
+from scapy_chitchat.diagnosis.episode import DETECTION_LAG, MANY_REQUESTS, Period, Span, total_length
 from scapy_chitchat.diagnosis.incidents import Incident
 from scapy_chitchat.diagnosis.problem import duration, names
 
@@ -25,8 +25,8 @@ _PARTIAL_SHARE = 0.75
 _REMEDY = "capture whole messages, with -s 0 and a filter that keeps IP fragments"
 
 
-def without_unproven(cluster: ClusterAssessment, lone_fragments: int, start: float) -> ClusterAssessment:
-    """Remove what isn't proven from an assessment, and add why there can be no all-clear from ``start`` on.
+def without_unproven(cluster: ClusterAssessment, lone_fragments: int, period: Period) -> ClusterAssessment:
+    """Remove what isn't proven from an assessment, and add why there can be no all-clear for a period.
 
     ``lone_fragments``: the number of messages that a filter has cut down to their first fragment.
     """
@@ -36,7 +36,7 @@ def without_unproven(cluster: ClusterAssessment, lone_fragments: int, start: flo
     return cluster._replace(
         episodes=[episode for episode in cluster.episodes if not is_unread(episode.since, episode.until, reach)],
         incidents=proven,
-        why_too_truncated=_why_no_all_clear(reach, lone_fragments, start, has_withheld=has_withheld),
+        why_too_truncated=_why_no_all_clear(reach, lone_fragments, period, has_withheld=has_withheld),
     )
 
 
@@ -74,27 +74,29 @@ def _is_unproven(incident: Incident, reach: Reach, lone_fragments: int) -> bool:
     return has_unknown_role or (bool(exited) and all(may_have_announced))
 
 
-def _why_no_all_clear(reach: Reach, lone_fragments: int, start: float, *, has_withheld: bool) -> str:
-    if why := unread_digests(reach.past.unread, start):
+def _why_no_all_clear(reach: Reach, lone_fragments: int, period: Period, *, has_withheld: bool) -> str:
+    if why := unread_digests(reach.past.unread, period):
         return why
     if has_withheld:
         return f"there are signs of a fault, but the messages that would show it were truncated: {_REMEDY}"
     truncated = reach.past.cut_deltas + lone_fragments
+    start, _ = period
     members = [member for member in reach.past.unread_changes if member.last >= start]
     if not truncated or not members or reach.is_quickwit is False:
         return ""
     # An occasional cut soon hits one of a busy node's many changes. The all-clear then calls its readiness unknown.
     is_occasional = truncated * SECOND < reach.ended - reach.began
     is_one_busy_node = [reach.past.unread_changes[member] for member in members] == ["earlier"]
-    is_partial = bool(reach.gaps) or (reach.share or 0) < _PARTIAL_SHARE
+    is_partial = (reach.share or 0) < _PARTIAL_SHARE
     if is_occasional and (is_one_busy_node or is_partial):
         return ""
     who = names(sorted({member.node_id for member in members}), most=3)
     return f"key changes from {who} were truncated, so there is no way to tell if all nodes were ready: {_REMEDY}"
 
 
-def unread_digests(periods: Sequence[Span], start: float) -> str:
-    """Explain why there is no verdict if any unread periods end after ``start``, or else return ""."""
-    if length := total_length(period for period in periods if period[1] >= start):
+def unread_digests(unread: Sequence[Span], period: Period) -> str:
+    """Explain why there is no verdict if any ``unread`` periods overlap a period, or else return ""."""
+    start, end = period
+    if length := total_length((since, until) for since, until in unread if since <= end and start <= until):
         return f"the digests were truncated or missing for {duration(length)}, so a fault could be hidden: {_REMEDY}"
     return ""

@@ -9,6 +9,9 @@ from scapy_chitchat import analyze_captures, read_messages
 from scapy_chitchat.capture import CaptureFile, Counters
 from scapy_chitchat.capture.counters import count_fragment, filtered_messages
 from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.traffic.peers import Peer
+from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
@@ -116,3 +119,23 @@ def test_keys_that_never_arrive_are_reported_even_if_only_first_fragments_are_ca
     for _ in range(100):
         count_fragment(counters, 0, MESSAGE)
     assert any("keys do not" in problem.text for problem in diagnosis.assess(counters=counters).problems)
+
+
+def test_one_stray_fragment_does_not_hide_a_port_filter():
+    counters = Counters()
+    for offset, data in [(1480, b"rest"), *[(0, MESSAGE)] * 100]:
+        count_fragment(counters, offset, data)
+    assert filtered_messages(counters) == 100
+
+
+def test_truncation_after_the_selected_period_does_not_cost_its_all_clear(tmp_path):
+    capture = cut(HEALTHY, tmp_path / "a.pcap", lambda seconds, _: 200 if seconds > 32 else None)
+    assert analyze_captures(capture, until="+30").ok
+    assert not analyze_captures(capture).ok
+
+
+def test_unread_period_does_not_reach_back_across_a_silence():
+    periods, sender, receiver = UnreadPeriods(), Peer("a", ""), Peer("b", "")
+    for seconds in [1, *range(70, 90)]:
+        periods.syn_implied(sender, receiver, seconds * SECOND)
+    assert periods.of(None, min_length=0) == [(70 * SECOND, 89 * SECOND)]

@@ -96,7 +96,7 @@ class Past(NamedTuple):
     unread_changes: Mapping[Lifetime, UnreadChanges] = {}
     """The members that have changed keys during the capture, according to the digests, which no captured delta has."""
     cut_deltas: int = 0
-    """The number of truncated SynAcks and Acks in the whole capture."""
+    """The number of truncated SynAcks and Acks that may belong to the cluster."""
 
 
 def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int, unread: UnreadPeriods) -> Past:
@@ -131,7 +131,7 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int,
         unread=unread.of(tracker.cluster_id, pause_threshold(tracker.interval)),
         unread_elsewhere=unread.of(None, absence_threshold(tracker.interval)),
         unread_changes=unread_by_member,
-        cut_deltas=unread.cut_deltas,
+        cut_deltas=unread.cut_deltas[tracker.cluster_id] + unread.cut_deltas[None],
     )
 
 

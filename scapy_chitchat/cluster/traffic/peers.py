@@ -55,6 +55,7 @@ class Peer:
     implied_syns: int = 0
     """How many Acks and truncated Syns have come from here since the last whole Syn (see unread.py)."""
     implied_since: int = 0
+    last_implied_at: int = 0
 
     def sent_syn(self, data: bytes, contents: MessageContents | None = None) -> None:
         """Remember a new Syn from here, so that its repeats to other peers need not be decoded."""

@@ -7,13 +7,16 @@ The Ack that completes the handshake is usually small, though, and proves that t
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from dataclasses import dataclass
 
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.peers import Peer
 
 _MIN_SIGNS = 16
 """How many truncated Syns and Acks in a row begin a period. A capture that merely loses frames hardly ever has that."""
+_MAX_GAP = 10 * SECOND
+"""A node that has sent nothing at all for this long was silent, rather than unreadable."""
 _MAX_PERIODS = 1000
 
 
@@ -28,15 +31,16 @@ class UnreadPeriods:
     """The unread periods of all clusters."""
 
     def __init__(self) -> None:
-        self.cut_deltas = 0
-        """The number of truncated SynAcks and Acks."""
+        self.cut_deltas: Counter[str | None] = Counter()
+        """The number of truncated SynAcks and Acks, by the cluster of their sender, if we know it."""
         self._periods: deque[_Period] = deque(maxlen=_MAX_PERIODS)
         self._latest: dict[str | None, _Period] = {}
 
     def syn_implied(self, sender: Peer, receiver: Peer, now: int) -> None:
         """Record an Ack or a truncated Syn. A whole Syn resets the sender's ``implied_syns``."""
-        if not sender.implied_syns:
+        if not sender.implied_syns or now - sender.last_implied_at > _MAX_GAP:
             sender.implied_since = now
+        sender.last_implied_at = now
         sender.implied_syns += 1
         if sender.implied_syns < _MIN_SIGNS:
             return
