@@ -47,7 +47,7 @@ class ChartJudge:
         may_be_hidden = self._is_during(_CUTS, time, MARGIN) or self._is_host_down(time)
         if look == "healthy":
             return self._may_be_healthy(name, label, time)
-        if look == "gone":
+        if look in ("gone", "gone-warning"):
             return self._is_down(name, time, throughout=False) or may_be_hidden
         if look == "stalled":
             return self._is_during(["pause"], time, LAG, machine)
