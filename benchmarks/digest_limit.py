@@ -32,10 +32,9 @@ from scapy_chitchat.records.codec import decode
 from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.support.peers import RunningNodes, running_nodes
+from tests.support.releases import RELEASES, RELEASES_WITH_V1
 from tests.support.waiting import TIMEOUT
 
-VERSIONS = ("0.9", "0.10", "0.11", "0.12", "0.13")
-VERSIONS_WITH_V1 = ("0.12", "0.13")
 CLUSTER = "test"
 GOSSIP_INTERVAL_MS = 3_600_000
 """This is so long that after its first round, the node only gossips when we tell it to."""
@@ -63,7 +62,7 @@ class Question(NamedTuple):
 
 def questions(version: str) -> Iterator[Question]:
     """Yield every combination of case and protocols that a chitchat release supports."""
-    protocols = (0, 1) if version in VERSIONS_WITH_V1 else (0,)
+    protocols = (0, 1) if version in RELEASES_WITH_V1 else (0,)
     for node_protocol, syn_protocol in product(protocols, repeat=2):
         if node_protocol == syn_protocol:
             yield Question(version, "own Syn", node_protocol, syn_protocol)
@@ -193,7 +192,7 @@ def measure_ranges(question: Question) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--versions", nargs="+", choices=VERSIONS, default=VERSIONS)
+    parser.add_argument("--versions", nargs="+", choices=RELEASES, default=RELEASES)
     print("version  node  Syn                outcome by the size of the node's digest, in bytes")
     for version in parser.parse_args().versions:
         for question in questions(version):

@@ -10,6 +10,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 peer=${CHITCHAT_PEER:-tests/peer/target/release/chitchat-peer}
+release=$(sed -n 's/^chitchat_newest .*"=\([0-9.]*\)".*/\1/p' tests/peer/Cargo.toml)
 folder=build/cluster
 
 fail() {
@@ -17,8 +18,8 @@ fail() {
     exit 1
 }
 
-# To save time, make a debug build with chitchat 0.13 only. Symlinks put the programs where the full release build
-# would, and that build replaces them if you run it later.
+# To save time, make a debug build with only the newest chitchat. Symlinks put the programs where the full release
+# build would, and that build replaces them if you run it later.
 build() {
     command -v cargo >/dev/null ||
         fail "real nodes need Rust 1.91 or later (rustup.rs); for a simulated one, see 'Without Rust' in docs/guide.md."
@@ -58,7 +59,7 @@ start() {
     : >"$folder/$1.log"
     (
         trap '' HUP
-        "$peer" node --version 0.13 --cluster-id demo --node-id "$1" --listen "$2" --seed 127.0.0.1:7280 \
+        "$peer" node --version "$release" --cluster-id demo --node-id "$1" --listen "$2" --seed 127.0.0.1:7280 \
             --key "role=$3" 0<>"$folder/$1" || true
         rm -f "$folder/$1"
     ) >>"$folder/$1.log" 2>&1 &

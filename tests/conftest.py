@@ -27,6 +27,7 @@ from tests.support.loopback_only import confine_to_loopback
 from tests.support.namespaces import NOT_IN_KERNEL, NoNamespaces, check_namespaces
 from tests.support.peers import NoPeer, peer_program
 from tests.support.private_network import enter_private_network
+from tests.support.releases import NEWEST
 from tests.support.udp import UdpReceiver
 
 NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL)
@@ -66,7 +67,7 @@ def namespaces() -> None:
 def verdicts() -> list[dict[str, Any]]:
     """What a real node made of many valid and invalid messages.
 
-    In each dict, "hex" is the message. "0.13" is that version's debug output for it, or None if it dropped the message.
+    In each dict, "hex" is the message, and ``NEWEST`` maps to the node's debug output, or to None if it dropped it.
     """
     with gzip.open(ROOT / "tests" / "verdicts.jsonl.gz", "rt", encoding="utf-8") as lines:
         return [json.loads(line) for line in lines]
@@ -130,10 +131,10 @@ def peer() -> Path:
 
 @pytest.fixture(scope="session")
 def ask_oracle(peer: Path) -> Callable[[list[bytes]], list[dict[str, Any]]]:
-    """A function that has chitchat 0.13 decode some messages and encode them again, and returns its results."""
+    """A function that has the newest chitchat decode some messages and encode them again, and returns its results."""
 
     def ask(messages: list[bytes]) -> list[dict[str, Any]]:
-        command = [str(peer), "oracle", "--version", "0.13", "--reencode"]
+        command = [str(peer), "oracle", "--version", NEWEST, "--reencode"]
         lines = "".join(message.hex() + "\n" for message in messages)
         result = subprocess.run(command, input=lines, capture_output=True, text=True, check=True)
         return [json.loads(line) for line in result.stdout.splitlines()]

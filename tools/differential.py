@@ -3,7 +3,7 @@
 
     python -m tools.differential --count 1000000 --seed 1
 
-Each input goes to our decoder and to chitchat 0.13, and also to 0.11 unless it uses protocol V1. The decoders must
+Each input goes to our decoder and to the newest chitchat, and also to 0.11 unless it uses V1. The decoders must
 either reject it for the same reason, or accept it and return the same values. If the crate can encode the message
 again, our encoder must produce the same bytes. The exit code is 1 if there are any differences.
 
@@ -36,6 +36,7 @@ from tests.support import debug_text
 from tests.support.debug_text import CODES_BY_CRATE_ERROR
 from tests.support.mutator import Mutator
 from tests.support.peers import NoPeer, Oracle, peer_program
+from tests.support.releases import NEWEST
 
 BATCH_SIZE = 2000
 MAX_DIFFERENCES_SHOWN = 20
@@ -108,7 +109,7 @@ class CrateComparer:
     """Runs each version of the crate in a subprocess (an ``Oracle``), and compares its results with ours."""
 
     def __init__(self) -> None:
-        self.oracles = {version: Oracle(version, reencode=True) for version in ("0.13", "0.11")}
+        self.oracles = {version: Oracle(version, reencode=True) for version in (NEWEST, "0.11")}
 
     def __enter__(self) -> CrateComparer:
         return self
@@ -129,7 +130,7 @@ class CrateComparer:
             tally.outcomes["taken" if isinstance(ours, Decoded) else ours.code] += 1
             if not (isinstance(ours, DecodeError) and ours.code == "stream-limit"):
                 results.append((data, ours))
-        self._compare("0.13", results, tally)
+        self._compare(NEWEST, results, tally)
         without_v1 = [(data, ours) for data, ours in results if data[VERSION_BYTE] != b"\x01"]
         self._compare("0.11", without_v1, tally)
 

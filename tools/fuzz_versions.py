@@ -19,8 +19,9 @@ from pathlib import Path
 
 from scapy_chitchat.fuzz import Campaign, CampaignFinding, Known, Plan, watched_target
 from tests.support.peers import free_port, peer_program
+from tests.support.releases import NEWEST, RELEASES
 
-VERSIONS = ("0.9", "0.10", "0.11", "0.12", "0.13", "0.13-V1")
+VERSIONS = (*RELEASES, f"{NEWEST}-V1")
 """By default, only the newest release is fuzzed with V1."""
 
 

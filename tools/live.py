@@ -27,6 +27,7 @@ from typing import Any
 from scapy_chitchat import read_messages
 from tests.support.namespaces import namespace
 from tests.support.peers import NoPeer, RunningNodes, running_nodes
+from tests.support.releases import NEWEST
 from tests.support.sniffing import running_sniff, running_tcpdump
 from tests.support.waiting import TIMEOUT
 
@@ -56,7 +57,7 @@ def node_configs() -> list[dict[str, Any]]:
     """Return the settings of each node. They alternate between protocols V0 and V1, and the first two are the seeds."""
     return [
         {
-            "version": "0.13",
+            "version": NEWEST,
             "protocol": number % 2,
             "node_id": f"node-{number}",
             "listen": f"127.0.0.{number + 1}:{PORT}",

@@ -16,23 +16,23 @@ from pathlib import Path
 
 from tests.support import ROOT
 from tests.support.peers import NoPeer, Oracle
+from tests.support.releases import NEWEST
 
 VERDICTS = ROOT / "tests" / "verdicts.jsonl.gz"
-RELEASE = "0.13"
 
 
 def record_verdicts(path: Path) -> int:
     """Rewrite the file with new verdicts on the same messages. Return the number of messages."""
     with gzip.open(path) as lines:
         messages = [bytes.fromhex(json.loads(line)["hex"]) for line in lines]
-    with Oracle(RELEASE) as oracle:
+    with Oracle(NEWEST) as oracle:
         answers = oracle.ask(messages)
 
     # Leave the time out of the gzip header, so that the file only changes when a verdict does.
     with gzip.GzipFile(path, "wb", mtime=0) as output:
         for message, answer in zip(messages, answers, strict=True):
             error = answer.get("error") or answer.get("panic")
-            verdict = {"hex": message.hex(), RELEASE: answer.get("debug"), f"{RELEASE}_error": error}
+            verdict = {"hex": message.hex(), NEWEST: answer.get("debug"), f"{NEWEST}_error": error}
             output.write(json.dumps(verdict).encode() + b"\n")
     return len(messages)
 
@@ -44,7 +44,7 @@ def main() -> None:
         count = record_verdicts(VERDICTS)
     except NoPeer as error:
         sys.exit(str(error))
-    print(f"Recorded {count:,} verdicts from chitchat {RELEASE}.")
+    print(f"Recorded {count:,} verdicts from chitchat {NEWEST}.")
 
 
 if __name__ == "__main__":

@@ -15,6 +15,7 @@ from scapy_chitchat.cluster import Cluster, ClusterState, Event
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.headers import has_unknown_header
+from scapy_chitchat.wire.protocol import NEWEST_RELEASE
 
 
 def why_no_digests(cluster: Cluster, counters: Counters, messages: int) -> str:
@@ -160,7 +161,7 @@ class EngineReader:
         if not refused:
             return ""
         pronoun = "it" if refused == 1 else "them"
-        advice = f"chitchat 0.13 would drop {pronoun}; run read --findings to see why"
+        advice = f"chitchat {NEWEST_RELEASE} would drop {pronoun}; run read --findings to see why"
         return f"{refused:,} of {counted(self._feed.messages, 'message')} could not be decoded: {advice}"
 
     def why_no_digests(self) -> str:

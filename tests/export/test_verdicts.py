@@ -5,6 +5,7 @@ from scapy_chitchat import DecodeError, decode
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.export.exporting import export
 from tests.support.exports import read_table
+from tests.support.releases import NEWEST
 
 EMPTY_DATAGRAM = Datagram(
     frame=1,
@@ -32,6 +33,6 @@ def test_error_column_is_set_exactly_when_a_real_node_drops_the_message(verdicts
     export((CapturedMessage(EMPTY_DATAGRAM._replace(data=data)) for data in payloads), str(tmp_path), ["messages"])
     rows = sorted(read_table(tmp_path, "messages"), key=lambda row: row["message"])
 
-    dropped_by_node = [number for number, verdict in enumerate(verdicts, 1) if verdict["0.13"] is None]
+    dropped_by_node = [number for number, verdict in enumerate(verdicts, 1) if verdict[NEWEST] is None]
     assert [row["message"] for row in rows if "error" in row] == dropped_by_node
     assert [row.get("error") for row in rows] == [error_code_of(data) for data in payloads]

@@ -20,6 +20,7 @@ from scapy.all import IP, UDP, AsyncSniffer, L3RawSocket, conf, sr, sr1
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, findings, read_messages
 from tests.support.packets import syn_bytes
 from tests.support.peers import running_nodes
+from tests.support.releases import NEWEST
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
 NODE_COUNT, KEY_COUNT = 3, 120
@@ -32,7 +33,7 @@ TCPDUMP = ["tcpdump", "-i", "lo", "-B", "65536", "-U", "-w", "-", "udp"]
 
 def node_settings(number):
     return {
-        "version": "0.13",
+        "version": NEWEST,
         "node_id": str(number),
         "keys": {f"k{index}": random.randbytes(500).hex() for index in range(KEY_COUNT)},
         "interval": 200,

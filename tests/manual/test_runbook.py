@@ -18,6 +18,7 @@ from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.commands import output_of, run
 from tests.support.peers import running_nodes
 from tests.support.programs import needs_peer
+from tests.support.releases import NEWEST
 from tests.support.waiting import wait_until, wait_until_contains
 
 
@@ -134,7 +135,7 @@ def test_probe_shows_not_ready_nodes_and_a_silent_metastore(private_network):
 def test_probe_shows_that_a_running_process_has_stopped_gossiping(private_network, udp_receiver, tmp_path):
     """A real node's gossip task panics if its digest no longer fits in a datagram, but its process keeps running."""
     log = tmp_path / "log"
-    node = {"version": "0.13", "node_id": "node", "interval": 3_600_000}
+    node = {"version": NEWEST, "node_id": "node", "interval": 3_600_000}
     with log.open("w") as stderr, running_nodes(node, stderr=stderr.fileno()) as nodes:
         address = nodes.address["node"]
         assert run_probe_for(GOSSIP_STOPPED, address).returncode == 0

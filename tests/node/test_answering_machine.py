@@ -34,6 +34,7 @@ from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 from tests.support.packets import EMPTY_ACK, syn_bytes, syn_layers
 from tests.support.peers import free_port, running_nodes
+from tests.support.releases import NEWEST
 from tests.support.systems import IS_WINE
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
 
@@ -274,7 +275,7 @@ def test_frames_from_an_interface_are_not_dissected(monkeypatch):
 def assert_real_node_learns_the_members(machine, address, **settings):
     """Start a real node with the machine as its seed. It must come to consider the members live, and get their keys."""
     host, _, _ = address.rpartition(":")
-    node = {"version": "0.13", "node_id": "real", "listen": f"{host}:0", "seeds": [address], **settings}
+    node = {"version": NEWEST, "node_id": "real", "listen": f"{host}:0", "seeds": [address], **settings}
     with running_nodes(node) as nodes, answering(machine):
 
         def live_members():
@@ -289,7 +290,7 @@ def assert_real_node_learns_the_members(machine, address, **settings):
 @pytest.mark.usefixtures("peer")
 @pytest.mark.parametrize(
     ("release", "protocol", "host"),
-    [("0.13", 1, "127.0.0.1"), ("0.13", 0, "127.0.0.1"), ("0.10", 0, "127.0.0.1"), ("0.13", 1, "[::1]")],
+    [(NEWEST, 1, "127.0.0.1"), (NEWEST, 0, "127.0.0.1"), ("0.10", 0, "127.0.0.1"), (NEWEST, 1, "[::1]")],
 )
 def test_real_node_learns_the_members_through_a_gossip_socket(release, protocol, host):
     with GossipSocket(f"{host}:0") as sock:

@@ -8,6 +8,7 @@ import pytest
 
 from benchmarks.digest_limit import Question, outcome
 from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT
+from tests.support.releases import NEWEST
 
 V1 = {"node_protocol": 1, "syn_protocol": 1}
 
@@ -15,9 +16,9 @@ LIMITS = [
     (Question("0.9", "newcomer"), {65_502: "answers", 65_503: "silent"}),
     (Question("0.9", "member"), {65_406: "answers", 65_407: "panics"}),
     (Question("0.11", "newcomer"), {65_406: "answers", 65_407: "panics", 65_506: "panics", 65_507: "silent"}),
-    (Question("0.13", "own Syn"), {65_497: "sent", 65_498: "not sent"}),
-    (Question("0.13", "newcomer"), {65_403: "answers", 65_404: "panics", 70_000: "panics"}),
-    (Question("0.13", "newcomer", **V1), {65_403: "answers", 65_404: "panics"}),
+    (Question(NEWEST, "own Syn"), {65_497: "sent", 65_498: "not sent"}),
+    (Question(NEWEST, "newcomer"), {65_403: "answers", 65_404: "panics", 70_000: "panics"}),
+    (Question(NEWEST, "newcomer", **V1), {65_403: "answers", 65_404: "panics"}),
 ]
 """What a node is asked to do, and what happens if its own digest has so many bytes."""
 

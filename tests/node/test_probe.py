@@ -10,6 +10,7 @@ from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.node.probe import BadClusterError, NoAnswerError
 from tests.support.commands import run
 from tests.support.peers import free_port, running_nodes
+from tests.support.releases import NEWEST
 from tests.support.waiting import TIMEOUT
 
 
@@ -21,9 +22,9 @@ def nodes(peer):
         return {"node_id": node_id, "version": release, "listen": f"{host}:0", "keys": {"k": release}, **settings}
 
     with running_nodes(
-        *(node(release, release) for release in ("0.9", "0.10", "0.11", "0.13")),
-        *(node(f"{release} on IPv6", release, "[::1]") for release in ("0.9", "0.13")),
-        node("three keys", "0.13", keys={"short": "v", "long": "Q" * 5000, "other": "x"}),
+        *(node(release, release) for release in ("0.9", "0.10", "0.11", NEWEST)),
+        *(node(f"{release} on IPv6", release, "[::1]") for release in ("0.9", NEWEST)),
+        node("three keys", NEWEST, keys={"short": "v", "long": "Q" * 5000, "other": "x"}),
     ) as nodes:
         yield nodes
 
@@ -35,11 +36,11 @@ def nodes(peer):
         ("0.9 on IPv6", None, 0),
         ("0.10", None, 0),
         ("0.11", 0, 0),
-        ("0.13", None, 1),
-        ("0.13", 0, 0),
-        ("0.13", 1, 1),
-        ("0.13 on IPv6", 0, 0),
-        ("0.13 on IPv6", 1, 1),
+        (NEWEST, None, 1),
+        (NEWEST, 0, 0),
+        (NEWEST, 1, 1),
+        (f"{NEWEST} on IPv6", 0, 0),
+        (f"{NEWEST} on IPv6", 1, 1),
     ],
 )
 def test_probe_returns_a_real_nodes_own_state(nodes, node_id, requested_protocol, answered_protocol):
@@ -56,7 +57,7 @@ def test_probe_returns_a_real_nodes_own_state(nodes, node_id, requested_protocol
 
 def test_wrong_cluster_id_raises_bad_cluster_error(nodes):
     with pytest.raises(BadClusterError, match="not in cluster 'other'"):
-        probe(nodes.address["0.13"], "other", timeout=TIMEOUT)
+        probe(nodes.address[NEWEST], "other", timeout=TIMEOUT)
 
 
 def test_v1_probe_of_an_old_node_suggests_v0(nodes):
@@ -79,18 +80,18 @@ def test_probe_command_prints_members_and_keys(nodes):
 
 
 def test_probe_json_has_the_documented_fields(nodes):
-    output = json.loads(run_probe(nodes.address["0.13"], "--json").stdout)
+    output = json.loads(run_probe(nodes.address[NEWEST], "--json").stdout)
     statistics = ["address", "version", "seconds", "answers", "size", "watched", "complete", "trouble"]
     assert list(output) == ["format", *statistics, "cluster_id", "members", "untold"]
     assert (output["format"], output["complete"]) == ("scapy-chitchat.cluster 1", True)
     (member,) = output["members"]
     assert (member["told_up_to"], member["max_version"]) == (1, 1)
-    assert member["key_values"] == [{"key": "k", "value": "0.13", "version": 1, "status": "Set"}]
+    assert member["key_values"] == [{"key": "k", "value": NEWEST, "version": 1, "status": "Set"}]
 
 
 def test_probe_json_can_be_loaded_as_a_membership(nodes):
-    cluster = Membership.from_json(run_probe(nodes.address["0.13"], "--json").stdout)
-    assert [member.node_id for member in cluster.members] == ["0.13"]
+    cluster = Membership.from_json(run_probe(nodes.address[NEWEST], "--json").stdout)
+    assert [member.node_id for member in cluster.members] == [NEWEST]
 
 
 def test_probe_command_limit_truncates_the_table_and_says_so(nodes):
@@ -120,7 +121,7 @@ def assert_one_line_error(result, exit_code, fragment):
 
 
 def test_probe_command_with_the_wrong_cluster_exits_1(nodes):
-    assert_one_line_error(run("probe", nodes.address["0.13"], "--cluster", "other"), 1, "not in cluster 'other'")
+    assert_one_line_error(run("probe", nodes.address[NEWEST], "--cluster", "other"), 1, "not in cluster 'other'")
 
 
 @pytest.mark.usefixtures("private_network")

@@ -18,14 +18,15 @@ from scapy_chitchat.node.probe import NoAnswerError
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, SynAck
 from tests.support.commands import run
 from tests.support.peers import NO_GOSSIP, free_port, running_nodes
+from tests.support.releases import NEWEST
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_at_least, wait_until_contains, wait_until_equal
 
 pytestmark = pytest.mark.usefixtures("peer", "private_network")
 
 every_release = pytest.mark.parametrize(
-    ("release", "protocol"), [("0.9", 0), ("0.10", 0), ("0.11", 0), ("0.13", 0), ("0.13", 1)]
+    ("release", "protocol"), [("0.9", 0), ("0.10", 0), ("0.11", 0), (NEWEST, 0), (NEWEST, 1)]
 )
-oldest_and_newest_release = pytest.mark.parametrize(("release", "protocol"), [("0.9", 0), ("0.13", 1)])
+oldest_and_newest_release = pytest.mark.parametrize(("release", "protocol"), [("0.9", 0), (NEWEST, 1)])
 
 
 def random_text(size, seed):
@@ -80,8 +81,8 @@ def member_field(nodes, node_id, member_id, field):
         ("0.9", 0, 2000, 100),
         ("0.10", 0, 601, 250),
         ("0.11", 0, 601, 250),
-        ("0.13", 0, 601, 250),
-        ("0.13", 1, 2000, 100),
+        (NEWEST, 0, 601, 250),
+        (NEWEST, 1, 2000, 100),
     ],
 )
 def test_probe_fetches_keys_that_need_several_answers(release, protocol, count, size):
@@ -180,7 +181,7 @@ def test_oversized_value_marks_its_member_as_stuck_and_hides_no_others(release, 
 
 
 def test_probe_command_exits_1_only_if_a_selected_member_is_stuck():
-    with crowded_node("0.13", 1, members=3, keys=OVERSIZED_KEYS) as nodes:
+    with crowded_node(NEWEST, 1, members=3, keys=OVERSIZED_KEYS) as nodes:
         command = "probe", nodes.address["n"], "--cluster", "test", "--watch", 0, "--limit", 1
         everyone = run(*command)
         others = run(*command, "--node", "crowd-*")
@@ -192,7 +193,7 @@ def test_probe_command_exits_1_only_if_a_selected_member_is_stuck():
 
 def test_probe_fetches_everything_from_a_node_that_only_answers_v1():
     """A node that is set to V1 budgets for a compressed digest, so its answer to a V0 Syn is too large to send."""
-    with crowded_node("0.13", 1, members=600) as nodes:
+    with crowded_node(NEWEST, 1, members=600) as nodes:
         answer = probe(nodes.address["n"], "test", timeout=2)
         assert probed_state(answer) == reported_state(nodes, "n")
     assert (answer.version, answer.is_complete) == (1, True)
@@ -200,7 +201,7 @@ def test_probe_fetches_everything_from_a_node_that_only_answers_v1():
 
 @pytest.mark.long
 def test_v0_probe_of_a_node_that_only_answers_v1_suggests_v1():
-    with crowded_node("0.13", 1, members=600) as nodes, pytest.raises(NoAnswerError, match="it does answer V1"):
+    with crowded_node(NEWEST, 1, members=600) as nodes, pytest.raises(NoAnswerError, match="it does answer V1"):
         probe(nodes.address["n"], "test", version=0, timeout=1, tries=1)
 
 
@@ -215,7 +216,7 @@ def test_probe_falls_back_to_syn_ack_if_the_node_cannot_answer_a_syn():
 
 def test_answer_from_another_address_raises_an_error_that_names_it():
     port = free_port()
-    node = {"version": "0.13", "node_id": "n", "listen": f"0.0.0.0:{port}", "advertise": f"127.0.0.1:{port}"}
+    node = {"version": NEWEST, "node_id": "n", "listen": f"0.0.0.0:{port}", "advertise": f"127.0.0.1:{port}"}
     with running_nodes(node), pytest.raises(NoAnswerError, match=rf"but 127\.0\.0\.1:{port} answered instead"):
         probe(f"127.0.0.2:{port}", "test", timeout=0.3, tries=2)
 
@@ -265,7 +266,7 @@ def wait_until_established(nodes, member_id):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("release", "protocol"), [("0.9", 0), ("0.11", 0), ("0.13", 1)])
+@pytest.mark.parametrize(("release", "protocol"), [("0.9", 0), ("0.11", 0), (NEWEST, 1)])
 def test_probing_neither_keeps_alive_nor_revives_a_dead_member(release, protocol):
     seed = f"127.0.0.1:{free_port()}"
     common = {"version": release, "protocol": protocol, "seeds": [seed], "interval": 10, "dead_grace": 3000}
@@ -303,7 +304,7 @@ def test_probing_neither_keeps_alive_nor_revives_a_dead_member(release, protocol
 @pytest.mark.long
 def test_watch_classifies_members_as_alive_silent_or_ghost():
     seed = f"127.0.0.1:{free_port()}"
-    common = {"version": "0.13", "seeds": [seed], "interval": 10}
+    common = {"version": NEWEST, "seeds": [seed], "interval": 10}
     first_run = common | {"node_id": "restarted", "generation": 1, "keys": {"run": "first"}}
     second_run = common | {"node_id": "restarted", "generation": 2, "keys": {"run": "second"}}
 

@@ -27,6 +27,7 @@ from tests.support.debug_text import parse, to_debug_form
 from tests.support.layer_values import layer_values
 from tests.support.peers import Oracle
 from tests.support.programs import needs_peer
+from tests.support.releases import NEWEST
 from tools import differential, mutations
 
 pytestmark = pytest.mark.long
@@ -40,9 +41,9 @@ def test_decode_agrees_with_real_nodes_on_mutated_messages():
 
     # Make sure that the agreement means something: most messages were compared, with all sorts of outcomes.
     assert tally.inputs == count
-    assert tally.compared["0.13"] > count * 0.99
+    assert tally.compared[NEWEST] > count * 0.99
     assert tally.compared["0.11"] > count / 2  # it doesn't get the V1 messages
-    assert tally.reencoded["0.13"] > count / 4
+    assert tally.reencoded[NEWEST] > count / 4
     assert tally.outcomes["taken"] > count / 3
     assert len(tally.outcomes) > 15
 
@@ -127,7 +128,7 @@ def random_bodies():
 
 
 @needs_peer
-@pytest.mark.parametrize(("release", "version"), [("0.13", 0), ("0.13", 1), ("0.11", 0), ("0.10", 0)])
+@pytest.mark.parametrize(("release", "version"), [(NEWEST, 0), (NEWEST, 1), ("0.11", 0), ("0.10", 0)])
 def test_real_node_reads_our_random_messages_and_reencodes_them_identically(random_bodies, release, version):
     all_packets = [Chitchat(version=version) / body for body in random_bodies]
     packets_by_bytes = [(bytes(packet), packet) for packet in all_packets]
@@ -141,7 +142,7 @@ def test_real_node_reads_our_random_messages_and_reencodes_them_identically(rand
     for (data, packet), answer in zip(datagrams, answers, strict=True):
         assert answer["ok"], (packet.command(), answer)
         debug_text = answer["debug"]
-        if release != "0.13":  # older releases only have V0, and don't print it
+        if release != NEWEST:  # older releases only have V0, and don't print it
             debug_text = f"ChitchatEnvelope {{ version: V0, message: {debug_text} }}"
         record = decode(data)
         assert parse(debug_text) == to_debug_form(layer_values(packet)) == to_debug_form(record.as_dict())

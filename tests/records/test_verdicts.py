@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Compares ``decode()`` and ``findings()`` with what a real node made of thousands of valid and invalid messages.
 
-The verdicts were recorded from chitchat 0.13, so these tests don't need a node. test_differential.py asks a live one.
+The verdicts were recorded from a real node, so these tests don't need one. test_differential.py asks a live node.
 """
 
 import re
@@ -11,6 +11,7 @@ import zstandard
 from scapy_chitchat import decode, findings
 from tests.records.samples import decode_error, finding_codes
 from tests.support.debug_text import CODES_BY_CRATE_ERROR, parse, to_debug_form
+from tests.support.releases import NEWEST
 
 
 def codes_for(node_error):
@@ -25,19 +26,19 @@ def test_installed_libzstd_is_a_version_that_we_have_compared_with_nodes():
 
 
 def test_messages_that_a_node_accepted_decode_to_the_same_values(verdicts):
-    accepted = [verdict for verdict in verdicts if verdict["0.13"]]
+    accepted = [verdict for verdict in verdicts if verdict[NEWEST]]
     assert len(accepted) > 1000
     for verdict in accepted:
         data = bytes.fromhex(verdict["hex"])
-        assert to_debug_form(decode(data).as_dict()) == parse(verdict["0.13"]), verdict["hex"]
+        assert to_debug_form(decode(data).as_dict()) == parse(verdict[NEWEST]), verdict["hex"]
         assert [finding for finding in findings(data) if finding.severity == "error"] == [], verdict["hex"]
 
 
 def test_messages_that_a_node_dropped_raise_the_equivalent_error(verdicts):
-    dropped = [verdict for verdict in verdicts if not verdict["0.13"]]
+    dropped = [verdict for verdict in verdicts if not verdict[NEWEST]]
     assert len(dropped) > 1000
     for verdict in dropped:
         data = bytes.fromhex(verdict["hex"])
         code = decode_error(data).code
-        assert code in codes_for(verdict["0.13_error"]), verdict
+        assert code in codes_for(verdict[f"{NEWEST}_error"]), verdict
         assert finding_codes(data) == [code], verdict

@@ -9,10 +9,11 @@ from scapy_chitchat import read_messages, replay_captures
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.replay import channels, player
 from tests.support.captures import THREE_NODES_PCAP
+from tests.support.releases import NEWEST
 from tests.support.replaying import FreshNode, mock_node, write_captured, write_messages
 
 
-@pytest.fixture(params=["0.10", "0.13"])
+@pytest.fixture(params=["0.10", NEWEST])
 def node_release(request):
     """The chitchat release that ``node`` runs. To choose it, parametrize a test with this name."""
     return request.param

@@ -11,13 +11,14 @@ from scapy_chitchat import encode, replay_captures
 from scapy_chitchat.records.classes import SynAck
 from scapy_chitchat.replay import Tally, ToNode, channels
 from tests.support.captures import THREE_NODES_PCAP
+from tests.support.releases import NEWEST
 from tests.support.replaying import THREE_NODES_CLUSTER_ID, mock_node
 from tests.support.systems import needs_linux
 
 
 @pytest.mark.usefixtures("private_network")
 def test_node_on_all_addresses_has_its_answers_counted_and_is_verified(peer):
-    arguments = f"node --version 0.13 --node-id n --cluster-id {THREE_NODES_CLUSTER_ID}"
+    arguments = f"node --version {NEWEST} --node-id n --cluster-id {THREE_NODES_CLUSTER_ID}"
     addresses = "--listen 0.0.0.0:7290 --advertise 127.0.1.1:7290"
     command = [peer, *arguments.split(), *addresses.split()]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:

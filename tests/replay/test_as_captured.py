@@ -20,6 +20,7 @@ from tests.support.lab import socket_in_namespace
 from tests.support.namespaces import VETH, namespace
 from tests.support.peers import NO_GOSSIP, running_nodes
 from tests.support.programs import needs_programs
+from tests.support.releases import NEWEST
 from tests.support.replaying import ack_with_keys, member_syn
 from tests.support.systems import unix_module
 from tests.support.udp import UdpReceiver
@@ -87,7 +88,7 @@ def test_as_captured_delivers_ipv6_only_from_the_nodes_own_cluster(tmp_path, nod
         return replay_as_captured("lo", capture)
 
     ip(f"addr replace {node_ip}/128 dev lo nodad")
-    node = {"version": "0.13", "node_id": "n", "listen": "[::]:7280", "advertise": "[::1]:7280", "interval": NO_GOSSIP}
+    node = {"version": NEWEST, "node_id": "n", "listen": "[::]:7280", "advertise": "[::1]:7280", "interval": NO_GOSSIP}
     with running_nodes(node) as nodes, UdpReceiver("::", 7281):  # the receiver takes the node's answers
         rejected = replay_from("other")
         assert rejected.returncode == 1

@@ -19,6 +19,7 @@ from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import output_of, run
 from tests.support.packets import EMPTY_ACK
 from tests.support.peers import NO_GOSSIP, running_nodes
+from tests.support.releases import NEWEST
 from tests.support.replaying import (
     THREE_NODES_CLUSTER_ID,
     ack_with_keys,
@@ -117,8 +118,8 @@ def test_node_that_stops_answering_fails_the_replay(short_capture, types):
     ("node_release", "options"),
     [
         pytest.param("0.10", [], id="whole capture"),
-        pytest.param("0.13", ["--cluster-id", "typo"], id="wrong cluster ID"),
-        pytest.param("0.13", ["--type", "SynAck,Ack"], id="no Syns"),
+        pytest.param(NEWEST, ["--cluster-id", "typo"], id="wrong cluster ID"),
+        pytest.param(NEWEST, ["--type", "SynAck,Ack"], id="no Syns"),
         pytest.param("0.10", ["--since", "+1"], id="late start"),
     ],
 )

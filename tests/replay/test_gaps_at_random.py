@@ -11,6 +11,7 @@ from scapy_chitchat.replay import Rewriting
 from scapy_chitchat.replay.gaps import GapFiller, find_late_keys
 from tests.replay.trials import piped, replay_to_fresh_node, run_trial
 from tests.support.programs import needs_peer
+from tests.support.releases import NEWEST
 from tests.support.replaying import ack_with, apply_message, member_entry, write_messages
 
 
@@ -94,7 +95,7 @@ def test_model_node_loses_no_key_from_shuffled_sections(strategy):
 @needs_peer
 @pytest.mark.usefixtures("private_network")
 @pytest.mark.parametrize("source", ["file", "pipe"])
-@pytest.mark.parametrize("release", ["0.9", "0.10", "0.13"])
+@pytest.mark.parametrize("release", ["0.9", "0.10", NEWEST])
 @pytest.mark.parametrize("value_size", [8, 18_000], ids=["small values", "values that need splitting"])
 def test_real_node_loses_no_key_from_shuffled_sections(tmp_path, release, source, value_size):
     messages = shuffled_sections(seed=f"{release} {source}", value_size=value_size)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that replay into real nodes, and compare the outcome with the state that the nodes themselves report.
 
-The ``node`` fixture is a fresh node in the cluster "laptop". Unless a test picks a release, it runs with 0.10 and 0.13.
+The ``node`` fixture is a fresh node in the cluster "laptop". Unless a test picks a release, it runs two of them.
 """
 
 import json
@@ -22,12 +22,13 @@ from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.peers import NO_GOSSIP, running_nodes
+from tests.support.releases import NEWEST
 from tests.support.replaying import ack_with_keys, keys_in_capture, member_syn, write_captured, write_messages
 from tests.support.waiting import wait_until_equal
 
 pytestmark = pytest.mark.usefixtures("peer", "private_network")
 
-newest_release_only = pytest.mark.parametrize("node_release", ["0.13"])
+newest_release_only = pytest.mark.parametrize("node_release", [NEWEST])
 
 
 def replay_to(node, capture, **options):
@@ -50,9 +51,9 @@ def late_capture(tmp_path_factory):
     [
         ("0.10", "v0-three-nodes.pcap"),
         ("0.10", "v1-five-nodes.pcap"),
-        ("0.13", "v1-five-nodes.pcap"),
+        (NEWEST, "v1-five-nodes.pcap"),
         pytest.param("0.10", "v0-large-fragmented.pcap.gz", marks=pytest.mark.long),
-        pytest.param("0.13", "v0-large-fragmented.pcap.gz", marks=pytest.mark.long),
+        pytest.param(NEWEST, "v0-large-fragmented.pcap.gz", marks=pytest.mark.long),
     ],
 )
 def test_fresh_node_stores_all_keys_of_a_capture(node, name):
@@ -76,9 +77,9 @@ def test_node_stores_renamed_members_under_their_new_names(node, short_capture):
     ("node_release", "name"),
     [
         ("0.10", "v0-gc-resets.pcap.gz"),
-        ("0.13", "v0-gc-resets.pcap.gz"),
+        (NEWEST, "v0-gc-resets.pcap.gz"),
         ("0.10", "v0-bad-cluster.pcap"),
-        ("0.13", "v0-v1-mixed-fragmented.pcap.gz"),
+        (NEWEST, "v0-v1-mixed-fragmented.pcap.gz"),
     ],
 )
 def test_unedited_capture_is_verified_without_warnings(node, name):
@@ -138,7 +139,7 @@ def test_replay_verify_lists_the_keys_that_the_node_is_missing(node, late_captur
 
 
 @pytest.mark.parametrize(
-    ("node_release", "options"), [("0.10", []), ("0.13", ["--allow-remote"])], ids=["guarded", "unguarded"]
+    ("node_release", "options"), [("0.10", []), (NEWEST, ["--allow-remote"])], ids=["guarded", "unguarded"]
 )
 def test_ignored_deltas_are_reported_until_the_node_has_their_versions(node, options, tmp_path):
     capture = write_messages(tmp_path, [member_syn(max_version=6), ack_with_keys(6, after=5)])
@@ -152,7 +153,7 @@ def test_ignored_deltas_are_reported_until_the_node_has_their_versions(node, opt
 
 
 def test_production_capture_is_verified_with_fill_gaps():
-    with running_nodes({"version": "0.13", "node_id": "n", "interval": NO_GOSSIP}) as nodes:
+    with running_nodes({"version": NEWEST, "node_id": "n", "interval": NO_GOSSIP}) as nodes:
         capture, address = PCAPS / "quickwit-rolling-restart.pcap.gz", nodes.address["n"]
         with pytest.warns(UserWarning, match="other machines") as caught:
             result = replay_captures(capture, address, cluster_id="test", to_loopback=True, asap=True, fill_gaps=True)
@@ -166,7 +167,7 @@ def test_real_node_gets_late_keys_that_need_several_datagrams(tmp_path):
     late = [ack_with_keys(version, after=version - 1, value=value) for version, value in values.items()]
     capture = write_messages(tmp_path, [ack_with_keys(7, after=6), *late])
 
-    result, keys = replay_to_fresh_node(capture, "0.13", Rewriting(), fill_gaps=True)
+    result, keys = replay_to_fresh_node(capture, NEWEST, Rewriting(), fill_gaps=True)
 
     assert keys == {("a", 1, f"k{version}"): Stored(version, value) for version, value in (values | {7: "v"}).items()}
     assert result.verified
@@ -183,7 +184,7 @@ def test_real_node_gets_late_keys_from_a_pipe_only_for_a_renamed_member(
     tmp_path, nodes, expected_versions, expected_failures
 ):
     capture = write_messages(tmp_path, [ack_with_keys(3, after=2), ack_with_keys(1, 2, 3), ack_with_keys(4, after=3)])
-    result, keys = replay_to_fresh_node(piped(capture), "0.13", Rewriting(nodes=nodes), fill_gaps=True)
+    result, keys = replay_to_fresh_node(piped(capture), NEWEST, Rewriting(nodes=nodes), fill_gaps=True)
     assert {key: stored.version for (_, _, key), stored in keys.items()} == expected_versions
     assert len(result.failures) == expected_failures
 
@@ -193,8 +194,8 @@ def test_real_node_gets_late_keys_from_a_pipe_only_for_a_renamed_member(
 
 @pytest.mark.parametrize(
     ("node_release", "expected_warnings"),
-    [("0.10", ["a (127.0.0.9:7280, 1) has heartbeat 5, but 9 was sent"]), ("0.13", [])],
-    ids=["0.10", "0.13"],
+    [("0.10", ["a (127.0.0.9:7280, 1) has heartbeat 5, but 9 was sent"]), (NEWEST, [])],
+    ids=["0.10", NEWEST],
 )
 def test_v1_heartbeat_that_an_old_node_ignores_causes_a_warning(node, tmp_path, expected_warnings):
     v0_syn, v1_syn = member_syn(heartbeat=5), structs.replace(member_syn(heartbeat=9), version=1)

@@ -25,6 +25,7 @@ from scapy_chitchat.wire.stream import block_bytes
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
 from tests.support.peers import Oracle
 from tests.support.programs import needs_peer
+from tests.support.releases import RELEASES
 from tests.support.replaying import write_messages
 
 REMOTE, LOCAL = "192.0.2.7", "127.0.0.1"
@@ -276,7 +277,7 @@ MEMBER_IP = re.compile(r":([0-9.]+|\[[0-9a-f:.]+\]):\d+(?:, from_version_exclude
 def remote_ips_read_by_nodes(messages):
     """Return, for each message's name, the remote IP addresses that any release finds in it, or None if all drop it."""
     remote_ips = dict.fromkeys(messages)
-    for version in ("0.9", "0.10", "0.11", "0.12", "0.13"):
+    for version in RELEASES:
         with Oracle(version) as oracle:
             verdicts = oracle.ask(list(messages.values()))
         for name, verdict in zip(messages, verdicts, strict=True):

@@ -13,6 +13,7 @@ from scapy_chitchat.replay import Messages, Pace, ToNode, play, restarts
 from scapy_chitchat.replay.summary import failures_of
 from tests.support.peers import NO_GOSSIP, free_port, running_nodes
 from tests.support.programs import needs_peer
+from tests.support.releases import NEWEST
 from tests.support.replaying import member_entry, write_messages
 from tests.support.waiting import TIMEOUT
 
@@ -59,7 +60,7 @@ def test_invalid_first_answer_is_no_evidence_of_a_restart(has_restarted):
 def failures_after_replay(tmp_path, *, restart_as_generation=None):
     """Replay 50 Syns to a real node of generation 1, optionally restart it, and return the replay's failures."""
     address = "127.0.0.1", free_port()
-    node = {"version": "0.13", "node_id": "n", "listen": "{}:{}".format(*address), "interval": NO_GOSSIP}
+    node = {"version": NEWEST, "node_id": "n", "listen": "{}:{}".format(*address), "interval": NO_GOSSIP}
     messages = Messages([write_messages(tmp_path, [Syn(cluster_id="test")] * 50)], pace=Pace(asap=True))
     with ExitStack() as running:
         running.enter_context(running_nodes(node | {"generation": 1}))

@@ -23,6 +23,7 @@ from scapy_chitchat.records.sections import delta_of, digest_of, sections
 from scapy_chitchat.replay import Rewriting
 from tests.support import PCAPS
 from tests.support.peers import NO_GOSSIP, running_nodes
+from tests.support.releases import NEWEST, RELEASES, RELEASES_WITH_V1
 from tests.support.replaying import write_captured
 from tests.support.trust.simulation import Simulation, write_simulated_capture
 from tests.support.trust.stories import Story
@@ -77,7 +78,7 @@ def random_rewriting(rng, messages, release):
         addresses={entry.ip: "127.9.9.9" for entry in renamed[:1]},
         new_generation=rng.random() < 0.4,
         heartbeat_offset=rng.choice((0, 1000)),
-        version=rng.choice((None, 0, 1)) if release in ("0.12", "0.13") else 0,
+        version=rng.choice((None, 0, 1)) if release in RELEASES_WITH_V1 else 0,
     )
 
 
@@ -153,7 +154,7 @@ def run_trial(seed):
         patch("scapy_chitchat.replay.rewrite.new_generation_id", lambda old: old + GENERATION_SHIFT),
     ):
         description, messages = random_messages(rng, Path(folder))
-        release = rng.choice(("0.9", "0.10", "0.11", "0.12", "0.13", "0.13"))
+        release = rng.choice((*RELEASES, NEWEST))
         rewriting = random_rewriting(rng, messages, release)
         is_piped = rewriting.new_generation and rng.random() < 0.5  # a pipe loses late keys unless all IDs change
         capture = write_captured(Path(folder, "part.pcapng"), messages)

@@ -34,6 +34,7 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import COMMAND
 from tests.support.peers import free_port, peer_program
+from tests.support.releases import NEWEST
 
 FUZZ_COMMAND = [*COMMAND, "fuzz"]
 CONTEXT = Context("c", ChitchatId("own", 7, "127.0.0.1:7280"))
@@ -160,7 +161,7 @@ def fake_node_command(on_ack: str = "ignore", **options: float) -> str:
     return " ".join([program, "{listen}", on_ack, *(f"{name}={value}" for name, value in options.items())])
 
 
-def real_node_command(options: str = "", *, version: str = "0.13", cluster_id: str = "c") -> str:
+def real_node_command(options: str = "", *, version: str = NEWEST, cluster_id: str = "c") -> str:
     """Return a ``--spawn`` command for a real node. ``options`` are described in tests/peer/README.md."""
     placeholders = "--node-id {node_id} --listen {listen}"
     program = shlex.quote(str(peer_program()))

@@ -12,6 +12,7 @@ from scapy_chitchat import probe
 from tests.support import commands
 from tests.support.peers import running_nodes
 from tests.support.private_network import enter_private_network, is_in_private_network
+from tests.support.releases import NEWEST
 from tests.support.udp import UdpReceiver
 
 NAMESPACE_LINK = "/proc/thread-self/ns/net"
@@ -62,7 +63,7 @@ def test_new_threads_and_processes_inherit_the_namespace():
 
 @pytest.mark.usefixtures("private_network", "peer")
 def test_real_node_runs_in_the_private_network():
-    with running_nodes({"version": "0.13", "node_id": "real", "listen": "127.0.0.1:7280"}):
+    with running_nodes({"version": NEWEST, "node_id": "real", "listen": "127.0.0.1:7280"}):
         assert [member.node_id for member in probe("127.0.0.1:7280", "test").members] == ["real"]
 
 

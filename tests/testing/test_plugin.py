@@ -9,6 +9,7 @@ import pytest
 from tests.support import ROOT
 from tests.support.fuzzing import fake_node_command, real_node_command, spawns_fake_node, spawns_real_node
 from tests.support.processes import run_pytest
+from tests.support.releases import NEWEST_CRATE
 
 
 @pytest.fixture
@@ -49,7 +50,7 @@ def test_pytest_output_names_the_panic_and_the_saved_case(project):
     returncode, output = run_pytest(project, "--chitchat-findings", "saved")
 
     assert returncode == 1, output
-    assert "AssertionError: The node panics at chitchat-0.13.0/src/" in output
+    assert f"AssertionError: The node panics at {NEWEST_CRATE}/src/" in output
     assert re.search(r"reproduced 5 of 5\W+1 message\b.* in saved/", output)
     assert len(list(project.glob("saved/*/*/case.pcapng"))) == 1
     # The traceback should show the user's test, and none of our source.

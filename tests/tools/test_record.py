@@ -12,6 +12,7 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
 from tests.support.judging.traffic import time_of
 from tests.support.programs import needs_peer, needs_programs
+from tests.support.releases import NEWEST
 from tests.support.truth import read_truth
 from tools.record import main, record
 from tools.recording.scenario import Scenario, Step
@@ -51,7 +52,7 @@ class TestWithRealNodes:
             Step(at=2, do="pause", node="node-1"),
             Step(at=3, do="wake", node="node-1"),
         ]
-        nodes = on_loopback("0.13", "0.12/1", "0.9", interval=100)
+        nodes = on_loopback(NEWEST, "0.12/1", "0.9", interval=100)
         truth = record_with_truth(Scenario([nodes], steps=steps, changes=0), capture, seconds=4)
         assert [action["ev"] for action in truth.actions] == ["kill", "pause", "wake"]
         assert sorted(run.node_id for run in truth.runs) == ["node-0", "node-1", "node-2", "node-2"]
@@ -68,7 +69,7 @@ class TestWithRealNodes:
     def test_cut_off_node_still_answers_but_gets_no_answers(self, tmp_path):
         """What node-1 sends is dropped after it has been captured, but it still receives node-0's messages."""
         capture = tmp_path / "cut.pcap"
-        nodes = on_loopback("0.13", "0.13", interval=100)
+        nodes = on_loopback(NEWEST, NEWEST, interval=100)
         scenario = Scenario([nodes], steps=cut_off("node-1", since=1, to=2), changes=0)
         cut_at, mended_at = (action["t"] for action in record_with_truth(scenario, capture, seconds=3).actions)
 
@@ -93,7 +94,7 @@ class TestWithRealNodes:
 )
 def test_impossible_step_is_rejected_when_the_scenario_is_built(steps, error):
     with pytest.raises(ValueError, match=error):
-        Scenario([on_loopback("0.13")], steps=steps)
+        Scenario([on_loopback(NEWEST)], steps=steps)
 
 
 def test_scenario_file_with_an_unknown_key_is_reported(tmp_path, monkeypatch):

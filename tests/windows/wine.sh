@@ -62,8 +62,9 @@ windows_python() { in_folder wine /opt/python/python.exe "$@"; }
 [ -e "$folder/root/.wine/system.reg" ] || in_folder sh -c 'wine wineboot && /usr/lib/*/wine/wineserver -w' </dev/null
 
 peer=${CHITCHAT_PEER:-$project/tests/peer/target/release/chitchat-peer}
+release=$(cd "$project" && python3 -c 'from tests.support.releases import NEWEST; print(NEWEST)')
 for number in 0 1; do
-    sleep infinity | "$peer" node --version 0.13 --cluster-id demo --node-id "node-$number" --interval 200 \
+    sleep infinity | "$peer" node --version "$release" --cluster-id demo --node-id "node-$number" --interval 200 \
         --listen "127.0.0.1:1728$number" --seed 127.0.0.1:17280 --key role=worker >/dev/null 2>&1 &
 done
 

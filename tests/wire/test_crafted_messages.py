@@ -5,6 +5,7 @@ import pytest
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp
 from tests.support.peers import running_nodes
+from tests.support.releases import NEWEST
 from tests.support.waiting import wait_until_equal
 
 LONG_VALUE = "日本" * 9000
@@ -18,7 +19,7 @@ def stored_keys(nodes):
 
 
 @pytest.mark.usefixtures("peer")
-@pytest.mark.parametrize(("release", "protocol"), [("0.13", 0), ("0.13", 1), ("0.10.1", 0)])
+@pytest.mark.parametrize(("release", "protocol"), [(NEWEST, 0), (NEWEST, 1), ("0.10.1", 0)])
 def test_real_node_stores_the_keys_of_a_crafted_syn_ack_and_ack(udp_receiver, release, protocol):
     # The node will gossip with our member, so it gets the address of a socket that we own.
     member = {"node_id": "ours", "generation_id": 3, "ip": "127.0.0.1", "port": udp_receiver.port}

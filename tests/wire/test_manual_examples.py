@@ -12,6 +12,7 @@ from scapy_chitchat import read_messages
 from tests.support import ROOT
 from tests.support.namespaces import namespace
 from tests.support.peers import running_nodes
+from tests.support.releases import NEWEST
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("namespaces", "peer")]
 
@@ -36,7 +37,7 @@ def scripts():
 def run_against_node(tmp_path):
     """A function that runs a script in ``tmp_path``, while a fresh node is listening where the manual expects it."""
     node = {
-        "version": "0.13",
+        "version": NEWEST,
         "node_id": "n",
         "cluster_id": "demo",
         "listen": "127.0.0.1:7280",

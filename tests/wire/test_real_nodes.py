@@ -13,6 +13,7 @@ from tests.support.captures import THREE_NODES_PCAP
 from tests.support.debug_text import parse, to_debug_form
 from tests.support.layer_values import layer_values
 from tests.support.packets import EVAL_NAMESPACE
+from tests.support.releases import NEWEST
 from tests.wire.samples import first_error
 
 # --- captures ---
@@ -77,12 +78,12 @@ def verdicts_on_datagrams(verdicts):
 
 
 def test_accepted_messages_dissect_to_the_values_that_the_node_read(verdicts_on_datagrams):
-    accepted = [verdict for verdict in verdicts_on_datagrams if verdict["0.13"]]
+    accepted = [verdict for verdict in verdicts_on_datagrams if verdict[NEWEST]]
     assert len(accepted) > 1000
     for verdict in accepted:
         message = Chitchat(bytes.fromhex(verdict["hex"]))
         assert first_error(message) is None, verdict["hex"]
-        assert to_debug_form(layer_values(message)) == parse(verdict["0.13"]), verdict["hex"]
+        assert to_debug_form(layer_values(message)) == parse(verdict[NEWEST]), verdict["hex"]
 
 
 @pytest.fixture(scope="module")
@@ -91,7 +92,7 @@ def dropped_messages(verdicts_on_datagrams):
     return [
         Chitchat(bytes.fromhex(verdict["hex"]))
         for verdict in verdicts_on_datagrams
-        if not verdict["0.13"] and not verdict["0.13_error"].startswith(SEQUENCE_ERRORS)
+        if not verdict[NEWEST] and not verdict[f"{NEWEST}_error"].startswith(SEQUENCE_ERRORS)
     ]
 
 

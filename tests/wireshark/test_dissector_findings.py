@@ -30,6 +30,7 @@ from tests.support.dissecting import field_values, write_addressed_messages
 from tests.support.finding_examples import FINDING_EXAMPLES
 from tests.support.legacy_zstd import LEGACY_HEADERS, frame_of_version, legacy_frame
 from tests.support.mutator import Mutator
+from tests.support.releases import NEWEST
 from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, every_dissector
 
 DISSECTOR_CODES = [code for code in CODES if code not in UNSEEN]
@@ -85,7 +86,7 @@ def ack_with_zstd_block(data):
 @pytest.fixture(scope="module")
 def accepted_by_node(verdicts):
     """Whether a real node accepts each recorded message. Wireshark never passes an empty datagram to a dissector."""
-    return {bytes.fromhex(row["hex"]): row["0.13"] is not None for row in verdicts if row["hex"]}
+    return {bytes.fromhex(row["hex"]): row[NEWEST] is not None for row in verdicts if row["hex"]}
 
 
 @pytest.mark.long

@@ -11,6 +11,7 @@ from itertools import pairwise
 from scapy_chitchat.fuzz.failures import catalogue
 from scapy_chitchat.fuzz.failures.crate_bugs import PANICS
 from scapy_chitchat.fuzz.failures.failure import Failure
+from tests.support.releases import NEWEST
 from tools.reference.markdown import paragraph, table
 
 OUTCOMES = (
@@ -118,16 +119,16 @@ GENERATE_EXAMPLE = r"""```sh
 scapy-chitchat fuzz generate --seed 1 --count 10000 -w cases.pcapng
 ```"""
 
-CLUSTER_EXAMPLE = r"""```sh
+CLUSTER_EXAMPLE = rf"""```sh
 scapy-chitchat fuzz run --to 127.0.0.1:7290 --seconds 10 --nodes 3 \
     --spawn "tests/peer/target/release/chitchat-peer node \
-    --version 0.13 --cluster-id test --listen {listen} --node-id {node_id} --seed {seed}"
+    --version {NEWEST} --cluster-id test --listen {{listen}} --node-id {{node_id}} --seed {{seed}}"
 ```"""
 
-COVERAGE_EXAMPLE = r"""```sh
+COVERAGE_EXAMPLE = rf"""```sh
 LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation" \
     cargo build --release --manifest-path tests/peer/Cargo.toml --target-dir build/coverage
-NODE="build/coverage/release/chitchat-peer node --version 0.13 --node-id n --cluster-id test --listen {listen}"
+NODE="build/coverage/release/chitchat-peer node --version {NEWEST} --node-id n --cluster-id test --listen {{listen}}"
 scapy-chitchat fuzz run --to 127.0.0.1:7290 --seconds 600 --coverage --corpus cases/ --spawn "$NODE"
 scapy-chitchat fuzz corpus cases/ --to 127.0.0.1:7290 --spawn "$NODE"
 ```"""

@@ -13,6 +13,7 @@ from scapy_chitchat.cli.options.shared import OUTPUT
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.settings import RulesName
 from scapy_chitchat.util.text import Patterns
+from scapy_chitchat.wire.protocol import NEWEST_RELEASE
 
 
 def check_rules(value: str) -> str:
@@ -91,7 +92,8 @@ class DetectorOptions:
         Option(
             "--rules VERSION",
             "Which chitchat version's rules the nodes follow when they apply deltas: 0.9, 0.10.0, 0.10.1 (up to "
-            "0.11.1) or 0.11.2 (up to 0.13). By default, 0.11.2 is assumed until a node is seen to follow older rules.",
+            f"0.11.1) or 0.11.2 (up to {NEWEST_RELEASE}). By default, 0.11.2 is assumed until a node is seen to follow "
+            "older rules.",
             callback=check_rules,
         ),
     ] = ""

@@ -10,7 +10,7 @@ import msgspec
 
 RulesName = Literal["0.9", "0.10.0", "0.10.1", "0.11.2"]
 """The chitchat versions that changed how a node applies a section. ``0.10.1`` covers 0.10.1 to 0.11.1, and ``0.11.2``
-covers 0.11.2 to 0.13."""
+covers all later releases."""
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,7 +31,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     """The ``dead_node_grace_period`` in seconds. By default, it is estimated when a dead node leaves the digests."""
     rules: RulesName | None = None
     """Which chitchat version's rules to assume for applying deltas: "0.9", "0.10.0", "0.10.1" or "0.11.2". By default,
-    nodes are assumed to behave like 0.11.2 to 0.13 until one of them is seen to behave differently."""
+    nodes are assumed to behave like 0.11.2 and later until one of them is seen to behave differently."""
     follow: tuple[str, str | Sequence[str]] | None = None
     """The keys to follow, as a pair: a key pattern, and one or more node ID patterns. Both use ``fnmatch`` syntax."""
     follow_limit: int = 1000

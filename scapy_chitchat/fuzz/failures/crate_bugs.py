@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The known bugs in the published chitchat crate (0.9 to 0.13), which an application's author can't fix.
+"""The known bugs in the published releases of chitchat, which an application's author can't fix.
 
 A panic only counts at its exact line in a published release, so that a panic in the application or in a patched copy of
 the crate is never mistaken for one of these. ``python -m tools.fuzz_versions`` checks the list against real nodes.

@@ -21,6 +21,7 @@ from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.net.queues import sockets_at
 from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.wire.protocol import NEWEST_RELEASE
 
 START_ASK = 0.005
 """Seconds between probes to a node that is starting."""
@@ -100,7 +101,7 @@ class Starter(TargetPart):
         if sockets_at(launcher.address) and self.starts == 1:
             return (
                 f"a program is listening on {address}, but doesn't answer Syns: it may be stuck, or use a chitchat "
-                "version that is too old to test (0.9 to 0.13 are supported)"
+                f"version that is too old to test (0.9 to {NEWEST_RELEASE} are supported)"
             )
         if launcher.process:
             return (

@@ -23,6 +23,7 @@ from tests.support.legacy_zstd import legacy_frame
 from tests.support.packets import SYN
 from tests.support.peers import running_nodes
 from tests.support.programs import needs_peer
+from tests.support.releases import NEWEST
 from tests.support.sniffing import LARGE_ACK
 from tests.support.systems import needs_linux, needs_root, unix_module
 from tests.support.udp import UdpReceiver
@@ -131,7 +132,7 @@ def test_sniff_imports_nothing_after_dropping_root(start, options, expected_outp
 @needs_peer
 @pytest.mark.usefixtures("private_network")
 def test_metrics_with_a_probe_import_nothing_after_dropping_root(start):
-    with running_nodes({"version": "0.13", "node_id": "real", "cluster_id": "c"}) as nodes:
+    with running_nodes({"version": NEWEST, "node_id": "real", "cluster_id": "c"}) as nodes:
         run = start(f"sniff --metrics 127.0.0.1:0 --per-node --probe {nodes.address['real']}")
         run.wait_for("/metrics")
 

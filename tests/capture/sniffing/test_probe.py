@@ -21,6 +21,7 @@ from tests.support.alerts import ALERTS_FILE, PROMTOOL, needs_promtool
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.peers import running_nodes
+from tests.support.releases import NEWEST
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_contains, wait_until_equal
 
 PROBE = "--probe 127.0.0.1:7280"
@@ -63,7 +64,7 @@ def test_probe_of_another_machine_needs_allow_remote(lab, command):
 @pytest.fixture
 def settled_cluster(lab, peer):
     """Three real nodes on the host's loopback, which have already exchanged their readiness."""
-    common = {"version": "0.13", "cluster_id": "prod", "seeds": ["127.0.0.1:7280"], "interval": 200}
+    common = {"version": NEWEST, "cluster_id": "prod", "seeds": ["127.0.0.1:7280"], "interval": 200}
     configs = [
         {**common, "node_id": name, "listen": f"127.0.0.{number}:7280", "keys": {"readiness": state}}
         for number, (name, state) in enumerate(READINESS.items(), 1)

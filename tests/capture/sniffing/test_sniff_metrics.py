@@ -20,6 +20,7 @@ from tests.support.decompression_bombs import dense_ack
 from tests.support.packets import EMPTY_ACK, SYN, syn_layers
 from tests.support.peers import running_nodes
 from tests.support.programs import needs_peer
+from tests.support.releases import NEWEST
 from tests.support.sniffing import LISTENING_LINE, run_sniff, running_sniff
 from tests.support.systems import needs_unix
 from tests.support.waiting import TIMEOUT, wait_until_at_least, wait_until_equal
@@ -122,7 +123,7 @@ def test_more_than_16_clusters_give_one_warning(receiver, sniff_with_metrics):
 def test_metrics_of_a_real_cluster_count_a_stopped_node_as_dead():
     ports = [7281, 7282, 7283, 7284, 7285]
     configs = [
-        {"version": "0.13", "node_id": f"n{number}", "listen": f"127.0.0.1:{port}", "seeds": ["127.0.0.1:7281"]}
+        {"version": NEWEST, "node_id": f"n{number}", "listen": f"127.0.0.1:{port}", "seeds": ["127.0.0.1:7281"]}
         for number, port in enumerate(ports)
     ]
     port_options = [word for port in ports for word in ("--port", str(port))]

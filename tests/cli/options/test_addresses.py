@@ -13,6 +13,7 @@ from scapy_chitchat.records.classes import Syn
 from tests.support.commands import COMMAND, run
 from tests.support.namespaces import namespace
 from tests.support.peers import running_nodes
+from tests.support.releases import NEWEST
 from tests.support.scripted_messages import Entry, ScriptedNode, digest_records
 from tests.support.waiting import TIMEOUT
 
@@ -78,7 +79,7 @@ def test_probe_treats_a_link_local_address_as_local_only_in_its_zone():
         ip(inside, "link set here up")
         ip(inside, "link set there up")
         ip(inside, "addr add fe80::1/64 dev here nodad")
-        node = {"version": "0.13", "node_id": "a", "listen": "[fe80::1%42]:7280", "keys": {"k": "v"}}
+        node = {"version": NEWEST, "node_id": "a", "listen": "[fe80::1%42]:7280", "keys": {"k": "v"}}
         with running_nodes(node, command_prefix=inside):
             for _ in range(2):  # The second probe shows that the first one didn't add a member.
                 assert "1 member, 1 key" in probe(inside, "[fe80::1%here]:7280").stdout
@@ -89,7 +90,7 @@ def test_probe_treats_a_link_local_address_as_local_only_in_its_zone():
 @pytest.mark.usefixtures("namespaces", "peer")
 def test_probe_reads_several_datagrams_of_keys_from_a_link_local_node():
     keys = {f"k{number}": os.urandom(900).hex() for number in range(100)}  # 90 kB even after compression
-    node = {"version": "0.13", "node_id": "a", "listen": "[::]:7280", "advertise": "[fe80::1]:7280", "keys": keys}
+    node = {"version": NEWEST, "node_id": "a", "listen": "[::]:7280", "advertise": "[fe80::1]:7280", "keys": keys}
     with namespace() as inside, running_nodes(node, command_prefix=inside) as nodes:
         ip(inside, "addr add fe80::1/64 dev lo nodad")
         assert "1 member, 100 keys" in probe(inside, "[fe80::1%lo]:7280").stdout

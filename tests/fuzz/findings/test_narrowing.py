@@ -58,11 +58,12 @@ def test_narrow_finding_does_not_confirm_a_restart_that_happens_anyway():
 @spawns_real_node
 def test_narrow_finding_waits_for_a_panic_that_needs_the_next_write():
     """A node whose own version is 2^64 - 1 only panics when it next writes a key, which this one does regularly."""
-    with started(spawned_target(real_node_command("--workload 20"))) as target:
+    # The release is fixed, because the panic's line can move in a new one.
+    with started(spawned_target(real_node_command("--workload 20", version="0.12"))) as target:
         node = target.context.receiver
         highest_version = encode(ack(section(node, [KeyValueOp("a0", "forged", MAX_U64, "Set")])))
         finding = sample_finding(
-            (highest_version,), group="chitchat-0.13.0/src/state.rs:475", kind="panic", receiver=node
+            (highest_version,), group="chitchat-0.12.0/src/state.rs:475", kind="panic", receiver=node
         )
         narrow_finding(finding, target, seconds=3.0)
     assert finding.confirmed

@@ -21,6 +21,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.protocol import MAX_U64, BlockType
 from tests.support.fuzzing import real_node_command, spawned_target_with_oracles, spawns_real_node, started
+from tests.support.releases import NEWEST
 from tests.support.waiting import TIMEOUT
 
 pytestmark = spawns_real_node
@@ -29,7 +30,7 @@ TWO_KEYS = "--key color=red --key size=7"
 STRANGER = ChitchatId("nobody", 1, "127.66.0.1:9")
 
 
-def running_node(options=TWO_KEYS, version="0.13", nodes=1):
+def running_node(options=TWO_KEYS, version=NEWEST, nodes=1):
     command = real_node_command(f"--seed {{seed}} {options}", version=version)
     return started(spawned_target_with_oracles(command, nodes=nodes))
 
@@ -71,7 +72,7 @@ def corrupting_messages(target):
 
 
 @pytest.mark.parametrize(
-    "version", ["0.13", pytest.param("0.10", marks=pytest.mark.long), pytest.param("0.9", marks=pytest.mark.long)]
+    "version", [NEWEST, pytest.param("0.10", marks=pytest.mark.long), pytest.param("0.9", marks=pytest.mark.long)]
 )
 def test_oracles_detect_each_kind_of_corrupted_state(version):
     with running_node(version=version) as target:

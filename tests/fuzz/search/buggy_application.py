@@ -25,6 +25,8 @@ import threading
 import time
 from pathlib import Path
 
+from tests.support.releases import NEWEST
+
 NAME = "app-1"
 
 
@@ -32,7 +34,7 @@ class Node:
     """The real node, which takes commands as lines of JSON."""
 
     def __init__(self, peer, listen, is_ready):
-        options = f"--version 0.13 --cluster-id c --listen {listen} --node-id {NAME} --interval 50"
+        options = f"--version {NEWEST} --cluster-id c --listen {listen} --node-id {NAME} --interval 50"
         keys = f"--key name={NAME} --key slots=4 --key zone=a --key ready={'yes' if is_ready else 'no'}"
         command = [peer, "node", *options.split(), *keys.split()]
         self._listen = listen

@@ -23,6 +23,7 @@ from tests.support.fuzzing import (
     udp_server,
 )
 from tests.support.peers import running_nodes
+from tests.support.releases import NEWEST
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_at_least
 
 # --- who the node is ---
@@ -100,7 +101,7 @@ def test_silence_due_to_an_oversized_answer_is_a_known_crate_bug():
 @spawns_real_node
 def test_node_that_only_answers_v1_is_not_reported_as_silent():
     """The "room" strategy fills a node with so much data that its answer in V0 doesn't fit in a datagram."""
-    config = {"version": "0.13", "protocol": 1, "node_id": "n", "interval": 60_000, "cluster_id": "c"}
+    config = {"version": NEWEST, "protocol": 1, "node_id": "n", "interval": 60_000, "cluster_id": "c"}
     with running_nodes(config) as nodes, started(Target(nodes.address["n"], cluster_id="c", patience=10)) as target:
 
         def key_count():

@@ -23,6 +23,7 @@ from tests.support.fuzzing import (
     spawns_real_node,
 )
 from tests.support.peers import free_port
+from tests.support.releases import NEWEST
 from tests.support.waiting import TIMEOUT, wait_until_at_least
 
 
@@ -71,7 +72,7 @@ def test_run_reports_a_panic_logged_before_the_first_case(tmp_path):
 
 @pytest.mark.long
 @spawns_real_node
-@pytest.mark.parametrize("version", ["0.10", "0.13"])
+@pytest.mark.parametrize("version", ["0.10", NEWEST])
 def test_run_finds_a_crate_panic_that_reproduce_and_minimize_confirm(tmp_path, version):
     target = spawn_options(real_node_command("--interval 50", version=version, cluster_id="unguessable"))
     strategies = ["--strategy", "order", "--strategy", "strings"]

@@ -21,6 +21,7 @@ from tests.support import PCAPS
 from tests.support.fuzzing import FUZZ_COMMAND
 from tests.support.namespaces import VETH, add_route, linked_namespaces
 from tests.support.peers import peer_program, running_nodes
+from tests.support.releases import NEWEST
 from tests.support.waiting import wait_until_contains
 
 FUZZER_IP, BYSTANDER_IP = "10.77.0.1", "10.77.0.2"
@@ -69,7 +70,7 @@ def state_of_bystander(nodes):
 
 def run_next_to_bystander(folder, *options):
     """Run ``fuzz run`` in the fuzzer's namespace."""
-    bystander = {"version": "0.13", "node_id": "bystander", "listen": "0.0.0.0:7280", "advertise": BYSTANDER_ADDRESS}
+    bystander = {"version": NEWEST, "node_id": "bystander", "listen": "0.0.0.0:7280", "advertise": BYSTANDER_ADDRESS}
     frames_file = folder / "frames.txt"
     with (
         linked_namespaces([f"{FUZZER_IP}/24"], [f"{BYSTANDER_IP}/24"]) as (fuzzer_side, bystander_side),
@@ -89,7 +90,7 @@ def fuzz_own_node(folder, *options):
     """Fuzz a node that listens on all interfaces, so that nothing but the fuzzer's guards keeps it to itself."""
     addresses = "--listen 0.0.0.0:7280 --advertise 127.0.0.1:7280"
     program = shlex.quote(str(peer_program()))
-    node = f"{program} node --version 0.13 --node-id own --cluster-id test --interval 10 {addresses}"
+    node = f"{program} node --version {NEWEST} --node-id own --cluster-id test --interval 10 {addresses}"
     known_file = folder / "known.txt"
     known_file.write_text("*\n")  # known findings aren't reduced, which leaves all the time for sending cases
     outcome = run_next_to_bystander(folder, "--to=127.0.0.1:7280", "--spawn", node, "--known", known_file, *options)

@@ -23,6 +23,7 @@ from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from tests.support import PCAPS
 from tests.support.fuzzing import CONTEXT, UNLIMITED_RATE, StubTarget, run_plan
 from tests.support.peers import Oracle
+from tests.support.releases import NEWEST
 
 # --- campaigns ---
 
@@ -111,7 +112,7 @@ def test_names_elsewhere_lets_most_generated_messages_through(is_flagged):
 
 @pytest.mark.usefixtures("peer")
 @pytest.mark.parametrize(
-    "version", ["0.13", *(pytest.param(version, marks=pytest.mark.long) for version in ("0.9", "0.10", "0.11"))]
+    "version", [NEWEST, *(pytest.param(version, marks=pytest.mark.long) for version in ("0.9", "0.10", "0.11"))]
 )
 def test_names_elsewhere_flags_every_remote_address_that_a_real_node_decodes(is_flagged, version):
     messages = list(is_flagged)

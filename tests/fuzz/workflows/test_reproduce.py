@@ -24,6 +24,7 @@ from tests.support.fuzzing import (
     spawns_real_node,
 )
 from tests.support.peers import free_port, running_nodes
+from tests.support.releases import NEWEST
 
 both_commands = pytest.mark.parametrize("command", ["reproduce", "minimize"])
 
@@ -68,7 +69,7 @@ def assert_inconclusive(result, reason):
 )
 def test_reproduce_exits_3_if_detecting_the_failure_needs_spawn(tmp_path, group, kind, reason):
     write_finding(sample_finding((encode(Ack()),), group=group, kind=kind), tmp_path)
-    with running_nodes({"version": "0.13", "node_id": "n", "cluster_id": "c"}) as nodes:
+    with running_nodes({"version": NEWEST, "node_id": "n", "cluster_id": "c"}) as nodes:
         result = run("fuzz", "reproduce", tmp_path, "--to", nodes.address["n"], "--spawn", "")
     assert_inconclusive(result, reason)
 

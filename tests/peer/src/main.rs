@@ -3,7 +3,7 @@
 //!
 //! `oracle` says what a node makes of a message, `node` runs nodes, `bench`
 //! measures the crate's decoder. The README shows each. Without the feature
-//! `all-versions`, there is only `node`, and only with 0.13.
+//! `all-versions`, there is only `node`, and only with the newest release.
 
 #![cfg_attr(not(feature = "all-versions"), allow(dead_code))]
 
@@ -30,7 +30,7 @@ options of node: --protocol 0|1  --generation N  --advertise IP:PORT  --seed IP:
        --key K=V (repeated)  --interval MS  --grace MS  --dead-grace MS  --workload OPS_PER_SEC
        --phi-threshold PHI  --initial-interval MS  --max-interval MS  --sampling-window N
        --exit-on-panic
-V is 0.5, 0.7, 0.9, 0.10, 0.11, 0.12 or 0.13.";
+V is a release that Cargo.toml lists, such as 0.9 or 0.10.1.";
 
 fn main() -> ExitCode {
     match run(lexopt::Parser::from_env()) {

@@ -6,8 +6,8 @@ use std::str::FromStr;
 use anyhow::bail;
 use serde::Deserialize;
 
-/// A published chitchat, named by its release line.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq)]
+/// A published chitchat, named by its release line. The oldest comes first.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, PartialOrd)]
 #[serde(try_from = "String")]
 pub enum Version {
     V0_5,
@@ -16,7 +16,7 @@ pub enum Version {
     V0_10,
     V0_11,
     V0_12,
-    V0_13,
+    Newest,
 }
 
 impl Version {
@@ -29,7 +29,7 @@ impl Version {
             Version::V0_10 => "0.10.1",
             Version::V0_11 => "0.11.0",
             Version::V0_12 => "0.12.0",
-            Version::V0_13 => "0.13.0",
+            Version::Newest => "0.13.0",
         }
     }
 }
@@ -45,7 +45,7 @@ impl FromStr for Version {
             "0.10" | "0.10.1" => Version::V0_10,
             "0.11" | "0.11.0" => Version::V0_11,
             "0.12" | "0.12.0" => Version::V0_12,
-            "0.13" | "0.13.0" => Version::V0_13,
+            "0.13" | "0.13.0" => Version::Newest,
             _ => bail!("no chitchat {text} here: choose 0.5, 0.7, 0.9, 0.10, 0.11, 0.12 or 0.13"),
         })
     }

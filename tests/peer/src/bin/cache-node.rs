@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
-use chitchat_0_13::transport::UdpTransport;
-use chitchat_0_13::{ChitchatConfig, ChitchatId, NodeState, ProtocolVersion, spawn_chitchat};
+use chitchat_newest::transport::UdpTransport;
+use chitchat_newest::{ChitchatConfig, ChitchatId, NodeState, ProtocolVersion, spawn_chitchat};
 use lexopt::prelude::*;
 use tracing::{debug, info, warn};
 

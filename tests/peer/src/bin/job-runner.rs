@@ -1,4 +1,4 @@
-//! A small application on chitchat 0.13, for the fuzzer to find bugs in: the
+//! A small application on chitchat, for the fuzzer to find bugs in: the
 //! members of its cluster share out jobs by what they gossip.
 //!
 //! It trusts the keys of other members. Each `BUG` marks a line that panics if
@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
-use chitchat_0_13::transport::UdpTransport;
-use chitchat_0_13::{Chitchat, ChitchatConfig, ChitchatId, NodeState, ProtocolVersion};
+use chitchat_newest::transport::UdpTransport;
+use chitchat_newest::{Chitchat, ChitchatConfig, ChitchatId, NodeState, ProtocolVersion};
 use lexopt::{Arg, ValueExt};
 use serde::Deserialize;
 use tokio::sync::watch;
@@ -40,7 +40,7 @@ async fn main() -> anyhow::Result<()> {
         ("zone", "eu-1"),
     ];
     let keys = keys.map(|(key, value)| (key.to_string(), value.to_string()));
-    let handle = chitchat_0_13::spawn_chitchat(config()?, keys.into(), &UdpTransport).await?;
+    let handle = chitchat_newest::spawn_chitchat(config()?, keys.into(), &UdpTransport).await?;
     let chitchat = handle.chitchat();
     subscribe(&*chitchat.lock().await);
     tokio::spawn(schedule(chitchat.lock().await.live_nodes_watcher()));

@@ -136,10 +136,7 @@ impl NodeConfig {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        let newest = match self.version {
-            Version::V0_12 | Version::V0_13 => 1,
-            _ => 0,
-        };
+        let newest = if self.version >= Version::V0_12 { 1 } else { 0 };
         ensure!(
             self.protocol <= newest,
             "chitchat {} does not speak protocol version {}",
@@ -245,7 +242,7 @@ mod tests {
         parse(lexopt::Parser::from_args(arguments.split(' ')))
     }
 
-    const LEAST: &str = "--version 0.13 --node-id a --listen 127.0.0.1:7280 --cluster-id c";
+    const LEAST: &str = "--version 0.12 --node-id a --listen 127.0.0.1:7280 --cluster-id c";
 
     #[test]
     fn options_describe_one_node() {
@@ -264,7 +261,7 @@ mod tests {
     fn protocol_version_1_needs_a_chitchat_that_speaks_it() {
         assert!(launch(&format!("{LEAST} --protocol 1")).is_ok());
         assert!(launch(&format!("{LEAST} --protocol 2")).is_err());
-        let older = LEAST.replace("0.13", "0.11");
+        let older = LEAST.replace("0.12", "0.11");
         assert!(launch(&format!("{older} --protocol 1")).is_err());
     }
 

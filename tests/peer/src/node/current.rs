@@ -1,4 +1,4 @@
-//! Nodes of chitchat 0.9 to 0.13. Their interfaces differ in one field of the
+//! Nodes of chitchat 0.9 and later. Their interfaces differ in one field of the
 //! configuration, so one macro writes them all.
 
 use std::net::SocketAddr;
@@ -148,4 +148,4 @@ current_node!(V0_10, chitchat_0_10);
 current_node!(V0_11, chitchat_0_11);
 #[cfg(feature = "all-versions")]
 speaks_two!(V0_12, chitchat_0_12);
-speaks_two!(V0_13, chitchat_0_13);
+speaks_two!(Newest, chitchat_newest);

@@ -90,7 +90,7 @@ async fn spawn(config: &NodeConfig) -> anyhow::Result<Arc<dyn RealNode>> {
         Version::V0_11 => Arc::new(current::V0_11::spawn(config).await?),
         #[cfg(feature = "all-versions")]
         Version::V0_12 => Arc::new(current::V0_12::spawn(config).await?),
-        Version::V0_13 => Arc::new(current::V0_13::spawn(config).await?),
+        Version::Newest => Arc::new(current::Newest::spawn(config).await?),
         #[cfg(not(feature = "all-versions"))]
         other => anyhow::bail!("this build lacks chitchat {other}: use `cargo build --release`"),
     })

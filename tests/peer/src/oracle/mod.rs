@@ -40,7 +40,7 @@ fn open(version: Version, reencode: bool) -> anyhow::Result<Box<dyn Decoder>> {
         Version::V0_10 => Box::new(direct::V0_10 { reencode }),
         Version::V0_11 => Box::new(direct::V0_11 { reencode }),
         Version::V0_12 => Box::new(udp::Oracle::<udp::v0_12::Wire>::open(reencode)?),
-        Version::V0_13 => Box::new(udp::Oracle::<udp::v0_13::Wire>::open(reencode)?),
+        Version::Newest => Box::new(udp::Oracle::<udp::newest::Wire>::open(reencode)?),
     })
 }
 
@@ -149,7 +149,7 @@ mod tests {
     fn the_transport_answers_like_the_public_decoder() {
         let lines = "53b00003\n\n53b00100\n53b0000203\n53b0010200\n";
         assert_eq!(
-            answers(Version::V0_13, lines),
+            answers(Version::Newest, lines),
             [
                 r#"{"ok":true,"debug":"ChitchatEnvelope { version: V0, message: BadCluster }","hex":"53b00003"}"#,
                 r#"{"ok":false,"error":"buffer too small to store the magic number and the protocol version"}"#,

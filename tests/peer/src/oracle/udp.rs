@@ -108,8 +108,8 @@ transport!(
     |pair| pair
 );
 transport!(
-    v0_13,
-    chitchat_0_13,
+    newest,
+    chitchat_newest,
     ChitchatEnvelope,
     &[0x53, 0xb0, 0, 3],
     |outcome| (outcome.from_addr, outcome.envelope)

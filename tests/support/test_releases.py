@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests that everything follows the list of chitchat releases in tests/peer/Cargo.toml."""
+
+import re
+
+from scapy_chitchat.fuzz.failures.crate_bugs import PANICS
+from scapy_chitchat.wire.protocol import NEWEST_RELEASE
+from tests.support import ROOT
+from tests.support.releases import NEWEST, NEWEST_CRATE, RELEASES, RELEASES_WITH_V1
+
+
+def test_releases_are_sorted_by_number_and_leave_out_the_unsupported_ones():
+    assert RELEASES[:4] == ("0.9", "0.10", "0.11", "0.12")
+    assert RELEASES[3:] == RELEASES_WITH_V1
+
+
+def test_package_and_readme_name_the_newest_release():
+    assert NEWEST_RELEASE == NEWEST
+    assert f"chitchat 0.9 to {NEWEST}." in (ROOT / "README.md").read_text("utf-8")
+
+
+def test_known_crate_bugs_cover_the_newest_release():
+    assert any(place.startswith(f"{NEWEST_CRATE}/") for place in PANICS)
+
+
+def test_manual_only_starts_nodes_that_the_example_cluster_builds():
+    manual = "".join(page.read_text("utf-8") for page in (ROOT / "docs").rglob("*.md"))
+    assert set(re.findall(r"--version (\d[\d.]*)", manual)) == {NEWEST}
