@@ -61,6 +61,9 @@ if TYPE_CHECKING:
 
 __version__ = "1.1.1.dev0"
 
+# Each layer of a message or an item has a record: SynRecord for ChitchatSyn, and NodeOpRecord for NodeOp.
+_RECORD_NAMES = tuple(f"{layer.removeprefix('Chitchat')}Record" for layer in ("NodeDigest", *LAYER_NAMES))
+
 # The module that defines each public name. ``__getattr__`` imports it when the name is first used.
 _HOMES = {
     "capture": ("CaptureError", "read_messages"),
@@ -74,17 +77,7 @@ _HOMES = {
     "records.identity": ("ChitchatId",),
     "node.probe": ("ProbeError", "probe"),
     "records.checks": ("Finding", "findings"),
-    "records.classes": (
-        "Message",
-        "SynRecord",
-        "SynAckRecord",
-        "AckRecord",
-        "BadClusterRecord",
-        "NodeDigestRecord",
-        "NodeOpRecord",
-        "KeyValueOpRecord",
-        "SetMaxVersionOpRecord",
-    ),
+    "records.classes": ("Message", *_RECORD_NAMES),
     "analysis.api": ("Analysis", "analyze_captures"),
     "replay": ("ReplayResult", "replay_captures"),
     "records.codec": ("DecodeError", "decode", "encode"),
@@ -143,7 +136,7 @@ __all__ = [
     "replay_captures",
     "sent_messages",
 ]
-__all__ += [name for name in LAYER_NAMES if name not in __all__]  # type checkers read only the list above
+__all__ += [name for name in (*LAYER_NAMES, *_RECORD_NAMES) if name not in __all__]  # type checkers skip this line
 
 
 def __dir__() -> list[str]:
@@ -157,7 +150,7 @@ if not TYPE_CHECKING:  # if a type checker saw __getattr__, it would accept any 
             if name in names:
                 if home.startswith(_WITH_SCAPY) or "scapy" in sys.modules:
                     bind_now()
-                return getattr(import_module(f"{__name__}.{home}"), name)
+                return getattr(import_module(f"{__name__}.{home}"), name.removesuffix("Record"))
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

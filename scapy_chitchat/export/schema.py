@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple, TypeAlias
 
+from scapy_chitchat.wire.protocol import DeletionStatus, DeltaOpTag, MessageType, one_of
+
 VERSION = 1
 """The version of the layout, which is stored in each file's metadata."""
 
@@ -48,7 +50,7 @@ _MESSAGES = (
     Column("length", "u64", "How many bytes of the datagram were captured."),
     Column("tunnel", "texts", "The tunnels that carried the message, outermost first. Null if there were none."),
     Column("version", "u64", "The protocol version. Null if the header is damaged."),
-    Column("type", "text", "Syn, SynAck, Ack or BadCluster. Null if the header is damaged."),
+    Column("type", "text", f"{one_of(*MessageType.__members__)}. Null if the header is damaged."),
     Column("error", "text", "The code of the error that makes a node drop the message. Null if none was found."),
     Column("error_offset", "u64", "The byte offset of the error."),
     Column(
@@ -74,14 +76,14 @@ _DIGEST_ENTRIES = (
 _OPERATIONS = (
     *_MESSAGE,
     _POSITION,
-    Column("op", "text", "Node, KeyValue or SetMaxVersion."),
+    Column("op", "text", f"{one_of(*DeltaOpTag.__members__)}."),
     *_NODE,
     Column("last_gc_version", "u64", "Node: deleted keys have been garbage-collected up to this version."),
     Column("from_version_excluded", "u64", "Node: the section contains the changes made after this version."),
     Column("key", "text", "KeyValue: the key."),
     Column("value", "text", "KeyValue: the value."),
     Column("version", "u64", "KeyValue: the version of the change."),
-    Column("status", "text", "KeyValue: Set, Delete or DeleteAfterTtl."),
+    Column("status", "text", f"KeyValue: {one_of(*DeletionStatus.__members__)}."),
     Column("max_version", "u64", "SetMaxVersion: the new highest version."),
 )
 
@@ -119,7 +121,7 @@ _EVENTS = (
     Column("value", "text", "The key's value."),
     Column("earlier", "text", "The key's previous value. Null if it is unknown or there wasn't one."),
     Column("version", "u64", "The version, if the event is about one."),
-    Column("status", "text", "The key's status: Set, Delete or DeleteAfterTtl."),
+    Column("status", "text", f"The key's status: {one_of(*DeletionStatus.__members__)}."),
     Column("seconds", "f64", "propagated, restarted, silent: the duration in seconds."),
     Column("first", "text", "propagated: the first observer to receive the version."),
     Column("last", "text", "propagated: the last observer to receive the version."),

@@ -23,7 +23,7 @@ from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records.checks import Finding
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
-from scapy_chitchat.wire.protocol import DeletionStatus
+from scapy_chitchat.wire.protocol import DeletionStatus, DeltaOpTag, MessageType, one_of
 from tools.reference.json_samples import sample
 from tools.reference.markdown import check_keys, code, paragraph, table
 
@@ -93,12 +93,13 @@ def read() -> Keys:
         "wire_length": "The datagram's size on the wire. JSON only includes it if the capture truncated the datagram.",
         "tunnel": "The tunnels that carried the message, outermost first. Absent if there were none.",
         "version": "The protocol version: 0, or 1 with compressed digests.",
-        "type": "`Syn`, `SynAck`, `Ack` or `BadCluster`.",
+        "type": f"{one_of(*map(code, MessageType.__members__))}.",
         "cluster_id": "The sender's cluster. Only in a Syn.",
         "digest": "The digest, with one entry per node that the sender knows. Only in a Syn or SynAck.",
         **described(NodeDigest, "digest[]."),
         "delta": "The changes that the receiver is missing, as a list of operations. Only in a SynAck or Ack.",
-        "delta[].op": "`Node`, `KeyValue` or `SetMaxVersion`. A Node operation starts the section about one node.",
+        "delta[].op": f"{one_of(*map(code, DeltaOpTag.__members__))}. "
+        "A Node operation starts the section about one node.",
         **_operations(),
         "error": "Why a node would drop the message, if it would. The other keys hold what came before the error.",
         **{f"error.{name}": f"The same as `findings[].{name}`." for name in finding if name != "severity"},

@@ -15,6 +15,7 @@ from scapy_chitchat.cluster import Event
 from scapy_chitchat.fuzz import Report
 from scapy_chitchat.wire.fields import TagField
 from scapy_chitchat.wire.layers import AboutNode
+from scapy_chitchat.wire.protocol import DeltaOpTag, ProtocolVersion, one_of
 from tools.reference import json_keys
 from tools.reference.markdown import code, paragraph
 from tools.reference.python_text import find_name, heading, link, list_item
@@ -23,7 +24,8 @@ from tools.surface.declared import SHOWN, Name
 from tools.surface.sources import member_definition
 
 _LAYER_FIELDS = {
-    "Chitchat.version": "The protocol version, 0 or 1. Nodes older than chitchat 0.12 only understand 0.",
+    "Chitchat.version": f"The protocol version, {one_of(*map(int, ProtocolVersion))}. "
+    "Nodes older than chitchat 0.12 only understand 0.",
     "Block.type": "1 for zstd-compressed data, 2 for uncompressed data, or 0 for the last block.",
     "Block.len": "The length of `data` on the wire, which is filled in for you.",
     "ip": "The IP address that the node advertises, to which other nodes send their gossip.",
@@ -31,8 +33,8 @@ _LAYER_FIELDS = {
     "status": "0 for Set, 1 for Delete (leaves a tombstone), or 2 for DeleteAfterTtl (stays readable until it's "
     "garbage-collected).",
     "digest": "A list of `NodeDigest` layers, one for each node that the sender knows.",
-    "delta": "The changes that the receiver is missing, as a list of `NodeOp`, `KeyValueOp` and `SetMaxVersionOp` "
-    "layers.",
+    "delta": "The changes that the receiver is missing, as a list of "
+    f"{one_of(*(code(f'{tag.name}Op') for tag in DeltaOpTag))} layers.",
     "gossip_advertise_addr": "A shortcut for reading or setting `ip` and `port` as one string.",
     "code": 'The kind of error, such as "string-short" (see docs/reference/findings.md).',
     "reason": "A sentence saying where dissection stopped, and why.",

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Iterable
 from typing import Any, Literal, get_origin
 
+from scapy_chitchat.wire.protocol import DeltaOpTag
 from tools.reference.markdown import OutOfStepError
 from tools.surface.declared import SHOWN
 
@@ -23,7 +24,7 @@ _STANDARD = {*vars(builtins), "Callable", "Counter", "Decimal", "Iterable", "Ite
 
 _ALIASES = {
     **{name.removesuffix("Record"): name for name in DOCUMENTED if name.endswith("Record")},
-    "DeltaItem": "NodeOpRecord | KeyValueOpRecord | SetMaxVersionOpRecord",
+    "DeltaItem": " | ".join(f"{tag.name}OpRecord" for tag in DeltaOpTag),
     "CaseMessages": "tuple[bytes | Pause, ...]",
     "Family": "prometheus_client.Metric",
     "Json": "object",

@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Any, NamedTuple
 
-from scapy_chitchat.wire.protocol import LAYER_NAMES
+from scapy_chitchat.wire.protocol import LAYER_NAMES, MessageType
 
 
 class Name(NamedTuple):
@@ -60,6 +60,13 @@ _FIELDS_AND_JSON = "* as_dict as_json"
 _MESSAGE_LAYERS = [name for name in LAYER_NAMES if name.startswith("Chitchat")]
 _OP_LAYERS = [name for name in LAYER_NAMES if name not in _MESSAGE_LAYERS]
 
+
+def _item_record(layer: str) -> Name:
+    """Declare the record for the layer of a digest entry or an operation."""
+    members = "* ip port" if layer in ("NodeDigest", "NodeOp") else "*"
+    return Name(f"{layer}Record", members, is_input=True, family="Digest and delta records")
+
+
 EVERYDAY = {
     "Sniff and craft with Scapy": [
         *map(Name, ("Chitchat", *_MESSAGE_LAYERS, "NodeDigest", *_OP_LAYERS, "Malformed", "NotDissected")),
@@ -80,15 +87,9 @@ EVERYDAY = {
         Name("decode"),
         Name("encode"),
         Name("DecodeError", "code offset reason stream partial"),
-        Name("SynRecord", "* as_dict", is_input=True, family="Message records"),
-        Name("SynAckRecord", "* as_dict", is_input=True, family="Message records"),
-        Name("AckRecord", "* as_dict", is_input=True, family="Message records"),
-        Name("BadClusterRecord", "* as_dict", is_input=True, family="Message records"),
+        *(Name(f"{kind.name}Record", "* as_dict", is_input=True, family="Message records") for kind in MessageType),
         Name("Message", family="Message records"),
-        Name("NodeDigestRecord", "* ip port", is_input=True, family="Digest and delta records"),
-        Name("NodeOpRecord", "* ip port", is_input=True, family="Digest and delta records"),
-        Name("KeyValueOpRecord", "*", is_input=True, family="Digest and delta records"),
-        Name("SetMaxVersionOpRecord", "*", is_input=True, family="Digest and delta records"),
+        *map(_item_record, ("NodeDigest", *_OP_LAYERS)),
     ],
     "Replay and probe": [
         Name("replay_captures"),
