@@ -14,9 +14,13 @@ import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from typing import TypeAlias
 
 ROOT = Path(__file__).parents[1]
 RECIPES = ROOT / "tests" / "recipe"
+
+Files: TypeAlias = dict[str, str]
+"""The text of each file, by its path in the project."""
 
 
 class RecipeError(Exception):
@@ -34,28 +38,51 @@ def hunks(recipe: str) -> Iterator[tuple[str, str, str]]:
             yield path.strip(), before, after
 
 
+def read_files(folder: Path, recipe: str) -> Files:
+    """Read the files that a recipe changes from the project in ``folder``."""
+    files = {}
+    for path, _before, _after in hunks(recipe):
+        if not (folder / path).is_file():
+            raise RecipeError(f"{path} does not exist")
+        files[path] = (folder / path).read_text("utf-8")
+    return files
+
+
+def is_applied(files: Files, recipe: str) -> bool:
+    """Return whether the files have every line that a recipe adds, whatever else has been added since."""
+    added = [
+        (path, line)
+        for path, before, after in hunks(recipe)
+        for line in set(after.splitlines()) - set(before.splitlines())
+    ]
+    return bool(added) and all(line in files[path].splitlines() for path, line in added)
+
+
+def patched(files: Files, recipe: str) -> Files:
+    """Return a copy of the files with a recipe applied. Raises RecipeError if any hunk doesn't match."""
+    if is_applied(files, recipe):
+        raise RecipeError("the project already has these changes")
+    files = dict(files)
+    for path, before, after in hunks(recipe):
+        # If a hunk only removes lines, its new text can be present before it has been applied.
+        if after in files[path] and after not in before:
+            raise RecipeError(f"{path} already has these lines:\n{after}")
+        count = files[path].count(before)
+        if count != 1:
+            raise RecipeError(f"{path} must have these lines once, but has them {count} times:\n{before}")
+        files[path] = files[path].replace(before, after)
+    return files
+
+
 def apply_recipe(folder: Path, recipe: str) -> list[str]:
     """Apply a recipe's text to the project in ``folder``, and return the paths of the changed files.
 
     If any hunk doesn't match, this raises RecipeError without changing any files.
     """
-    contents: dict[str, str] = {}
-    for path, before, after in hunks(recipe):
-        if path not in contents:
-            if not (folder / path).is_file():
-                raise RecipeError(f"{path} does not exist")
-            contents[path] = (folder / path).read_text("utf-8")
-
-        # If a hunk only removes lines, its new text can be present before it has been applied.
-        if after in contents[path] and after not in before:
-            raise RecipeError(f"{path} already has these lines:\n{after}")
-        count = contents[path].count(before)
-        if count != 1:
-            raise RecipeError(f"{path} must have these lines once, but has them {count} times:\n{before}")
-        contents[path] = contents[path].replace(before, after)
-    for path, text in contents.items():
+    files = patched(read_files(folder, recipe), recipe)
+    for path, text in files.items():
         (folder / path).write_text(text, "utf-8", newline="\n")
-    return list(contents)
+    return list(files)
 
 
 def main() -> int:

@@ -6,6 +6,7 @@ from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.export.exporting import export
 from tests.support.exports import read_table
 from tests.support.releases import NEWEST
+from tests.support.verdicts import comparable
 
 EMPTY_DATAGRAM = Datagram(
     frame=1,
@@ -29,6 +30,7 @@ def error_code_of(data):
 
 
 def test_error_column_is_set_exactly_when_a_real_node_drops_the_message(verdicts, tmp_path):
+    verdicts = comparable(verdicts)
     payloads = [bytes.fromhex(verdict["hex"]) for verdict in verdicts]
     export((CapturedMessage(EMPTY_DATAGRAM._replace(data=data)) for data in payloads), str(tmp_path), ["messages"])
     rows = sorted(read_table(tmp_path, "messages"), key=lambda row: row["message"])

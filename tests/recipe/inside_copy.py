@@ -10,6 +10,7 @@ from scapy.packet import fuzz
 
 import scapy_chitchat
 from scapy_chitchat import Chitchat, ChitchatSynAck, DecodeError, decode, encode, findings
+from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.records import classes as records
 from scapy_chitchat.records.sections import delta_of
 from tests.support.capture_files import pcap_header, pcap_record_at, udp_packet
@@ -100,6 +101,15 @@ def error_codes(data):
     """Return the codes with which the fast decoder and the Scapy layers reject a message."""
     packet = Chitchat(data)
     return findings(data)[0].code, (packet.trouble or packet.payload.trouble).code
+
+
+def star_imported_names():
+    return [name for name in scapy_chitchat.__all__ if hasattr(scapy_chitchat, name)]
+
+
+def column_meaning(table, name):
+    (meaning,) = (column.meaning for column in TABLES[table] if column.name == name)
+    return meaning
 
 
 def members_in_watch(capture):

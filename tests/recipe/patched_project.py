@@ -13,15 +13,29 @@ import traceback
 
 import pytest
 
+from tests.support import ROOT
 from tests.support.commands import output_of
 from tests.support.project_copies import copy_environment, copy_project, run_python_in_copy
-from tools.recipe import RECIPES, apply_recipe
+from tools.recipe import RECIPES, apply_recipe, is_applied, read_files
 
 ALWAYS_COPIED = ("scapy_chitchat", "tests", "tools", "pcaps", "pyproject.toml", "README.md")
 
 
 def recipe_text(name):
-    return (RECIPES / f"{name}.diff").read_text("utf-8")
+    """Return the text of a recipe, or for "field" the test data that is written like one."""
+    file_name = "field_in_every_version.txt" if name == "field" else f"{name}.diff"
+    return (RECIPES / file_name).read_text("utf-8")
+
+
+def is_in_checkout(recipe):
+    """Return whether a maintainer has already applied a recipe's text to this checkout."""
+    return is_applied(read_files(ROOT, recipe), recipe)
+
+
+def skip_if_applied(name):
+    """Skip a test that needs the project as it was before a recipe."""
+    if is_in_checkout(recipe_text(name)):
+        pytest.skip(f"{name}.diff has already been applied to this checkout")
 
 
 class PatchedProject:
@@ -29,7 +43,8 @@ class PatchedProject:
 
     def __init__(self, folder, recipe, *, also_copy=()):
         self.folder = copy_project(folder, *ALWAYS_COPIED, *also_copy)
-        apply_recipe(self.folder, recipe)
+        if not is_in_checkout(recipe):
+            apply_recipe(self.folder, recipe)
         self._process = None
 
     def __enter__(self):

@@ -6,6 +6,7 @@ command has to cope with it. That takes several seconds, so the quick tests are 
 """
 
 import json
+import pkgutil
 import re
 from collections import Counter
 from collections.abc import Callable
@@ -18,7 +19,7 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.records.classes import Syn
 from tests.recipe import inside_copy
-from tests.recipe.patched_project import PatchedProject, recipe_text
+from tests.recipe.patched_project import PatchedProject, recipe_text, skip_if_applied
 from tests.support import PCAPS
 from tests.support.capture_files import write_datagrams
 from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
@@ -163,6 +164,23 @@ def test_round_trip_and_truncation_tests_pass_with_the_new_feature(project):
 # --- a new message type, operation or status ---
 
 
+@pytest.mark.parametrize(
+    ("recipe", "name", "record", "table", "column"),
+    [
+        pytest.param("message-type", "Leave", "LeaveRecord", "messages", "type", id="message-type"),
+        pytest.param("operation", "Forget", "ForgetOpRecord", "operations", "op", id="operation"),
+    ],
+)
+def test_new_type_or_operation_is_exported_and_listed(project, name, record, table, column):
+    assert record in project.call(inside_copy.star_imported_names)
+    assert name in project.call(inside_copy.column_meaning, table, column)
+
+
+def test_new_type_is_in_the_description_of_the_type_field(project_after):
+    field_docs = project_after("message-type").call(pkgutil.resolve_name, "scapy_chitchat:ChitchatSyn.field_docs")
+    assert "Leave" in field_docs["type"]
+
+
 @pytest.mark.parametrize(("recipe", "field"), [("message-type", "node_id"), ("version", "sender_load")])
 def test_read_prints_a_new_field_of_a_message_in_its_summary(project, capture, field):
     values = project.output_of("read", "--fields", field, capture).split()
@@ -216,6 +234,7 @@ def version_2(project_after):
 
 def test_new_version_can_be_applied_by_the_tools_regenerated_and_linted(tmp_path):
     pytest.importorskip("ruff")
+    skip_if_applied("version")
     project = PatchedProject(tmp_path, recipe="", also_copy=["docs", "dashboards", "lua"])
 
     assert project.python("-m", "tools.recipe", "version").count(" changed\n") == 3

@@ -5,25 +5,37 @@ The other files in this folder check that the patched project then works, which 
 """
 
 import re
-import shutil
 
 import pytest
 
-from tests.recipe.patched_project import recipe_text
+from tests.recipe.patched_project import is_in_checkout, recipe_text
 from tests.support import ROOT
-from tools.recipe import RECIPES, RecipeError, apply_recipe, hunks
+from tools.recipe import RECIPES, RecipeError, apply_recipe, is_applied, patched, read_files
 
 RECIPE_NAMES = sorted(path.stem for path in RECIPES.glob("*.diff"))
 
 
-@pytest.mark.parametrize("name", RECIPE_NAMES)
-def test_recipe_applies_to_the_current_code(name, tmp_path):
-    paths = {path for path, _before, _after in hunks(recipe_text(name))}
-    for path in paths:
-        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(ROOT / path, tmp_path / path)
+def with_recipe(files, recipe):
+    """Apply a recipe in memory, unless a maintainer has already applied it to this checkout."""
+    return files if is_in_checkout(recipe) else patched(files, recipe)
 
-    assert set(apply_recipe(tmp_path, recipe_text(name))) == paths != set()
+
+@pytest.mark.parametrize("name", [*RECIPE_NAMES, "field"])
+def test_recipe_applies_to_the_current_code(name):
+    recipe = recipe_text(name)
+    assert is_applied(with_recipe(read_files(ROOT, recipe), recipe), recipe)
+
+
+@pytest.mark.parametrize("first_name", RECIPE_NAMES)
+def test_every_other_recipe_still_applies_after_a_recipe(first_name):
+    first = recipe_text(first_name)
+    for second in (recipe_text(name) for name in RECIPE_NAMES if name != first_name):
+        files = read_files(ROOT, first) | read_files(ROOT, second)
+
+        files = with_recipe(with_recipe(files, first), second)
+
+        assert is_applied(files, first)
+        assert is_applied(files, second)
 
 
 def test_extending_page_quotes_every_line_that_the_problem_recipe_adds():
@@ -52,3 +64,9 @@ def test_apply_recipe_refuses_to_apply_a_recipe_twice(tmp_path):
     with pytest.raises(RecipeError, match="already has"):
         apply_recipe(tmp_path, INSERT_A_LINE)
     assert (tmp_path / "a.py").read_text() == "one\nnew\ntwo\n"
+
+
+def test_recipe_is_not_applied_again_after_another_has_added_a_line_in_the_same_place():
+    files = patched(patched({"a.py": "one\n"}, INSERT_A_LINE), "--- a.py\n@@\n one\n+other\n")
+    with pytest.raises(RecipeError, match="already has"):
+        patched(files, INSERT_A_LINE)

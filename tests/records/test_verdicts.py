@@ -12,6 +12,7 @@ from scapy_chitchat import decode, findings
 from tests.records.samples import decode_error, finding_codes
 from tests.support.debug_text import CODES_BY_CRATE_ERROR, parse, to_debug_form
 from tests.support.releases import NEWEST
+from tests.support.verdicts import comparable
 
 
 def codes_for(node_error):
@@ -35,7 +36,7 @@ def test_messages_that_a_node_accepted_decode_to_the_same_values(verdicts):
 
 
 def test_messages_that_a_node_dropped_raise_the_equivalent_error(verdicts):
-    dropped = [verdict for verdict in verdicts if not verdict[NEWEST]]
+    dropped = [verdict for verdict in comparable(verdicts) if not verdict[NEWEST]]
     assert len(dropped) > 1000
     for verdict in dropped:
         data = bytes.fromhex(verdict["hex"])

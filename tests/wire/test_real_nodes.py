@@ -14,6 +14,7 @@ from tests.support.debug_text import parse, to_debug_form
 from tests.support.layer_values import layer_values
 from tests.support.packets import EVAL_NAMESPACE
 from tests.support.releases import NEWEST
+from tests.support.verdicts import comparable
 from tests.wire.samples import first_error
 
 # --- captures ---
@@ -91,7 +92,7 @@ def dropped_messages(verdicts_on_datagrams):
     """The dissected messages that a node dropped because of their format."""
     return [
         Chitchat(bytes.fromhex(verdict["hex"]))
-        for verdict in verdicts_on_datagrams
+        for verdict in comparable(verdicts_on_datagrams)
         if not verdict[NEWEST] and not verdict[f"{NEWEST}_error"].startswith(SEQUENCE_ERRORS)
     ]
 

@@ -32,6 +32,7 @@ from tests.support.legacy_zstd import LEGACY_HEADERS, frame_of_version, legacy_f
 from tests.support.mutator import Mutator
 from tests.support.releases import NEWEST
 from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, every_dissector
+from tests.support.verdicts import comparable
 
 DISSECTOR_CODES = [code for code in CODES if code not in UNSEEN]
 ERROR_CODES = {code for code in DISSECTOR_CODES if CODES[code].severity == "error"}
@@ -86,7 +87,7 @@ def ack_with_zstd_block(data):
 @pytest.fixture(scope="module")
 def accepted_by_node(verdicts):
     """Whether a real node accepts each recorded message. Wireshark never passes an empty datagram to a dissector."""
-    return {bytes.fromhex(row["hex"]): row[NEWEST] is not None for row in verdicts if row["hex"]}
+    return {bytes.fromhex(row["hex"]): row[NEWEST] is not None for row in comparable(verdicts) if row["hex"]}
 
 
 @pytest.mark.long

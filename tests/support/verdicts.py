@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Selects the recorded verdicts that our decoders have to agree with.
+
+While a maintainer is extending the protocol, we accept a version, type, operation or status that no real node knows
+yet. A node's refusal of that number then says nothing about our code. Otherwise, every verdict counts.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Any
+
+from scapy_chitchat.wire.headers import type_of, version_of
+from scapy_chitchat.wire.protocol import DeletionStatus, DeltaOpTag, ProtocolVersion
+from tests.support.releases import NEWEST
+
+
+def comparable(verdicts: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return the verdicts, except those in which the node refused a number that wire/protocol.py defines."""
+    return [verdict for verdict in verdicts if not _refuses_our_number(verdict)]
+
+
+def _refuses_our_number(verdict: dict[str, Any]) -> bool:
+    data = bytes.fromhex(verdict["hex"])
+    error = verdict[f"{NEWEST}_error"] or ""
+    if error == "invalid protocol version":
+        return version_of(data) in set(ProtocolVersion)
+    if error == "invalid message type":
+        return type_of(data) is not None
+    if match := re.fullmatch(r"Unknown tag: (\d+)", error):
+        return int(match[1]) in set(DeltaOpTag)
+    if match := re.fullmatch(r"Invalid deletion status code (\d+)", error):
+        return int(match[1]) in set(DeletionStatus)
+    return False
