@@ -3,10 +3,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from typing import get_args
 
 from scapy_chitchat.export.schema import TABLES, Column, Kind
+from tools.reference.json_keys import EVENTS
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 PARQUET_TYPES = {
@@ -26,8 +28,7 @@ INTRODUCTIONS = {
     "operations": """This table has one row per delta operation. If a description starts with the name of an operation,
         the column is null for the other operations.""",
     "findings": "This table has one row per [decoder finding](findings.md).",
-    "events": """This table has one row per [event](json.md#kinds-of-events). If a description starts with a list of
-        event kinds, the column is null for the other kinds.""",
+    "events": "This table has one row per [event](json.md#kinds-of-events). Every event has these columns:",
 }
 """The opening paragraph of each table's section."""
 
@@ -50,7 +51,25 @@ def page() -> Iterator[str]:
     for name, columns in TABLES.items():
         yield f"## {name}"
         yield paragraph(INTRODUCTIONS[name])
-        yield _table(column for column in columns if column not in shared or name == "events")
+        if name == "events":
+            yield from _event_tables(columns)
+        else:
+            yield _table(column for column in columns if column not in shared)
+
+
+def _event_tables(columns: Sequence[Column]) -> Iterator[str]:
+    """Yield the columns that every event has, and then the types of the others, which json.md already describes."""
+    optional = {key for kind in EVENTS.values() for key in kind.keys.split()}
+    yield _table(column for column in columns if column.name not in optional)
+    yield paragraph(
+        """The other columns mean the same as the [keys of `timeline --json`](json.md#timeline), and are null for the
+        kinds of event that don't have them. `TO` is a keyword in SQL, so quote that name in your queries."""
+    )
+    names_by_type = defaultdict(list)
+    for column in columns:
+        if column.name in optional:
+            names_by_type[column.kind].append(column.name)
+    yield table(("columns", "type"), ((code(*names), kind) for kind, names in names_by_type.items()))
 
 
 def _table(columns: Iterable[Column]) -> str:

@@ -18,12 +18,6 @@ COMMON = {
 }
 """The exit codes that all commands share."""
 
-_FUZZ = {
-    2: "An option or argument is invalid, or refers to a file that can't be read or written.",
-    4: "scapy-chitchat itself failed, for example because the disk is full. This says nothing about the node.",
-}
-_NOT_STARTED = "The node wasn't tested, because it didn't start, didn't answer, or its port was already in use."
-
 OWN: dict[tuple[str, ...], dict[int, str]] = {
     ("read", "state", "timeline", "follow", "export"): {
         0: "The captures were read to the end, even if nothing in them matched the filters.",
@@ -42,20 +36,22 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
         1: """A capture couldn't be read to the end, messages from another cluster were skipped, the node stopped
             answering or restarted, the kernel dropped datagrams, or `--verify` found that the node is missing data.""",
     },
+    ("fuzz run", "fuzz reproduce", "fuzz minimize", "fuzz corpus", "fuzz generate"): {
+        2: "An option or argument is invalid, or refers to a file that can't be read or written.",
+        3: """The node wasn't tested, because it didn't start, didn't answer, or its port was already in use. This
+            doesn't apply to `fuzz generate`.""",
+        4: "scapy-chitchat itself failed, for example because the disk is full. This says nothing about the node.",
+    },
     ("fuzz run",): {
         0: "The node didn't fail, or failed only in ways that `--known` lists or that the protocol allows.",
         1: "The node failed, so there are findings.",
-        3: f"{_NOT_STARTED} You also get 3 if no cases were sent.",
-        **_FUZZ,
+        3: "As above, or no cases were sent.",
     },
     ("fuzz reproduce", "fuzz minimize"): {
         0: "The case no longer makes the node fail.",
         1: "The case still makes the node fail, or the node also fails without it.",
-        3: f"{_NOT_STARTED} You also get 3 if the failure can't be detected, such as a panic without `--spawn`.",
-        **_FUZZ,
+        3: "As above, or the failure can't be detected, such as a panic without `--spawn`.",
     },
-    ("fuzz corpus",): {3: _NOT_STARTED, **_FUZZ},
-    ("fuzz generate",): _FUZZ,
     ("diagnose",): {
         0: "No problems or warnings were found. There may still be notes.",
         1: """No problems were found, but the capture is too short, too truncated or damaged, or doesn't contain the

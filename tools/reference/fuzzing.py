@@ -115,10 +115,6 @@ scapy-chitchat fuzz run --to 127.0.0.1:7290 --seconds 300 --known crate \
     --spawn "sh node.sh {listen}" --check "sh check.sh {listen}"
 ```"""
 
-GENERATE_EXAMPLE = r"""```sh
-scapy-chitchat fuzz generate --seed 1 --count 10000 -w cases.pcapng
-```"""
-
 CLUSTER_EXAMPLE = rf"""```sh
 scapy-chitchat fuzz run --to 127.0.0.1:7290 --seconds 10 --nodes 3 \
     --spawn "tests/peer/target/release/chitchat-peer node \
@@ -210,9 +206,9 @@ def _sections_on_results() -> Iterator[str]:
     )
     yield "## Reproducing and minimizing"
     yield paragraph(
-        """`fuzz reproduce` accepts one finding's folder, several, or the folder of a whole run. It never overwrites
-        `stderr.txt`, so you always have the original log. A finding's `case.pcapng` doesn't include the heartbeats that
-        keep the simulated members live during pauses."""
+        """`fuzz reproduce` never overwrites `stderr.txt`, so you always have the original log, but `fuzz minimize`
+        replaces the saved case. A finding's `case.pcapng` doesn't include the heartbeats that keep the simulated
+        members live during pauses."""
     )
     yield paragraph(
         """Some failures need two members, such as an overflow when their values are added up. If no single member is
@@ -266,8 +262,7 @@ def _sections_on_running() -> Iterator[str]:
     yield paragraph(
         """The `keys` strategy, which tests your application, runs first and normally gets up to three minutes of a
         five-minute run. The strategies that test chitchat share the rest. If that wasn't enough time, the report
-        suggests a value for `--seconds`, and `--json` lists everything that was and wasn't tested. With neither
-        `--seconds` nor `--count`, the fuzzer runs until you stop it."""
+        suggests a value for `--seconds`, and `--json` lists everything that was and wasn't tested."""
     )
     yield paragraph(
         """Use `--seconds` rather than `--count` for a thorough test. Your application may only read a key when a timer
@@ -289,25 +284,15 @@ def _sections_on_running() -> Iterator[str]:
     yield paragraph(
         """Set the node's command with `--chitchat-node`, the `chitchat_node` ini option or
         `@pytest.mark.chitchat_node(COMMAND)`. `--chitchat-check` and `--chitchat-start-timeout` work like the
-        fuzzer's `--check` and `--start-timeout`. The fixture is a `NodeUnderTest` from
-        `scapy_chitchat.testing.node`, which you can also use without pytest. Its `address` is the node's
-        `HOST:PORT`, and `context.cluster_id` is the cluster ID to put in your own Syns."""
-    )
-    yield paragraph(
-        """In `assert_survives(cases)`, each case is one message or a list of messages, as bytes or Scapy layers. A
-        number in the list is a pause, so `[[syn, 3.0, ack]]` is one case with a 3 s pause. The `seed`, `strategies`,
-        `capture` and `known` arguments work as in `fuzz run`, and `state=True` adds the [state
-        checks](#state-checks)."""
+        fuzzer's `--check` and `--start-timeout`. The fixture is a
+        [`NodeUnderTest`](python.md#nodeundertest), whose entry describes its methods and how to write your own cases.
+        Its `context.cluster_id` is the cluster ID to put in your own Syns."""
     )
     yield paragraph(
         """A finding loaded with `read_finding` is tested as in `fuzz reproduce`, but with your commands instead of
         the stored ones. If you want to edit the case, pass the `CASE` list from its `case.py` instead. That list
         isn't adapted to the new node's address and IDs, and it needs `state=True` to detect corrupt state, so make
         sure the test fails before you fix the bug."""
-    )
-    yield paragraph(
-        """`replay_capture(path, …)` sends captured messages at full speed, rewritten to use the node's cluster ID
-        and loopback addresses. Pauses are only kept for a finding's `case.pcapng`."""
     )
 
 
@@ -333,10 +318,9 @@ def _sections_on_setups() -> Iterator[str]:
     yield "## Testing chitchat itself"
     yield paragraph(
         """Every strategy except `keys` tests the chitchat crate rather than your application. `fuzz list` describes
-        them, and `--strategy` chooses among them. You can also write cases to a file, and send them later with
-        [`replay`](../replay.md):"""
+        them, and `--strategy` chooses among them. You can also write cases to a file with
+        [`fuzz generate`](options.md#fuzz-generate), and send them later with [`replay`](../replay.md)."""
     )
-    yield GENERATE_EXAMPLE
     yield paragraph(
         """To see whether [corrupt state](#state-checks) spreads from one node to others, start a cluster with
         `--nodes`. Only the first node receives the cases. The others join it through `{seed}`, which stands for the
@@ -352,8 +336,8 @@ def _sections_on_setups() -> Iterator[str]:
     yield COVERAGE_EXAMPLE
     yield paragraph(
         """The cases are saved in the `--corpus` folder, one capture each, and the next run starts from them. A
-        corpus works with any node, and you can merge two by copying the files into one folder. `fuzz corpus` removes
-        the cases that add no coverage and shortens the rest, but never deletes a capture that you added yourself."""
+        corpus works with any node, and you can merge two by copying the files into one folder.
+        [`fuzz corpus`](options.md#fuzz-corpus) shrinks it."""
     )
 
 

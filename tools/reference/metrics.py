@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from scapy_chitchat.diagnosis.problem import KINDS
 from scapy_chitchat.metrics.definitions import BUCKETS, TABLE, TROUBLES, Metric
 from scapy_chitchat.wire.protocol import MessageType
 from tools.reference.markdown import check_keys, code, paragraph, table
@@ -17,7 +16,7 @@ LABELS = {
     "code": "The code of a [decoder finding](findings.md) with the severity `error`.",
     "reason": "Why something was lost or skipped. The next table lists the reasons.",
     "event": f"The [kind of event](json.md#kinds-of-events): {code(*TROUBLES)}.",
-    "kind": f"The kind of problem, as reported by `diagnose`: {code(*KINDS)}.",
+    "kind": "The [kind of problem](diagnosis.md#kinds-of-problems), as reported by `diagnose`.",
     "severity": "`problem` or `warning`. Notes aren't counted, and neither are problems that have ended.",
     "state": """`unknown` if no peer's opinion of the member is known. `dead` if the member's heartbeat has stopped, and
         at least half of the peers with a known opinion consider the member dead. Otherwise `alive`.""",

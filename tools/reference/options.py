@@ -22,6 +22,28 @@ COMPLETION = {
 SHARED = ("Capture", "Reading", "Node settings", "As in tcpdump")
 """The ``--help`` sections that several commands share. The page lists their options only once, at the end."""
 
+GUIDES = {
+    "read": "[Print messages with `read`](../capturing.md#print-messages-with-read)",
+    "sniff": "[Watch live traffic with `sniff`](../capturing.md#watch-live-traffic-with-sniff)",
+    "probe": "[Query a node with `probe`](../replay.md#query-a-node-with-probe)",
+    "replay": "[Replay a capture](../replay.md#replay-a-capture), and only use a node that you can throw away",
+    "diagnose": "the [runbook](../troubleshooting.md#runbook)",
+    "state": "[how to read its table](../troubleshooting.md#which-nodes-are-in-the-cluster)",
+    "timeline": "[an example](../troubleshooting.md#why-do-nodes-flap)",
+    "follow": "[an example](../troubleshooting.md#why-hasnt-a-change-arrived)",
+    "watch": "[Watch a cluster live](../troubleshooting.md#watch-a-cluster-live)",
+    "report": "[Share a report](../troubleshooting.md#share-a-report)",
+    "export": "[Exporting tables](../export.md)",
+    "wireshark build": "[Speed up large captures](../wireshark.md#speed-up-large-captures)",
+    "wireshark generate": "[Dissectors for other protocols](../dissectors.md)",
+    "wireshark install": "[Install the dissector](../wireshark.md#install-the-dissector)",
+    "wireshark uninstall": "[Managing the installation](wireshark-analysis.md#managing-the-installation)",
+    "fuzz run": "[Fuzzing](../fuzzing.md), and only use a node that you can throw away",
+    "fuzz reproduce": "[Reproduce a finding](../fuzzing.md#reproduce-a-finding)",
+    "fuzz minimize": "[Reproduce a finding](../fuzzing.md#reproduce-a-finding)",
+}
+"""Where the manual explains a command. The page links there instead of repeating the description from ``--help``."""
+
 _MIN_REPEATED = 4
 """How many rows a command must have in common with ``read`` or ``fuzz run`` before the page refers to that instead."""
 
@@ -45,22 +67,31 @@ def page() -> Iterator[str]:
     shared_rows = {heading: _most_common_rows(all_commands, heading) for heading in SHARED}
     yield "# Commands and options"
     yield paragraph(
-        """This page lists every command with its arguments and options. `scapy-chitchat COMMAND --help` prints the
-        same information, along with examples. Wherever an option takes `SECONDS`, you can also give a unit, as in
+        """This page lists every command with its arguments and options. `scapy-chitchat COMMAND --help` adds a
+        longer description and examples. Wherever an option takes `SECONDS`, you can also give a unit, as in
         `500ms`, `40s`, `10m` or `1h`. Options that several commands share are listed
         [once, at the end](#shared-options), and the [exit codes](exit-codes.md) have their own page."""
     )
     yield paragraph(" · ".join(f"[{name}](#{name})" for name in all_commands if name and " " not in name))
     for name, command in all_commands.items():
         yield f"{'###' if ' ' in name else '##'} {name or 'scapy-chitchat'}"
-        description = takewhile(lambda text: not text.startswith("Example"), command.help.split("\n\n"))
-        yield from (paragraph(text) for text in description if not text.startswith(("Exit codes:", "Run '")))
+        yield from _description(name, command)
         yield from _options(name, all_commands, shared_rows)
     yield "## Shared options"
     for heading, rows in shared_rows.items():
         yield f"### {heading}"
         yield table(_COLUMNS, rows)
     yield from _former_names(all_commands)
+
+
+def _description(name: str, command: Any) -> Iterator[str]:
+    """Yield a command's summary, followed by a link to its guide or, if it has none, by the rest of its help."""
+    summary, *details = command.help.split("\n\n")
+    if name in GUIDES:
+        yield paragraph(f"{summary} See {GUIDES[name]}.")
+        return
+    before_examples = takewhile(lambda text: not text.startswith("Example"), [summary, *details])
+    yield from (paragraph(text) for text in before_examples if not text.startswith(("Exit codes:", "Run '")))
 
 
 def _rows_under(command: Any, heading: str) -> tuple[Row, ...]:
