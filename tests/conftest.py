@@ -142,6 +142,14 @@ def ask_oracle(peer: Path) -> Callable[[list[bytes]], list[dict[str, Any]]]:
     return ask
 
 
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
+    """Accept the settings in pyproject.toml that are meant for plugins which the ``core`` extra leaves out."""
+    if not pluginmanager.has_plugin("xdist"):
+        parser.addoption("--dist", help="ignored, because pytest-xdist is not installed")
+    if not pluginmanager.has_plugin("timeout"):
+        parser.addini("timeout", help="ignored, because pytest-timeout is not installed")
+
+
 def pytest_configure() -> None:
     """Reset the inherited settings that would slow down or break the commands that tests start."""
     # Without cached bytecode, each of hundreds of commands would compile the package again.

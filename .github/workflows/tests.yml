@@ -21,6 +21,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
+          - { stage: core, image: "python:3.11-bookworm" }
           - { stage: lint, image: "python:3.11-bookworm" }
           - { stage: package, image: "python:3.11-bookworm" }
           - { stage: oldest, image: "python:3.10-bookworm" }

@@ -18,6 +18,7 @@ from tests.records.samples import (
     node_op,
 )
 from tests.support.legacy_zstd import legacy_frame
+from tests.support.programs import needs_library
 
 
 def operations(count):
@@ -56,6 +57,7 @@ def test_limit_argument_is_the_largest_stream_that_decode_accepts():
     assert decode_error(data, limit=size - 1).code == "stream-limit"
 
 
+@needs_library("cramjam")
 def test_legacy_zstd_without_cramjam_raises_stream_limit_with_an_install_hint(monkeypatch):
     data = ack_with_blocks(compressed_block(legacy_frame(items_bytes(node_op("n")))))
     assert decode(data).delta == (node_op("n"),)

@@ -24,7 +24,7 @@ from scapy_chitchat.wire import stream
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
 from tests.support.peers import Oracle
-from tests.support.programs import needs_peer
+from tests.support.programs import needs_library, needs_peer
 from tests.support.releases import RELEASES
 from tests.support.replaying import write_messages
 
@@ -227,11 +227,13 @@ def test_messages_that_every_node_drops_are_let_through(let_through):
     assert let_through(messages) == for_both_guards(messages)
 
 
+@needs_library("cramjam")
 def test_corrupt_legacy_frames_are_let_through(let_through):
     messages = corrupt_legacy_frames()
     assert let_through(messages) == for_both_guards(messages)
 
 
+@needs_library("cramjam")
 def test_harmless_legacy_frames_that_cramjam_reads_are_let_through(let_through):
     messages = {
         f"0.{version}": ack(SKIPPABLE_FRAME + frame_of_version(version, section(LOCAL)) + compress(b""))

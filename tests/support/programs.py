@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Skips a test, with a reason, if a program that it needs is missing or doesn't work."""
+"""Skips a test, with a reason, if a program or library that it needs is missing or doesn't work."""
 
 from __future__ import annotations
 
 import shutil
 import subprocess
 from functools import cache
+from importlib.util import find_spec
 
 import pytest
 
@@ -59,6 +60,11 @@ def needs_programs(*programs: str) -> pytest.MarkDecorator:
     """Return a mark that skips a test unless the programs work."""
     reason = next(filter(None, map(program_skip_reason, programs)), "")
     return pytest.mark.skipif(bool(reason), reason=reason)
+
+
+def needs_library(module: str) -> pytest.MarkDecorator:
+    """Return a mark that skips a test without this optional library, which the ``core`` extra leaves out."""
+    return pytest.mark.skipif(find_spec(module) is None, reason=f"the {module} library is not installed")
 
 
 needs_peer = pytest.mark.usefixtures("peer")

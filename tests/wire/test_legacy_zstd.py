@@ -5,7 +5,6 @@ import random
 import re
 import struct
 
-import cramjam
 import pytest
 import zstandard
 
@@ -14,6 +13,8 @@ from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, BlockType
 from scapy_chitchat.wire.stream import UnpackerMissing, UnpackError, block_bytes, decompress_block
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
 from tests.wire.samples import ACK_HEADER
+
+cramjam = pytest.importorskip("cramjam")
 
 
 def frame(version, *blocks):

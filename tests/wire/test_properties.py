@@ -5,6 +5,9 @@ from itertools import pairwise
 from unittest import mock
 
 import pytest
+
+pytest.importorskip("hypothesis")
+
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from scapy.config import conf

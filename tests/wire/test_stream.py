@@ -21,6 +21,7 @@ from scapy_chitchat.wire.stream import (
 )
 from tests.support.decompression_bombs import ACK_HEADER
 from tests.support.legacy_zstd import legacy_frame
+from tests.support.programs import needs_library
 
 NOISE = random.Random(1).randbytes(MAX_BLOCK_OUTPUT)
 TEXT = b"the same words again and again, " * 3000
@@ -96,7 +97,7 @@ ACCEPTED = {
     "two frames": (frame(b"one, ") + frame(b"two"), b"one, two"),
     "no frames": (b"", b""),
     "skippable frame": (struct.pack("<II", 0x184D2A50, 3) + b"any" + frame(b"x"), b"x"),
-    "zstd 0.7": (legacy_frame(b"old"), b"old"),
+    "zstd 0.7": pytest.param(legacy_frame(b"old"), b"old", marks=needs_library("cramjam")),
     "checksum": (frame(b"checked", write_checksum=True), b"checked"),
     "no content size": (frame(b"unsized", write_content_size=False), b"unsized"),
     "largest output": (frame(NOISE), NOISE),

@@ -42,6 +42,6 @@ def sources() -> dict[Path, str]:
 def format_source(path: Path, source: str) -> str:
     """Format ``source`` with the ruff settings for ``path``. Raises UnsupportedError if ruff isn't installed."""
     if not find_spec("ruff"):
-        raise UnsupportedError("ruff is needed to format the generated code: install it with pip install -e '.[dev]'")
+        raise UnsupportedError("ruff is needed to format the generated code: install it with pip install -e '.[core]'")
     command = [sys.executable, "-m", "ruff", "format", "--stdin-filename", str(path)]
     return subprocess.run(command, input=source, capture_output=True, encoding="utf-8", check=True).stdout

@@ -8,8 +8,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from tools.reference.markdown import code, paragraph, table
 
 RULES_FILE = Path(__file__).parents[2] / "dashboards" / "alerts.yml"
@@ -25,6 +23,8 @@ def page() -> Iterator[str]:
         [dashboards/alerts.yml](../../dashboards/alerts.yml). An alert fires once its expression has been true for the
         time in the "for" column. Words in capitals, such as CLUSTER, are filled in when it fires."""
     )
+    import yaml  # here, so that the other pages can be generated with only the core extra
+
     for group in yaml.safe_load(RULES_FILE.read_text("utf-8"))["groups"]:
         yield f"## {group['name']}"
         yield table(("alert", "severity", "for", "summary"), map(_row, group["rules"]))

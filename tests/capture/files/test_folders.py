@@ -11,7 +11,10 @@ from scapy_chitchat.capture import CaptureError, expand
 from scapy_chitchat.capture.files.sources import list_captures
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
+from tests.support.programs import needs_library
 from tests.support.systems import needs_unix
+
+FOLDER_URL = pytest.param("file://{}/", marks=needs_library("fsspec"))
 
 HEALTHY_CAPTURE = THREE_NODES_PCAP.read_bytes()
 ZIP_ARCHIVE = b"PK\3\4\0\0"
@@ -34,7 +37,7 @@ def skipped_names(*arguments):
     return [Path(file.path).name for file in list_captures(map(str, arguments)).skipped]
 
 
-@pytest.mark.parametrize("form", ["{}", "{}/*.*", "file://{}/"], ids=["folder", "pattern", "URL"])
+@pytest.mark.parametrize("form", ["{}", "{}/*.*", FOLDER_URL], ids=["folder", "pattern", "URL"])
 def test_expand_finds_a_capture_with_a_banner_and_an_unusual_extension(folder, form):
     (folder / "b.out").write_bytes(b"Welcome\n\n" + HEALTHY_CAPTURE)
     assert expanded_names(form.format(folder.as_posix())) == ["a.pcap", "b.out"]
@@ -45,6 +48,7 @@ def test_expand_takes_the_name_of_an_existing_file_literally(folder):
     assert expanded_names(folder / "[a].pcap") == ["[a].pcap"]
 
 
+@needs_library("fsspec")
 @pytest.mark.parametrize("argument", ["run[1]/*.pcap", "run[1]/"])
 def test_expand_takes_the_folder_in_a_file_url_literally_and_skips_subfolders(tmp_path, argument):
     for folder in ("run[1]", "run1", "run[1]/subfolder.pcap"):
@@ -77,7 +81,7 @@ def test_error_for_a_folder_without_captures_names_a_skipped_file(tmp_path):
         expanded_names(tmp_path)
 
 
-@pytest.mark.parametrize("form", ["{}", "file://{}/"], ids=["folder", "URL"])
+@pytest.mark.parametrize("form", ["{}", FOLDER_URL], ids=["folder", "URL"])
 def test_list_captures_lists_everything_that_it_skips_except_hidden_clutter(folder, form):
     (folder / "notes.txt").write_text("what happened")
     (folder / "empty").touch()
@@ -104,6 +108,7 @@ def test_subfolder_that_another_argument_includes_is_not_listed_as_skipped(folde
     assert skipped_names(folder / "**") == []
 
 
+@needs_library("fsspec")
 def test_remote_file_that_cannot_be_downloaded_is_kept_so_that_its_error_is_reported(folder, monkeypatch):
     def unavailable(url):
         raise OSError("503 Service Unavailable")
@@ -136,6 +141,7 @@ def test_analyze_captures_warns_about_a_skipped_file(folder):
     assert "b.pcap" in "\n".join(analyze_captures(folder).warnings)
 
 
+@needs_library("plotly")
 def test_report_names_a_skipped_file_without_its_folder(folder, tmp_path):
     (folder / "b.pcap").touch()
     run("report", folder, "-o", tmp_path / "page.html")

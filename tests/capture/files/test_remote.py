@@ -10,6 +10,9 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import lz4.frame
 import pytest
+
+pytest.importorskip("fsspec")
+
 from fsspec.implementations.memory import MemoryFileSystem
 
 from scapy_chitchat import CaptureError, read_messages

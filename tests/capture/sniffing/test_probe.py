@@ -16,6 +16,9 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
+pytest.importorskip("prometheus_client")
+pytest.importorskip("yaml")
+
 from scapy_chitchat import read_messages
 from tests.support.alerts import ALERTS_FILE, PROMTOOL, needs_promtool
 from tests.support.captures import THREE_NODES_PCAP

@@ -11,6 +11,9 @@ from functools import partial
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
+
+pytest.importorskip("prometheus_client")
+
 from prometheus_client.parser import text_string_to_metric_families
 
 from scapy_chitchat import NodeDigest

@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Runs the quick tests of the core packages, and says what they skipped. This is the last step of ``.ci/run core``.
+
+    python -m tools.core_tests
+
+The ``core`` extra doesn't include pytest-xdist, so each package gets a pytest process of its own instead.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from dataclasses import dataclass
+from pathlib import Path
+from xml.etree import ElementTree
+
+from tests.support import ROOT
+
+PACKAGES = ("wire", "wireshark", "capture", "replay", "integration", "records", "util", "net")
+"""The core packages, and the two that they build on. The slowest come first, so that no CPU is left idle at the end."""
+
+
+@dataclass(frozen=True)
+class Result:
+    """How the tests of one package went."""
+
+    package: str
+    passed: bool
+    output: str
+    skip_reasons: list[str]
+
+
+def run_package(package: str, *, collect_only: bool) -> Result:
+    """Run the quick tests of a package in a subprocess."""
+    environment = dict(os.environ)
+    # With CI set, a skipped test would count as a failure.
+    environment.pop("CI", None)
+    # tests/support/peers.py uses these to give each process its own share of the ports.
+    environment["PYTEST_XDIST_WORKER"] = f"gw{PACKAGES.index(package)}"
+    environment["PYTEST_XDIST_WORKER_COUNT"] = str(len(PACKAGES))
+
+    with tempfile.TemporaryDirectory() as folder:
+        report = Path(folder, "report.xml")
+        command = [sys.executable, "-m", "pytest", "-q", "-rfE", f"--junitxml={report}", f"tests/{package}"]
+        if collect_only:
+            command.append("--collect-only")
+        process = subprocess.run(
+            command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
+        )
+        passed = process.returncode == 0
+        # A pytest that has crashed doesn't write a report.
+        reasons = read_skip_reasons(report) if report.exists() else []
+    return Result(package, passed, process.stdout.strip(), reasons)
+
+
+def read_skip_reasons(report: Path) -> list[str]:
+    """Return the reason for each skip in a JUnit report."""
+    reasons = []
+    for skip in ElementTree.parse(report).iter("skipped"):
+        if skip.get("type") == "pytest.skip":
+            reasons.append(skip.attrib["message"])
+        elif skip.get("message") == "collection skipped":
+            library = (skip.text or "").partition("could not import '")[2].partition("'")[0]
+            reasons.append(f"whole files that need the {library} library" if library else f"a whole file: {skip.text}")
+    return reasons
+
+
+def print_result(result: Result) -> None:
+    """Print pytest's summary line, or all of its output if something failed."""
+    if not result.passed:
+        print(result.output)
+    summary = result.output.rpartition("\n")[2]
+    print(f"tests/{result.package}: {summary}", flush=True)
+
+
+def print_skips(results: list[Result]) -> None:
+    skips = Counter(reason for result in results for reason in result.skip_reasons)
+    if skips:
+        print("\nSkipped on this machine:")
+    for reason, count in skips.most_common():
+        print(f"{count:5}  {reason}")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--collect-only", action="store_true", help="load the tests without running them")
+    collect_only = parser.parse_args().collect_only
+
+    results = []
+    pool = ThreadPoolExecutor(os.cpu_count())
+    try:
+        runs = [pool.submit(run_package, package, collect_only=collect_only) for package in PACKAGES]
+        for run in as_completed(runs):
+            results.append(run.result())
+            print_result(results[-1])
+    except KeyboardInterrupt:
+        return 130
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+    print_skips(results)
+    failed = [f"tests/{result.package}" for result in results if not result.passed]
+    if failed:
+        print(f"\nTests failed in {', '.join(failed)}.")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
