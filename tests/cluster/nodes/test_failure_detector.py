@@ -4,11 +4,15 @@
 The calculation of phi itself is tested in test_phi_window.py.
 """
 
+from array import array
+
+import pytest
+
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.failure_detector import FailureDetector
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings
-from scapy_chitchat.cluster.traffic.digests import Replicas
+from scapy_chitchat.cluster.traffic.digests import Digest, Replicas
 from tests.support.scripted_messages import A, B, Entry, ScriptedNode, engine_after_handshake
 
 
@@ -28,6 +32,27 @@ def test_window_of_includes_heartbeats_that_are_still_queued():
     window = detector.window_of(subject)
     assert window.count == 2
     assert window.total == 3 * SECOND
+
+
+@pytest.mark.parametrize(
+    ("predicted", "listed", "intervals"),
+    [
+        pytest.param(5, 6, 1, id="higher"),
+        pytest.param(5, 5, 0, id="the same, while a version differs"),
+        pytest.param(0, 6, 0, id="first after a reset"),
+    ],
+)
+def test_heartbeat_in_the_observers_digest_only_counts_if_it_has_increased(predicted, listed, intervals):
+    observer, subject = 0, 1
+    settings = DetectorSettings.of(Settings())
+    replicas = Replicas()
+    replicas[subject] = Entry(heartbeat=predicted)
+    detector = FailureDetector(observer, replicas)
+    detector.heartbeats_rose([replicas.places[subject]], 1 * SECOND, settings)
+
+    digest = Digest({subject: 0}, array("Q", [listed]), array("Q", [0]), array("Q", [1]))
+    detector.correct(digest, previous=digest, differing=[subject], now=2 * SECOND, settings=settings)
+    assert detector.window_of(subject).count == intervals
 
 
 def test_heartbeats_seen_only_in_the_observers_digests_make_a_subject_alive():
