@@ -64,6 +64,11 @@ def finding_expert(code: str, severity: str, meaning: str) -> Expert:
     return Expert("PROTOCOL", severity.title(), summary, meaning, "[Reset] " if code == "reset" else f"[{code}] ")
 
 
+def _sequence_expert(severity: str, summary: str, meaning: str) -> Expert:
+    """Return an expert item about how messages relate to each other. Its summary doubles as its tag."""
+    return Expert("SEQUENCE", severity, summary, meaning, f"[{summary}] ")
+
+
 UNSEEN = {"unusual-blocks", *ONLY_CRAFTED}
 """Findings that need a compressor, which a dissector does not have, or a message that cannot be sent."""
 
@@ -77,40 +82,26 @@ FINDINGS = {code: (known.severity, known.text) for code, known in CODES.items() 
 """Severity and text of each finding of the dissectors."""
 
 EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items()} | {
-    "no-response": Expert(
-        "SEQUENCE",
-        "Warning",
-        "No response",
-        "There is no sign of a complete response in the capture.",
-        "[No response] ",
+    "no-response": _sequence_expert(
+        "Warning", "No response", "There is no sign of a complete response in the capture."
     ),
-    "late-response": Expert(
-        "SEQUENCE",
-        "Warning",
-        "Late response",
-        "The node took longer to respond than the chitchat.late_after preference allows.",
-        "[Late response] ",
+    "late-response": _sequence_expert(
+        "Warning", "Late response", "The node took longer to respond than the chitchat.late_after preference allows."
     ),
-    "destination-silent": Expert(
-        "SEQUENCE",
+    "destination-silent": _sequence_expert(
         "Warning",
         "Destination silent",
         "By the time this was sent, the destination had left earlier requests unanswered for too long.",
-        "[Destination silent] ",
     ),
-    "response-not-captured": Expert(
-        "SEQUENCE",
+    "response-not-captured": _sequence_expert(
         "Note",
         "Response not captured",
         "Another frame shows that the capture missed this response or other messages, so the node probably responded.",
-        "[Response not captured] ",
     ),
-    "not-yet-seen": Expert(
-        "SEQUENCE",
+    "not-yet-seen": _sequence_expert(
         "Note",
         "Not yet seen",
         "There is no response to this message, but its destination doesn't appear until later in the capture.",
-        "[Not yet seen] ",
     ),
     "bad-cluster": Expert(
         "RESPONSE_CODE",
@@ -126,20 +117,16 @@ EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items(
         "This message has too many items to show in the packet details. Increase the chitchat.tree_items preference.",
         "[Not all shown] ",
     ),
-    "restart": Expert(
-        "SEQUENCE",
+    "restart": _sequence_expert(
         "Warning",
         "Restart",
         "A known node ID has a new generation. Either the node restarted, or a second node is using the same name.",
-        "[Restart] ",
     ),
-    "shared-node-id": Expert(
-        "SEQUENCE",
+    "shared-node-id": _sequence_expert(
         "Warning",
         "Shared node ID",
         "Two generations of this node ID are both running. Their messages are interleaved and come from different "
         "addresses.",
-        "[Shared node ID] ",
     ),
     "deletion": Expert("PROTOCOL", "Note", "Key deleted", "The delta deletes at least one key.", "[Deleted] "),
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes the C tables that describe the Scapy layers.
+"""Generate the C tables that describe the Scapy layers.
 
 types.h declares the structs (field_t, kind_t, list_t and summary_t), and layers.c walks them. Each field of a layer
 becomes one field_t. For example, a digest entry's heartbeat becomes::
@@ -14,11 +14,17 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
+from typing import TypeAlias
 
-from scapy_chitchat.wireshark.model.layers import NUMBERS, Layer, Row, ShownField, Tables
-from scapy_chitchat.wireshark.model.names import snake_case
+from scapy_chitchat.wire.conditions import VERSION
+from scapy_chitchat.wireshark.model import specs
+from scapy_chitchat.wireshark.model.layers import Tables
+from scapy_chitchat.wireshark.model.shown import ShownField
 
-FORMS = {
+_Members: TypeAlias = dict[str, str | int | None]
+"""The C expressions for the members of a struct, by name. Those that are None are left out, so C sets them to zero."""
+
+_DISPLAY_ARGUMENTS = {
     "none": "FT_NONE, BASE_NONE, NULL", "string": "FT_STRING, BASE_NONE, NULL", "bytes": "FT_BYTES, BASE_NONE, NULL",
     "ipv4": "FT_IPv4, BASE_NONE, NULL", "ipv6": "FT_IPv6, BASE_NONE, NULL",
     "response": "FT_FRAMENUM, BASE_NONE, FRAMENUM_TYPE(FT_FRAMENUM_RESPONSE)",
@@ -28,15 +34,25 @@ FORMS = {
 }  # fmt: skip
 """The C type, display base and value names for each non-numeric field type."""
 
-LISTS = ("blocks", "items")
-"""The kinds of fields that hold a list rather than a value."""
+_FIELD_KINDS = {
+    specs.Number: "NUMBER", specs.Enumeration: "KNOWN", specs.Magic: "MAGIC", specs.IPVersion: "IP_VERSION",
+    specs.BlockData: "PACKED", specs.Text: "TEXT", specs.Address: "ADDRESS",
+    specs.ItemList: "ITEMS", specs.Stream: "BLOCKS",
+}  # fmt: skip
+"""The ``kind`` of the field_t for each class of field."""
+
+_MEMBER_ORDER = (
+    "kind", "field", "name", "size", "breaks", "expected", "room", "repeated", "last", "compressed", "refused_as",
+    "short_as", "names", "time", "field_v6", "list", "is_counted", "holds", "presence", "equals", "of_message",
+    "type", "data", "size_from", "value", "other",
+)  # fmt: skip
+"""The order in which the members of a field_t are written."""
 
 
-def written(tables: Tables) -> dict[str, str]:
-    """Return the C source of each table, by the placeholder that it replaces in the hand-written source."""
-    layers = [*tables.items, *tables.messages]
-    lists = {row["name"]: row for layer in layers for row in tables.rows(layer) if row["kind"] in LISTS}
-    bodies = (f"[{value}] = {_table_name(layer)}," for value, layer in tables.bodies.items())
+def placeholders(tables: Tables) -> dict[str, str]:
+    """Return the C source that replaces each placeholder, such as ``@FIELDS@``, in the handwritten files."""
+    fields = [field for layer in (*tables.items, *tables.messages) for field in layer.fields.values()]
+    lists = {field.name: field for field in fields if isinstance(field, specs.ListField)}
     return {
         "NAMES": "\n".join(
             f"static const value_string NAMES_{key}[] = {_literal([*sorted(names.items()), (0, None)])};"
@@ -44,29 +60,44 @@ def written(tables: Tables) -> dict[str, str]:
         ),
         "FIELDS": " \\\n".join(f"    FIELD({key}, {_registration(shown)})" for key, shown in tables.shown.items()),
         "BRANCHES": " ".join(f"BRANCH({key})" for key, shown in tables.shown.items() if shown.type == "none"),
-        "KIND_IDS": ", ".join(constant("KIND", tables.key(layer)) for layer in tables.items),
-        "LIST_IDS": ", ".join(constant("LIST", name) for name in lists),
-        "ITEMS": "\n".join(f"{_struct(tables, [layer])} {tables.key(layer)}_t;" for layer in tables.items),
-        "ITEM": " ".join(f"{key}_t {key};" for key in map(tables.key, tables.items)),
-        "VALUES": _struct(tables, tables.messages),
-        "LAYERS": "\n".join(_field_array(tables, layer) for layer in (*tables.items, *tables.bodies.values())),
-        "HEADER": _field_array(tables, tables.root),
-        "KINDS": "\n".join(f"    {_kind_initializer(tables, layer)}," for layer in tables.items),
-        "LISTS": "\n".join(f"    {_list_initializer(tables, row)}," for row in lists.values()),
-        "BODIES": " ".join(bodies),
-        "SINCE": " ".join(f"[{value}] = {tables.since(layer)}," for value, layer in tables.bodies.items()),
+        "KIND_IDS": ", ".join(_kind_id(item) for item in tables.items),
+        "LIST_IDS": ", ".join(_constant("LIST", name) for name in lists),
+        "ITEMS": "\n".join(f"{_values_typedef([item])} {item.key}_t;" for item in tables.items),
+        "ITEM": " ".join(f"{item.key}_t {item.key};" for item in tables.items),
+        "VALUES": _values_typedef(tables.messages),
+        "LAYERS": "\n".join(_field_array(layer) for layer in (*tables.items, *tables.bodies.values())),
+        "HEADER": _field_array(tables.header),
+        "KINDS": "\n".join(f"    {_kind_initializer(item)}," for item in tables.items),
+        "LISTS": "\n".join(f"    {_list_initializer(field)}," for field in lists.values()),
+        "BODIES": " ".join(f"[{value}] = {_array_name(body)}," for value, body in tables.bodies.items()),
+        "SINCE": " ".join(f"[{value}] = {body.first_version}," for value, body in tables.bodies.items()),
     }
 
 
-def constant(prefix: str, name: str) -> str:
+def _constant(prefix: str, name: str) -> str:
     """Return the name of a C constant, such as ``CODE_BAD_ZSTD`` for ``CODE`` and ``bad-zstd``."""
     return f"{prefix}_{name}".replace("-", "_").upper()
+
+
+def _kind_id(item: specs.ItemSpec | None) -> str:
+    """Return the kind_id_t of an item, or KIND_COUNT, which the C code uses for the absence of one."""
+    return _constant("KIND", item.key) if item else "KIND_COUNT"
+
+
+def _finding(code: str | None) -> str | None:
+    """Return the constant for a finding code, or None if there is no code."""
+    return _constant("CODE", code) if code else None
+
+
+def _braces(*members: str | int) -> str:
+    """Return a C initializer with these expressions as its members."""
+    return "{ " + ", ".join(map(str, members)) + " }"
 
 
 def _literal(value: object) -> str:
     """Return a Python value as a C literal."""
     if isinstance(value, (list, tuple)):
-        return f"{{ {', '.join(map(_literal, value))} }}"
+        return _braces(*map(_literal, value))
     if value is None:
         return "NULL"
     return json.dumps(value, ensure_ascii=False)
@@ -80,8 +111,8 @@ def _registration(shown: ShownField) -> str:
 
 def _display(shown: ShownField) -> str:
     """Return a field's C type, display base and value names."""
-    if shown.type in FORMS:
-        return FORMS[shown.type]
+    if shown.type in _DISPLAY_ARGUMENTS:
+        return _DISPLAY_ARGUMENTS[shown.type]
     field_type = f"FT_{shown.type.upper()}"
     if shown.counts_bytes:
         return f"{field_type}, BASE_DEC | BASE_UNIT_STRING, &BYTES_UNIT"
@@ -90,151 +121,144 @@ def _display(shown: ShownField) -> str:
     return f"{field_type}, {base}, {names}"
 
 
-def _braces(*members: object) -> str:
-    """Return a C initializer with these members, which are already C."""
-    return "{ " + ", ".join(map(str, members)) + " }"
-
-
-def _struct(tables: Tables, layers: Iterable[Layer]) -> str:
-    """Return the typedef, without its name, of a struct that stores the values of all non-list fields of ``layers``."""
+def _values_typedef(layers: Iterable[specs.LayerSpec]) -> str:
+    """Return the typedef, without its name, of a struct that receives the values read from ``layers``."""
     c_types = {}
     for layer in layers:
-        for row in tables.rows(layer):
-            if row["kind"] not in LISTS:
-                c_types[row["name"]] = "uint64_t" if row["kind"] in NUMBERS else "text_t"
+        for field in layer.fields.values():
+            if isinstance(field, specs.ValueField):
+                c_types[field.name] = "uint64_t" if isinstance(field, specs.Number) else "text_t"
     members = " ".join(f"{c_type} {name};" for name, c_type in c_types.items())
     return f"typedef struct {{ {members} }}"
 
 
-def _table_name(layer: Layer) -> str:
-    return constant("FIELDS_OF", snake_case(layer.__name__))
+def _array_name(layer: specs.LayerSpec) -> str:
+    return _constant("FIELDS_OF", layer.key)
 
 
-def _field_array(tables: Tables, layer: Layer) -> str:
-    """Return the C array that describes the fields of a layer."""
-    values = f"{tables.key(layer) or 'values'}_t"
-    rows = [f"    {{ {_field_initializer(row, values)} }}," for row in tables.rows(layer)]
-    return "\n".join([f"static const field_t {_table_name(layer)}[] = {{", *rows, "    { .name = NULL },", "};"])
+def _field_array(layer: specs.LayerSpec) -> str:
+    """Return the array of field_t that describes a layer."""
+    rows = [f"    {_field_initializer(layer, field)}," for field in layer.fields.values()]
+    return "\n".join([f"static const field_t {_array_name(layer)}[] = {{", *rows, "    { .name = NULL },", "};"])
 
 
-def _field_initializer(row: Row, struct: str) -> str:
-    """Return the members of the field_t for ``row``. ``struct`` is the C type that stores the layer's values."""
-    members = _descriptive_members(row)
-    if "only_if" in row:
-        members |= _condition_members(row, "only_if")
-    if "unless" in row:
-        members |= _condition_members(row, "unless")
-    members |= _offset_members(row, struct)
-    return ", ".join(f".{name} = {value}" for name, value in members.items())
+def _field_initializer(layer: specs.LayerSpec, field: specs.FieldSpec) -> str:
+    """Return the field_t for one of a layer's fields."""
+    struct = f"{layer.key}_t" if isinstance(layer, specs.ItemSpec) else "values_t"
+    kind = _FIELD_KINDS[type(field)]
+    members: _Members = {"kind": kind, "field": f"&field_{field.key}", "name": _literal(field.name)}
+    if isinstance(field, specs.ValueField):
+        members |= _value_members(field, struct)
+    elif isinstance(field, specs.ListField):
+        members |= _list_members(field, struct)
+    if field.condition:
+        members |= _condition_members(field.condition, struct)
+    if isinstance(layer, specs.ItemSpec) and field in layer.carried_fields:
+        members["repeated"] = layer.carried_fields.index(field) + 1
+
+    names = sorted(members, key=_MEMBER_ORDER.index)
+    return _braces(*(f".{name} = {members[name]}" for name in names if members[name] is not None))
 
 
-def _descriptive_members(row: Row) -> dict[str, str]:
-    """Return the members of a field_t that say what the field is."""
-    kind, key = row["kind"], row["key"]
-    members = {"kind": kind.upper(), "field": f"&field_{key}"}
-    for name in ("name", "size", "breaks", "expected", "room", "repeated", "last", "compressed"):
-        if name in row:
-            members[name] = _literal(row[name])
-    for name in ("refused_as", "short_as"):
-        if name in row:
-            members[name] = constant("CODE", row[name])
-    if "names" in row:
-        members["names"] = f"NAMES_{row['names']}"
-    if "time" in row:
-        members["time"] = f"&field_{row['time']}"
-    if kind == "address":
-        members["field_v6"] = f"&field_{key}v6"
-    if kind in LISTS:
-        members["list"] = constant("LIST", row["name"])
-        members["is_counted"] = _literal("size_from" in row)
-    if kind == "blocks":
-        members["holds"] = constant("LIST", row["holds"])
+def _value_members(field: specs.ValueField, struct: str) -> _Members:
+    """Return the members of a field_t that say how to read a value, and where in ``struct`` to store it."""
+    members: _Members = {"value": f"offsetof({struct}, {field.name})"}
+    if isinstance(field, specs.Number):
+        members |= {"size": field.size, "time": field.date_key and f"&field_{field.date_key}"}
+    else:
+        members["size_from"] = f"offsetof({struct}, {field.size_from})"
+    if isinstance(field, specs.CheckedNumber):
+        members |= {"refused_as": _finding(field.invalid_code), "short_as": _finding(field.truncated_code)}
+
+    if isinstance(field, specs.Magic):
+        members |= {"expected": field.expected, "room": field.min_message_size}
+    elif isinstance(field, specs.Enumeration):
+        members |= {"names": f"NAMES_{field.value_names_key}", "breaks": "true" if field.stops_if_invalid else None}
+    elif isinstance(field, specs.Address):
+        members["field_v6"] = f"&field_{field.key}v6"
     return members
 
 
-def _condition_members(row: Row, presence: str) -> dict[str, str]:
-    """Return the members of a field_t that make it conditional. ``presence`` is "only_if" or "unless"."""
-    other, equals = row[presence]
-    return {"presence": presence.upper(), "equals": _literal(equals), "of_message": _literal(other == "version")}
-
-
-def _offset_members(row: Row, struct: str) -> dict[str, str]:
-    """Return the members of a field_t that are offsets into a struct of values."""
-    members = {}
-    if row["kind"] == "blocks":
-        members["type"] = f"offsetof({row['only']}_t, {row['type']})"
-        members["data"] = f"offsetof({row['only']}_t, {row['data']})"
-    elif row.get("size_from"):
-        members["size_from"] = f"offsetof({struct}, {row['size_from']})"
-    if row["kind"] not in LISTS:
-        members["value"] = f"offsetof({struct}, {row['name']})"
-    for presence in ("only_if", "unless"):
-        if presence in row:
-            other, _ = row[presence]
-            owner = "values_t" if other == "version" else struct  # the version is in the message's header
-            members["other"] = f"offsetof({owner}, {other})"
+def _list_members(field: specs.ListField, struct: str) -> _Members:
+    """Return the members of a field_t that say how to read a list or a stream."""
+    members: _Members = {"list": _constant("LIST", field.name), "refused_as": _finding(field.invalid_code)}
+    if isinstance(field, specs.Stream):
+        members["is_counted"] = "true"  # layers.c ignores this for a stream
+        members["holds"] = _constant("LIST", field.list_name)
+        members["type"] = f"offsetof({field.items[0].key}_t, {field.type_name})"
+        members["data"] = f"offsetof({field.items[0].key}_t, {field.data.name})"
+        members["last"] = field.last_type
+        members["compressed"] = field.zstd_type
+    elif isinstance(field, specs.ItemList) and field.size_from:
+        members["is_counted"] = "true"
+        members["size_from"] = f"offsetof({struct}, {field.size_from})"
+    else:
+        members["is_counted"] = "false"
     return members
+
+
+def _condition_members(condition: specs.Condition, struct: str) -> _Members:
+    """Return the members of a field_t that make it conditional."""
+    tests_header = condition.field_name == VERSION
+    return {
+        "presence": "UNLESS" if condition.is_negated else "ONLY_IF",
+        "other": f"offsetof({'values_t' if tests_header else struct}, {condition.field_name})",
+        "of_message": _literal(tests_header),
+        "equals": condition.value,
+    }
 
 
 def _field_pointers(keys: Sequence[str]) -> str:
-    """Return a NULL-terminated C array of pointers to these fields, or NULL if there are none."""
+    """Return a NULL-terminated C array of pointers to these Wireshark fields, or NULL if there are none."""
     if not keys:
         return "NULL"
     pointers = [f"&field_{key}" for key in keys]
     return "(int *const[])" + _braces(*pointers, "NULL")
 
 
-def _kind_initializer(tables: Tables, layer: Layer) -> str:
-    """Return the kind_t for a layer that is used as a list item."""
-    facts = tables.describe_item(layer)
-    summaries = [_summary_initializer(tables, layer, summary) for summary in facts["summaries"]]
+def _kind_initializer(item: specs.ItemSpec) -> str:
+    """Return the kind_t for an item."""
+    summaries = [
+        _braces(_field_t_pointer(item, condition.field_name), condition.value, _summary_parts(item, summary))
+        for condition, summary in item.summaries.items()
+    ]
+    summaries.append(_braces("NULL", 0, _summary_parts(item, item.default_summary)))
     return _braces(
-        _literal(facts["name"]),
-        f"&field_{facts['key']}",
-        f"&branch_{facts['key']}",
-        _table_name(layer),
-        len(facts["shows"]),
-        _field_pointers(facts["section_fields"]),
-        _field_pointers(facts.get("opens", [])),
+        _literal(item.scapy_class.__name__),
+        f"&field_{item.key}",
+        f"&branch_{item.key}",
+        _array_name(item),
+        len(item.shown_keys),
+        _field_pointers(list(item.inherited_keys.values())),
+        _field_pointers(item.carried_keys),
         "(const summary_t[])" + _braces(*summaries),
-        _literal(facts["noun"] or None),
-        facts["since"],
+        _literal(item.noun),
+        item.first_version,
     )
 
 
-def _summary_initializer(tables: Tables, layer: Layer, form: Row) -> str:
-    """Return the summary_t for ``form``, which is one of the layer's ``Tables.summaries``."""
-    names = [field.name for field in tables.fields(layer)]
-
-    def pointer(name: str | None) -> str:
-        return f"&{_table_name(layer)}[{names.index(name)}]" if name else "NULL"
-
-    pairs = zip(form["texts"], [*form["fields"], None], strict=True)
-    parts = ", ".join(f"{{ {_literal(text)}, {pointer(name)} }}" for text, name in pairs)
-    name, equals = form.get("when", (None, 0))
-    return f"{{ {pointer(name)}, {equals}, (const summary_part_t[]){{ {parts} }} }}"
+def _summary_parts(item: specs.ItemSpec, summary: specs.Summary) -> str:
+    """Return an array of summary_part_t, in which each text is paired with the field that follows it."""
+    pointers = [*(_field_t_pointer(item, field.name) for field in summary.fields), "NULL"]
+    parts = [_braces(_literal(text), pointer) for text, pointer in zip(summary.texts, pointers, strict=True)]
+    return "(const summary_part_t[])" + _braces(*parts)
 
 
-def _list_initializer(tables: Tables, row: Row) -> str:
-    """Return the list_t for a field that holds a list."""
-    key = row["key"]
-    by_tag = row.get("by_tag", {})
-    item_keys = {row["only"]} if "only" in row else set(by_tag.values())
-    field_keys = [key]
-    for layer in tables.items:
-        if tables.key(layer) in item_keys:
-            field_keys += tables.keys_shown_in(layer)
+def _field_t_pointer(item: specs.ItemSpec, field_name: str) -> str:
+    return f"&{_array_name(item)}[{list(item.fields).index(field_name)}]"
 
-    # KIND_COUNT means "no kind".
-    tag_count = max(by_tag, default=-1) + 1
-    kinds = [constant("KIND", by_tag.get(tag, "count")) for tag in range(tag_count)]
+
+def _list_initializer(field: specs.ListField) -> str:
+    """Return the list_t for a list or a stream."""
+    tag_count = max(field.by_tag, default=-1) + 1
+    kinds = [_kind_id(field.by_tag.get(tag)) for tag in range(tag_count)]
     return _braces(
-        _literal(row["name"]),
-        f"&field_{key}",
-        f"&branch_{key}",
-        _field_pointers(field_keys),
-        constant("KIND", row.get("only", "count")),
-        "(const kind_id_t[])" + _braces(*kinds) if kinds else "NULL",
+        _literal(field.name),
+        f"&field_{field.key}",
+        f"&branch_{field.key}",
+        _field_pointers([field.key, *(key for item in field.items for key in item.shown_keys)]),
+        _kind_id(None if field.by_tag else field.items[0]),
+        "(const kind_id_t[])" + _braces(*kinds) if field.by_tag else "NULL",
         tag_count,
-        constant("CODE", row["refused_as"]) if "refused_as" in row else "NO_FINDING",
+        _finding(field.invalid_code) or "NO_FINDING",
     )

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Describes Scapy layers as plain data, from which the dissectors in Lua and in C are generated.
+"""Describes Scapy layers as typed records, from which the Lua and C dissectors are generated.
 
-The generators use ``Tables`` in layers.py, which builds on structure.py and shown.py. Read structure.py first.
+Read specs.py first, which defines the records. ``Tables`` in layers.py creates them with the help of the other modules.
 """

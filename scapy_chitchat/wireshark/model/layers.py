@@ -1,212 +1,239 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Describe the Scapy layers as plain data, from which the Lua and C dissectors are generated.
+"""Convert a protocol's Scapy layers into the records in specs.py.
 
-``lua/functions.py`` turns these tables into one Lua function per layer, and ``c/layers.c`` interprets them. That's why
-you can add a field, a delta operation or a message type to the layers without touching either dissector.
-
-structure.py finds the layers and shown.py describes how Wireshark shows them. This module adds how to read them. Every
-field has a *key*, such as ``node_digest_port``, and a *row* that says how to read it::
-
-    {"name": "port", "kind": "number", "key": "node_digest_port", "size": 2}
-
-Every row has a ``name``, a ``kind`` and a ``key``. The other entries depend on the kind, and are left out unless they
-apply. That includes flags that are false.
-
-=================  ===================================================================================================
-Kind               Entries
-=================  ===================================================================================================
-any of NUMBERS     ``size`` in bytes.
-magic              ``expected``: its value. ``room``: how many bytes a node requires before it checks the value.
-known (an enum)    ``names``: the key of its value names. ``breaks``: an unknown value makes the rest unreadable.
-                   ``is_tag``: it says which layer an item belongs to.
-text, packed       ``size_from``: the field with its length.
-address            ``size_from``: the field with its IP version.
-items (a list)     ``size_from``: the field with the item count. ``blocks``: the field with the stream that it's in.
-                   ``only``: the key of its items' layer, or ``by_tag``: the keys of several layers, by their tags.
-blocks (a stream)  ``holds``: the list inside it. ``only``: the key of the block layer.
-                   ``type``, ``size_from``, ``data``: the names of that layer's type, length and data fields.
-                   ``last``, ``compressed``: the block types that end the stream, and that hold zstd.
-=================  ===================================================================================================
-
-A delta, for example, is a list inside a stream, so it takes two rows::
-
-    {"name": "delta_blocks", "kind": "blocks", "key": "delta_blocks", "holds": "delta", "only": "block",
-     "type": "type", "size_from": "len", "data": "data", "last": 0, "compressed": 1, "refused_as": "bad-zstd"}
-    {"name": "delta", "kind": "items", "key": "delta", "blocks": "delta_blocks", "refused_as": "bad-tag",
-     "by_tag": {0: "node_op", 1: "key_value_op", 2: "set_max_version_op"}}
-
-These entries aren't tied to one kind:
-
-- ``refused_as``, ``short_as``: the finding codes for an invalid value, and for a message that ends inside the field.
-- ``only_if``, ``unless``: the condition under which the field is present, as a field name and a value.
-- ``time``: the key of the field that shows this one as a date.
-- ``repeated``: its position, counting from 1, among the fields that the rest of the section repeats.
+The Lua generator turns those records into one function per layer, and the C generator turns them into tables. That's
+why you can add a field, a delta operation or a message type to the layers without touching either dissector.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, TypeAlias
+from string import Formatter
+from typing import TypeAlias
 
-from scapy_chitchat.wire.conditions import inner
-from scapy_chitchat.wire.fields import as_is
+from scapy.fields import AnyField
+from scapy.packet import Packet
+
+from scapy_chitchat.wire import fields as wire
+from scapy_chitchat.wire.blocks import BlocksField
+from scapy_chitchat.wire.conditions import VERSION, BareField, OnlyIf, Unless
+from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.protocol import FIRST_VERSIONS
 from scapy_chitchat.wire.stream import decompress_block
-from scapy_chitchat.wireshark.model.shown import TIMES, ShownField, ShownFields, Summary, summaries
-from scapy_chitchat.wireshark.model.structure import NUMBERS, CannotDescribeError, Layer, Structure, has_tags, kind_of
+from scapy_chitchat.wireshark.model import specs
+from scapy_chitchat.wireshark.model.names import snake_case
+from scapy_chitchat.wireshark.model.shown import DATE_FIELDS, ExtraFields, ShownFields, item_label
+from scapy_chitchat.wireshark.model.structure import CannotDescribeError, Layer, Structure, has_tags, unwrap
 
-__all__ = ["NUMBERS", "CannotDescribeError", "Layer", "Row", "ShownField", "Tables"]
-
-Row: TypeAlias = dict[str, Any]
-"""What a dissector needs to know to read a field. The top of this file lists the entries."""
-
-ItemFacts: TypeAlias = dict[str, Any]
-"""What a dissector needs to know about the items of one layer. ``Tables.describe_item`` lists the entries."""
+_Common: TypeAlias = tuple[str, str, specs.Condition | None]
+"""The name, key and condition of a field, which are the first arguments of every field record."""
 
 
-class Tables(Structure):
-    """The description of a protocol whose messages start with the layer ``root``.
+class Tables:
+    """Everything that the generators need to know about a protocol whose messages start with the layer ``root``.
 
-    ``prefix`` is the first word of every filter name. ``extra`` has the type, label and meaning of the fields that
-    aren't in any layer. Raises CannotDescribeError if the dissectors can't read one of the fields.
+    ``prefix`` is the first word of every filter name, and ``extra`` has the fields that handwritten code adds. Raises
+    CannotDescribeError if the dissectors wouldn't be able to read one of the layers.
     """
 
-    def __init__(self, root: Layer, prefix: str, extra: Mapping[str, tuple[str, str, str]] | None = None) -> None:
-        super().__init__(root)
-        self._shown_fields = ShownFields(self, prefix, extra or {})
-        self.names = self._shown_fields.value_names
-        """The value names of enumerated fields, under the key of the first field that uses them."""
-        self.shown = self._shown_fields.by_key
-        """Every field that Wireshark knows, by its key."""
+    def __init__(self, root: type[Packet], prefix: str, extra: ExtraFields | None = None) -> None:
+        self._structure = structure = Structure(root)
+        self._shown = ShownFields(structure, prefix, extra or {})
 
-    def keys_shown_in(self, layer: Layer) -> list[str]:
-        """Return the keys of the item ``layer`` and of all fields that Wireshark shows in it."""
-        return self._shown_fields.keys_shown_in(layer)
-
-    def summaries(self, layer: Layer) -> list[Summary]:
-        """Return the variants of an item's label, of which the last is the default."""
-        return summaries(layer)
+        self.shown = self._shown.by_key  # every field that the dissector registers with Wireshark
+        self.names = self._shown.value_names  # the value names of each enumeration, by its value_names_key
+        self.header = self._message_spec(structure.root)
+        self.selector = structure.selector  # the name of the header field whose value selects one of the bodies
+        self.bodies = {value: self._message_spec(layer) for value, layer in structure.bodies.items()}
+        self.messages = [self._message_spec(layer) for layer in structure.messages]  # the header and the bodies
+        self.items = [self._item_spec(layer) for layer in structure.items]  # nested items come first
+        self.fields = [field for layer in (*self.messages, *self.items) for field in layer.fields.values()]
 
     def codes(self) -> list[str]:
-        """Return the codes of all findings about fields of the protocol, such as ``bad-tag``."""
-        codes: list[str] = []
-        for layer in (*self.messages, *self.items):
-            for row in self.rows(layer):
-                codes += [row[name] for name in ("refused_as", "short_as") if name in row]
-        return list(dict.fromkeys(codes))
+        """Return the finding codes that the fields declare, such as ``bad-tag``."""
+        codes: list[str | None] = []
+        for field in self.fields:
+            if isinstance(field, specs.CheckedNumber):
+                codes += [field.invalid_code, field.truncated_code]
+            elif isinstance(field, specs.ListField):
+                codes.append(field.invalid_code)
+        return [code for code in dict.fromkeys(codes) if code]
 
-    def describe_item(self, layer: Layer) -> ItemFacts:
-        """Describe a layer whose packets are list items, such as NodeDigest.
+    def magic(self) -> bytes:
+        """Return the bytes that every message starts with, or b"" if the protocol has no magic number."""
+        first = next(iter(self.header.fields.values()), None)
+        return first.expected.to_bytes(first.size, "little") if isinstance(first, specs.Magic) else b""
 
-        - ``name``: its class name.
-        - ``key``, ``summaries``, ``since``: the results of the methods with those names.
-        - ``noun``: the word for counting such items, or "" if they aren't counted.
-        - ``shows``: the keys of the item and of all the fields shown in it.
-        - ``section_fields``: the keys of the fields that it repeats from its section's opening item.
-        - ``opens``: only for an opening item, the keys of the fields that other items repeat from it.
-        """
-        facts: ItemFacts = {
-            "key": self.key(layer),
-            "name": layer.__name__,
-            "shows": self.keys_shown_in(layer),
-            "section_fields": self._repeated_keys(layer),
-            "summaries": self.summaries(layer),
-            "noun": getattr(layer, "counted_as", ""),
-            "since": self.since(layer),
-        }
-        repeated_elsewhere: list[str] = []
-        for item in self.items:
-            if self.section(item) is layer:
-                repeated_elsewhere += self._repeated_keys(item)
-        if repeated_elsewhere:
-            facts["opens"] = repeated_elsewhere
-        return facts
+    def _message_spec(self, layer: Layer) -> specs.LayerSpec:
+        fields = {declared.name: self._field_spec(layer, declared) for declared in layer.fields_desc}
+        shown_keys = self._shown.keys_by_layer[layer]
+        return specs.LayerSpec(layer, snake_case(layer.__name__), fields, shown_keys, _first_version(layer))
 
-    def _repeated_keys(self, item: Layer) -> list[str]:
-        return [self.key(item, field.name) for field in self.repeated_fields(self.section(item))]
+    def _item_spec(self, layer: Layer) -> specs.ItemSpec:
+        fields = {declared.name: self._field_spec(layer, declared) for declared in layer.fields_desc}
+        carried = [fields[field.name] for field in self._structure.carried_fields(layer)]
+        section_items = [item for item in self._structure.items if self._structure.section_opener(item) is layer]
+        return specs.ItemSpec(
+            scapy_class=layer,
+            key=snake_case(layer.__name__),
+            fields=fields,
+            shown_keys=self._shown.keys_by_layer[layer],
+            first_version=_first_version(layer),
+            noun=layer.counted_as or None,
+            summaries=_conditional_summaries(layer, fields),
+            default_summary=_default_summary(layer, fields),
+            inherited_keys=self._inherited_keys(layer),
+            carried_fields=tuple(field for field in carried if isinstance(field, specs.ValueField)),
+            carried_keys=tuple(key for item in section_items for key in self._inherited_keys(item).values()),
+        )
 
-    def rows(self, layer: Layer) -> list[Row]:
-        """Return the rows of a layer's table, one for each field."""
-        return [self.row(layer, field) for field in layer.fields_desc]
+    def _inherited_keys(self, item: Layer) -> dict[str, str]:
+        opener = self._structure.section_opener(item)
+        inherited = self._structure.carried_fields(opener) if opener else []
+        return {field.name: self._structure.key(item, field.name) for field in inherited}
 
-    def row(self, layer: Layer, conditional: Any) -> Row:
-        """Return the row for a field, which may be wrapped in a ConditionalField."""
-        field: Any = inner(conditional)
-        row: Row = {"name": field.name, "kind": kind_of(field), "key": self.key(layer, field.name)}
-        row |= self._entries_for_kind(layer, field)
-        if layer in self.items:
-            if field.name in TIMES:
-                row["time"] = self.key(layer, TIMES[field.name])
-            repeated = [other.name for other in self.repeated_fields(layer)]
-            if field.name in repeated:
-                row["repeated"] = repeated.index(field.name) + 1
-        if conditional is not field:
-            row |= self._condition(layer, conditional)
-        # None and False mean that an entry doesn't apply. A 0 is a real value, such as a block type.
-        return {name: value for name, value in row.items() if value is not None and value is not False}
+    def _field_spec(self, layer: Layer, declared: AnyField) -> specs.FieldSpec:
+        """Return the record for an entry in a layer's ``fields_desc``."""
+        field, when = unwrap(layer, declared)
+        condition = None if when is None else self._condition(layer, field, when)
+        common = (field.name, self._structure.key(layer, field.name), condition)
+        match field:
+            case wire.MagicField():
+                return specs.Magic(
+                    *common,
+                    size=field.sz,
+                    invalid_code=field.refused_as,
+                    truncated_code=field.short_as,
+                    expected=field.default,
+                    min_message_size=field.room,
+                )
+            case wire.KnownByteField():
+                return self._enumeration(layer, field, common)
+            case wire.IPVersionField():
+                return specs.IPVersion(*common, size=1, invalid_code=field.refused_as)
+            case wire.AddressField():
+                return specs.Address(*common, field.version_from, field.cut_off_as)
+            case wire.PackedField():
+                return specs.BlockData(*common, field.length_from, field.cut_off_as)
+            case wire.BytesField():
+                return specs.Text(*common, field.length_from, wire.StringField.cut_off_as)
+            case ItemsField():
+                return self._item_list(field, common)
+            case BlocksField():
+                return self._stream(layer, field, common)
+        has_date = layer in self._structure.items and field.name in DATE_FIELDS
+        date_key = self._structure.key(layer, DATE_FIELDS[field.name]) if has_date else None
+        return specs.Number(*common, size=field.sz, date_key=date_key)
 
-    def _entries_for_kind(self, layer: Layer, field: Any) -> Row:
-        """Return the entries of a field's row that depend on its kind."""
-        kind = kind_of(field)
-        row: Row = {}
-        if kind in NUMBERS:
-            row["size"] = field.sz
-
-        if kind == "magic":
-            row |= {"expected": field.default, "room": field.room}
-        elif kind == "known":
-            row["names"] = self.shown[self.key(layer, field.name)].value_names_key
-            row["breaks"] = field.breaks
-            row["is_tag"] = self._is_tag(layer, field)
-        elif kind in ("text", "packed"):
-            row["size_from"] = field.length_from
-        elif kind == "address":
-            row["size_from"] = field.version_from
-        elif kind == "blocks":
-            row |= {"only": self.key(field.block), "holds": field.holds, **self._block_entries(field)}
-        elif kind == "items":
-            row |= {"size_from": field.count_from, "blocks": field.blocks_from or None}
-            if has_tags(field):
-                row["by_tag"] = {int(self.fields(item)[0].default): self.key(item) for item in field.layers}
-            else:
-                row["only"] = self.key(field.layers[0])
-
-        if kind in ("known", "magic", "ip_version", "items"):
-            row["refused_as"] = field.refused_as or None
-            row["short_as"] = getattr(field, "short_as", None)
-        return row
-
-    def _is_tag(self, layer: Layer, field: Any) -> bool:
-        """Return whether a field is the first one of an item in a list with tags."""
-        is_tagged_item = any(layer in list_field.layers and has_tags(list_field) for list_field in self.lists)
-        return is_tagged_item and field is self.fields(layer)[0]
-
-    def _condition(self, layer: Layer, conditional: Any) -> Row:
-        """Return the condition of a field: ``only_if`` or ``unless``, with the name and value of another field."""
-        when = conditional.cond
-        place = f"{layer.__name__}.{conditional.name}"
-        if not hasattr(when, "equals"):
+    def _condition(self, layer: Layer, field: BareField, when: object) -> specs.Condition:
+        place = f"{layer.__name__}.{field.name}"
+        if not isinstance(when, (OnlyIf, Unless)):
             raise CannotDescribeError(f"{place}: its condition must be an OnlyIf or an Unless")
-        if layer in self.items and when.field not in ("version", *(field.name for field in self.fields(layer))):
+        is_item = layer in self._structure.items
+        is_own_field = any(other.name == when.field for other in layer.fields_desc)
+        if is_item and when.field != VERSION and not is_own_field:
             raise CannotDescribeError(f"{place}: a condition in an item must test the version or a field of that item")
-        entry = "only_if" if when.holds(when.equals) else "unless"
-        return {entry: (when.field, int(when.equals))}
+        # In an item's conditions, "version" is the protocol version even if the item has its own field with that name.
+        is_in_header = when.field == VERSION if is_item else not is_own_field
+        return specs.Condition(when.field, int(when.equals), isinstance(when, Unless), is_in_header)
 
-    def _block_entries(self, field: Any) -> Row:
-        """Return the entries in the row of a ``blocks`` field that describe a single block."""
-        data = next(member for member in self.fields(field.block) if kind_of(member) == "packed")
-        # ``packings`` maps each block type to the function that unpacks its data. ``packed_as`` is the type's field.
-        type_by_unpacker = {unpack: int(value) for value, unpack in data.packings.items() if unpack is not as_is}
-        zstd_type = type_by_unpacker.get(decompress_block)
-        has_other_compression = any(unpack is not decompress_block for unpack in type_by_unpacker)
-        end_condition = field.last  # such as OnlyIf("type", 0)
-        type_marks_last_block = end_condition.field == data.packed_as
-        if has_other_compression or not type_marks_last_block:
-            raise CannotDescribeError(f"{field.block.__name__}.{data.name}: the dissectors only support zstd")
-        return {
-            "type": data.packed_as,
-            "last": int(end_condition.equals),
-            "compressed": zstd_type,
-            "data": data.name,
-            "size_from": data.length_from,
-            "refused_as": data.refused_as,
-        }
+    def _enumeration(self, layer: Layer, field: wire.KnownByteField, common: _Common) -> specs.Enumeration:
+        value_names_key = self._shown.by_key[self._structure.key(layer, field.name)].value_names_key
+        return specs.Enumeration(
+            *common,
+            size=1,
+            value_names=self._shown.value_names.get(value_names_key, {}),
+            value_names_key=value_names_key,
+            stops_if_invalid=field.breaks,
+            is_tag=self._structure.is_tag(layer, field),
+            invalid_code=field.refused_as,
+            truncated_code=field.short_as,
+        )
+
+    def _item_list(self, field: ItemsField, common: _Common) -> specs.ItemList:
+        items = tuple(self._item_spec(item) for item in field.layers)
+        return specs.ItemList(
+            *common,
+            items=items if has_tags(field) else items[:1],
+            by_tag={_tag(item): item for item in items} if has_tags(field) else {},
+            invalid_code=field.refused_as or None,
+            size_from=field.count_from,
+            stream_name=field.blocks_from or None,
+        )
+
+    def _stream(self, layer: Layer, field: BlocksField, common: _Common) -> specs.Stream:
+        type_name = field.packed.packed_as
+        if isinstance(field.last, Unless) or field.last.field != type_name:
+            place = f"{layer.__name__}.{field.name}"
+            raise CannotDescribeError(f"{place}: `last` must be an OnlyIf that tests the block's type")
+        block = self._item_spec(field.block)
+        return specs.Stream(
+            *common,
+            items=(block,),
+            by_tag={},
+            invalid_code=field.packed.refused_as,
+            list_name=field.holds,
+            list_key=self._structure.key(layer, field.holds),
+            type_name=type_name,
+            data=next(member for member in block.fields.values() if isinstance(member, specs.BlockData)),
+            last_type=int(field.last.equals),
+            zstd_type=_zstd_type(field),
+        )
+
+
+def _conditional_summaries(item: Layer, fields: Mapping[str, specs.FieldSpec]) -> dict[specs.Condition, specs.Summary]:
+    """Return the summaries that replace an item's default one under some condition."""
+    summaries = {}
+    for when, template in item.item_summaries.items():
+        if when is None:
+            continue
+        if isinstance(when, Unless) or not isinstance(fields.get(when.field), specs.Number):
+            problem = "a summary's condition must be an OnlyIf that tests a number in the item"
+            raise CannotDescribeError(f"{item.__name__}: {problem}")
+        summaries[specs.Condition(when.field, int(when.equals))] = _parse_summary(item, template, fields)
+    return summaries
+
+
+def _default_summary(item: Layer, fields: Mapping[str, specs.FieldSpec]) -> specs.Summary:
+    """Return the default summary. If the item has none, it shows its label and strings: ``Pair: {key}, {value}``."""
+    strings = ", ".join("{" + name + "}" for name, field in fields.items() if isinstance(field, specs.Text))
+    fallback = f"{item_label(item)}: {strings}" if strings else item_label(item)
+    return _parse_summary(item, item.item_summaries.get(None, fallback), fields)
+
+
+def _parse_summary(item: Layer, template: str, fields: Mapping[str, specs.FieldSpec]) -> specs.Summary:
+    """Split a template such as ``{key} = {value}`` into its fields and the text around them."""
+    texts = [""]
+    shown_fields = []
+    for text, name, _, _ in Formatter().parse(template):
+        texts[-1] += text
+        if name is None:
+            continue
+        field = fields.get(name)
+        if not isinstance(field, (specs.Number, specs.Text, specs.Address)):
+            raise CannotDescribeError(f"{item.__name__}.{name}: is not a field that a summary can show")
+        shown_fields.append(field)
+        texts.append("")
+    return specs.Summary(tuple(texts), tuple(shown_fields))
+
+
+def _tag(item: specs.ItemSpec) -> int:
+    """Return the byte that selects this item in a list with tags, which is the default value of its first field."""
+    return int(item.scapy_class.fields_desc[0].default or 0)
+
+
+def _zstd_type(field: BlocksField) -> int | None:
+    """Return the block type that is compressed with zstd, after checking that no other compression is used."""
+    zstd_type = None
+    for block_type, decompress in field.packed.packings.items():
+        if decompress is decompress_block:
+            zstd_type = int(block_type)
+        elif decompress is not wire.as_is:
+            raise CannotDescribeError(f"{field.block.__name__}.{field.packed.name}: the dissectors only support zstd")
+    return zstd_type
+
+
+def _first_version(layer: Layer) -> int:
+    # FIRST_VERSIONS uses the names in MessageType and DeltaOpTag, such as "Syn" for ChitchatSyn and "Node" for NodeOp.
+    type_name = layer.__name__.removeprefix("Chitchat").removesuffix("Op")
+    return int(FIRST_VERSIONS.get(type_name, 0))

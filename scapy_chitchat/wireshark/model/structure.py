@@ -1,150 +1,127 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find the layers of a protocol, how they nest, and what kind each of their fields is.
+"""Find the Scapy layers of a protocol, work out how they nest, and check that a dissector could read their fields.
 
-A layer is either a *message* layer (the header or a body) or an *item* in a list, such as NodeDigest. Some items open a
-*section*: the KeyValueOps after a NodeOp belong to it, and Wireshark *repeats* its node ID in each of them.
+A layer is either a *message* layer (the header or a body) or an *item* in a list, such as NodeDigest.
 """
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Iterable, Iterator
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
-from scapy.fields import Field
+from scapy.fields import AnyField, ConditionalField, Emph, Field
 from scapy.packet import Packet
 
-from scapy_chitchat.wire.conditions import inner
-from scapy_chitchat.wire.protocol import FIRST_VERSIONS
+from scapy_chitchat.wire.blocks import BlocksField
+from scapy_chitchat.wire.conditions import BareField
+from scapy_chitchat.wire.fields import BytesField, IPVersionField, KnownByteField, MagicField
+from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wireshark.model.names import snake_case
 
-Layer: TypeAlias = type[Packet]
-
-KINDS = {
-    "room": "magic",  # MagicField: a number with only one valid value
-    "holds": "blocks",  # BlocksField: the blocks of a compressed stream
-    "layers": "items",  # ItemsField: a list of items
-    "packings": "packed",  # PackedField: the data of a block, which may be compressed
-    "version_of": "ip_version",  # IPVersionField: 4 or 6
-    "version_from": "address",  # AddressField: an IP address, whose size depends on its version
-    "refused_as": "known",  # KnownByteField: an enumeration in which other values are invalid
-    "length_from": "text",  # StringField: UTF-8 after a length field
-}
-"""Maps an attribute to the kind of field that has it. Some fields have several, so the first match wins.
-
-A field with none of these attributes has the kind ``number``. The field classes are in the ``wire`` package.
-"""
-
-NUMBERS = ("number", "known", "magic", "ip_version")
-"""Kinds of fields whose value is a number."""
+Layer: TypeAlias = type[WirePacket]
 
 
 class CannotDescribeError(TypeError):
-    """A field prevents a dissector from being generated. The error message says which one."""
-
-
-def kind_of(field: Any) -> str:
-    """Return a field's kind, which decides how the dissectors read it."""
-    kind = next((kind for attribute, kind in KINDS.items() if hasattr(field, attribute)), "number")
-    has_computed_length = callable(getattr(field, "length_from", None))
-    if has_computed_length or (kind == "number" and not _is_plain_number(field)):
-        owner = f"{field.owners[0].__name__}." if field.owners else ""
-        raise CannotDescribeError(f"{owner}{field.name}: cannot generate a dissector for a {type(field).__name__}")
-    return kind
-
-
-def _is_plain_number(field: Any) -> bool:
-    """Return whether a field is one byte or a little-endian unsigned number, with no parsing code of its own."""
-    if type(field).getfield is not Field.getfield:
-        return False
-    return bool(field.sz == 1 or field.fmt in ("<H", "<I", "<Q"))
-
-
-def payloads(layer: Layer) -> dict[int, Layer]:
-    """Return the layers that can follow this one, by the value of the field that selects them."""
-    return {next(iter(when.values())): bound for when, bound in layer.payload_guess if len(when) == 1}
-
-
-def has_tags(list_field: Any) -> bool:
-    """Return whether each item in a list starts with a tag that says which layer it is."""
-    return bool(list_field.refused_as)  # the finding code for an unknown tag, which other lists don't need
+    """A dissector can't be generated for one of the layers. The message says which layer or field is at fault."""
 
 
 class Structure:
     """The layers of a protocol whose messages start with the layer ``root``."""
 
-    def __init__(self, root: Layer) -> None:
-        self.root = root
-        self.bodies = payloads(root)
-        self.messages = [root, *dict.fromkeys(self.bodies.values())]
-        self.items = list(dict.fromkeys(self._items_in(self.messages)))
+    def __init__(self, root: type[Packet]) -> None:
+        self.root = _wire_layer(root)
+        self.selector = _selector(root)
+        self.bodies = {value: _wire_layer(body) for when, body in root.payload_guess for value in when.values()}
+        self.messages = [self.root, *dict.fromkeys(self.bodies.values())]
+        self.items = list(dict.fromkeys(_items_in(self.messages)))
+        self._lists: list[ItemsField] = []
         for layer in (*self.messages, *self.items):
-            if not getattr(layer, "is_wire_layer", False):
-                raise CannotDescribeError(f"{layer.__name__}: is not a WirePacket")
-        self.lists: list[Any] = []
-        """All the fields that are lists of items."""
-        for layer in (*self.messages, *self.items):
-            self.lists += [field for field in self.fields(layer) if kind_of(field) == "items"]
+            self._lists += [field for field in bare_fields(layer) if isinstance(field, ItemsField)]
 
-    def _items_in(self, layers: Iterable[Layer]) -> Iterator[Layer]:
-        """Yield the layers of the items in the lists of ``layers``. The layers of items within items come first."""
-        for layer in layers:
-            for field in self.fields(layer):
-                held = [field.block] if hasattr(field, "holds") else getattr(field, "layers", ())
-                yield from self._items_in(held)
-                yield from held
+    def key(self, layer: Layer, field_name: str) -> str:
+        """Return a field's key, such as ``node_digest_port``. In a message layer, that is simply the field's name."""
+        return field_name if layer in self.messages else f"{snake_case(layer.__name__)}_{field_name}"
 
-    @staticmethod
-    def fields(layer: Layer) -> list[Any]:
-        """Return the fields of a layer without their conditions."""
-        return [inner(field) for field in layer.fields_desc]
+    def is_tag(self, layer: Layer, field: BareField) -> bool:
+        """Return whether a field is the first one of an item in a list that has tags."""
+        is_tagged = any(layer in items.layers and has_tags(items) for items in self._lists)
+        return is_tagged and field is bare_fields(layer)[0]
 
-    def section(self, layer: Layer) -> Layer | None:
-        """Return the layer that opens the section an item belongs to, such as NodeOp for KeyValueOp, or None."""
-        for list_field in self.lists:
-            if layer in list_field.layers and list_field.section not in (None, layer):
-                opener: Layer = list_field.section
-                return opener
+    def section_opener(self, item: Layer) -> Layer | None:
+        """Return the layer that opens the section that an item belongs to, such as NodeOp for KeyValueOp."""
+        for field in self._lists:
+            if item in field.layers and field.section and field.section is not item:
+                return _wire_layer(field.section)
         return None
 
-    def repeated_fields(self, section: Layer | None) -> list[Any]:
-        """Return the fields of a section's opening item that Wireshark repeats in its other items."""
-        if section is None:
-            return []
-        names: set[str] = set()
-        for list_field in self.lists:
-            if list_field.section is section:
-                names.update(list_field.carried)
-        return [field for field in self.fields(section) if field.name in names]
+    def carried_fields(self, opener: Layer) -> list[BareField]:
+        """Return the fields of ``opener`` that Wireshark repeats in the other items of its section."""
+        names = {name for field in self._lists if field.section is opener for name in field.carried}
+        return [field for field in bare_fields(opener) if field.name in names]
 
-    def key(self, layer: Layer, name: str = "") -> str:
-        """Return the key of a layer or of its field ``name`` in the tables, such as ``node_digest_port``.
 
-        Message layers share one namespace, so their fields' keys are just the names, and their own key is "".
-        """
-        if layer in self.messages:
-            return name
-        layer_key = snake_case(layer.__name__)
-        return f"{layer_key}_{name}" if name else layer_key
+def has_tags(field: ItemsField) -> bool:
+    """Return whether each item in a list starts with a tag that selects its layer."""
+    return bool(field.refused_as)  # only such a list needs a finding code for unknown tags
 
-    def selector(self) -> str | None:
-        """Return the name of the header's field that selects the layer of the body; None if there is no body."""
-        names = {name for when, _ in self.root.payload_guess for name in when}
-        if len(names) > 1:
-            raise CannotDescribeError(
-                f"{self.root.__name__}: more than one field selects the next layer: {sorted(names)}"
-            )
-        return next(iter(names), None)
 
-    def magic(self) -> bytes:
-        """Return the bytes that every message starts with; empty if the protocol has no magic number."""
-        first = next(iter(self.fields(self.root)), None)
-        if first and kind_of(first) == "magic":
-            return struct.pack(first.fmt, first.default)
-        return b""
+def bare_fields(layer: Layer) -> list[BareField]:
+    """Return the fields of a layer without their conditions."""
+    return [unwrap(layer, declared)[0] for declared in layer.fields_desc]
 
-    def since(self, layer: Layer) -> int:
-        """Return the first protocol version that has the message or item ``layer``."""
-        # FIRST_VERSIONS goes by the names in MessageType and DeltaOpTag. LAYER_NAMES (wire/protocol.py) is the reverse.
-        type_name = layer.__name__.removeprefix("Chitchat").removesuffix("Op")
-        return int(FIRST_VERSIONS.get(type_name, 0))
+
+def unwrap(layer: Layer, field: AnyField) -> tuple[BareField, object]:
+    """Split an entry in a layer's ``fields_desc`` into the field itself and its condition, which may be None."""
+    place = f"{layer.__name__}.{field.name}"
+    condition = None
+    while isinstance(field, (ConditionalField, Emph)):
+        if isinstance(field, ConditionalField):
+            if condition is not None:
+                raise CannotDescribeError(f"{place}: a field can only have one condition")
+            condition = field.cond
+        field = field.fld
+    if not (isinstance(field, Field) and _is_supported(field)):
+        raise CannotDescribeError(f"{place}: cannot generate a dissector for a {type(field).__name__}")
+    return field, condition
+
+
+def _is_supported(field: BareField) -> bool:
+    """Return whether a field is one of our own, or a little-endian unsigned number without its own parsing code."""
+    if isinstance(field, BytesField):
+        return not callable(field.length_from)
+    if isinstance(field, (MagicField, KnownByteField, IPVersionField, ItemsField, BlocksField)):
+        return True
+    if type(field).getfield is not Field.getfield:
+        return False
+    return field.sz == 1 or field.fmt in ("<H", "<I", "<Q")
+
+
+def _wire_layer(layer: type[Packet]) -> Layer:
+    """Return ``layer`` after checking that it is one of our layers, and that its fields have unique names."""
+    if not issubclass(layer, WirePacket):
+        raise CannotDescribeError(f"{layer.__name__}: is not a WirePacket")
+    names = [field.name for field in layer.fields_desc]
+    for name in names:
+        if names.count(name) > 1:
+            raise CannotDescribeError(f"{layer.__name__}.{name}: a layer can only have one field with this name")
+    return layer
+
+
+def _selector(header: type[Packet]) -> str | None:
+    """Return the name of the header field that selects the body's layer, or None if there is no body."""
+    names = sorted({name for when, _ in header.payload_guess for name in when})
+    if len(names) > 1:
+        raise CannotDescribeError(f"{header.__name__}: more than one field selects the next layer: {names}")
+    return names[0] if names else None
+
+
+def _items_in(layers: Iterable[Layer]) -> Iterator[Layer]:
+    """Yield the layers of the items in the lists of ``layers``, starting with the most deeply nested ones."""
+    for layer in layers:
+        for field in bare_fields(layer):
+            if isinstance(field, (BlocksField, ItemsField)):
+                declared = [field.block] if isinstance(field, BlocksField) else field.layers
+                items = [_wire_layer(item) for item in declared]
+                yield from _items_in(items)
+                yield from items

@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests that the Lua and C generators refuse conditions that they can't apply, instead of misreading messages."""
+
+import pytest
+from scapy.fields import ByteField, ConditionalField, Emph
+
+from scapy_chitchat.wire.conditions import OnlyIf, Unless, inner
+from scapy_chitchat.wire.fields import KnownByteField, StringField
+from scapy_chitchat.wire.layers import DELTA, KeyValueOp
+from scapy_chitchat.wireshark import dissector
+from scapy_chitchat.wireshark.model.layers import CannotDescribeError
+
+both_languages = pytest.mark.parametrize("generate", [dissector.lua, dissector.c], ids=["lua", "c"])
+
+IN_V1 = OnlyIf("version", 1)
+NOT_IN_V0 = Unless("version", 0)
+IF_SET = OnlyIf("status", 0)
+UNLESS_DELETED = Unless("status", 1)
+
+
+@pytest.fixture
+def add_fields(monkeypatch):
+    """A function that appends fields to KeyValueOp for the duration of the test."""
+    return lambda *fields: monkeypatch.setattr(KeyValueOp, "fields_desc", [*KeyValueOp.fields_desc, *fields])
+
+
+def refusal(generate):
+    with pytest.raises(CannotDescribeError) as raised:
+        generate()
+    return str(raised.value)
+
+
+@both_languages
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [(IN_V1, UNLESS_DELETED), (UNLESS_DELETED, IN_V1), (IN_V1, IF_SET), (NOT_IN_V0, UNLESS_DELETED)],
+    ids=["only-if-and-unless", "unless-and-only-if", "only-if-twice", "unless-twice"],
+)
+@pytest.mark.parametrize(
+    "field",
+    [
+        ByteField("extra", 0),
+        KnownByteField("extra", 0, {0: "Zero"}, refused_as="bad-status"),
+        StringField("extra", "", length_from="key_len"),
+    ],
+    ids=["number", "enumeration", "string"],
+)
+def test_field_with_two_conditions_is_refused(generate, add_fields, field, first, second):
+    add_fields(ConditionalField(ConditionalField(field, first), second))
+    assert refusal(generate) == "KeyValueOp.extra: a field can only have one condition"
+
+
+@both_languages
+def test_field_that_is_listed_once_per_condition_is_refused(generate, add_fields):
+    field = ByteField("extra", 0)
+    add_fields(ConditionalField(field, IN_V1), ConditionalField(field, UNLESS_DELETED))
+    assert refusal(generate) == "KeyValueOp.extra: a layer can only have one field with this name"
+
+
+@both_languages
+def test_condition_of_an_emphasized_field_still_applies(generate, add_fields, monkeypatch):
+    field = ConditionalField(StringField("extra", "", length_from="key_len"), UNLESS_DELETED)
+    add_fields(field)
+    expected = generate()
+
+    monkeypatch.undo()
+    add_fields(Emph(field))
+
+    assert generate().splitlines() == expected.splitlines()
+
+
+@both_languages
+@pytest.mark.parametrize("condition", [UNLESS_DELETED, OnlyIf("type", 0)], ids=["unless", "field-of-the-header"])
+def test_summary_with_an_unsupported_condition_is_refused(generate, monkeypatch, condition):
+    monkeypatch.setattr(KeyValueOp, "item_summaries", {condition: "{key} = {value}", None: "{key}"})
+    assert refusal(generate) == "KeyValueOp: a summary's condition must be an OnlyIf that tests a number in the item"
+
+
+@both_languages
+def test_stream_whose_last_block_is_marked_with_unless_is_refused(generate, monkeypatch):
+    monkeypatch.setattr(inner(DELTA[0]), "last", Unless("type", 2))
+    assert refusal(generate).endswith(".delta_blocks: `last` must be an OnlyIf that tests the block's type")
