@@ -10,7 +10,7 @@ them (``Rewriting``), and works out when each one is due (``Pace``). ``play`` se
 (``ToNode``), a file (``ToFile``) or an interface (``ToInterface``).
 
 These parts send whatever they are given. runs.py adds the safety checks (guards.py) and, for a node, checks afterwards
-that everything arrived (verify.py). summary.py turns the outcome into text.
+that it is running (node_status.py) and has everything (verify.py). summary.py turns the outcome into text.
 """
 
 from __future__ import annotations

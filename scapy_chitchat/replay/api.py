@@ -7,10 +7,10 @@ import time
 import warnings
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from datetime import timedelta
 from math import inf
 
 from scapy_chitchat.capture import CaptureSet, Unwrap
+from scapy_chitchat.capture.address_filter import names_a_node
 from scapy_chitchat.capture.files.skipped import skipped_notes
 from scapy_chitchat.capture.generators import original_errors
 from scapy_chitchat.capture.inputs import Captures, Streaming, capture_names
@@ -19,19 +19,17 @@ from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.replay.pace import Pace
+from scapy_chitchat.replay.messages import ReplayPlan
+from scapy_chitchat.replay.pace import Pace, check_timing
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting, canonical_address, with_loopback
-from scapy_chitchat.replay.runs import NodeReplay, ReplayPlan, ReplayResult
+from scapy_chitchat.replay.runs import NodeReplay, ReplayResult
 from scapy_chitchat.replay.selection import Choice
+from scapy_chitchat.replay.summary import pause_warning, remote_value_warning
 from scapy_chitchat.replay.tally import REFUSED
 from scapy_chitchat.util.arguments import check_number, check_type
 from scapy_chitchat.wire.protocol import UDP_PORTS, MessageType, ProtocolVersion
 
-_SLOWEST = 0.001
-"""The lowest speed and rate."""
-
-_MAX_REPORTED_PAUSE = 10**9
-"""Seconds. A damaged timestamp can ask for a longer pause than a timedelta can hold."""
+_PAUSE_ADVICE = "use max_gap to shorten long pauses, or asap=True to skip them"
 
 
 def replay_captures(
@@ -87,7 +85,7 @@ def replay_captures(
     if to_loopback and not rewriting.loopback:
         rewriting = with_loopback(rewriting, address)
     pace = Pace(speed, rate, asap, max_gap)
-    _check_timing(pace, loop, seconds)
+    check_timing(pace, loop, seconds)
     _check_choice(choice)
     reading = ReadingSettings(ports, drop_duplicates, unwrap, skip_bytes)
     reading.check()
@@ -110,7 +108,7 @@ def replay_captures(
         passes=loop,
         skip_refused=skip_refused,
         allow_remote=allow_remote,
-        warn=warn,
+        on_remote_value=lambda op: warn(remote_value_warning(op)),
     )
     plan.captures.check_each()
     if plan.reads_pipe_again and not plan.captures.has_only_repeatable_pipes:
@@ -120,17 +118,12 @@ def replay_captures(
     if plan.captures.has_generators:  # waiting for their first items has used up some of the time
         time_limit = deadline - time.perf_counter()
     with original_errors():
-        replay.play(time_limit, pauses=lambda pause: warn(_pause_warning(pause)))
+        replay.play(time_limit, pauses=lambda pause: warn(pause_warning(pause, advice=_PAUSE_ADVICE)))
     result = replay.result()
     if plan.captures.failed and not unread:
         unread.append("one of the captures has no readable frames")
     warned += skipped_notes(plan.captures.skipped)
     return replace(result, failures=[*unread, *filter(None, result.failures)], warnings=[*warned, *result.warnings])
-
-
-def _pause_warning(seconds: float) -> str:
-    pause = timedelta(seconds=round(min(seconds, _MAX_REPORTED_PAUSE)))
-    return f"the next message is due in {pause}; use max_gap to shorten long pauses, or asap=True to skip them"
 
 
 def _address(to: str, *, allow_remote: bool) -> Address:
@@ -162,22 +155,9 @@ def _checked_rewriting(rewriting: Rewriting, cluster_id: str | None, *, fill_gap
     return replace(rewriting, cluster_id=cluster_id, addresses=addresses, fill_gaps=fill_gaps or rewriting.fill_gaps)
 
 
-def _check_timing(pace: Pace, loop: int, seconds: float | None) -> None:
-    check_number("speed", pace.speed, _SLOWEST)
-    check_number("loop", loop, 0, whole=True)
-    optional = [("rate", pace.rate, _SLOWEST), ("max_gap", pace.max_gap, 0), ("seconds", seconds, 0)]
-    for name, value, minimum in optional:
-        if value is not None:
-            check_number(name, value, minimum)
-    chosen = [pace.speed != 1.0, bool(pace.rate), bool(pace.asap)]
-    if sum(chosen) > 1:
-        raise ValueError("choose one of speed, rate and asap")
-    if pace.max_gap is not None and (pace.rate or pace.asap):
-        raise ValueError("max_gap cannot be used with rate or asap, which ignore the capture's timing")
-
-
 def _check_choice(choice: Choice) -> None:
     check_type("choice", choice, Choice, "a Choice")
+    names_a_node(choice.sender)  # raises TypeError now, before a socket is opened, if it isn't one or more strings
     known = [*MessageType.__members__, REFUSED]
     if not set(choice.types) <= set(known):
         raise ValueError(f"choice.types must be a set of {', '.join(known)}, not {choice.types!r}")

@@ -23,7 +23,7 @@ from scapy_chitchat.net.udp import Address, connected_to, dropped_by_routers, li
 from scapy_chitchat.node import requests
 from scapy_chitchat.node.cluster_guard import ClusterGuard, answering_address
 from scapy_chitchat.replay.messages import Outgoing
-from scapy_chitchat.replay.restarts import cluster_id_in
+from scapy_chitchat.replay.node_status import cluster_id_in
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.util.waiting import wait_until_ready

@@ -62,16 +62,37 @@ class NewestVersion(NamedTuple):
 
 
 class SelectedValues:
-    """The key-values in the messages that the user selected."""
+    """The key-values in the messages that the user selected.
+
+    A time limit can stop a replay after it has read a message, but before it has sent all of it. The node can't be
+    expected to have those values, so the latest delta is *pending* until it has been sent or another one is read.
+    """
 
     def __init__(self) -> None:
         self.members: defaultdict[ChitchatId, dict[str, NewestVersion]] = defaultdict(dict)
         """The keys of each member, under the ID that the member is sent with."""
+        self._pending: list[tuple[ChitchatId, Section]] = []
+        self._unsent_messages = 0
 
-    def see(self, delta: Sequence[DeltaItem], new_id: Callable[[ChitchatId], ChitchatId]) -> None:
-        """Record a captured delta. ``new_id``: returns the ID that a captured member is sent with."""
-        for section in sections(delta):
-            keys = self.members[new_id(id_of(section.node))]
+    def see(
+        self, delta: Sequence[DeltaItem], new_id: Callable[[ChitchatId], ChitchatId], *, messages_to_send: int = 0
+    ) -> None:
+        """Add a captured delta, which is about to be sent in this many messages. ``new_id`` renames its members."""
+        self._record_pending()
+        self._pending = [(new_id(id_of(section.node)), section) for section in sections(delta)]
+        self._unsent_messages += messages_to_send
+        if not messages_to_send:
+            self._record_pending()
+
+    def note_sent(self) -> None:
+        """Note that one message has been sent."""
+        self._unsent_messages -= 1
+        if self._unsent_messages == 0:
+            self._record_pending()
+
+    def _record_pending(self) -> None:
+        for member, section in self._pending:
+            keys = self.members[member]
             for op in section.changes:
                 if type(op) is not KeyValueOp:
                     continue
@@ -79,6 +100,7 @@ class SelectedValues:
                     keys[op.key] = NewestVersion(op.version, set())
                 if op.version == keys[op.key].version:
                     keys[op.key].contents.add(Content(op.value, op.status))
+        self._pending = []
 
     def forget(self, keys: Iterable[tuple[ChitchatId, str]]) -> None:
         """Stop expecting these keys, given as (member, key) pairs."""

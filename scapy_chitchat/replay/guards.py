@@ -6,19 +6,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from itertools import repeat
 
-from scapy_chitchat.capture import (
-    Datagram,
-)
+from scapy_chitchat.capture import Datagram
 from scapy_chitchat.capture.cluster_ids import with_clusters
 from scapy_chitchat.capture.decode_cache import RECENT
-from scapy_chitchat.net.hosts import has_other_host
-from scapy_chitchat.records.classes import KeyValueOp, Message
+from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of
-from scapy_chitchat.replay.remote_addresses import any_remote, has_remote_address_before, named_nodes, unchecked_streams
+from scapy_chitchat.replay.remote_addresses import (
+    any_remote,
+    first_remote_value,
+    has_remote_address_before,
+    named_nodes,
+    unchecked_streams,
+)
 from scapy_chitchat.replay.rewrite import Rewriter
 from scapy_chitchat.replay.selection import Selected, SkipError
-from scapy_chitchat.wire.protocol import STREAM_LIMIT
 
 NAMES_ELSEWHERE = "naming addresses beyond this machine's loopback"
 """Skip reason: the message would make a node gossip with another machine."""
@@ -34,20 +36,21 @@ GUARD_REASONS = NAMES_ELSEWHERE, UNREAD_BLOCK, NOT_ITS_CLUSTER
 
 
 class ReplayGuards:
-    """Checks selected messages as they will look after rewriting. See ``Messages`` for the arguments."""
+    """Checks selected messages as they will look after rewriting. See ``Messages`` and ``ReplayPlan``."""
 
     def __init__(
         self,
         rewriter: Rewriter,
         keep_to: str | None,
-        allows: Callable[[Datagram, str | None], bool] | None = None,
-        limit: int = STREAM_LIMIT,
+        allows: Callable[[Datagram, str | None], bool] | None,
+        limit: int,
+        on_remote_value: Callable[[KeyValueOp], None] | None,
     ) -> None:
         self._rewriter = rewriter
-        self._keep_to = keep_to
+        self._keep_to = keep_to  # "" turns the address guard on, without making an exception for any receiver
         self._allows = allows
         self._limit = limit
-        self._on_remote_value: Callable[[KeyValueOp], None] | None = None
+        self._on_remote_value = on_remote_value if rewriter.rewriting.loopback else None
         self.passed: set[ChitchatId] = set()
         """The members, as rewritten, in the messages that have passed a guard."""
         self._stopped: set[ChitchatId] = set()
@@ -56,10 +59,6 @@ class ReplayGuards:
     def held_back(self) -> set[ChitchatId]:
         """The members that only appeared in messages that a guard skipped."""
         return self._stopped - self.passed
-
-    def report_first_remote_value(self, report: Callable[[KeyValueOp], None]) -> None:
-        """Call ``report`` with the first key-value that is let through although it has another machine's address."""
-        self._on_remote_value = report
 
     def with_clusters(self, datagrams: Iterator[Datagram]) -> Iterable[tuple[Datagram, str | None]]:
         """Yield each datagram with the cluster_id that ``check`` needs for it."""
@@ -76,7 +75,7 @@ class ReplayGuards:
                 self._stopped.update(nodes)
                 raise SkipError(reason)
             self.passed.update(nodes)
-        if self._on_remote_value and (op := _remote_value(selected.message)):
+        if self._on_remote_value and (op := first_remote_value(delta_of(selected.message))):
             report, self._on_remote_value = self._on_remote_value, None
             report(op)
 
@@ -102,10 +101,3 @@ class ReplayGuards:
         if unchecked_streams(selected.datagram.data, error):
             return UNREAD_BLOCK
         return NAMES_ELSEWHERE if has_remote_address_before(error, receiver) else ""
-
-
-def _remote_value(message: Message | None) -> KeyValueOp | None:
-    for op in delta_of(message):
-        if type(op) is KeyValueOp and has_other_host(op.key, op.value):
-            return op
-    return None

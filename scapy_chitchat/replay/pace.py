@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Calculates when each message of a replay is due."""
+"""The timing of a replay: checks the user's settings, and calculates when each message is due."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+
+from scapy_chitchat.util.arguments import check_number
+
+SLOWEST = 0.001
+"""The lowest speed or rate that a user may ask for."""
 
 
 @dataclass(frozen=True)
@@ -18,6 +23,33 @@ class Pace:
     """Send without any delay. This overrides the other fields."""
     max_gap: float | None = None
     """Longer pauses in the capture are shortened to this many seconds."""
+
+
+def check_timing(
+    pace: Pace, loop: int, seconds: float | None, *, no_window: bool = False, as_options: bool = False
+) -> None:
+    """Raise TypeError or ValueError if a timing setting is invalid, or conflicts with another one.
+
+    ``as_options``: refer to the settings by their command-line names, such as ``--max-gap`` instead of ``max_gap``.
+    """
+
+    def name(setting: str) -> str:
+        return "--" + setting.replace("_", "-") if as_options else setting
+
+    check_number(name("speed"), pace.speed, SLOWEST)
+    check_number(name("loop"), loop, 0, whole=True)
+    optional = [("rate", pace.rate, SLOWEST), ("max_gap", pace.max_gap, 0), ("seconds", seconds, 0)]
+    for setting, value, minimum in optional:
+        if value is not None:
+            check_number(name(setting), value, minimum)
+    chosen = [pace.speed != 1.0, bool(pace.rate), bool(pace.asap)]
+    if sum(chosen) > 1:
+        raise ValueError(f"choose one of {name('speed')}, {name('rate')} and {name('asap')}")
+    if no_window and not pace.asap:
+        raise ValueError(f"{name('no_window')} needs {name('asap')}")
+    if pace.max_gap is not None and (pace.rate or pace.asap):
+        others = f"{name('rate')} or {name('asap')}"
+        raise ValueError(f"{name('max_gap')} cannot be used with {others}, which ignore the capture's timing")
 
 
 SET_BACK = 10**9

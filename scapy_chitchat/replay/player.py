@@ -9,17 +9,15 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import suppress
 from math import inf
 from typing import Protocol
 
-from scapy_chitchat.capture import (
-    CaptureError,
-)
+from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.capture.files.sources import TimeIsUp
 from scapy_chitchat.replay.channels import ToFile
-from scapy_chitchat.replay.messages import Messages, Outgoing
+from scapy_chitchat.replay.messages import MessageStream, Outgoing
 from scapy_chitchat.replay.tally import Tally
 
 READY_SECONDS = 0.02
@@ -50,7 +48,7 @@ LONG_PAUSE = 60.0
 
 
 def play(
-    messages: Messages,
+    messages: MessageStream,
     channel: Channel,
     patience: float = 1.0,
     watch: Callable[[], None] | None = None,
@@ -59,7 +57,7 @@ def play(
 ) -> Tally:
     """Send each message through ``channel`` when it is due. Return the counts of sent, skipped and answered messages.
 
-    ``channel``: a ``ToNode``, ``ToFile`` or ``ToInterface``.
+    ``messages``: a ``Messages``. ``channel``: a ``ToNode``, ``ToFile`` or ``ToInterface``.
     ``patience``: how many seconds to wait for the last answers. ``watch``: called after every few messages, to update a
     status line. ``pauses``: called before a long pause, with its length in seconds. ``seconds``: stop sending after
     this many seconds.
@@ -68,14 +66,15 @@ def play(
     """
     tally = messages.tally
     is_live = messages.captures.has_pipes
+    source = iter(messages)
     started = time.perf_counter()
     try:
         messages.read_ahead()
         started = time.perf_counter()  # reading ahead doesn't count as sending time
-        source = iter(messages) if seconds == inf else _within(seconds, messages)
+        in_time = source if seconds == inf else _within(seconds, messages, source)
         # A file only records the due times. A subclass might do something else when it is asked to wait.
         never_waits = messages.pace.asap or type(channel) is ToFile
-        due = source if never_waits else _when_due(messages, source, channel, pauses)
+        due = in_time if never_waits else _when_due(messages, in_time, channel, pauses)
         for number, message in enumerate(due, 1):
             channel.send(message)
             tally.sent[message.kind] += 1
@@ -90,6 +89,8 @@ def play(
         raise
     finally:
         tally.seconds = time.perf_counter() - started
+        if isinstance(source, Generator):
+            source.close()  # completes the tally if we stopped in the middle of a capture
         channel.finish(patience)
     return tally
 
@@ -100,11 +101,11 @@ _CLOCK_TICK = max(time.get_clock_info("time").resolution, 1e-5)
 """Seconds by which a timestamp may be off, because of the system clock's resolution or rounding."""
 
 
-def _within(seconds: float, messages: Messages) -> Iterator[Outgoing]:
+def _within(seconds: float, messages: MessageStream, source: Iterator[Outgoing]) -> Iterator[Outgoing]:
     """Yield the messages that are read and due within ``seconds``. On Unix, this also stops waiting on an idle pipe."""
     end = messages.captures.deadline = time.perf_counter() + seconds
     with suppress(TimeIsUp):
-        for message in messages:
+        for message in source:
             if message.due >= seconds or time.perf_counter() >= end:
                 break
             yield message
@@ -154,7 +155,7 @@ class _Lookahead:
 
 
 def _when_due(
-    messages: Messages, source: Iterator[Outgoing], channel: Channel, report_pause: Callable[[float], None]
+    messages: MessageStream, source: Iterator[Outgoing], channel: Channel, report_pause: Callable[[float], None]
 ) -> Iterator[Outgoing]:
     """Yield each message of ``source`` when it is due. Meanwhile, prepare the next ones, and let ``channel`` wait.
 

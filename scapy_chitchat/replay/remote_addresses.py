@@ -74,11 +74,12 @@ def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
     except DecodeError as error:
         return HeardNodes((), _undecoded_may_lead_elsewhere(data, error, reader_address))
     nodes = named_nodes(message)
-    return HeardNodes(nodes, any_remote(nodes, reader_address) or _has_remote_value(delta_of(message)))
+    return HeardNodes(nodes, any_remote(nodes, reader_address) or bool(first_remote_value(delta_of(message))))
 
 
-def _has_remote_value(operations: Iterable[DeltaItem]) -> bool:
-    return any(has_other_host(op.key, op.value) for op in operations if type(op) is KeyValueOp)
+def first_remote_value(operations: Iterable[DeltaItem]) -> KeyValueOp | None:
+    """Return the first key-value that may contain another machine's address, or None."""
+    return next((op for op in operations if type(op) is KeyValueOp and has_other_host(op.key, op.value)), None)
 
 
 def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_address: str) -> bool:
@@ -102,7 +103,7 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     if outcome is not SkimOutcome.READ:
         return True
     nodes = (id_of(op) for op in operations if type(op) is NodeOp)
-    return any_remote(nodes, reader_address) or _has_remote_value(operations)
+    return any_remote(nodes, reader_address) or bool(first_remote_value(operations))
 
 
 def has_remote_address_before(error: DecodeError, reader_address: str = "") -> bool:

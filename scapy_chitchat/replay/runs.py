@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Runs a whole replay: sets up the guards, sends the messages and builds the result. Used by the CLI and the API."""
+"""Runs a whole replay, for both the ``replay`` command and ``replay_captures``.
+
+A ``ReplayPlan`` says what to send, and a ``Replay`` sends it to one destination and returns a ``ReplayResult``.
+"""
 
 from __future__ import annotations
 
@@ -7,30 +10,18 @@ import errno
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from scapy_chitchat.capture import CapturedMessage, CaptureSet, Datagram, notes
-from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.capture import CapturedMessage, notes
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import target_text
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.node.cluster_guard import ClusterGuard, answering_address
 from scapy_chitchat.node.probe import Answer, ProbeError, probe, probe_known_node
+from scapy_chitchat.replay import summary
 from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode, guard_of_listeners
 from scapy_chitchat.replay.gaps import GapFinder
-from scapy_chitchat.replay.messages import Messages
-from scapy_chitchat.replay.pace import Pace
+from scapy_chitchat.replay.messages import MessageStream, ReplayPlan
+from scapy_chitchat.replay.node_status import query_node
 from scapy_chitchat.replay.player import Channel, play
-from scapy_chitchat.replay.rewrite import Rewriting
-from scapy_chitchat.replay.selection import Choice
-from scapy_chitchat.replay.summary import (
-    failures_of,
-    has_held_back_everyone,
-    held_back_count,
-    ignored_deltas,
-    remarks,
-    remote_value,
-    second_copies,
-    undelivered,
-)
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.replay.verify import RecordingChannel
 from scapy_chitchat.util.text import counted
@@ -70,62 +61,12 @@ class ReplayResult:
         return not self.failures
 
 
-@dataclass(frozen=True, kw_only=True)
-class ReplayPlan:
-    """What to send and when, regardless of the destination. See ``Messages`` for the fields."""
-
-    captures: CaptureSet
-    reading: ReadingSettings
-    choice: Choice
-    rewriting: Rewriting
-    pace: Pace
-    passes: int
-    skip_refused: bool
-    allow_remote: bool
-    warn: Callable[[str], None]
-    """Called with each warning that can't wait until the replay has finished."""
-
-    @property
-    def reads_pipe_again(self) -> bool:
-        """Whether the plan is impossible, because each pass has to read captures that can be read only once."""
-        return self.passes != 1 and self.rewriting.differs_by_pass and self.captures.has_pipes
-
-    def messages(
-        self,
-        keep_to: str | None,
-        allows: Callable[[Datagram, str | None], bool] | None = None,
-        gaps: GapFinder | None = None,
-    ) -> Messages:
-        """Return the messages of the plan, with these guards."""
-        messages = Messages(
-            self.captures,
-            rewriting=self.rewriting,
-            choice=self.choice,
-            pace=self.pace,
-            passes=self.passes,
-            skip_refused=self.skip_refused,
-            ports=self.reading.ports or (),
-            drop_duplicates=self.reading.drop_duplicates,
-            unwrap=self.reading.unwrap,
-            skip_bytes=self.reading.skip_bytes,
-            limit=self.reading.limit,
-            keep_to=None if self.allow_remote else keep_to,
-            allows=allows,
-            gaps=gaps,
-        )
-        if self.rewriting.loopback:
-            messages.guards.report_first_remote_value(lambda op: self.warn(remote_value(op)))
-        return messages
-
-
 class Replay:
     """The messages and an open channel to their destination. Call ``play``, and then ``result``."""
 
-    def __init__(self, messages: Messages, channel: Channel) -> None:
+    def __init__(self, messages: MessageStream, channel: Channel) -> None:
         self.messages = messages
         self.channel = channel
-        if messages.captures.has_pipes and isinstance(channel, ToNode | ToInterface):
-            messages.is_echo = channel.is_echo
         self._send_error = ""
 
     def play(
@@ -145,23 +86,25 @@ class Replay:
 
     def warnings(self) -> list[str]:
         """Return the warnings so far. This also works after an interruption."""
-        return [*notes(self.messages.captures.counters), *remarks(self.messages)]
+        return [*notes(self.messages.captures.counters), *summary.general_warnings(self.messages)]
 
     def result(self) -> ReplayResult:
         """Return the result of the finished replay."""
-        failures = [self._send_error] if self._send_error else list(failures_of(self.messages, None))
+        failures = [self._send_error] if self._send_error else list(summary.failures_of(self.messages, node=None))
         return ReplayResult(tally=self.messages.tally, failures=failures, warnings=self.warnings())
 
 
 def replay_to_file(plan: ReplayPlan, path: str, address: Address | None) -> Replay:
     """Return a replay into a capture file. With a node's ``address``, the address guard applies as for that node."""
     keep_to = join_address(*address[:2]) if address else None
-    return Replay(plan.messages(keep_to), ToFile(path, plan.rewriting, address))
+    return Replay(MessageStream(plan, Tally(), keep_to=keep_to), ToFile(path, plan.rewriting, address))
 
 
 def replay_to_interface(plan: ReplayPlan, interface: str) -> Replay:
     """Return a replay of whole packets. Raises OSError if the interface cannot send them."""
-    return Replay(plan.messages("", guard_of_listeners(plan.rewriting)), ToInterface(interface, plan.rewriting))
+    channel = ToInterface(interface, plan.rewriting)
+    allows = guard_of_listeners(plan.rewriting)
+    return Replay(MessageStream(plan, Tally(), keep_to="", allows=allows, is_echo=channel.is_echo), channel)
 
 
 class NodeReplay(Replay):
@@ -180,32 +123,39 @@ class NodeReplay(Replay):
         self._guard = ClusterGuard(address, plan.rewriting.cluster_id)
         self._gaps = None if plan.rewriting.fill_gaps else GapFinder()
         self._allow_remote = plan.allow_remote
-        messages = plan.messages(join_address(*address[:2]), lambda _, cluster: self._guard.allows(cluster), self._gaps)
-        super().__init__(messages, ToNode(address, messages.tally, on_answer, window=window and plan.pace.asap))
-        self._recording = RecordingChannel(self.channel) if verify else None
-        if self._recording:
-            self.channel = self._recording
-            messages.selected_values = self._recording.selected
+        channel = ToNode(address, Tally(), on_answer, window=window and plan.pace.asap)
+        self._recording = RecordingChannel(channel) if verify else None
+        messages = MessageStream(
+            plan,
+            channel.tally,
+            keep_to=join_address(*address[:2]),
+            allows=lambda _datagram, cluster_id: self._guard.allows(cluster_id),
+            is_echo=channel.is_echo,
+            gaps=self._gaps,
+            selected_values=self._recording.selected if self._recording else None,
+        )
+        super().__init__(messages, self._recording or channel)
 
     def result(self) -> ReplayResult:
-        """Ask the node whether it still runs and has what was sent, and return the result."""
+        """Ask the node whether it is still running and has what was sent, and return the result."""
         if not self._send_error:
             try:
-                return self._ask_for_result()
+                return self._check_node()
             except OSError as error:
                 self._note_send_error(error)
         return super().result()
 
-    def _ask_for_result(self) -> ReplayResult:
-        failures = list(failures_of(self.messages, self._guard))
+    def _check_node(self) -> ReplayResult:
+        node = query_node(self._guard, self.messages.tally)
+        failures = list(summary.failures_of(self.messages, node))
         result = ReplayResult(tally=self.messages.tally, failures=failures, warnings=self.warnings())
         if self._recording and self._recording.members:
             result = self._with_verification(result, self._recording)
         elif self._recording and result.tally.sent:
             self._explain_empty_verification(result, self._recording)
-        if copies := second_copies(self.messages, self._guard):
-            result.warnings.append(copies)
-        if self._gaps and (advice := ignored_deltas(self._gaps, self._guard)):
+        if duplicates := summary.duplicate_members_warning(self.messages, node):
+            result.warnings.append(duplicates)
+        if self._gaps and (advice := summary.gap_warning(self._gaps, node)):
             if result.differences:  # the ignored deltas probably explain them
                 result.failures.append(advice)
             else:
@@ -217,13 +167,13 @@ class NodeReplay(Replay):
         """Add to ``result`` why the node wasn't asked: the messages that were sent don't name any member."""
         if not result.tally.skipped:
             result.warnings.append("nothing was verified: the messages that were sent don't mention any members")
-        elif not has_held_back_everyone(self.messages):  # that is among the failures already
+        elif not summary.has_held_back_every_member(self.messages):  # that is among the failures already
             result.failures.append("nothing was verified: no member was sent, because messages were skipped")
-        result.warnings.extend([*undelivered(self.messages), *recording.flawed_messages()])
+        result.warnings.extend([*summary.delivery_warnings(self.messages), *recording.flawed_messages()])
 
     def _with_verification(self, result: ReplayResult, recording: RecordingChannel) -> ReplayResult:
         """Ask the node for its state, and return ``result`` with the outcome. verify.py explains the terms."""
-        shortfalls = [*undelivered(self.messages), *recording.flawed_messages()]
+        shortfalls = [*summary.delivery_warnings(self.messages), *recording.flawed_messages()]
         differences: list[str] = []
         if self.messages.filler:
             recording.selected.forget(self.messages.filler.lost_keys)  # they are among the failures already
@@ -237,7 +187,7 @@ class NodeReplay(Replay):
             shortfalls += _first_few(list(recording.ignored_values(answer.members)), "more ignored value")
             shortfalls += _first_few(list(recording.ignored_heartbeats(answer.members)), "more ignored heartbeat")
         failures = result.failures + failures
-        is_reported_elsewhere = self.messages.captures.failed or held_back_count(self.messages.tally)
+        is_reported_elsewhere = self.messages.captures.failed or summary.count_held_back(self.messages.tally)
         return replace(
             result,
             failures=failures,

@@ -7,10 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from scapy_chitchat.capture import (
-    CapturedMessage,
-    Datagram,
-)
+from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.address_filter import End
 from scapy_chitchat.capture.address_owners import AddressOwners
 from scapy_chitchat.capture.owner_clues import clues_in

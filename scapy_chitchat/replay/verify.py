@@ -39,7 +39,7 @@ class RecordingChannel:
         self.cluster_id: str | None = None
         """The cluster_id of the last Syn."""
         self.selected = SelectedValues()
-        """To be filled by ``Messages``, which sees each message before it is rewritten."""
+        """Pass this to the ``MessageStream``, which fills it before it rewrites each message."""
         self._channel = channel
         self.wait, self.finish = channel.wait, channel.finish
         self._members: defaultdict[ChitchatId, SentMember] = defaultdict(SentMember)
@@ -57,6 +57,7 @@ class RecordingChannel:
             if decoded.end < len(message.data):
                 self._count_flaw(_TRAILING, message)
         self._channel.send(message)
+        self.selected.note_sent()
 
     def _record(self, message: Message) -> None:
         if isinstance(message, Syn):

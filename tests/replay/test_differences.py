@@ -89,6 +89,15 @@ def test_unsent_value_is_reported_if_the_node_has_another_with_the_same_version(
     assert "k3=v with version 3" in line
 
 
+@pytest.mark.parametrize(("sent", "expected_count"), [(0, 0), (1, 0), (2, 1)])
+def test_value_is_only_expected_once_every_part_of_its_message_has_been_sent(sent, expected_count):
+    recording = RecordingChannel(Mock())
+    recording.selected.see(ack_with_keys(3).delta, new_id=lambda member: member, messages_to_send=2)
+    for _ in range(sent):
+        recording.send(outgoing(encode(member_syn())))
+    assert len(list(recording.ignored_values(node_with(KeyValue("k3", "other", version=3))))) == expected_count
+
+
 def test_ignored_values_leaves_out_keys_that_are_already_differences():
     assert list(recording_of(ack_with_keys(3)).ignored_values(node_with())) == []
 

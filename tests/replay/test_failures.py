@@ -12,7 +12,7 @@ import pytest
 from scapy_chitchat import encode, replay_captures
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.records.classes import Ack, Syn
-from scapy_chitchat.replay import Choice, Messages, Rewriting, Tally, ToFile, ToNode, summary
+from scapy_chitchat.replay import Choice, Messages, Rewriting, Tally, ToFile, ToNode, node_status, summary
 from scapy_chitchat.replay.guards import NOT_ITS_CLUSTER
 from scapy_chitchat.replay.runs import Replay
 from tests.support.capture_files import pcap_header
@@ -53,7 +53,7 @@ def test_time_limit_is_not_blamed_if_a_generators_packets_were_all_filtered_out(
     assert list(messages) == []
     monkeypatch.setattr(CaptureSet, "has_generators", True)
     messages.tally.ended_early = True
-    (failure,) = summary.failures_of(messages, guard=None)
+    (failure,) = summary.failures_of(messages, node=None)
     assert "matches the filters" in failure
 
 
@@ -107,15 +107,16 @@ def failures(monkeypatch):
     Its arguments change fields of the tally and of the ClusterGuard. If there's a first answer to compare with, and the
     node is asked in its own cluster, it turns out to have restarted.
     """
-    monkeypatch.setattr(summary, "has_restarted", lambda _address, cluster_id, *_: cluster_id == "c")
+    monkeypatch.setattr(node_status, "has_restarted", lambda _address, cluster_id, *_: cluster_id == "c")
 
     def failures(tally_changes, guard_changes):
         messages = Messages([THREE_NODES_PCAP])
         messages.tally = replace(Tally(sent=Counter(Syn=2), answers=Counter(SynAck=2)), **tally_changes)
         guard = Mock(address=("node", 1), cluster_id="c", others=set(), is_silent=False, first_answer=b"")
+        guard.last_answer = None
         guard.has_stopped.return_value = False
         guard.configure_mock(**guard_changes)
-        return list(summary.failures_of(messages, guard))
+        return list(summary.failures_of(messages, node_status.query_node(guard, messages.tally)))
 
     return failures
 
@@ -163,11 +164,11 @@ def test_failures_of_reports_only_the_most_serious_problem(failures, tally, guar
 def test_missing_answers_are_not_a_failure_unless_replaying_to_a_node():
     messages = Messages([THREE_NODES_PCAP])
     messages.tally = Tally(sent=Counter(Syn=2))
-    assert list(summary.failures_of(messages, guard=None)) == []
+    assert list(summary.failures_of(messages, node=None)) == []
 
 
 def test_messages_held_back_from_an_interface_are_a_failure():
     messages = Messages([THREE_NODES_PCAP])
     messages.tally = Tally(sent=Counter(Syn=2), **HELD_BACK)
-    (failure,) = summary.failures_of(messages, guard=None)
+    (failure,) = summary.failures_of(messages, node=None)
     assert "has not confirmed" in failure

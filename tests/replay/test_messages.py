@@ -9,10 +9,11 @@ import pytest
 from scapy_chitchat import decode, encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
-from scapy_chitchat.replay import Messages, Pace, Rewriting, ToNode, play
+from scapy_chitchat.replay import Messages, Pace, Rewriting, Tally, ToNode, play
 from scapy_chitchat.replay import messages as messages_module
-from scapy_chitchat.replay.runs import Replay
+from scapy_chitchat.replay.messages import MessageStream
 from scapy_chitchat.replay.selection import ECHO
+from tests.replay.outgoing import plan_for
 from tests.support.commands import run
 from tests.support.packets import EMPTY_ACK, SYN, syn_bytes
 from tests.support.replaying import LOOPBACK_ENDPOINTS, REPLAY_COMMAND, member_syn, mock_node, write_messages
@@ -130,10 +131,10 @@ def test_replay_skips_its_own_messages_in_a_live_capture(udp_receiver):
 
 def replay_with_echo(tmp_path):
     """Replay a Syn and an Ack through a channel that recognizes the Syn as its own, and return the tally."""
-    messages = Messages([write_messages(tmp_path, [member_syn(), EMPTY_ACK])])
+    plan = plan_for(write_messages(tmp_path, [member_syn(), EMPTY_ACK]))
     channel = Mock(ToNode, is_echo=lambda datagram: datagram.data == encode(member_syn()))
-    Replay(messages, channel).play(seconds=TIMEOUT)
-    return messages.tally
+    messages = MessageStream(plan, Tally(), keep_to=None, is_echo=channel.is_echo)
+    return play(messages, channel, seconds=TIMEOUT)
 
 
 @pytest.mark.usefixtures("as_if_piped")

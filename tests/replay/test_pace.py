@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests for the times at which ``Messages`` says that messages are due. All times are in seconds."""
+"""Tests for the timing settings, and for the times at which messages are due. All times are in seconds."""
 
 import pytest
 
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.replay import Messages, Pace
+from scapy_chitchat.replay.pace import check_timing
 from tests.support.replaying import write_syns_at
 
 
@@ -55,3 +56,17 @@ def test_pauses_continue_from_the_new_time_after_the_clock_is_set_back(due_times
 def test_pause_between_captures_is_skipped_unless_they_overlap(tmp_path, second_capture, as_given, expected):
     files = [write_syns_at(tmp_path / "first", 0, 10), write_syns_at(tmp_path / "second", *second_capture)]
     assert [message.due for message in Messages(CaptureSet(files, as_given=as_given))] == expected
+
+
+@pytest.mark.parametrize(
+    ("pace", "as_options", "error"),
+    [
+        (Pace(speed=2, asap=True), False, "choose one of speed, rate and asap"),
+        (Pace(speed=2, asap=True), True, "choose one of --speed, --rate and --asap"),
+        (Pace(rate=1, max_gap=0), False, "max_gap cannot be used with rate or asap, which"),
+        (Pace(rate=1, max_gap=0), True, "--max-gap cannot be used with --rate or --asap, which"),
+    ],
+)
+def test_conflicting_timing_is_reported_with_the_names_that_the_user_typed(pace, as_options, error):
+    with pytest.raises(ValueError, match=f"^{error}"):
+        check_timing(pace, loop=1, seconds=None, as_options=as_options)

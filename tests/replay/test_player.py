@@ -7,10 +7,12 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureError
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.replay import Messages, Pace, play, player
 from scapy_chitchat.replay.player import LONG_PAUSE, READY_SECONDS
 from tests.support.packets import syn_bytes
-from tests.support.replaying import write_syns_at
+from tests.support.replaying import LOOPBACK_ENDPOINTS, write_syns_at
 
 
 class TimingChannel:
@@ -111,6 +113,18 @@ def test_play_sends_the_messages_before_a_cut_and_then_raises(short_capture, tmp
     with pytest.raises(CaptureError):
         play(messages, channel)
     assert messages.tally.sent.total() == len(list(read_messages(short_capture))) - 1
+
+
+def test_tally_counts_other_traffic_while_an_interruption_is_still_being_handled(tmp_path):
+    """The traceback keeps the half-read capture alive, so ``play`` can't leave it to the garbage collector."""
+    path = tmp_path / "in.pcapng"
+    with CaptureWriter(path) as writer:
+        writer.datagram(Endpoints("127.0.0.1", 53, "127.0.0.1", 53), b"not gossip", nanoseconds=0)
+        writer.datagram(LOOPBACK_ENDPOINTS, syn_bytes("c"), nanoseconds=1)
+    messages = Messages([path], pace=Pace(asap=True))
+    with pytest.raises(KeyboardInterrupt) as _interruption:
+        play(messages, Mock(send=Mock(side_effect=KeyboardInterrupt)))
+    assert messages.tally.not_selected == {"not chitchat": 1}
 
 
 # --- preparing messages ahead of time ---

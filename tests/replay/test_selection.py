@@ -109,7 +109,7 @@ def test_truncated_message_from_another_sender_is_skipped_but_not_wanted(tmp_pat
     messages = Messages([write_with_last_truncated(tmp_path / "in.pcap", SYN)], choice=Choice(sender=sender))
     assert payloads(messages) == []
     assert messages.tally.skipped == {"cut by the capture": 1}
-    assert messages.wanted_but_truncated is is_wanted
+    assert messages.selector.wanted_but_truncated is is_wanted
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ def wanted_but_lost(tmp_path, data, **options):
     (tmp_path / "in.pcap").write_bytes(pcap_header() + pcap_record(first_fragment))
     messages = Messages([tmp_path / "in.pcap"], **options)
     assert payloads(messages) == []
-    return messages.wanted_but_lost
+    return messages.selector.wanted_but_lost
 
 
 def test_lost_message_counts_as_wanted_only_within_the_selected_period(tmp_path):

@@ -10,7 +10,14 @@ from scapy_chitchat import encode
 from scapy_chitchat.records.classes import KeyValueOp, SynAck
 from scapy_chitchat.replay import Messages, Rewriting, Tally
 from scapy_chitchat.replay.gaps import GapFinder
-from scapy_chitchat.replay.summary import ignored_deltas, remote_value, second_copies, summary, verified
+from scapy_chitchat.replay.node_status import query_node
+from scapy_chitchat.replay.summary import (
+    duplicate_members_warning,
+    gap_warning,
+    remote_value_warning,
+    summary_lines,
+    verification_line,
+)
 from tests.support.commands import run
 from tests.support.replaying import MEMBER_ID, ack_with_keys, member_entry, member_syn, write_messages
 
@@ -27,7 +34,7 @@ def test_summary_has_a_line_for_each_nonzero_count():
         answers=Counter(SynAck=1, refused=1),
         dropped=2,
     )
-    assert list(summary(tally, to_file=False, to_node=True, is_timed=True)) == [
+    assert list(summary_lines(tally, to_file=False, to_node=True, is_timed=True)) == [
         "sent        4 messages, 90 bytes in 2.00 s, 2 per second",
         "            3 Syn, 1 invalid",
         "added       1 of them, to fill gaps",
@@ -42,20 +49,20 @@ def test_summary_has_a_line_for_each_nonzero_count():
 
 
 def test_summary_expects_answers_to_both_syns_and_syn_acks():
-    lines = summary(Tally(sent=Counter(Syn=2, SynAck=1)), to_file=False, to_node=True, is_timed=True)
+    lines = summary_lines(Tally(sent=Counter(Syn=2, SynAck=1)), to_file=False, to_node=True, is_timed=True)
     (answered,) = (line for line in lines if line.startswith("answered"))
     assert " 0 of 3 " in answered
 
 
 def test_summary_of_a_file_omits_speed_answers_and_delay():
     tally = Tally(sent=Counter(Ack=1), bytes=5, seconds=1)
-    lines = summary(tally, to_file=True, to_node=False, is_timed=True)
+    lines = summary_lines(tally, to_file=True, to_node=False, is_timed=True)
     assert list(lines) == ["written     1 message, 5 bytes in 1.00 s", "            1 Ack"]
 
 
 def test_summary_omits_skipped_messages_if_nothing_was_sent():
     """In that case they are listed in the error message instead."""
-    lines = summary(Tally(skipped=Counter(damaged=1)), to_file=False, to_node=False, is_timed=False)
+    lines = summary_lines(Tally(skipped=Counter(damaged=1)), to_file=False, to_node=False, is_timed=False)
     assert list(lines) == ["sent        0 messages, 0 bytes in 0.00 s", "            none"]
 
 
@@ -71,7 +78,7 @@ def test_summary_omits_skipped_messages_if_nothing_was_sent():
 )
 def test_summary_rewords_the_released_skip_reasons(reason, label):
     tally = Tally(sent=Counter(Syn=1), skipped=Counter({reason: 2}))
-    assert f"skipped     2 {label}" in list(summary(tally, to_file=True, to_node=False, is_timed=False))
+    assert f"skipped     2 {label}" in list(summary_lines(tally, to_file=True, to_node=False, is_timed=False))
 
 
 def test_summary_counts_messages_that_were_filtered_out(short_capture, tmp_path):
@@ -88,10 +95,10 @@ def test_summary_says_if_the_time_limit_stopped_the_replay(short_capture, tmp_pa
 
 def test_verified_line_counts_messages_and_members_that_were_held_back(tmp_path):
     messages = Messages([write_messages(tmp_path, [ack_with_keys(1)])], allows=lambda *_: False)
-    assert verified(messages, members=2, keys=1).endswith("2 members, 1 key")
+    assert verification_line(messages, members=2, keys=1).endswith("2 members, 1 key")
 
     assert list(messages) == []
-    line = verified(messages, members=2, keys=1)
+    line = verification_line(messages, members=2, keys=1)
     assert line.endswith("1 key; the safety checks held back 1 message and 1 other member")
 
 
@@ -119,7 +126,13 @@ def test_unused_mapping_causes_a_warning_with_suggestions(short_capture, tmp_pat
     ],
 )
 def test_remote_value_warning_truncates_a_long_example(value, example):
-    assert example in remote_value(KeyValueOp("k", value, 1, "Set"))
+    assert example in remote_value_warning(KeyValueOp("k", value, 1, "Set"))
+
+
+def status_after(last_answer, first_answer=b""):
+    """Return the status of a node that gave these answers."""
+    guard = Mock(address=("127.0.0.1", 7280), others=set(), last_answer=last_answer)
+    return query_node(guard, Tally(sent=Counter(Syn=1), first_syn_ack=first_answer))
 
 
 def gaps_in(node_ids):
@@ -130,14 +143,14 @@ def gaps_in(node_ids):
 
 
 @pytest.mark.parametrize(("node_ids", "expected"), [("abc", "3 members (a, b, c)"), ("abcd", "4 members (a, b, c …)")])
-def test_ignored_deltas_lists_at_most_three_members(node_ids, expected):
-    assert expected in ignored_deltas(gaps_in(node_ids), Mock(last_answer=None))
+def test_gap_warning_lists_at_most_three_members(node_ids, expected):
+    assert expected in gap_warning(gaps_in(node_ids), status_after(None))
 
 
-def test_ignored_deltas_only_claims_to_know_what_the_node_did_if_it_has_answered():
+def test_gap_warning_only_claims_to_know_what_the_node_did_if_it_has_answered():
     answer = encode(SynAck(digest=(member_entry(),)))
-    assert ignored_deltas(gaps_in("a"), Mock(last_answer=answer)).startswith("the node ignored")
-    assert ignored_deltas(gaps_in("a"), Mock(last_answer=None)).startswith("a node ignores")
+    assert gap_warning(gaps_in("a"), status_after(answer)).startswith("the node ignored")
+    assert gap_warning(gaps_in("a"), status_after(None)).startswith("a node ignores")
 
 
 def test_replaying_a_member_at_a_second_address_warns_of_duplicates(replay):
@@ -148,9 +161,9 @@ def test_replaying_a_member_at_a_second_address_warns_of_duplicates(replay):
 
 
 @pytest.mark.parametrize("has_last_answer", [True, False])
-def test_second_copies_uses_the_last_answer_or_else_the_first(has_last_answer):
+def test_duplicate_members_warning_uses_the_last_answer_or_else_the_first(has_last_answer):
     one_copy = encode(SynAck(digest=(member_entry(),)))
     two_copies = encode(SynAck(digest=(member_entry(gossip_advertise_addr="127.0.0.8:7280"), member_entry())))
     first_answer, last_answer = (one_copy, two_copies) if has_last_answer else (two_copies, None)
-    messages = Mock(tally=Tally(first_syn_ack=first_answer), guards=Mock(passed={MEMBER_ID}))
-    assert "duplicates of 1 member" in second_copies(messages, Mock(last_answer=last_answer))
+    messages = Mock(guards=Mock(passed={MEMBER_ID}))
+    assert "duplicates of 1 member" in duplicate_members_warning(messages, status_after(last_answer, first_answer))

@@ -12,11 +12,12 @@ import pytest
 from scapy_chitchat import encode
 from scapy_chitchat.net.queues import Queue
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
-from scapy_chitchat.replay import Pace, Tally, ToNode, channels
+from scapy_chitchat.replay import Tally, ToNode, channels
 from scapy_chitchat.replay.channels import BUFFER_BUDGET, DATAGRAM_OVERHEAD, STUCK_SECONDS
 from scapy_chitchat.replay.runs import NodeReplay
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-from tests.replay.outgoing import outgoing
+from tests.replay.outgoing import outgoing, plan_for
+from tests.support.captures import THREE_NODES_PCAP
 
 SYN, SYN_ACK = encode(Syn(cluster_id="c")), encode(SynAck())
 OWN_ADDRESS, NODE_ADDRESS = ("127.0.0.1", 4000), ("127.0.0.1", 5000)
@@ -137,8 +138,7 @@ def test_first_message_is_sent_at_once_even_if_it_exceeds_the_window(sock, queue
 )
 def test_node_replay_uses_the_window_only_with_asap(queue_at, clock, window, asap, expected_wait):
     queue_at.return_value = FULL
-    plan = Mock(pace=Pace(asap=asap))
-    plan.messages.return_value.tally = Tally()
+    plan = plan_for(THREE_NODES_PCAP, asap=asap)
     send_datagrams(NodeReplay(plan, NODE_ADDRESS, verify=False, window=window).channel, count=2)
     assert clock.now == expected_wait
 

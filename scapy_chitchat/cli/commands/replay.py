@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
-from datetime import timedelta
 from math import inf
 from typing import Annotated, ClassVar
 
@@ -52,16 +51,12 @@ from scapy_chitchat.cli.reading.captures import Sources
 from scapy_chitchat.cli.reading.endless_input import stopping_live_pipes, stopping_without_reader
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.replay.channels import is_loopback
-from scapy_chitchat.replay.pace import Pace
-from scapy_chitchat.replay.rewrite import (
-    Rewriting,
-    parse_address_mapping,
-    parse_mapping,
-    with_loopback,
-)
-from scapy_chitchat.replay.runs import NodeReplay, Replay, ReplayPlan, replay_to_file, replay_to_interface
+from scapy_chitchat.replay.messages import ReplayPlan
+from scapy_chitchat.replay.pace import SLOWEST, Pace, check_timing
+from scapy_chitchat.replay.rewrite import Rewriting, parse_address_mapping, parse_mapping, with_loopback
+from scapy_chitchat.replay.runs import NodeReplay, Replay, replay_to_file, replay_to_interface
 from scapy_chitchat.replay.selection import Choice
-from scapy_chitchat.replay.summary import summary, verified
+from scapy_chitchat.replay.summary import pause_warning, remote_value_warning, summary_lines, verification_line
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.util.closed_output import on_closed_output
 from scapy_chitchat.util.text import one_line
@@ -110,7 +105,8 @@ class TimingOptions:
     PANEL: ClassVar[str] = "Timing"
     speed: Speed = 1.0
     rate: Annotated[
-        float | None, Option("--rate N", "Send N messages per second, evenly spaced.", min=0.001, max=MAX_OPTION_VALUE)
+        float | None,
+        Option("--rate N", "Send N messages per second, evenly spaced.", min=SLOWEST, max=MAX_OPTION_VALUE),
     ] = None
     asap: Annotated[bool, Option("--asap", "Send as fast as the node answers.")] = False
     no_window: Annotated[
@@ -137,13 +133,10 @@ class TimingOptions:
     seconds: Seconds = 0
 
     def __post_init__(self) -> None:
-        given = [self.speed != 1.0, bool(self.rate), self.asap]
-        if sum(given) > 1:
-            raise WrongUsage("choose one of --speed, --rate and --asap")
-        if self.no_window and not self.asap:
-            raise WrongUsage("--no-window needs --asap")
-        if self.max_gap is not None and (self.rate or self.asap):
-            raise WrongUsage("--max-gap cannot be used with --rate or --asap, which ignore the capture's timing")
+        try:
+            check_timing(self.pace, self.loop, self.seconds, no_window=self.no_window, as_options=True)
+        except ValueError as error:
+            raise WrongUsage(str(error)) from None
 
     @property
     def pace(self) -> Pace:
@@ -252,7 +245,7 @@ def replay(
         passes=timing.loop,
         skip_refused=filters.skip_refused,
         allow_remote=target.allow_remote,
-        warn=_warn,
+        on_remote_value=lambda op: _warn(remote_value_warning(op)),
     )
     if plan.reads_pipe_again:
         raise WrongUsage(
@@ -274,36 +267,33 @@ def replay(
             raise KeyboardInterrupt
 
     with on_closed_output(output_closed):
-        is_finished = _play(run, timing, waits=not target.write)
+        is_finished = _play(run, timing)
 
     sys.stdout.flush()
     out = sys.stderr if answers.json else sys.stdout  # keep the summary out of the JSON
-    to_node = isinstance(run, NodeReplay)
-    for line in summary(run.messages.tally, to_file=bool(target.write), to_node=to_node, is_timed=not timing.asap):
+    to_file, to_node = bool(target.write), isinstance(run, NodeReplay)
+    for line in summary_lines(run.messages.tally, to_file=to_file, to_node=to_node, is_timed=not timing.asap):
         print(line, file=out, flush=True)
     if not is_finished:
         _complain_all("interrupted, so nothing was verified" if target.verify else "interrupted", *run.warnings())
         return INTERRUPTED
     result = run.result()
     if result.members and result.ok:
-        print(verified(run.messages, result.members, result.keys, is_complete=result.verified), file=out, flush=True)
+        line = verification_line(run.messages, result.members, result.keys, is_complete=result.verified)
+        print(line, file=out, flush=True)
     _complain_all(period.note(), *result.warnings, *result.failures)
     return BAD_INPUT if result.failures or sources.failed else 0
 
 
-def _play(run: Replay, timing: TimingOptions, *, waits: bool) -> bool:
-    """Send the messages while showing a status line. Return False if interrupted by Ctrl-C.
-
-    ``waits`` says whether pauses take real time, in which case we report the long ones.
-    """
+def _play(run: Replay, timing: TimingOptions) -> bool:
+    """Send the messages while showing a status line. Return False if interrupted by Ctrl-C."""
     started = time.perf_counter()
     status = StatusLine(lambda: _progress(run.messages.tally, time.perf_counter() - started))
     run.messages.captures.show_progress = lambda _: status.update()
     gc.freeze()  # a full garbage collection would take longer than many of the gaps between messages
-    on_pause = _report_pause if waits else lambda _: None
     try:
         with _stopping_if_endless(run.messages.captures, timing):
-            run.play(timing.seconds or inf, status.update, on_pause)
+            run.play(timing.seconds or inf, status.update, _report_pause)
     except KeyboardInterrupt:
         return False
     finally:
@@ -350,8 +340,7 @@ def _to_interface(plan: ReplayPlan, target: DestinationOptions) -> Replay:
 
 
 def _report_pause(seconds: float) -> None:
-    pause = timedelta(seconds=round(min(seconds, MAX_OPTION_VALUE)))
-    complain(f"the next message is due in {pause}; --max-gap shortens pauses")
+    complain(pause_warning(seconds, advice="--max-gap shortens pauses"))
 
 
 def _progress(tally: Tally, seconds: float) -> str:

@@ -9,7 +9,7 @@ import pytest
 from scapy_chitchat import encode
 from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.records.classes import Syn, SynAck
-from scapy_chitchat.replay import Messages, Pace, ToNode, play, restarts
+from scapy_chitchat.replay import Messages, Pace, ToNode, node_status, play
 from scapy_chitchat.replay.summary import failures_of
 from tests.support.peers import NO_GOSSIP, free_port, running_nodes
 from tests.support.programs import needs_peer
@@ -28,8 +28,8 @@ def has_restarted(monkeypatch):
     """A function that checks a node that has answered 10 Syns since ``first_answer``, and now answers two more."""
 
     def has_restarted(first_answer, *next_answers):
-        monkeypatch.setattr(restarts, "answer_to", Mock(side_effect=next_answers))
-        return restarts.has_restarted(address=None, cluster_id="c", first_answer=first_answer, answers=10)
+        monkeypatch.setattr(node_status, "answer_to", Mock(side_effect=next_answers))
+        return node_status.has_restarted(address=None, cluster_id="c", first_answer=first_answer, answers=10)
 
     return has_restarted
 
@@ -68,7 +68,7 @@ def failures_after_replay(tmp_path, *, restart_as_generation=None):
         if restart_as_generation:
             running.close()
             running.enter_context(running_nodes(node | {"generation": restart_as_generation}))
-        return list(failures_of(messages, ClusterGuard(address)))
+        return list(failures_of(messages, node_status.query_node(ClusterGuard(address), messages.tally)))
 
 
 @needs_peer
