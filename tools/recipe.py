@@ -5,6 +5,7 @@
 
 The recipes are in tests/recipe. They look like diffs, but have no line numbers, so they keep working when nearby code
 changes. "--- PATH" selects a file, and "@@ COMMENT" starts a hunk, whose old lines must occur exactly once in the file.
+Any text before the first file tells the maintainer what else to do, and is printed at the end.
 """
 
 from __future__ import annotations
@@ -92,14 +93,17 @@ def main() -> int:
     )
     parser.add_argument("name", metavar="NAME", choices=names, help=f"one of {', '.join(names)}")
     recipe = RECIPES / f"{parser.parse_args().name}.diff"
+    text = recipe.read_text("utf-8")
     try:
-        changed = apply_recipe(ROOT, recipe.read_text("utf-8"))
+        changed = apply_recipe(ROOT, text)
     except RecipeError as error:
         print(f"Can't apply {recipe.relative_to(ROOT)}, so no files were changed: {error}".rstrip(), file=sys.stderr)
         return 1
     for path in changed:
         print(f"{path} changed")
     print("`git diff` shows the changes. Next, run: python -m tools.regenerate")
+    further_steps, _, _ = text.partition("--- ")
+    print(further_steps, end="")
     return 0
 
 

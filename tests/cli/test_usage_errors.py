@@ -3,6 +3,7 @@
 
 import pytest
 
+from scapy_chitchat.wire.protocol import MessageType
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 
@@ -30,7 +31,7 @@ def test_read_json_conflicts_with_verbose():
         ("read --port 1 --port x", "'--port': 'x' is not a whole number; see"),
         ("read --port 1 --port=65536", "'--port': must be at most 65,535, not 65536; see"),
         ("read --since yesterday", "'yesterday' is not a valid time"),
-        ("read --type Ack,Sin", "unknown type 'Sin'; choose from Syn, SynAck, Ack, BadCluster; see"),
+        ("read --type Ack,Sin", f"unknown type 'Sin'; choose from {', '.join(MessageType.__members__)}; see"),
         ("read --status Deleted", "unknown status 'Deleted'; choose from Set, Delete, DeleteAfterTtl"),
         ("state --phi-threshold x", "'--phi-threshold': 'x' is not a number; see"),
         ("probe --cluster a --protocol 255", "'--protocol': '255' is not one of auto, 0, 1"),

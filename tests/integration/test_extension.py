@@ -8,6 +8,7 @@ import json
 
 import pytest
 
+from scapy_chitchat.wire.protocol import MessageType
 from tests.support.processes import run_python
 from tests.support.wheels import install_wheel
 
@@ -83,12 +84,7 @@ def test_each_layer_is_registered_and_bound_once(extension):
     registrations = extension["after one load"]
     assert [registrations["layers"].count(name) for name in ("Chitchat", "NodeOp", "Malformed")] == [1, 1, 1]
     assert len(registrations["UDP bindings"]) == len(set(registrations["UDP bindings"])) > 0
-    assert sorted(registrations["message types"]) == [
-        "ChitchatAck",
-        "ChitchatBadCluster",
-        "ChitchatSyn",
-        "ChitchatSynAck",
-    ]
+    assert sorted(registrations["message types"]) == sorted(f"Chitchat{kind.name}" for kind in MessageType)
 
 
 def test_loading_the_extension_again_changes_nothing(extension):

@@ -13,6 +13,7 @@ from scapy_chitchat import Member, Membership, encode, probe
 from scapy_chitchat.net.targets import TargetError
 from scapy_chitchat.node.probe import NoAnswerError, NotChitchatError, ProbeError
 from scapy_chitchat.records.classes import SynAck
+from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support.packets import EMPTY_ACK
 from tests.support.peers import free_port
 from tests.support.replaying import ack_with_keys, member_entry
@@ -73,7 +74,8 @@ def test_probe_retries_an_unanswered_syn(probe_fake_node):
 
 
 def test_silent_node_raises_no_answer_error_with_what_was_tried(udp_receiver):
-    with pytest.raises(NoAnswerError, match="to 2 Syns in V0 or V1"):
+    *_, previous, newest = ProtocolVersion
+    with pytest.raises(NoAnswerError, match=f"to 2 Syns in {previous.name} or {newest.name}"):
         probe(udp_receiver.endpoint, "c", timeout=0.01, tries=2)
 
 

@@ -18,7 +18,7 @@ from tests.support.commands import output_of
 from tests.support.project_copies import copy_environment, copy_project, run_python_in_copy
 from tools.recipe import RECIPES, apply_recipe, is_applied, read_files
 
-ALWAYS_COPIED = ("scapy_chitchat", "tests", "tools", "pcaps", "pyproject.toml", "README.md")
+ALWAYS_COPIED = ("scapy_chitchat", "tests", "tools", "pcaps", "docs", "pyproject.toml", "README.md")
 
 
 def recipe_text(name):

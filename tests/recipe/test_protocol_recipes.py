@@ -235,9 +235,9 @@ def version_2(project_after):
 def test_new_version_can_be_applied_by_the_tools_regenerated_and_linted(tmp_path):
     pytest.importorskip("ruff")
     skip_if_applied("version")
-    project = PatchedProject(tmp_path, recipe="", also_copy=["docs", "dashboards", "lua"])
+    project = PatchedProject(tmp_path, recipe="", also_copy=["dashboards", "lua"])
 
-    assert project.python("-m", "tools.recipe", "version").count(" changed\n") == 3
+    assert project.python("-m", "tools.recipe", "version").count(" changed\n") == 4
     project.python("-m", "tools.regenerate", "codec", "lua", "json.md", "wireshark-fields.md")
 
     assert "chitchat.sender_load" in (tmp_path / "docs/reference/wireshark-fields.md").read_text("utf-8")

@@ -38,10 +38,11 @@ def test_every_other_recipe_still_applies_after_a_recipe(first_name):
         assert is_applied(files, second)
 
 
-def test_extending_page_quotes_every_line_that_the_problem_recipe_adds():
+def test_extending_page_quotes_every_line_that_the_problem_recipe_adds_to_the_package():
     page = (ROOT / "docs" / "extending.md").read_text("utf-8")
     quoted = set("".join(re.findall(r"(?ms)^```diff\n(.*?)^```$", page)).splitlines())
-    recipe = set(recipe_text("problem").splitlines())
+    changes_to_package, _, _ = recipe_text("problem").partition("--- docs/")
+    recipe = set(changes_to_package.splitlines())
     added = {line for line in recipe if line.startswith("+") and line != "+"}
 
     assert quoted - recipe == set()

@@ -4,6 +4,7 @@
 import random
 from collections import defaultdict
 from collections.abc import Callable
+from itertools import filterfalse
 from typing import NamedTuple
 
 import pytest
@@ -23,6 +24,7 @@ from scapy_chitchat import (
     SetMaxVersionOp,
 )
 from scapy_chitchat.wire import fields, fuzzing, layers
+from scapy_chitchat.wire.conditions import OnlyIf
 from tests.wire.samples import draw
 
 DRAWS = 60
@@ -67,8 +69,14 @@ def rebuilt(packet):
     return eval(packet.command(), dict(vars(layers)))
 
 
+def is_only_in_later_version(field):
+    """Return whether a field belongs to a protocol version after V1, which FORMS doesn't cover."""
+    condition = getattr(field, "cond", None)
+    return isinstance(condition, OnlyIf) and condition.field == "version" and condition.equals > 1
+
+
 def assert_only_unset_fields_vary(original, draws, unsent=""):
-    for field in original.fields_desc:
+    for field in filterfalse(is_only_in_later_version, original.fields_desc):
         given = original.fields.get(field.name)
         values = [drawn.fields.get(field.name) for drawn in draws]
         if given and field.holds_packets:

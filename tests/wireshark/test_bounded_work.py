@@ -39,7 +39,7 @@ def test_long_node_id_counts_toward_tree_items_for_every_key_that_repeats_it(tsh
     capture = write_datagrams(tmp_path / "long.pcap", [ack_with_keys(LONG_NAME, 90), ack_with_keys("n" * 200, 90)])
     fields = ("chitchat.finding", "chitchat.key_value_op.node_id")
 
-    rows = field_values(tshark, capture, *fields, options=("-o", "chitchat.tree_items:1000"))
+    rows = field_values(tshark, capture, *fields, options=("-o", "chitchat.tree_items:1100"))
 
     (long_finding, long_names), (short_finding, short_names) = rows
     assert long_finding == "tree-limit"

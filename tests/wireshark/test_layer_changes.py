@@ -11,7 +11,7 @@ from scapy_chitchat.wire.conditions import OnlyIf, inner
 from scapy_chitchat.wire.fields import StringField, TagField
 from scapy_chitchat.wire.layers import CHITCHAT_ID, DELTA, Chitchat, ChitchatMessage, ChitchatSyn, NodeDigest, NodeOp
 from scapy_chitchat.wire.packet import WirePacket
-from scapy_chitchat.wire.protocol import BlockType, MessageType, ProtocolVersion
+from scapy_chitchat.wire.protocol import BlockType, DeltaOpTag, MessageType, ProtocolVersion
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.generic import dissector_of
 from scapy_chitchat.wireshark.model.layers import CannotDescribeError, Tables
@@ -23,22 +23,23 @@ from tests.support.tsharks import Tshark, both_dissectors, every_tshark
 
 # --- additions to chitchat ---
 
+# These numbers and names stay unused even if a recipe from tests/recipe has been applied.
 NEW_VERSION = max(ProtocolVersion) + 1
-LEAVE_TYPE = 4
-FORGET_TAG = 3
+NEW_TYPE = max(MessageType) + 1
+NEW_TAG = max(DeltaOpTag) + 1
 
 
-class ChitchatLeave(ChitchatMessage):
+class ChitchatHello(ChitchatMessage):
     """A new type of message."""
 
     fields_desc = [*CHITCHAT_ID]
 
 
-class ForgetOp(WirePacket):
+class TouchOp(WirePacket):
     """A new delta operation."""
 
     fields_desc = [
-        TagField("tag", FORGET_TAG, {FORGET_TAG: "Forget"}, refused_as="bad-tag"),
+        TagField("tag", NEW_TAG, {NEW_TAG: "Touch"}, refused_as="bad-tag"),
         FieldLenField("key_len", None, length_of="key", fmt="<H"),
         StringField("key", "", length_from="key_len"),
     ]
@@ -54,16 +55,16 @@ def stream(data):
 
 @pytest.fixture
 def extended_capture(tmp_path):
-    """A V1 Syn, a Syn with the new fields, a Leave and an Ack with a ForgetOp. They don't rely on the new layers."""
+    """A V1 Syn, a Syn with the new fields, a Hello and an Ack with a TouchOp. They don't rely on the new layers."""
     entry_a, entry_b = (bytes(NodeDigest(node_id=name, max_version=7)) for name in "ab")
     cluster_id, racks, term = b"\x01\x00c", (pack("<Q", 8), pack("<Q", 9)), pack("<Q", 5)
     chitchat_id = entry_a[:-24]  # without the heartbeat and the two versions
-    forget_op = bytes([FORGET_TAG]) + b"\x03\x00old"
+    touch_op = bytes([NEW_TAG]) + b"\x03\x00old"
     messages = [
         header(1, MessageType.Syn) + stream(entry_a + entry_b) + cluster_id,
         header(NEW_VERSION, MessageType.Syn) + stream(entry_a + racks[0] + entry_b + racks[1]) + cluster_id + term,
-        header(0, LEAVE_TYPE) + chitchat_id,
-        header(0, MessageType.Ack) + stream(bytes(NodeOp(node_id="a")) + forget_op),
+        header(0, NEW_TYPE) + chitchat_id,
+        header(0, MessageType.Ack) + stream(bytes(NodeOp(node_id="a")) + touch_op),
     ]
     return write_datagrams(tmp_path / "extended.pcap", messages)
 
@@ -80,11 +81,13 @@ def extended_dissector(extended_capture, tmp_path, monkeypatch):
         new_field = ConditionalField(LELongField(name, 0), OnlyIf("version", NEW_VERSION))
         monkeypatch.setattr(layer, "fields_desc", [*layer.fields_desc, new_field])
 
-    monkeypatch.setitem(type_field.i2s, LEAVE_TYPE, "Leave")
-    monkeypatch.setattr(Chitchat, "payload_guess", [*Chitchat.payload_guess, ({"type": LEAVE_TYPE}, ChitchatLeave)])
+    monkeypatch.setitem(type_field.i2s, NEW_TYPE, "Hello")
+    # A recipe's message type may have a different field that is also called node_id, so leave it out.
+    bodies = [(values, body) for values, body in Chitchat.payload_guess if values["type"] <= MessageType.BadCluster]
+    monkeypatch.setattr(Chitchat, "payload_guess", [*bodies, ({"type": NEW_TYPE}, ChitchatHello)])
 
     delta_field = inner(DELTA[1])
-    monkeypatch.setattr(delta_field, "layers", (*delta_field.layers, ForgetOp))
+    monkeypatch.setattr(delta_field, "layers", (*delta_field.layers, TouchOp))
 
     script = tmp_path / "extended.lua"
     script.write_text(dissector.lua(), "utf-8")
@@ -95,7 +98,7 @@ def extended_dissector(extended_capture, tmp_path, monkeypatch):
 
 @both_dissectors
 def test_new_fields_message_types_and_operations_are_dissected(tshark, extended_capture, extended_dissector):
-    names = ["type", "node_digest.rack", "term", "node_id_len", "forget_op.key", "forget_op.node_id"]
+    names = ["type", "node_digest.rack", "term", "node_id_len", "touch_op.key", "touch_op.node_id"]
     fields = [*(f"chitchat.{name}" for name in names), "_ws.expert.message"]
 
     rows = field_values(tshark, extended_capture, *fields, script=extended_dissector)
@@ -103,8 +106,8 @@ def test_new_fields_message_types_and_operations_are_dissected(tshark, extended_
     assert [{name: value for name, value in zip([*names, "expert"], row, strict=True) if value} for row in rows] == [
         {"type": "0"},
         {"type": "0", "node_digest.rack": "8,9", "term": "5"},
-        {"type": "4", "node_id_len": "1"},
-        {"type": "2", "forget_op.key": "old", "forget_op.node_id": "a"},
+        {"type": str(NEW_TYPE), "node_id_len": "1"},
+        {"type": "2", "touch_op.key": "old", "touch_op.node_id": "a"},
     ]
 
 

@@ -17,6 +17,11 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.support.commands import run
 from tests.support.fuzzing import CONTEXT
 
+SEED_1_CHECKSUMS = [
+    "e6e225d267b2ce58",  # as released
+]
+"""A new strategy or deletion status changes the cases for every seed. If you add one, append the new checksum."""
+
 
 def checksum(text):
     return hashlib.sha256(text.encode()).hexdigest()[:16]
@@ -51,7 +56,7 @@ def test_case_can_be_regenerated_without_the_ones_before_it():
 
 def test_seed_1_still_generates_the_released_bytes():
     result = run("fuzz", "generate", "--json", "-c", 500, "--seed", 1)
-    assert checksum(result.stdout) == "e6e225d267b2ce58"
+    assert checksum(result.stdout) == SEED_1_CHECKSUMS[-1]
 
 
 def test_draw_gives_the_same_values_in_every_python_version():
