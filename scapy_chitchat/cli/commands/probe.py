@@ -6,6 +6,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -13,7 +14,7 @@ import msgspec
 from scapy_chitchat.analysis.formatting.nodes import EARLIER
 from scapy_chitchat.cli.common import BAD_INPUT, MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain, console, counted
 from scapy_chitchat.cli.declarations import Argument, Command, Option
-from scapy_chitchat.cli.options.shared import CLUSTER_ID, AllowRemote, Json, Key, Node
+from scapy_chitchat.cli.options.shared import CLUSTER_ID, AllowRemote, Json, Key, Node, check_choice
 from scapy_chitchat.cli.printing.tables import KEYS_FIT, print_table
 from scapy_chitchat.cli.printing.terminal_width import Fit, Row
 from scapy_chitchat.deprecated import untold
@@ -40,13 +41,6 @@ PROTOCOLS = ["auto", *(str(version.value) for version in ProtocolVersion)]
 _TRIED = ", then ".join(str(version.value) for version in reversed(VERSIONS))
 
 
-def check_protocol(value: str) -> str:
-    """Return the value of ``--protocol`` unchanged. Raises ValueError if it is unknown."""
-    if value not in PROTOCOLS:
-        raise ValueError(f"{value!r} is not one of {', '.join(PROTOCOLS)}")
-    return value
-
-
 @dataclass(frozen=True)
 class QueryOptions:
     """The options that control how the node is queried."""
@@ -57,7 +51,7 @@ class QueryOptions:
         Option(
             f"--protocol {'|'.join(PROTOCOLS)}",
             f"Protocol version. auto tries {_TRIED} (for nodes older than 0.12).",
-            callback=check_protocol,
+            callback=partial(check_choice, PROTOCOLS),
             autocompletion=PROTOCOLS.copy,
         ),
     ] = "auto"

@@ -8,6 +8,7 @@ import socket
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Annotated, ClassVar
 
 from scapy_chitchat.capture import CaptureError
@@ -17,7 +18,7 @@ from scapy_chitchat.capture.sniffing.packet_socket import interface_names
 from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.cli.options.preloading import preload
-from scapy_chitchat.cli.options.shared import ReadingOptions, Seconds, Write
+from scapy_chitchat.cli.options.shared import ReadingOptions, Seconds, Write, check_choice
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.output_files import is_stream
 from scapy_chitchat.util.signals import set_deadline
@@ -51,12 +52,6 @@ def _filter_advice(expression: str, interfaces: Sequence[str], reads_pipe: str) 
         chosen = interface if len(interfaces) == 1 else "INTERFACE"
         return f"{problem}; capture with: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
     return f"{problem}; use tcpdump: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat {reads_pipe} -"
-
-
-def _check_backend(value: str) -> str:
-    if value not in WAYS:
-        raise ValueError(f"{value!r} is not one of {', '.join(WAYS)}")
-    return value
 
 
 @dataclass(frozen=True)
@@ -117,7 +112,7 @@ class LiveOptions:
         Option(
             "--capture-with WAY",
             f"How to capture: {', '.join(WAYS[1:])}, or auto for the first that works. socket is Linux only.",
-            callback=_check_backend,
+            callback=partial(check_choice, WAYS),
             autocompletion=list(WAYS).copy,
         ),
     ] = "auto"

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
-from scapy_chitchat.analysis.formatting.times import Moment, parse_moment
+from scapy_chitchat.analysis.formatting.times import parse_moment
 from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage
 from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.util.cpus import cores
@@ -56,14 +56,17 @@ def check_names(noun: str, names: Iterable[str]) -> Callable[[list[str] | None],
     return check
 
 
-def moment_of(value: str) -> Moment | None:
-    """Convert the value of an option such as ``--since`` to a time. Return None if the option was not used."""
-    return parse_moment(value) if value else None
+def check_choice(choices: Sequence[str], value: str) -> str:
+    """Return the value of an option unchanged. Raises ValueError if it isn't one of the ``choices``."""
+    if value not in choices:
+        raise ValueError(f"{value!r} is not one of {', '.join(choices)}")
+    return value
 
 
 def check_moment(value: str) -> str:
     """Return the value of an option such as ``--since`` unchanged. Raises ValueError if it isn't a valid time."""
-    moment_of(value)
+    if value:
+        parse_moment(value)
     return value
 
 
@@ -316,9 +319,9 @@ class Period:
 
     def check_order(self) -> None:
         """Raise WrongUsage if the period ends before it begins, as far as that is known without the capture."""
-        since, until = moment_of(self.since), moment_of(self.until)
-        if not since or not until:
+        if not self.since or not self.until:
             return
+        since, until = parse_moment(self.since), parse_moment(self.until)
         # Times of day can't be compared, because the period may span midnight.
         is_comparable = since.counts_from == until.counts_from and since.counts_from != "midnight"
         if is_comparable and since > until:
