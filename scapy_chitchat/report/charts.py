@@ -157,19 +157,15 @@ def charts(
         **short_names([prefix for prefix, _, _ in traffic.prefixes], SHORT_NAME),
         **names.short_labels(),
     }
-    phi = _phi(collected.phi, former, names, clock)
-    matrix = _matrix(state, names)
-    spreading = _spreading(collected.spreading, [_without_former(step, former) for step in steps], names)
-    digest = _digest(collected.traffic.digests, clock)
     return Charts(
         names=names.labels,
         short=short_forms,
         members=members,
-        phi=phi,
-        matrix=matrix,
-        spread=spreading,
+        phi=_phi(collected.phi, former, names, clock),
+        matrix=_matrix(state, names),
+        spread=_spreading(collected.spreading, [_without_former(step, former) for step in steps], names),
         load=traffic,
-        digest=digest,
+        digest=_digest(collected.traffic.digests, clock),
     )
 
 

@@ -60,7 +60,6 @@ class PhiSamples:
         self.samples: Bins[Sample] = Bins(start, Sample, Sample.merge)
         self.phi_threshold = float(phi_threshold)
         self._notable_phi = phi_threshold / 2
-        """A phi above this is notable."""
         self.pairs: dict[ChitchatId, dict[ChitchatId, None]] = {}
         """The pairs with a phi curve: for each observer, its subjects (a dict used as an ordered set)."""
         self.pair_count = 0

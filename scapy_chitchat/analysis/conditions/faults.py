@@ -63,13 +63,10 @@ class Faults:
         # The diagnosis drops a short spell of NOT_READY that ends in an exit, but the node wasn't healthy during it.
         for episode in cluster.episodes:
             if episode.kind == "not-ready":
-                self._add(self._episode_spans(episode, "note"))
+                for node_id, span in self._episode_spans(episode, "note"):
+                    self.spans[node_id].append(span)
         for incident in cluster.incidents:
             self._add_incident(incident)
-
-    def _add(self, node_spans: _NodeSpans) -> None:
-        for node_id, span in node_spans:
-            self.spans[node_id].append(span)
 
     def _add_incident(self, incident: Incident) -> None:
         if incident.severity == "note" and incident.main.kind in (*OUTAGES, "address-taken"):

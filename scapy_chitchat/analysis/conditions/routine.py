@@ -101,7 +101,7 @@ class Routine:
         yield Span(generation.first, until, STARTING)
 
 
-def retirement(last_generation: Lifetime, *, is_replaced: bool, is_truncated: bool = False) -> Span:
+def retirement(last_generation: Lifetime, *, is_replaced: bool, is_truncated: bool) -> Span:
     """Return the span after a member's final exit. If the exit wasn't routine, faults.py overrides it with GONE.
 
     ``is_replaced``: whether the diagnosis found a successor, and has no doubts about it. ``is_truncated``: it may have

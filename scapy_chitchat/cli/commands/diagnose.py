@@ -163,16 +163,12 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
         complain(_INTERRUPTED)
     problems = part.problems()
     if not saved:  # the commands that problems usually suggest need a capture file
-        problems = _with_suggestion(problems, _watch_command(live, options, probing))
+        command = _watch_command(live, options, probing)
+        problems = [msgspec.structs.replace(problem, next=command) for problem in problems]
     probe_failed = probe is not None and not probe.has_answer and part.reader.messages > 0
     failed = bool(source.failure) or probe_failed
     remarks = [*closing_lines(source), *part.reader.corrections]
     return _ReadOutcome(part, problems, source.counters, remarks, failed, ended_at=ended_at)
-
-
-def _with_suggestion(problems: list[Problem], command: str) -> list[Problem]:
-    """Return copies of the problems that suggest running ``command`` next."""
-    return [msgspec.structs.replace(problem, next=command) for problem in problems]
 
 
 def _saved_files(live: LiveOptions) -> list[str]:

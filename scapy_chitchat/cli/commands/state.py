@@ -416,17 +416,14 @@ class StateTables:
 
     def _print_keys(self, title: str, generations: Sequence[NodeState | ReplicaState]) -> None:
         rows = []
-        has_uncertain_values = False
         for generation in _by_name(generations):
             for key, value in sorted(generation.key_values.items()):
                 rows.append([self._owner_name(generation), printable(key), *self._value_cells(value)])
-                if not value.certain:
-                    has_uncertain_values = True
         if not rows:
             self.out.print(f"{title}: none")
             return
         print_table(self.out, title, ["node", "key", "value", "status"], ["version", "since"], rows, KEYS_FIT)
-        if has_uncertain_values:
+        if any(not value.certain for generation in generations for value in generation.key_values.values()):
             self.out.print("?: may have been replaced by a version that is not in the capture")
 
     def _owner_name(self, generation: NodeState | ReplicaState) -> str:

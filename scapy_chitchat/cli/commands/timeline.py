@@ -228,7 +228,7 @@ class _LinePrinter(_EventPrinter):
     from a pipe can't wait, so there it overtakes the line that is being held.
     """
 
-    def __init__(self, options: TimelineOptions, reader: EngineReader, *, is_live: bool = False) -> None:
+    def __init__(self, options: TimelineOptions, reader: EngineReader, *, is_live: bool) -> None:
         self.options = options
         self.reader = reader
         self.is_live = is_live

@@ -266,5 +266,4 @@ class _OutputBuffer(io.TextIOWrapper):
         self._is_terminal = stdout.isatty()
 
     def isatty(self) -> bool:
-        """Return True if the text will be printed on a terminal."""
         return self._is_terminal

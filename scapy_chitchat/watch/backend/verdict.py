@@ -83,7 +83,8 @@ def verdict_on(
 
     limits = [caveats.unknown_readiness([reach]), missing_traffic]
     if reported:
-        explanation = f"No problems now, but there {_was_or_were(len(reported))} earlier: press p for the details."
+        how_many = "was one" if len(reported) == 1 else f"were {len(reported):,}"
+        explanation = f"No problems now, but there {how_many} earlier: press p for the details."
         return Verdict(Level.RECOVERED, explanation, _joined(limits))
     # For diagnose, "the end" is that of the capture. Here, it is simply the present.
     doubts = [doubt.removeprefix("At the end, ") for doubt in caveats.doubts(reach, feed.messages)]
@@ -113,10 +114,6 @@ def _suspicion(suspects: Sequence[NodeState]) -> str:
     if not suspects:
         return ""
     return f"Some peers consider {names([node.node_id for node in suspects])} dead, but it's too early to be sure."
-
-
-def _was_or_were(count: int) -> str:
-    return "was one" if count == 1 else f"were {count:,}"
 
 
 def _joined(sentences: list[str]) -> str:

@@ -12,8 +12,6 @@ from scapy_chitchat.watch.screens.key_bar import Hint, KeyBarScreen
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.text_pane import TextPane
 
-_Entries = dict[str, str]
-
 _MOVING = {
     "↑ ↓  j k": "move the cursor",
     "PgUp PgDn": "move by a page",
@@ -97,7 +95,7 @@ def _help_text() -> Text:
     return Text("\n").join(lines)
 
 
-def _section(heading: str, entries: _Entries, term_width: int = _KEY_WIDTH) -> list[Text]:
+def _section(heading: str, entries: dict[str, str], term_width: int = _KEY_WIDTH) -> list[Text]:
     lines = (Text.assemble((term.ljust(term_width), colors.ACCENT), meaning) for term, meaning in entries.items())
     return [Text(heading, "bold"), *lines]
 

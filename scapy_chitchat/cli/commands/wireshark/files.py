@@ -78,7 +78,8 @@ def one_line_errors(path: Path) -> Iterator[None]:
     try:
         yield
     except NotOursError as error:
-        raise not_ours(error) from None
+        advice = "move it elsewhere, or replace it with --force"
+        raise CommandFailed(f"{error} was not written by scapy-chitchat; {advice}") from None
     except OSError as error:
         raise CommandFailed(f"{error.filename or path}: {error.strerror}") from None
 
@@ -97,12 +98,5 @@ def remove(path: Path) -> None:
 
 def status_stream(*outputs: Path | None) -> TextIO:
     """Return the stream for status messages: standard output, unless one of the ``outputs`` is already going there."""
-    for path in outputs:
-        if path and is_same(path, sys.stdout):
-            return sys.stderr
-    return sys.stdout
-
-
-def not_ours(path: object) -> CommandFailed:
-    """Return the error for a file that this project did not write."""
-    return CommandFailed(f"{path} was not written by scapy-chitchat; move it elsewhere, or replace it with --force")
+    is_taken = any(path and is_same(path, sys.stdout) for path in outputs)
+    return sys.stderr if is_taken else sys.stdout
