@@ -32,7 +32,7 @@ from scapy_chitchat.fuzz.findings.script import as_python, members_as_python
 from scapy_chitchat.fuzz.log import caller_in, last_lines
 from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.keys import keys_in
-from scapy_chitchat.fuzz.strategies.pause import MAX_STORED_WAIT, Pause, check_pauses, with_pauses, with_times
+from scapy_chitchat.fuzz.strategies.pause import MAX_STORED_WAIT, Pause, pause_seconds, with_pauses, with_times
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.targets.readiness import Startup
 from scapy_chitchat.net.addresses import as_in_packets, split_address
@@ -43,7 +43,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.arguments import check_type
 from scapy_chitchat.util.file_formats import Format, NewerFormat, indented_json
-from scapy_chitchat.util.output_files import whole_file
+from scapy_chitchat.util.output_files import whole_file, write_whole
 from scapy_chitchat.util.text import counted, one_line, printable, without_middle
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
@@ -395,8 +395,7 @@ def store_reproduced(finding: CampaignFinding, reproduced: int, tries: int) -> N
     path = Path(finding.folder) / "finding.json"
     fields = {"format": str(FORMAT), **FORMAT.read_json(path.read_bytes()), "reproduced": reproduced, "tries": tries}
     fields["unfinished"] = True  # no control has passed, and nothing was reduced
-    with whole_file(path) as file:
-        file.write(indented_json(fields))
+    write_whole(path, indented_json(fields))
 
 
 def remove_finding(finding: CampaignFinding) -> None:
@@ -417,7 +416,8 @@ def read_finding(folder: str | Path) -> CampaignFinding:
     folder = Path(folder)
     try:
         finding = _read_fields(folder / "finding.json")
-        messages = _read_case(folder / "case.pcapng", finding)
+        _, port = _host_and_port(finding)
+        messages = read_case(folder / "case.pcapng", port)
     except NewerFormat as error:
         raise ValueError(f"{folder}: {error}") from None
     except (CaptureError, ValueError) as error:
@@ -472,11 +472,11 @@ def _check_texts(finding: CampaignFinding) -> None:
             raise ValueError(f"receiver and members must be valid IDs: {error}") from None
 
 
-def _read_case(path: Path, finding: CampaignFinding) -> CaseMessages:
-    """Return the messages in ``case.pcapng``. Raises CaptureError and ValueError."""
-    _, port = _host_and_port(finding)
+def read_case(path: Path, port: int) -> CaseMessages:
+    """Return the case in a capture. Raises CaptureError, or ValueError if it would take unreasonably long to send."""
     messages = with_pauses((message.datagram.nanoseconds, message.data) for message in read_messages(path, [port]))
-    check_pauses(messages, path)
+    if pause_seconds(messages) > MAX_STORED_WAIT:
+        raise ValueError(f"{path}: its messages span more than a day: correct the timestamps, or remove the file")
     return messages
 
 

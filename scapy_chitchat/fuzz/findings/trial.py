@@ -157,13 +157,13 @@ class Trial:
         that is an error, unless an earlier try has already shown that the bug is still there.
         """
         self._prepare_node(use_running_node)
-        failure = self._send(messages, patience, self.final_wait, may_skip=may_skip)
+        failure = self._send(messages, patience, may_skip=may_skip)
         return self._record_and_compare(messages, failure, patience)
 
     def try_stored_case(self, *, use_running_node: bool = False) -> Failure | None:
         """Try the finding's own case, and return any failure, even one that doesn't match the finding."""
         self._prepare_node(use_running_node)
-        failure = self._send(self.finding.messages, None, self.final_wait, may_skip=False)
+        failure = self._send(self.finding.messages, None, may_skip=False)
         self._record_and_compare(self.finding.messages, failure, self.target.patience)
         return failure
 
@@ -206,9 +206,7 @@ class Trial:
         if not use_running_node:
             self.start()
 
-    def _send(
-        self, messages: CaseMessages, patience: float | None, final_wait: float, *, may_skip: bool
-    ) -> Failure | None:
+    def _send(self, messages: CaseMessages, patience: float | None, *, may_skip: bool) -> Failure | None:
         """Send a case, and return how the node failed, or None. If ``patience`` is None, the target's own applies."""
         results = self.results
         adapted = self._for_this_node(messages)
@@ -221,7 +219,7 @@ class Trial:
             )
 
         results.has_sent_case = True
-        failure, results.last_delay = self._delivery(patience).run(adapted, final_wait)
+        failure, results.last_delay = self._delivery(patience).run(adapted, self.final_wait)
         failure = failure or self._check_state()
         if failure is None and has_simulated_members(self.finding):
             IdleControl.of(self.target).note_survival(self.target)

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 
@@ -42,12 +41,6 @@ def restore_pause(data: bytes) -> bytes:
 def pause_seconds(messages: Iterable[bytes]) -> float:
     """Return the length of all pauses in a case together, in seconds."""
     return sum(item.seconds for item in messages if isinstance(item, Pause))
-
-
-def check_pauses(messages: Iterable[bytes], path: Path) -> None:
-    """Raise ValueError if the case in the capture ``path`` would take unreasonably long to send."""
-    if pause_seconds(messages) > MAX_STORED_WAIT:
-        raise ValueError(f"{path}: its messages span more than a day: correct the timestamps, or remove the file")
 
 
 def count_messages(messages: Iterable[bytes]) -> int:
