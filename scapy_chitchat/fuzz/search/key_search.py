@@ -7,13 +7,8 @@ See __init__.py for the terms and an example. The tasks move deviations between 
        ^                                  |
        +--- a halving test clears them ---+
 
-A deviation that passes a test stays in the schedule, and moves on to the next *stage*. stage_policy.py decides which
-stages a campaign uses:
-
-    JOINING    the members only join, and there is no wait
-    QUICK      a full life cycle, waiting 0.3 s after each step, or longer if the application seems to need it
-    TIMER      a full life cycle, waiting 3.2 s
-    SLOW       a full life cycle on a fresh node, waiting 10.5 s
+A deviation that passes a test stays in the schedule, and moves on to the next *stage*. The stages are tests with
+longer and longer waits. stage_policy.py lists them, and decides which ones a campaign uses.
 
 A *field* is one key, one field of a JSON value, or one kind of life. While a failure is *open* (not yet explained), the
 fields that it may depend on are held back from other tests, which would only fail again. A *halving test* tries half of

@@ -54,7 +54,6 @@ def _with_next_heartbeat(generation: NodeDigest) -> NodeDigest:
 
 
 def _gossip(draw: Draw, generations: list[NodeDigest]) -> Message:
-    """Return a Syn or a SynAck with ``generations`` as its digest."""
     version = draw_version(draw)
     return syn(draw, generations, version) if draw.chance(50) else syn_ack(generations, (), version)
 

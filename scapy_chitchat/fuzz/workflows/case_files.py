@@ -14,10 +14,7 @@ from scapy_chitchat.fuzz.strategies.registry import Case
 from scapy_chitchat.util.text import harmless_json
 
 MILLISECOND_NS = 10**6
-"""One millisecond, in nanoseconds."""
-
 SECOND_NS = 10**9
-"""One second, in nanoseconds."""
 
 
 def write_cases(cases: Iterable[Case], out: CaptureWriter) -> None:
