@@ -235,10 +235,7 @@ class NodeLog:
         """Wait up to ``seconds`` for the log to stop growing, because backtraces are written slowly."""
         deadline = time.monotonic() + seconds
         previous_size = -1
-        while True:
-            size = self._size()
-            if size == previous_size or time.monotonic() >= deadline:
-                return
+        while (size := self._size()) != previous_size and time.monotonic() < deadline:
             previous_size = size
             time.sleep(QUIET_SECONDS)
 

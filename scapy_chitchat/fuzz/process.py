@@ -193,10 +193,8 @@ class Process:
 
     def sockets(self) -> set[int]:
         """Return the inodes of the sockets of the process and its descendants, as far as /proc shows them."""
-        inodes: set[int] = set()
-        for pid in (self.pid, *procfs.descendants(self.pid)):
-            inodes |= procfs.socket_inodes(pid)
-        return inodes
+        pids = (self.pid, *procfs.descendants(self.pid))
+        return {inode for pid in pids for inode in procfs.socket_inodes(pid)}
 
     def terminate(self, seconds: float) -> None:
         """Send SIGTERM, which a wrapper can pass on to its node, and wait up to ``seconds`` for the process to exit."""

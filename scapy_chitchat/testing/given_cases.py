@@ -101,11 +101,8 @@ def given_case(messages: CaseMessages) -> Case:
 def simulated_members(messages: Sequence[bytes]) -> set[ChitchatId]:
     """Return the members that a case makes live with a series of heartbeats, as the ``keys`` strategy does."""
     sent = [message for message in messages if not isinstance(message, Pause)]
-    members: set[ChitchatId] = set()
-    for item in with_grouped_heartbeats(sent):
-        if isinstance(item, Heartbeats) and item.times > 1:
-            members.update(item.members)
-    return members
+    series = [item for item in with_grouped_heartbeats(sent) if isinstance(item, Heartbeats) and item.times > 1]
+    return {member for heartbeats in series for member in heartbeats.members}
 
 
 def as_finding(messages: CaseMessages, target: Target) -> CampaignFinding:

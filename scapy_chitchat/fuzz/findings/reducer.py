@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import TypeAlias, TypeVar
 
 from msgspec import structs
@@ -96,7 +97,6 @@ class Reducer:
         return True
 
     def _replaced(self, index: int, data: bytes) -> CaseMessages:
-        """Return the current case with one message replaced."""
         return (*self.messages[:index], data, *self.messages[index + 1 :])
 
     # --- whole messages ---
@@ -263,10 +263,7 @@ def simpler(value: str | int, field: str) -> Iterator[str | int]:
         candidates = _simpler_strings(value)
     else:
         candidates = tuple(number for number in _SIMPLE_NUMBERS if number < value)
-    for candidate in candidates:
-        if candidate == value:
-            return
-        yield candidate
+    yield from takewhile(lambda candidate: candidate != value, candidates)
 
 
 def _simpler_strings(value: str) -> tuple[str, ...]:

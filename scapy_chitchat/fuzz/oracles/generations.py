@@ -128,10 +128,8 @@ def _entry(op: KeyValueOp) -> tuple[str, str, int]:
 
 
 def _entries_sent_about(generation: ChitchatId, messages: Iterable[bytes]) -> Planted:
-    entries: Planted = set()
-    for section in _sections_about(generation, messages):
-        entries.update(_entry(op) for op in section.changes if isinstance(op, KeyValueOp))
-    return entries
+    changes = (op for section in _sections_about(generation, messages) for op in section.changes)
+    return {_entry(op) for op in changes if isinstance(op, KeyValueOp)}
 
 
 class Strangers:

@@ -63,7 +63,6 @@ class _Outcome(NamedTuple):
 
     has_culprit: bool = False
     control_failure: FailedTest | None = None
-    """How the control failed, if it did."""
 
     @property
     def is_unsolved(self) -> bool:
@@ -280,10 +279,7 @@ class CulpritSearch:
                 return outcome
 
         # No suspect fails on its own. Before trying harder, check that the original failure needs a deviation at all.
-        control_failure = self._controls.run(failed)
-        if control_failure is not None:
-            return _Outcome(control_failure=control_failure)
-        return _UNSOLVED
+        return _Outcome(control_failure=self._controls.run(failed))  # still unsolved if the control passes
 
     def _search_for_pair(self, failed: FailedTest) -> _Outcome:
         """Look for one or two culprits, reusing the failed test's timing as it is."""

@@ -37,7 +37,7 @@ class Stage(IntEnum):
     TIMER = 2
     """A full life cycle, for an application that polls its members every few seconds."""
     SLOW = 3
-    """A full life cycle, for the slowest application that we support."""
+    """A full life cycle on a fresh node, for the slowest application that we support."""
 
 
 _Family = tuple[str, str | None, str | None]
@@ -168,10 +168,8 @@ class Schedule:
 
         Return False if there is no such family. In that case, deferring wouldn't keep the failure from coming back.
         """
-        suspect_families: set[_Family] = set()
-        for suspect in suspects:
-            if self._count_deferred_families(suspect) == 0:
-                suspect_families.update(_families(suspect))
+        not_deferred = (suspect for suspect in suspects if self._count_deferred_families(suspect) == 0)
+        suspect_families = {family for suspect in not_deferred for family in _families(suspect)}
         for family in _families(culprit):
             if family in suspect_families:
                 self._deferred_families.add(family)

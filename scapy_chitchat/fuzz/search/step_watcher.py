@@ -152,10 +152,7 @@ class StepWatcher:
         target = self._target
         started = time.monotonic()
         last_check = started
-        while True:
-            remaining = started + seconds - time.monotonic()
-            if remaining <= 0:
-                return None, seconds
+        while (remaining := started + seconds - time.monotonic()) > 0:
             target.waiter.sleep(min(remaining, PROBE_INTERVAL))
             lag = time.monotonic() - started
 
@@ -175,6 +172,7 @@ class StepWatcher:
                     raise NewKeysError
             if lag > LONG_WAIT:
                 target.waiter.require_time()
+        return None, seconds
 
     def _find_hidden_failure(self, costs: CostWatch, test: Test) -> Failure | None:
         """Return the failure of a node that still answers, if there is one."""
@@ -187,7 +185,6 @@ class StepWatcher:
         return failure or target.seen_panic()
 
     def _run_user_check(self, step: LifeStep, test: Test) -> Failure | None:
-        """Run the user's check command, if there is one, and return the resulting failure, if any."""
         classifier = self._target.classifier
         if not self._target.check or step is LifeStep.JOIN:
             return None

@@ -93,8 +93,7 @@ class Tester:
         deviations = list(dict.fromkeys([*PLAIN_PAIR, *test.deviations]))
         failed = self.run_exactly(test._replace(deviations=deviations, checks=self.checks))
         if failed is None:
-            for deviation in test.deviations:
-                self._passed_up_to[deviation] = test.last_step
+            self._passed_up_to.update(dict.fromkeys(test.deviations, test.last_step))
             return None
 
         if self._may_be_false_alarm(failed):

@@ -46,10 +46,7 @@ class Waiter:
     def sleep(self, seconds: float) -> None:
         """Sleep for ``seconds``, or until the node has panicked or exited."""
         until = time.monotonic() + seconds
-        while True:
-            remaining = until - time.monotonic()
-            if remaining <= 0 or self._has_crashed():
-                return
+        while (remaining := until - time.monotonic()) > 0 and not self._has_crashed():
             if remaining > LONG_WAIT:
                 self.require_time()
             self._meanwhile()
