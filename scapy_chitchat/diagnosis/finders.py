@@ -19,10 +19,11 @@ from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
-from scapy_chitchat.cluster.results.reachability import Isolated, Reach
+from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.traffic.requests import RECENT
 from scapy_chitchat.diagnosis.episode import MIN_REPEATS, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
@@ -111,10 +112,8 @@ def _first_start(node_ids: Collection[str], reach: Reach, noticed: int) -> int:
 
 def alone(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield the nodes that haven't found any peers, in one episode for each set of seeds."""
-    by_seeds: defaultdict[tuple[str, ...], list[Isolated]] = defaultdict(list)
-    for node in facts.reach.isolated:
-        if facts.reach.ended - node.since >= facts.reach.silence:
-            by_seeds[tuple(sorted(node.seeds))].append(node)
+    isolated = [node for node in facts.reach.isolated if facts.reach.ended - node.since >= facts.reach.silence]
+    by_seeds = grouped(isolated, lambda node: tuple(sorted(node.seeds)))
     for nodes in by_seeds.values():
         yield Episode(
             kind="alone",

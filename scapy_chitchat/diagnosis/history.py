@@ -14,7 +14,6 @@ Digests go on listing a generation long after it has exited, so some of them end
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from operator import attrgetter
@@ -22,6 +21,7 @@ from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
@@ -114,9 +114,7 @@ class OutageHistory:
         self._pause = pause_threshold(reach.interval)
         members = reach.past.members
 
-        generations_by_name: defaultdict[str, list[Lifetime]] = defaultdict(list)
-        for member in sorted(members, key=self._order_of_ending):
-            generations_by_name[member.node_id].append(member)
+        generations_by_name = grouped(sorted(members, key=self._order_of_ending), attrgetter("node_id"))
         self.roles = Roles(members)
         self.turnover = Turnover(generations_by_name.values(), self.roles)
 
@@ -127,10 +125,7 @@ class OutageHistory:
             for outage in self._exits(generations):
                 outages += self._allow_for_cuts(outage, cuts)
         self.outages = sorted(outages, key=attrgetter("since"))
-
-        self._outages_by_name: defaultdict[str, list[Outage]] = defaultdict(list)
-        for outage in self.outages:
-            self._outages_by_name[outage.member.node_id].append(outage)
+        self._outages_by_name = grouped(self.outages, attrgetter("member.node_id"))
 
     def with_true_ending(self, episode: Episode) -> Episode:
         """Correct the end of a finder's episode, if it only stopped being found because one of its nodes exited."""

@@ -19,10 +19,10 @@ owner. So only the seeds count, and they have to lead to the old cluster for eac
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
@@ -41,7 +41,7 @@ class Moves:
 
     def among(self, outages: Sequence[Outage]) -> list[Outage]:
         """Return those of the old cluster's outages that are explained by a move."""
-        namesakes = _grouped(self._new.reach.past.members, attrgetter("node_id"))
+        namesakes = grouped(self._new.reach.past.members, attrgetter("node_id"))
         successors = {outage: self._successors(outage, namesakes[outage.member.node_id]) for outage in outages}
         possible = [outage for outage in outages if successors[outage]]
         if not possible:
@@ -115,7 +115,7 @@ class Moves:
 
     def _use_at_once(self, key: Callable[[Lifetime], str]) -> bool:
         """Return whether both clusters have had a running node with the same ``key`` at the same time."""
-        in_new_cluster = _grouped(_that_lived(self._new), key)
+        in_new_cluster = grouped(_that_lived(self._new), key)
         for member in _that_lived(self._old):
             for other in in_new_cluster[key(member)]:
                 overlap = min(member.last, other.last) - max(member.first, other.first)
@@ -126,10 +126,3 @@ class Moves:
 
 def _that_lived(facts: ClusterFacts) -> Iterator[Lifetime]:
     return (member for member in facts.reach.past.members if member.lived)
-
-
-def _grouped(members: Iterable[Lifetime], key: Callable[[Lifetime], str]) -> defaultdict[str, list[Lifetime]]:
-    groups: defaultdict[str, list[Lifetime]] = defaultdict(list)
-    for member in members:
-        groups[key(member)].append(member)
-    return groups

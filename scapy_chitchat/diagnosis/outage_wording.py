@@ -6,16 +6,17 @@ The helpers that return optional sentences begin them with a space, so that the 
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import accumulate
 
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.commands import for_nodes, read_from, timeline
 from scapy_chitchat.diagnosis.episode import Episode, Span, Suggestion, Words, total_length, union
 from scapy_chitchat.diagnosis.history import Outage, OutageHistory
 from scapy_chitchat.diagnosis.problem import duration, extent, how_often, names, short
-from scapy_chitchat.diagnosis.roles import UNKNOWN, Role
+from scapy_chitchat.diagnosis.roles import UNKNOWN
 from scapy_chitchat.diagnosis.wording import CRASHES_OR_ROLLOUTS, EITHER_SIDE, STALLED_OR_CUT_OFF, verb
 from scapy_chitchat.util.text import counted
 
@@ -271,10 +272,7 @@ def _role_count(history: OutageHistory, outages: Sequence[Outage]) -> str:
 
 
 def _by_role(history: OutageHistory, outages: Sequence[Outage]) -> Iterable[list[Outage]]:
-    by_role: defaultdict[Role, list[Outage]] = defaultdict(list)
-    for outage in outages:
-        by_role[history.roles.of(outage.member)].append(outage)
-    return by_role.values()
+    return grouped(outages, lambda outage: history.roles.of(outage.member)).values()
 
 
 def _max_at_once(outages: Sequence[Outage]) -> int:
@@ -287,7 +285,6 @@ def _max_at_once(outages: Sequence[Outage]) -> int:
 
 
 def _length(outages: Sequence[Outage]) -> str:
-    """Format the length of some outages."""
     return _durations([outage.length for outage in outages], outages)
 
 

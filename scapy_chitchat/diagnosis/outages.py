@@ -34,15 +34,14 @@ The severities are only proposals. ``Diagnosis._judge`` has the steps that can s
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import partial
 from operator import attrgetter
-from typing import TypeVar
 
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.outage_wording as wording
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
@@ -58,8 +57,6 @@ from scapy_chitchat.diagnosis.roles import UNKNOWN, Role
 
 _MAX_DRAIN = 300 * SECOND
 """How long Quickwit tries to drain an indexer before it gives up."""
-
-_Key = TypeVar("_Key", bound=Hashable)
 
 
 class OutageRules:
@@ -183,9 +180,9 @@ class OutageRules:
 
     def _repeated_faults(self, outcome: OutageEnd, group_by: Callable[[Outage], Hashable]) -> list[RepeatedExits]:
         """Group the outages with this outcome by node or by role, and return the groups that are worth reporting."""
-        gone = _grouped(self._pool.unclaimed("gone"), group_by)
+        gone = grouped(self._pool.unclaimed("gone"), group_by)
         faults = []
-        for subject, recovered in _grouped(self._pool.unclaimed(outcome), group_by).items():
+        for subject, recovered in grouped(self._pool.unclaimed(outcome), group_by).items():
             exits = RepeatedExits(recovered, gone[subject], self._damage, self._now)
             if exits.is_fault and self._affects_period(exits):
                 faults.append(exits)
@@ -217,7 +214,7 @@ class OutageRules:
         """Warn about replacements that took long, or where we can't be sure that the new node has the same role."""
         replaced = self._in_period(self._pool.unclaimed("replaced"))
         bad: list[Outage] = []
-        for role, outages in _grouped(replaced, self._role_of).items():
+        for role, outages in grouped(replaced, self._role_of).items():
             is_uncertain = role == UNKNOWN and not all(outage.member.announced for outage in outages)
             if is_uncertain or is_long(max(map(self._damage.downtime, outages))):
                 bad += outages
@@ -325,7 +322,7 @@ class OutageRules:
         return self._roles.of(outage.member)
 
     def _gone_by_role(self) -> Iterable[list[Outage]]:
-        return _grouped(self._pool.unclaimed("gone"), self._role_of).values()
+        return grouped(self._pool.unclaimed("gone"), self._role_of).values()
 
     def _in_period(self, outages: Iterable[Outage]) -> list[Outage]:
         """Return the outages that overlap the period. One from before the capture counts at the capture's start."""
@@ -335,7 +332,7 @@ class OutageRules:
     def _simultaneous(self, outages: Iterable[Outage]) -> Iterator[list[Outage]]:
         """Group the outages that began within five rounds of each other, and that one sentence can describe."""
         window = pause_threshold(self._reach.interval)
-        for similar in _grouped(outages, attrgetter("from_start", "has_bad_id", "member.fatal")).values():
+        for similar in grouped(outages, attrgetter("from_start", "has_bad_id", "member.fatal")).values():
             group: list[Outage] = []
             for outage in similar:
                 if group and outage.since - group[0].since > window:
@@ -347,10 +344,3 @@ class OutageRules:
 
 def _members(outages: Iterable[Outage]) -> list[Lifetime]:
     return [outage.member for outage in outages]
-
-
-def _grouped(outages: Iterable[Outage], key: Callable[[Outage], _Key]) -> defaultdict[_Key, list[Outage]]:
-    groups: defaultdict[_Key, list[Outage]] = defaultdict(list)
-    for outage in outages:
-        groups[key(outage)].append(outage)
-    return groups

@@ -23,6 +23,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.veto_wording as wording
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
@@ -120,9 +121,7 @@ def _apply(veto: _Veto, incidents: list[Incident], facts: ClusterFacts, period: 
     """Take the three steps in the module's docstring for one kind of occurrence, and update ``incidents``."""
     start, end = period
     reported = _Reported(incidents, slack=pause_threshold(facts.reach.interval))
-    by_node: defaultdict[str, list[Occurrence]] = defaultdict(list)
-    for occurrence in veto.occurrences:
-        by_node[occurrence.node_id].append(occurrence)
+    by_node = grouped(veto.occurrences, attrgetter("node_id"))
 
     too_many = {}
     for node_id, occurrences in sorted(by_node.items()):

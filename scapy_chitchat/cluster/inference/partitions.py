@@ -17,7 +17,6 @@ just started or woken up has old heartbeats for everyone, and would look like a 
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
 from itertools import product
 
@@ -25,6 +24,7 @@ import msgspec
 
 from scapy_chitchat.cluster.base.clock import ClusterClock
 from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.hearing import HeartbeatHistory, Unheard, connected_groups
 from scapy_chitchat.cluster.inference.timing import Timing
@@ -233,10 +233,7 @@ class Splits:
 
         For example, if {a, b} is already split from {c} and the groups are now {a}, {b} and {c}, return [[{a}, {b}]].
         """
-        by_sides: defaultdict[object, list[set[int]]] = defaultdict(list)
-        for group in groups:
-            sides = tuple(split.sides_of(group) for split in self._ongoing)
-            by_sides[sides].append(group)
+        by_sides = grouped(groups, lambda group: tuple(split.sides_of(group) for split in self._ongoing))
         return [separated for separated in by_sides.values() if len(separated) > 1]
 
     def _begin_split(self, groups: list[set[int]], all_groups: list[set[int]], unheard: Unheard) -> None:
@@ -362,12 +359,8 @@ class Splits:
 
 def _index_by_generation(groups: Iterable[Iterable[int]]) -> dict[int, int]:
     """Return the index of each generation's group."""
-    indexes: dict[int, int] = {}
-    for index, group in enumerate(groups):
-        indexes.update(dict.fromkeys(group, index))
-    return indexes
+    return {generation: index for index, group in enumerate(groups) for generation in group}
 
 
 def _node_ids(groups: Iterable[Collection[int]], ids: list[ChitchatId]) -> list[list[str]]:
-    """Return the node_ids of each group."""
     return [sorted({ids[generation].node_id for generation in group}) for group in groups]

@@ -15,9 +15,8 @@ When different node_ids share an address, the corresponding events are ``address
 
 from __future__ import annotations
 
-from collections import defaultdict
-
 from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.idle_periods import IdlePeriods
 from scapy_chitchat.cluster.nodes.life import Life
@@ -96,9 +95,7 @@ class Owners:
 
     def current(self) -> set[int]:
         """Return the current generations of each node_id: those that are running, or else the newest one."""
-        by_node_id: defaultdict[str, list[int]] = defaultdict(list)
-        for generation in self.lives:
-            by_node_id[self._ids[generation].node_id].append(generation)
+        by_node_id = grouped(self.lives, lambda generation: self._ids[generation].node_id)
         current: set[int] = set()
         for generations in by_node_id.values():
             running = [generation for generation in generations if self.lives[generation].is_running]

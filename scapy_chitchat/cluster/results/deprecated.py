@@ -3,12 +3,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from collections.abc import Collection, Iterator
+from typing import Any, Literal, NamedTuple
 
 from msgspec import structs
 
+from scapy_chitchat.cluster.base.grouping import grouped
+from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.coverage import PairCoverage, pair_coverage
 from scapy_chitchat.cluster.results.member_history import Lifetime
@@ -17,9 +18,6 @@ from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.results.summaries import still_speaking
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.deprecated import FormerReachFields
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.inference.tracker import Tracker
 
 _Ending = Literal["came-back", "restarted", "forgotten"]
 
@@ -68,8 +66,8 @@ def with_former_fields(reach: Reach, tracker: Tracker, peers: Peers) -> Reach:
     live_generations = tracker.owners.live(tracker.interval)
     speaking = [observer.generation for observer in still_speaking(tracker, live_generations, tracker.time)]
     captured = [generation for generation in speaking if tracker.losses.has_traffic_of(generation)]
-    by_name = _grouped(members, lambda member: member.node_id)
-    by_address = _grouped(live, lambda member: member.address)
+    by_name = grouped(members, lambda member: member.node_id)
+    by_address = grouped(live, lambda member: member.address)
     dropped_at = _times_of_dropping(tracker)
     missing: list[MissingNode] = []
     for group in by_name.values():
@@ -110,8 +108,6 @@ def _silent(members: list[Lifetime], interval: int) -> dict[str, int]:
 
 def _response_times(tracker: Tracker, peers: Peers, living: Collection[int]) -> Iterator[PairCoverage]:
     for source, destination, pair in peers.pairs():
-        if destination is None or source == destination:
-            continue
         if source in living and destination in living and len(pair.response_times) >= _MIN_ANSWERS:
             yield pair_coverage(tracker.ids, source, destination, pair)
 
@@ -125,13 +121,6 @@ def _members(reach: Reach, tracker: Tracker) -> list[Lifetime]:
         structs.replace(member, started=member.generation_id) if member.generation_id in start_times else member
         for member in reach.past.members
     ]
-
-
-def _grouped(members: Iterable[Lifetime], key: Callable[[Lifetime], str]) -> dict[str, list[Lifetime]]:
-    groups = defaultdict(list)
-    for member in members:
-        groups[key(member)].append(member)
-    return groups
 
 
 def _is_metastore(member: Lifetime) -> bool:
