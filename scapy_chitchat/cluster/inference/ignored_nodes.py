@@ -18,11 +18,9 @@ from dataclasses import dataclass
 from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.owners import Owners
+from scapy_chitchat.cluster.nodes.rounds import PEERS_PER_ROUND
 from scapy_chitchat.cluster.traffic.digests import Digest
 from scapy_chitchat.cluster.traffic.inbox import Delivered
-
-_PEERS_PER_ROUND = 3
-"""The number of live peers that a node sends a Syn to in each round."""
 
 
 @dataclass(slots=True)
@@ -106,7 +104,7 @@ class IgnoredNodes:
     def _has_expired(self, run: IgnoredRun, now: int, interval: int) -> bool:
         """Return whether the last answer of a run is so old that its node must have stopped, or been accepted."""
         # A capture on one of its peers only shows the node when it happens to pick that peer.
-        rounds_between_contacts = max(1, run.cluster_size // _PEERS_PER_ROUND)
+        rounds_between_contacts = max(1, run.cluster_size // PEERS_PER_ROUND)
         return self._owners.idle.watched(run.last, now) >= absence_threshold(interval) * rounds_between_contacts
 
     def forget(self, generations: set[int]) -> None:

@@ -19,7 +19,7 @@ from scapy_chitchat.cluster.base.settings import Settings
 from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, initial_interval_above
-from scapy_chitchat.cluster.nodes.rounds import Rounds
+from scapy_chitchat.cluster.nodes.rounds import PEERS_PER_ROUND, Rounds
 from scapy_chitchat.records.identity import ChitchatId
 
 _SAMPLES = 1000
@@ -112,9 +112,6 @@ class Samples:
             self.guess = roundest(int(median(self._low)), int(median(self._high)))
 
 
-_PEERS_PER_ROUND = 3
-"""How many live peers a node gossips with in each round (chitchat's GOSSIP_COUNT)."""
-
 _STEPS = tuple(step * MILLISECOND for step in (10000, 5000, 2000, 1000, 500, 200, 100, 50, 20, 10, 5, 2, 1))
 """The multiples that count as round, roundest first."""
 
@@ -140,7 +137,7 @@ class InitialInterval:
         addresses = {
             ids[subject].gossip_advertise_addr for subject in observer.replicas if subject != observer.generation
         }
-        if len(addresses) > _PEERS_PER_ROUND:
+        if len(addresses) > PEERS_PER_ROUND:
             return False
         has_learned = False
         now = observer.rounds.end

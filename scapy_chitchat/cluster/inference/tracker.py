@@ -362,14 +362,10 @@ class Tracker:
         self.recent_pairs.forget(before)
         for life in self.lives.values():
             life.forget_absences(before)
-        still_listed: set[int] = set()
+        gone = {generation for generation, life in self.lives.items() if life.last_seen < before}
         for observer in self.observers.values():
             if observer.last_digest_at >= before:
-                still_listed.update(observer.last_digest)
-        gone = set()
-        for generation, life in self.lives.items():
-            if life.last_seen < before and generation not in still_listed:
-                gone.add(generation)
+                gone.difference_update(observer.last_digest)
         if not gone:
             return gone
         for generation in gone:

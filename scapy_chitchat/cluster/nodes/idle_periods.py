@@ -40,13 +40,6 @@ class IdlePeriod:
         """Whether the capture may have missed messages during this period."""
         return self.was_busy or not self.was_deaf
 
-    def explain(self, rise: int, rounds: int) -> None:
-        """Record that a captured node's heartbeat increased by ``rise`` over the ``rounds`` spanning this period."""
-        if rise > _TOLERANCE * rounds:
-            self.was_busy = True
-        elif _TOLERANCE * rise >= rounds:
-            self.was_deaf = True
-
 
 class IdlePeriods:
     """The idle periods of one cluster."""
@@ -66,8 +59,11 @@ class IdlePeriods:
             self.resumed = now
 
     def explain(self, rise: int, rounds: int) -> None:
-        """Call ``IdlePeriod.explain`` for the latest period."""
-        self.all[-1].explain(rise, rounds)
+        """Record that a captured node's heartbeat increased by ``rise`` in the ``rounds`` spanning the last period."""
+        if rise > _TOLERANCE * rounds:
+            self.all[-1].was_busy = True
+        elif _TOLERANCE * rise >= rounds:
+            self.all[-1].was_deaf = True
 
     def watched(self, since: int, until: int, *, of_restart: bool = False) -> int:
         """Return the time from ``since`` to ``until``, minus the gaps in the capture.

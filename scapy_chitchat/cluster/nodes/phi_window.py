@@ -28,7 +28,6 @@ from scapy_chitchat.cluster.traffic.digests import LONG
 _MAX_MICROSECONDS = 2**32 - 1
 """The longest interval that fits in a window's four-byte slots, in microseconds. It is over an hour."""
 _SLOT_BYTES = array("I").itemsize
-"""The size of one stored interval in bytes."""
 PRIOR_WEIGHT = 5
 """How many intervals of ``initial_interval`` chitchat includes in the mean."""
 

@@ -247,9 +247,7 @@ class ReplicaModel:
 
     def digest_repeated(self, digest: Digest) -> None:
         """Count the entries about others as correctly predicted when the observer sends a digest again."""
-        self.entries += len(digest.places)
-        if self.generation in digest.places:
-            self.entries -= 1
+        self.entries += len(digest.places) - 1
 
     def correct_replica(self, subject: int, predicted_version: int, stated: Numbers) -> None:
         """Set a replica to the ``stated`` numbers, and record any versions that we didn't see it receive as unknown."""

@@ -7,6 +7,9 @@ a new heartbeat begins a round, and only the node's next digest shows that the r
 
 from __future__ import annotations
 
+PEERS_PER_ROUND = 3
+"""How many live peers a node gossips with in each round (chitchat's GOSSIP_COUNT)."""
+
 
 class Rounds:
     """The last captured round of an observer, and the number of its rounds."""
