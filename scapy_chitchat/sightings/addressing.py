@@ -16,16 +16,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
+from scapy_chitchat.capture import Datagram
 from scapy_chitchat.net.addresses import split_address
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.records.outlines import heartbeats
+from scapy_chitchat.records.outlines import Digest, heartbeats
 from scapy_chitchat.sightings.endpoints import Direction, Endpoint, NetworkPlace
-
-if TYPE_CHECKING:
-    from scapy_chitchat.capture import Datagram
-    from scapy_chitchat.records.outlines import Digest
 
 direction_key = attrgetter("source", "source_port", "destination", "destination_port", "network")
 """Returns the fields of a datagram that determine its direction."""

@@ -7,15 +7,10 @@ entry that advertises the packet's address. After a restart there may be several
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from scapy_chitchat.records.outlines import heartbeat_of, outline
-
-if TYPE_CHECKING:
-    from scapy_chitchat.capture import CapturedMessage
-    from scapy_chitchat.records.outlines import Digest
-    from scapy_chitchat.sightings.addressing import NodeEndpoints
-    from scapy_chitchat.sightings.endpoints import Direction
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.records.outlines import Digest, heartbeat_of, outline
+from scapy_chitchat.sightings.addressing import NodeEndpoints
+from scapy_chitchat.sightings.endpoints import Direction
 
 MAX_CACHED_VALUES = 500_000
 """Roughly how many parsed digest values the held messages may keep. Beyond that, we save memory and let the engine
@@ -81,7 +76,7 @@ class HeartbeatReader:
         if len(self._endpoints.networks) > 1:
             self.found_alias |= self._endpoints.merge_networks(message.datagram.network, generations)
         if sender_entry is None:
-            syn_digest = _digest_in(receiver.syn_data, message.limit) if answered_heartbeat else None
+            syn_digest = digest_in(receiver.syn_data, message.limit) if answered_heartbeat else None
             self.found_alias |= self._endpoints.learn_translation(direction, digest, syn_digest, message.datagram.data)
         return heartbeat, answered_heartbeat
 
@@ -97,10 +92,9 @@ class HeartbeatReader:
         return index
 
 
-def _digest_in(data: bytes, limit: int) -> Digest | None:
+def digest_in(data: bytes, limit: int) -> Digest | None:
     """Return the digest in a message's bytes, or None if it has none or is invalid."""
     try:
-        digest: Digest | None = outline(data, limit).digest
+        return outline(data, limit).digest
     except ValueError:
         return None
-    return digest

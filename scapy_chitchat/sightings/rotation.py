@@ -19,8 +19,9 @@ from dataclasses import dataclass, replace
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.files.series import is_named_as_next, likeness, ring_of, series_of
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.records.outlines import heartbeats, outline
+from scapy_chitchat.records.outlines import heartbeats
 from scapy_chitchat.sightings.endpoints import SYN, SYN_ACK
+from scapy_chitchat.sightings.heartbeats import digest_in
 from scapy_chitchat.sightings.units import MILLISECOND, SECOND
 from scapy_chitchat.wire.headers import stated_type
 
@@ -247,8 +248,5 @@ class RotatedFiles:
 def _heartbeats_in(message: CapturedMessage | None) -> dict[ChitchatId, int]:
     if message is None:
         return {}
-    try:
-        digest = outline(message.datagram.data, message.limit).digest
-    except ValueError:
-        return {}
+    digest = digest_in(message.datagram.data, message.limit)
     return {} if digest is None else heartbeats(digest)

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 import msgspec
 
@@ -26,11 +26,9 @@ from scapy_chitchat.cluster.base.events import Json, Result, seconds
 from scapy_chitchat.cluster.base.settings import Settings
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import Version
+from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.text import as_patterns
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.nodes.observer import Observer
 
 Why = Literal["no-round", "gap", "stuck", "not-read", "silent"]
 """Why an observer doesn't have a version: nobody has sent it there (``no-round``), a section couldn't be applied

@@ -5,20 +5,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, TypeAlias
 
 from scapy_chitchat.cluster.base.events import Result
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.loss_accounting import MISSING_SHARE
+from scapy_chitchat.cluster.inference.tracker import Tracker
+from scapy_chitchat.cluster.traffic.peers import Peers
+from scapy_chitchat.cluster.traffic.requests import Pair
+from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.text import printable
 
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.inference.tracker import Tracker
-    from scapy_chitchat.cluster.traffic.peers import Peers
-    from scapy_chitchat.cluster.traffic.requests import Pair
-    from scapy_chitchat.records.identity import ChitchatId
-
-GenerationPair: TypeAlias = "tuple[int, int | None, Pair]"
+GenerationPair = tuple[int, int | None, Pair]
 """The generation that sends, the generation that receives (None if it is unknown), and the messages."""
 
 
@@ -99,7 +96,6 @@ def _coverage(tracker: Tracker, generation_pairs: Iterable[GenerationPair]) -> C
 
 
 def _captured_nodes(tracker: Tracker, pairs: list[PairCoverage]) -> list[str]:
-    """Return the nodes whose traffic was captured."""
     losses = tracker.losses
     captured = {tracker.ids[generation].node_id for generation in tracker.lives if losses.has_traffic_of(generation)}
     # A new node seems to be captured too, for as long as it has only heard from nodes that are.

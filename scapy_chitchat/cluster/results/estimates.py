@@ -3,14 +3,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.inference.tracker import Tracker
+from scapy_chitchat.cluster.inference.tracker import Tracker
 
 
 class Estimate(msgspec.Struct, frozen=True, gc=False):

@@ -5,23 +5,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from copy import copy
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredRun
+from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.life import Absence, Life
 from scapy_chitchat.cluster.nodes.liveness_rules import Votes, absence_threshold, is_dead_in_diagnosis, pause_threshold
+from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.results.quickwit_keys import YEAR, UnreadChanges, newest_value, unread_changes
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
 from scapy_chitchat.net.addresses import as_in_packets
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.inference.tracker import Tracker
-    from scapy_chitchat.cluster.nodes.observer import Observer
 
 _LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
 """The values of Quickwit's key ``ingester.status`` after SIGTERM."""

@@ -8,15 +8,13 @@ whether the value that we have can be trusted.
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
 from scapy_chitchat.cluster.nodes.version_ranges import add_range, subtract_range
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.inference.tracker import Tracker
 
 YEAR = 365 * 86400 * SECOND
 """A generation_id is taken to be a timestamp if it is this close to the time at which the generation appeared."""

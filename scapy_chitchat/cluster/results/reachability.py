@@ -17,13 +17,15 @@ from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from operator import attrgetter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
+from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold
+from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.results import quickwit_keys, replication
 from scapy_chitchat.cluster.results.coverage import GenerationPair
 from scapy_chitchat.cluster.results.member_history import Past, ignored_nodes, past
@@ -31,11 +33,7 @@ from scapy_chitchat.cluster.results.summaries import generations_named_by, node_
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.requests import RECENT, Outcome
 from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.inference.tracker import Tracker
-    from scapy_chitchat.cluster.nodes.observer import Observer
-    from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.records.identity import ChitchatId
 
 _SLACK = 5 * SECOND
 """How long after an absence or a split we still blame it for lost requests. If this is too short, the recovery looks

@@ -14,12 +14,13 @@ Times are in nanoseconds since 1970 here, and in seconds in JSON.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.events import Result
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.delta_rules import identify_version
 from scapy_chitchat.cluster.nodes.key_history import NO_GAPS, Gaps, History
 from scapy_chitchat.cluster.nodes.life import Life
@@ -28,10 +29,6 @@ from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.phi_window import Window
 from scapy_chitchat.cluster.nodes.version_ranges import Ranges
 from scapy_chitchat.cluster.traffic.digests import Numbers, Replicas
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.inference.tracker import Tracker
-
 
 _ROUNDS_PRESUMED_READ = 4
 """For how many rounds after an observer's last digest we presume that it reads its messages. If this is too high, a

@@ -3,16 +3,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster.traffic.decoding import Roster
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.records.outlines import outline
 from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
-
-if TYPE_CHECKING:
-    from scapy_chitchat.capture import CapturedMessage
 
 MAX_ADDRESSES = 100_000
 """Limits memory use: at this many addresses, ``Exchanges`` forgets them all and starts over."""

@@ -10,8 +10,9 @@ from __future__ import annotations
 from array import array
 from collections.abc import Iterable, Sequence
 from itertools import count, repeat
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
+from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster.traffic.digests import Digest, Places
 from scapy_chitchat.records.checks import FATAL, delta_remarks
 from scapy_chitchat.records.classes import KeyValueOp, Syn, SynAck
@@ -21,9 +22,6 @@ from scapy_chitchat.records.outlines import Digest as DigestOutline
 from scapy_chitchat.records.outlines import Outline, operations, outline
 from scapy_chitchat.records.sections import sections
 from scapy_chitchat.wire.headers import has_unknown_type
-
-if TYPE_CHECKING:
-    from scapy_chitchat.capture import CapturedMessage
 
 
 class ReadSection(NamedTuple):
