@@ -25,7 +25,6 @@ from scapy_chitchat.util.closed_output import DiscardingWriter
 from scapy_chitchat.util.output_files import FilePath, is_standard_output, is_stream, open_output
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
-_RESOLUTION = struct.Struct("<HHBxxx")
 _NANOSECONDS = 9
 _BYTE_ORDER_MAGIC = 0x1A2B3C4D
 
@@ -60,10 +59,6 @@ def _block(kind: int, body: bytes, options: bytes) -> bytes:
         body += options + _END_OF_OPTIONS
     size = struct.pack("<I", 12 + len(body))
     return b"".join((struct.pack("<I", kind), size, body, size))
-
-
-def _padded(data: bytes) -> bytes:
-    return data + b"\0" * (-len(data) % 4)
 
 
 def name_option(name: str) -> bytes:
@@ -142,9 +137,7 @@ class CaptureWriter:
 
     def write(self, packet: bytes, nanoseconds: int, comment: str = "") -> None:
         """Write a packet and its time, in nanoseconds since 1970. Wireshark shows the comment as ``frame.comment``."""
-        options = b""
-        if comment:
-            options = encode_option(_COMMENT, comment.encode()) + _END_OF_OPTIONS
+        options = encode_option(_COMMENT, comment.encode()) if comment else b""
         self.begin()
         self._write_packet((self._linktype, _NANOSECONDS, 0, b""), packet, nanoseconds, len(packet), options)
 
@@ -175,8 +168,6 @@ class CaptureWriter:
         options = remarks.packet
         if isinstance(frame, RemarkedFrame) and _HIGH_BYTE_OF_APPLE_CODES in options:
             options = self._with_own_process_indexes(options, frame.processes)
-        if options:
-            options += _END_OF_OPTIONS
         interface = (frame.linktype, frame.decimals, frame.interface, interface_options)
         self._write_packet(interface, data, ticks, frame.length, options)
 
@@ -216,7 +207,8 @@ class CaptureWriter:
     def _add_interface(self, interface: _Interface) -> int:
         linktype, decimals, _, remarks = interface
         body = struct.pack("<HHI", linktype, 0, 0)
-        self._call(self._file.write, _block(_INTERFACE, body, _RESOLUTION.pack(TIME_RESOLUTION, 1, decimals) + remarks))
+        options = encode_option(TIME_RESOLUTION, bytes([decimals])) + remarks
+        self._call(self._file.write, _block(_INTERFACE, body, options))
         return self._interfaces.setdefault(interface, len(self._interfaces))
 
     def _write_processes(self, processes: Processes) -> None:
@@ -243,7 +235,7 @@ class CaptureWriter:
             rewritten += encode_option(code, value)
         return rewritten
 
-    def _write_packet(self, interface: _Interface, packet: bytes, time: int, length: int, options: bytes = b"") -> None:
+    def _write_packet(self, interface: _Interface, packet: bytes, time: int, length: int, options: bytes) -> None:
         """Write a packet, preceded by its interface if that is new.
 
         ``time``: in the interface's units. ``length``: the size on the wire.
@@ -251,10 +243,13 @@ class CaptureWriter:
         number = self._interfaces.get(interface)
         if number is None:
             number = self._add_interface(interface)
-        size = 32 + len(packet) + (-len(packet) % 4) + len(options)
+        if options:
+            options += _END_OF_OPTIONS
+        padding = b"\0" * (-len(packet) % 4)
+        size = 32 + len(packet) + len(padding) + len(options)
         high, low = divmod(min(max(time, 0), LAST_MOMENT), 1 << 32)
         head = struct.pack("<IIIIIII", _PACKET, size, number, high, low, len(packet), length)
-        self._call(self._file.write, b"".join((head, _padded(packet), options, struct.pack("<I", size))))
+        self._call(self._file.write, b"".join((head, packet, padding, options, struct.pack("<I", size))))
         self.packets += 1
         self.size += size
 

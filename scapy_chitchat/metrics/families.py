@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import accumulate, product
 from typing import TypeVar
 
-from prometheus_client import CollectorRegistry
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric as Family
@@ -115,9 +114,7 @@ def written(given: list[Family], accept: str = "") -> tuple[str, bytes]:
     # If asked for OpenMetrics 2, prometheus_client writes version 1 but labels it as 2. So ask for version 1.
     accept = re.sub(r'version=[" ]*2[^,;]*', "version=1.0.0", accept)
     encode, content_type = choose_encoder(accept)
-    registry = CollectorRegistry(auto_describe=False)
-    registry.register(_ReadyMetrics(given))
-    return content_type, encode(registry)
+    return content_type, encode(_ReadyMetrics(given))
 
 
 def _family(name: str, values: Mapping[Key, float]) -> Family:

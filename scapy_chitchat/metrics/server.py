@@ -14,10 +14,9 @@ import sys
 from collections.abc import Callable
 from concurrent import futures
 from concurrent.futures import Future
-from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from ipaddress import ip_address
-from queue import Empty, SimpleQueue
+from queue import SimpleQueue
 from threading import BoundedSemaphore, Thread
 from typing import cast
 
@@ -26,6 +25,7 @@ from prometheus_client.metrics_core import Metric as Family
 
 from scapy_chitchat import __version__
 from scapy_chitchat.metrics.families import written
+from scapy_chitchat.net.addresses import join_address
 
 PATIENCE = 5.0
 """The timeout in seconds, both for reading a request and for the metrics to be ready."""
@@ -67,9 +67,8 @@ class Questions:
         """Answer all waiting scrapes with the metrics that ``prepare`` returns. Call this between two messages."""
         if not self._waiting.empty():
             metrics = prepare()
-            with suppress(Empty):
-                while True:
-                    self._waiting.get_nowait().set_result(metrics)
+            while not self._waiting.empty():
+                self._waiting.get_nowait().set_result(metrics)
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -135,10 +134,7 @@ class Server(socketserver.ThreadingMixIn, HTTPServer):
     @property
     def url(self) -> str:
         """Return the URL of the metrics."""
-        host = str(self.server_address[0])
-        if ":" in host:
-            host = f"[{host}]"
-        return f"http://{host}:{self.server_port}{PATH}"
+        return f"http://{join_address(str(self.server_address[0]), self.server_port)}{PATH}"
 
     def start(self) -> None:
         """Start a thread that accepts requests."""

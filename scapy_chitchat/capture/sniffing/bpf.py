@@ -15,6 +15,7 @@ from collections.abc import Collection
 
 from scapy_chitchat.capture.files.frame import LARGEST_FRAME
 from scapy_chitchat.capture.headers.ethertypes import ETHERTYPES
+from scapy_chitchat.capture.headers.ip_udp import AUTHENTICATION, FRAGMENT_BITS, FRAGMENT_HEADER
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START
 from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP
@@ -35,9 +36,7 @@ _IP = 0xFFF00000
 _OUTGOING = 4
 _VLANS = (0x8100, 0x88A8)
 _IPV4, _IPV6 = 0x0800, 0x86DD
-_FRAGMENT, _AUTHENTICATION = 44, 51
-_OTHER_EXTENSIONS = (0, 43, _AUTHENTICATION, 60)
-_FRAGMENT_BITS = 0x3FFF
+_OTHER_EXTENSIONS = (0, 43, AUTHENTICATION, 60)
 _MAX_PORTS = 50
 """With more ports than this, the kernel passes all UDP, because the program's jumps would get too long."""
 
@@ -104,10 +103,10 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
 
     code.add(_LOAD_BYTE, _IP + 9)  # protocol
     if tunnels:
-        code.compare(sorted({*OVER_IPV4, _AUTHENTICATION}), "take IPv4")
+        code.compare(sorted({*OVER_IPV4, AUTHENTICATION}), "take IPv4")
     code.add(_IF_EQUAL, PROTOCOL_UDP, otherwise="drop IPv4")
     code.add(_LOAD_HALF, _IP + 6)  # flags and fragment offset
-    code.add(_IF_SET, _FRAGMENT_BITS, then="take IPv4")
+    code.add(_IF_SET, FRAGMENT_BITS, then="take IPv4")
     code.add(_LOAD_BYTE, _IP)  # X = (first byte & 15) * 4, the size of the IP header
     code.add(_AND, 15)
     code.add(_SHIFT_LEFT, 2)
@@ -116,7 +115,7 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
 
     code.label("IPv6")
     code.add(_LOAD_BYTE, _IP + 6)  # next header
-    code.compare((_FRAGMENT, *_OTHER_EXTENSIONS), "take IPv6")
+    code.compare((FRAGMENT_HEADER, *_OTHER_EXTENSIONS), "take IPv6")
     if tunnels:
         code.compare(sorted(OVER_IPV6), "take IPv6")
     code.add(_IF_EQUAL, PROTOCOL_UDP, otherwise="drop IPv6")
@@ -162,13 +161,13 @@ def udp_expression(ports: Collection[int] = (), *, tunnels: bool = False) -> str
         terms = [f"udp port {port}" for port in _accepted_ports(ports, tunnels)]
     else:
         terms = ["udp"]
-    terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {_FRAGMENT_BITS} != 0)")
-    terms += [f"ip6[6] = {header}" for header in (_FRAGMENT, *_OTHER_EXTENSIONS)]
+    terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {FRAGMENT_BITS} != 0)")
+    terms += [f"ip6[6] = {header}" for header in (FRAGMENT_HEADER, *_OTHER_EXTENSIONS)]
     # We can't use the "vlan" keyword, because it is an error on links without VLANs, such as loopback.
     ethertypes = set(ETHERTYPES) - {_IPV4, _IPV6} if tunnels else set(_VLANS)
     terms += [f"ether proto {kind}" for kind in sorted(ethertypes)]
     if tunnels:
         vxlan = int.from_bytes(VXLAN_START, "big")
         terms += [f"udp[8:4] = {vxlan}", f"(ip6[6] = {PROTOCOL_UDP} and ip6[48:4] = {vxlan})"]
-        terms += [f"proto {protocol}" for protocol in sorted({*OVER_IPV4, *OVER_IPV6, _AUTHENTICATION})]
+        terms += [f"proto {protocol}" for protocol in sorted({*OVER_IPV4, *OVER_IPV6, AUTHENTICATION})]
     return " or ".join(terms)
