@@ -60,8 +60,7 @@ MAX_RECENT_BYTES = 1 << 21
 class _DecodeCache(dict[tuple[bytes, int], Contents]):
     """A cache of decoded datagrams. It is emptied when it becomes too large."""
 
-    def __init__(self) -> None:
-        self._bytes = 0
+    _bytes = 0
 
     def __missing__(self, key: tuple[bytes, int]) -> Contents:
         data, limit = key

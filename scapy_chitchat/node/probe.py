@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from itertools import cycle, islice
 from typing import NamedTuple, cast
@@ -179,40 +179,33 @@ _NO_TROUBLE = ""
 _STOPPED = "it stopped answering"
 
 
+@dataclass
 class _Probe:
     """A probe of the node at one address, and what it has answered so far."""
 
-    line: Line
+    address: Address
+    cluster_id: str
+    versions: Sequence[int]
+    timeout: float
+    tries: int
+    answers_from: Address | None = None
+    line: Line = field(init=False, repr=False)
     """The socket, which is only open during ``run``."""
 
-    def __init__(
-        self,
-        address: Address,
-        cluster_id: str,
-        versions: Sequence[int],
-        timeout: float,
-        tries: int,
-        answers_from: Address | None = None,
-    ) -> None:
-        self.address = address
-        self.answers_from = answers_from
-        self.name = join_address(address[0], address[1])
-        self.cluster_id = cluster_id
-        self.versions = versions
-        self.timeout = timeout
-        self.tries = tries
-        has_zone = any(address[3:])  # only link-local IPv6 addresses have one
+    def __post_init__(self) -> None:
+        self.name = join_address(self.address[0], self.address[1])
+        has_zone = any(self.address[3:])  # only link-local IPv6 addresses have one
         self.collected = CollectedAnswers(self.name if has_zone else "")
 
         # Statistics for the Answer
         self.answers = 0
         self.size = 0
-        self.first_version = versions[0]
+        self.first_version = self.versions[0]
         self.first_round_trip = 0.0
         self.digest_times: list[float] = []
 
         # How to ask
-        self.version = versions[0]  # the last one that worked
+        self.version = self.versions[0]  # the last one that worked
         self.ignores_syns = False  # set when a Syn goes unanswered, and cleared when one is answered
         self.expects_acks = False  # an Ack is only a valid answer once we have sent a SynAck
 

@@ -73,6 +73,7 @@ class _Traced(NamedTuple):
     """The fields that the function asked for before they were read, and for which it got their default values."""
 
 
+@dataclass
 class _LayerTracer:
     """Turns a layer's functions, such as ``length_from``, into Lua expressions.
 
@@ -81,33 +82,25 @@ class _LayerTracer:
     adds to the two sets (see FieldsWriter), and calls ``add_check`` with any statement that has to run first.
     """
 
-    def __init__(
-        self,
-        layer: type[Packet],
-        known: Mapping[str, FieldValue],
-        values_to_store: set[str],
-        read_from_enclosing: set[str],
-        add_check: Callable[[str], None],
-    ) -> None:
-        self._layer = layer
-        self._known = known
-        self._values_to_store = values_to_store
-        self._read_from_enclosing = read_from_enclosing
-        self._add_check = add_check
+    layer: type[Packet]
+    known: Mapping[str, FieldValue]
+    values_to_store: set[str]
+    read_from_enclosing: set[str]
+    add_check: Callable[[str], None]
 
     def trace(self, function: Callable[..., Any], *arguments: object) -> _Traced:
         """Run ``function(pkt, *arguments)`` once per path through it, with a ``pkt`` that calls ``_stand_in_for``."""
         defaults_used: set[str] = set()
 
         def call(trace: Trace) -> Outcome:
-            packet = RecordedPacket(self._layer, partial(self._stand_in_for, trace, defaults_used))
+            packet = RecordedPacket(self.layer, partial(self._stand_in_for, trace, defaults_used))
             return function(packet, *arguments)
 
         return _Traced(outcomes(call), defaults_used)
 
     def _stand_in_for(self, trace: Trace, defaults_used: set[str], name: str, or_default: bool) -> Any:
         """Return what a traced function gets for ``pkt.<name>``, or for ``pkt.getfieldval(name)`` if ``or_default``."""
-        if name in self._known:
+        if name in self.known:
             return self._number_for(trace, name, or_default)
         if name in ENCLOSING_VALUES:
             return self._enclosing_packet(trace, name)
@@ -121,10 +114,10 @@ class _LayerTracer:
 
     def _number_for(self, trace: Trace, name: str, or_default: bool) -> Number:
         """Return the symbolic value of a field that has been written, and make the Lua store that value."""
-        value = self._known[name]
+        value = self.known[name]
         if value.reason:
             raise UnreadableError(f"depends on {name}, which {value.reason}")
-        self._values_to_store.add(name)
+        self.values_to_store.add(name)
         if not value.is_optional:
             return Number(value.lua, trace, value.flags)
 
@@ -137,7 +130,7 @@ class _LayerTracer:
 
     def _integer_default(self, name: str) -> int | None:
         """Return a field's default value, or None if that isn't an integer."""
-        for field in self._layer.fields_desc:
+        for field in self.layer.fields_desc:
             if field.name == name:
                 return int(field.default) if isinstance(field.default, int) else None
         return None
@@ -147,8 +140,8 @@ class _LayerTracer:
         values = ENCLOSING_VALUES[name]
         if caller_uses_is():
             # We only see the path on which `pkt.parent is None` is false, so the Lua has to give up on the other one.
-            self._add_check(f"require_value(r, {values}, {quoted(name)})")
-        return EnclosingPacket(values, trace, self._read_from_enclosing)
+            self.add_check(f"require_value(r, {values}, {quoted(name)})")
+        return EnclosingPacket(values, trace, self.read_from_enclosing)
 
 
 class FieldsWriter:
