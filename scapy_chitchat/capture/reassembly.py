@@ -264,7 +264,6 @@ class Reassembler:
         return fits
 
     def _start(self, packet_id: Hashable, since: float, state: _PacketState) -> _PartialPacket:
-        """Add an empty packet to the waiting ones, and return it."""
         packet = self._waiting[packet_id] = _PartialPacket(since, state)
         self._cost += packet.cost
         return packet

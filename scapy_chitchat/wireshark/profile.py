@@ -57,7 +57,6 @@ def is_as_written(path: Path) -> bool:
 
 
 def _text(path: Path) -> str:
-    """Return the text of a file. Bytes that are not UTF-8 are replaced, and cause no error."""
     return path.read_text(encoding="utf-8", errors="replace")
 
 

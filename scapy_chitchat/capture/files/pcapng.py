@@ -66,7 +66,6 @@ _SIMPLE_OVERHEAD = 16
 _MAX_PADDING = 3
 """Blocks, packet data and options are all padded to a multiple of four bytes."""
 _MIN_BLOCK_SIZES = {_INTERFACE: 20, _SIMPLE_PACKET: 16, _OLD_PACKET: 32, _JOURNAL: 35, _SECRETS: 20}
-"""The minimum size of each type of block."""
 _VERSIONS = {(1, 0), (1, 2)}
 """Some programs write 1.2, but the format is the same as 1.0."""
 _BYTE_ORDERS = {b"\x4d\x3c\x2b\x1a": "<", b"\x1a\x2b\x3c\x4d": ">"}

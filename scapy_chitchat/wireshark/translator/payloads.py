@@ -169,5 +169,4 @@ def _tests_underlayer(outcome: Outcome) -> bool:
 
 
 def _has_values(packet: Packet, values: dict[str, Any]) -> bool:
-    """Return whether the fields of a packet have these values."""
     return all(value == packet.getfieldval(name) for name, value in values.items())

@@ -190,7 +190,6 @@ def _varint(writer: FieldsWriter, field: BareField) -> None:
 
 
 def _ipv6_list(writer: FieldsWriter, field: FieldListField) -> None:
-    """Write the Lua that reads a list of IPv6 addresses."""
     writer.known[field.name] = FieldValue(reason="is a list")
     extent = _extent(writer, field)
     key = writer.names.field(writer.layer, field.name, "ipv6")
