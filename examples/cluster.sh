@@ -10,7 +10,6 @@
 set -eu
 cd "$(dirname "$0")/.."
 peer=${CHITCHAT_PEER:-tests/peer/target/release/chitchat-peer}
-release=$(sed -n 's/^chitchat_newest .*"=\([0-9.]*\)".*/\1/p' tests/peer/Cargo.toml)
 folder=build/cluster
 
 fail() {
@@ -30,6 +29,8 @@ build() {
         [ -x tests/peer/target/release/$program ] || ln -sf ../debug/$program tests/peer/target/release/
     done
 }
+
+newest_release() { sed -n 's/^chitchat_newest .*"=\([0-9.]*\)".*/\1/p' tests/peer/Cargo.toml; }
 
 # Open the FIFO for both reading and writing, so that the write doesn't block if the node has already exited.
 tell() { [ -p "$folder/$1" ] && echo "$2" 1<>"$folder/$1"; }
@@ -59,8 +60,8 @@ start() {
     : >"$folder/$1.log"
     (
         trap '' HUP
-        "$peer" node --version "$release" --cluster-id demo --node-id "$1" --listen "$2" --seed 127.0.0.1:7280 \
-            --key "role=$3" 0<>"$folder/$1" || true
+        "$peer" node --version "$(newest_release)" --cluster-id demo --node-id "$1" --listen "$2" \
+            --seed 127.0.0.1:7280 --key "role=$3" 0<>"$folder/$1" || true
         rm -f "$folder/$1"
     ) >>"$folder/$1.log" 2>&1 &
     until grep -q '"ready"' "$folder/$1.log"; do
