@@ -10,13 +10,13 @@ import errno
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+import scapy_chitchat.replay.summary as summary
 from scapy_chitchat.capture import CapturedMessage, notes
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import target_text
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.node.cluster_guard import ClusterGuard, answering_address
 from scapy_chitchat.node.probe import Answer, ProbeError, probe, probe_known_node
-from scapy_chitchat.replay import summary
 from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode, guard_of_listeners
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.messages import MessageStream, ReplayPlan
