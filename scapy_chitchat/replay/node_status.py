@@ -69,10 +69,11 @@ def _has_restarted_since_first_answer(guard: ClusterGuard, tally: Tally) -> bool
 
 
 def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answers: int) -> bool:
-    """Ask a node twice, and return True if its answers prove a restart since ``first_answer``.
+    """Send a node two Syns, and return True if its responses prove that it has restarted since ``first_answer``.
 
-    A node always lists itself, and increments its heartbeat for each Syn. So it has restarted if it is missing from the
-    first answer, or if its heartbeat has increased by less than ``answers``, the number of Syns it has answered since.
+    A node always lists itself in its digest, and increments its heartbeat for each Syn. So it has restarted if it now
+    has an ID that wasn't in the first answer. It has also restarted if its heartbeat has increased by less than
+    ``answers``, the number of Syns that it has answered since, unless a replayed message has reset that heartbeat.
     """
     first = _digest_in(first_answer)
     before = _digest_in(answer_to(address, cluster_id))
@@ -81,7 +82,7 @@ def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answer
     def is_new(member: ChitchatId) -> bool:
         if member not in first:
             return True
-        was_reset = now[member].last_gc_version > first[member].last_gc_version  # by a message about the node itself
+        was_reset = now[member].last_gc_version > first[member].last_gc_version
         return now[member].heartbeat < first[member].heartbeat + answers and not was_reset
 
     # The node is among the members whose heartbeat just increased. We can't tell which, so all of them have to be new.

@@ -30,6 +30,7 @@ def check_timing(
 ) -> None:
     """Raise TypeError or ValueError if a timing setting is invalid, or conflicts with another one.
 
+    ``loop`` is the number of passes, ``seconds`` the time limit, and ``no_window`` turns off flow control.
     ``as_options``: refer to the settings by their command-line names, such as ``--max-gap`` instead of ``max_gap``.
     """
 
@@ -52,7 +53,7 @@ def check_timing(
         raise ValueError(f"{name('max_gap')} cannot be used with {others}, which ignore the capture's timing")
 
 
-SET_BACK = 10**9
+MAX_REORDERING = 10**9
 """If time goes backwards by more than this many nanoseconds, the capture's clock was set back. Smaller steps just mean
 that frames are out of order."""
 
@@ -64,11 +65,11 @@ class Timetable:
         self.pace = pace
         self._count = 0
         self._due = 0.0
-        self._last: int | None = None
+        self._latest_time: int | None = None
 
     def new_capture(self) -> None:
         """Start on another capture, whose first message is due immediately."""
-        self._last = None
+        self._latest_time = None
 
     def due(self, captured_at: int) -> float:
         """Return when to send a message, in seconds after the start. ``captured_at``: in nanoseconds since 1970.
@@ -81,11 +82,10 @@ class Timetable:
         if self.pace.rate:
             self._count += 1
             return (self._count - 1) / self.pace.rate
-        if self._last is None:
-            self._last = captured_at
-        if captured_at > self._last:
-            gap = (captured_at - self._last) / 10**9 / self.pace.speed
+        if self._latest_time is None or captured_at < self._latest_time - MAX_REORDERING:
+            self._latest_time = captured_at
+        elif captured_at > self._latest_time:
+            gap = (captured_at - self._latest_time) / 10**9 / self.pace.speed
             self._due += gap if self.pace.max_gap is None else min(gap, self.pace.max_gap)
-        if captured_at > self._last or captured_at < self._last - SET_BACK:
-            self._last = captured_at
+            self._latest_time = captured_at
         return self._due

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field
 
 import scapy_chitchat.replay.summary as summary
 from scapy_chitchat.capture import CapturedMessage, notes
@@ -61,6 +61,17 @@ class ReplayResult:
         return not self.failures
 
 
+@dataclass(frozen=True, kw_only=True)
+class _Verification:
+    """What ``--verify`` has found. The defaults describe a replay without it."""
+
+    is_complete: bool = False
+    """Whether the node was asked, and no selected message was lost, held back or ignored on its way there."""
+    failures: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    differences: tuple[str, ...] = ()
+
+
 class Replay:
     """The messages and an open channel to their destination. Call ``play``, and then ``result``."""
 
@@ -72,7 +83,10 @@ class Replay:
     def play(
         self, seconds: float, watch: Callable[[], None] | None = None, pauses: Callable[[float], None] = lambda _: None
     ) -> None:
-        """Send the messages (see the ``play`` function). A network error isn't raised, but reported in the result."""
+        """Send the messages for at most ``seconds``. A network error isn't raised, but reported in the result.
+
+        ``watch`` is called after every few messages, and ``pauses`` before a long pause, with its length in seconds.
+        """
         try:
             play(self.messages, self.channel, watch=watch, pauses=pauses, seconds=seconds)
         except OSError as error:
@@ -95,7 +109,7 @@ class Replay:
 
 
 def replay_to_file(plan: ReplayPlan, path: str, address: Address | None) -> Replay:
-    """Return a replay into a capture file. With a node's ``address``, the address guard applies as for that node."""
+    """Return a replay into a capture file. With an ``address``, it skips what would be unsafe to send there."""
     keep_to = join_address(*address[:2]) if address else None
     return Replay(MessageStream(plan, Tally(), keep_to=keep_to), ToFile(path, plan.rewriting, address))
 
@@ -104,7 +118,10 @@ def replay_to_interface(plan: ReplayPlan, interface: str) -> Replay:
     """Return a replay of whole packets. Raises OSError if the interface cannot send them."""
     channel = ToInterface(interface, plan.rewriting)
     allows = guard_of_listeners(plan.rewriting)
-    return Replay(MessageStream(plan, Tally(), keep_to="", allows=allows, is_echo=channel.is_echo), channel)
+    no_remote_addresses = ""  # there is no single receiver to make an exception for
+    return Replay(
+        MessageStream(plan, Tally(), keep_to=no_remote_addresses, allows=allows, is_echo=channel.is_echo), channel
+    )
 
 
 class NodeReplay(Replay):
@@ -147,56 +164,63 @@ class NodeReplay(Replay):
 
     def _check_node(self) -> ReplayResult:
         node = query_node(self._guard, self.messages.tally)
-        failures = list(summary.failures_of(self.messages, node))
-        result = ReplayResult(tally=self.messages.tally, failures=failures, warnings=self.warnings())
-        if self._recording and self._recording.members:
-            result = self._with_verification(result, self._recording)
-        elif self._recording and result.tally.sent:
-            self._explain_empty_verification(result, self._recording)
+        verification = self._verify()
+        failures = [*summary.failures_of(self.messages, node), *verification.failures]
+        warnings = [*self.warnings(), *verification.warnings]
         if duplicates := summary.duplicate_members_warning(self.messages, node):
-            result.warnings.append(duplicates)
-        if self._gaps and (advice := summary.gap_warning(self._gaps, node)):
-            if result.differences:  # the ignored deltas probably explain them
-                result.failures.append(advice)
-            else:
-                result.warnings.append(advice)
-            result = replace(result, verified=False)
-        return result
+            warnings.append(duplicates)
 
-    def _explain_empty_verification(self, result: ReplayResult, recording: RecordingChannel) -> None:
-        """Add to ``result`` why the node wasn't asked: the messages that were sent don't name any member."""
-        if not result.tally.skipped:
-            result.warnings.append("nothing was verified: the messages that were sent don't mention any members")
-        elif not summary.has_held_back_every_member(self.messages):  # that is among the failures already
-            result.failures.append("nothing was verified: no member was sent, because messages were skipped")
-        result.warnings.extend([*summary.delivery_warnings(self.messages), *recording.flawed_messages()])
+        gap_advice = summary.gap_warning(self._gaps, node) if self._gaps else None
+        if gap_advice and verification.differences:  # the ignored deltas probably explain them
+            failures.append(gap_advice)
+        elif gap_advice:
+            warnings.append(gap_advice)
 
-    def _with_verification(self, result: ReplayResult, recording: RecordingChannel) -> ReplayResult:
-        """Ask the node for its state, and return ``result`` with the outcome. verify.py explains the terms."""
+        return ReplayResult(
+            tally=self.messages.tally,
+            failures=failures,
+            warnings=warnings,
+            verified=verification.is_complete and not failures and not gap_advice,
+            members=self._recording.members if self._recording else 0,
+            keys=self._recording.keys if self._recording else 0,
+            differences=verification.differences,
+        )
+
+    def _verify(self) -> _Verification:
+        """Compare the node with what was sent, if the user has asked for that. verify.py explains the terms."""
+        recording = self._recording
+        if recording is None or not self.messages.tally.sent:
+            return _Verification()
         shortfalls = [*summary.delivery_warnings(self.messages), *recording.flawed_messages()]
-        differences: list[str] = []
-        if self.messages.filler:
-            recording.selected.forget(self.messages.filler.lost_keys)  # they are among the failures already
+        if not recording.members:
+            return self._nothing_to_verify(shortfalls)
         try:
             answer = self._probe(recording)
         except ProbeError as error:
-            failures = [f"cannot verify: {error}"]
-        else:
-            differences = list(recording.differences(answer.members))
-            failures = _failures_of_verification(answer, differences)
-            shortfalls += _first_few(list(recording.ignored_values(answer.members)), "more ignored value")
-            shortfalls += _first_few(list(recording.ignored_heartbeats(answer.members)), "more ignored heartbeat")
-        failures = result.failures + failures
-        is_reported_elsewhere = self.messages.captures.failed or summary.count_held_back(self.messages.tally)
-        return replace(
-            result,
-            failures=failures,
-            warnings=result.warnings + shortfalls,
-            verified=not (failures or shortfalls or is_reported_elsewhere),
-            members=recording.members,
-            keys=recording.keys,
+            return _Verification(failures=[f"cannot verify: {error}"], warnings=shortfalls)
+
+        if self.messages.filler:  # summary.failures_of reports these keys, so don't list them as ignored too
+            recording.selected.forget(self.messages.filler.lost_keys)
+        differences = list(recording.differences(answer.members))
+        shortfalls += _first_few(list(recording.ignored_values(answer.members)), "more ignored value")
+        shortfalls += _first_few(list(recording.ignored_heartbeats(answer.members)), "more ignored heartbeat")
+        has_unsent_input = self.messages.captures.failed or summary.count_held_back(self.messages.tally)
+        return _Verification(
+            is_complete=not shortfalls and not has_unsent_input,
+            failures=_failures_of_verification(answer, differences),
+            warnings=shortfalls,
             differences=tuple(differences),
         )
+
+    def _nothing_to_verify(self, shortfalls: list[str]) -> _Verification:
+        """Explain why none of the messages that were sent mentions a member."""
+        if not self.messages.tally.skipped:
+            warning = "nothing was verified: the messages that were sent don't mention any members"
+            return _Verification(warnings=[warning, *shortfalls])
+        if summary.has_held_back_every_member(self.messages):  # summary.failures_of reports that
+            return _Verification(warnings=shortfalls)
+        failure = "nothing was verified: no member was sent, because messages were skipped"
+        return _Verification(failures=[failure], warnings=shortfalls)
 
     def _probe(self, recording: RecordingChannel) -> Answer:
         """Ask the node for all its members and keys. Raises ProbeError."""

@@ -115,8 +115,8 @@ def general_warnings(messages: MessageStream) -> Iterator[str]:
 def delivery_warnings(messages: MessageStream) -> Iterator[str]:
     """Yield a warning for each reason why messages that the user selected didn't reach the node."""
     tally = messages.tally
-    # The user never wanted the first two, and the guards' reasons have their own warnings and failures.
-    ignored_reasons = {ECHO, INVALID, *GUARD_REASONS}
+    ignored_reasons = {ECHO, INVALID}  # the user didn't want these messages to be sent
+    ignored_reasons.update(GUARD_REASONS)  # these have their own warnings and failures
     if not messages.selector.wanted_but_truncated:
         ignored_reasons.add(TRUNCATED)
     for reason, count in tally.skipped.most_common():
@@ -179,12 +179,17 @@ def duplicate_members_warning(messages: MessageStream, node: NodeStatus) -> str 
 
 
 def failures_of(messages: MessageStream, node: NodeStatus | None) -> Iterator[str]:
-    """Yield each reason why the replay failed, with advice. ``node`` is None for a replay to a file or an interface."""
+    """Yield each reason why the replay failed, with advice. ``node`` is None for a replay to a file or an interface.
+
+    If the only reason is an unreadable capture, this yields an empty string, because that error is reported separately.
+    """
     tally = messages.tally
     if not tally.sent:
         yield _explain_nothing_sent(messages)
-    elif node and (failure := _health_failure(tally, node) or _delivery_failure(tally, node)):
-        yield failure
+    elif node:
+        failure = _health_failure(tally, node) or _delivery_failure(tally, node)
+        if failure:
+            yield failure
     if tally.sent and has_held_back_every_member(messages):
         members = counted(len(messages.guards.held_back), "member")
         yield f"no member was sent, because the address check held back the messages about {members}"
@@ -228,13 +233,14 @@ def _delivery_failure(tally: Tally, node: NodeStatus) -> str | None:
     if tally.wanted and not tally.answers:
         return f"the node at {node.address} answered none of the messages: if it is older than 0.12, add --protocol 0"
     has_rejected_every_syn = tally.answers["BadCluster"] >= tally.sent["Syn"] > 0
-    if has_rejected_every_syn and not tally.skipped[NOT_ITS_CLUSTER]:  # skipped messages get the same advice
+    # If messages were skipped because of their cluster, failures_of already recommends --cluster-id.
+    if has_rejected_every_syn and not tally.skipped[NOT_ITS_CLUSTER]:
         return f"the node at {node.address} is in another cluster: pass its cluster ID with --cluster-id"
     return None
 
 
 def _explain_nothing_sent(messages: MessageStream) -> str:
-    """Return why nothing was sent. The string is empty if a capture was unreadable, which has its own error message."""
+    """Return why nothing was sent, or an empty string if a capture was unreadable."""
     skipped, captures, selector = messages.tally.skipped, messages.captures, messages.selector
     files = ", ".join(captures.arguments)
     if skipped:

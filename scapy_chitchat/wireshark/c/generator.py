@@ -13,7 +13,7 @@ To see the whole output, run ``scapy-chitchat wireshark build --source FILE``.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TypeAlias
 
 from scapy_chitchat.wire.conditions import VERSION
@@ -54,21 +54,23 @@ def placeholders(tables: Tables) -> dict[str, str]:
     fields = [field for layer in (*tables.items, *tables.messages) for field in layer.fields.values()]
     lists = {field.name: field for field in fields if isinstance(field, specs.ListField)}
     return {
-        "NAMES": "\n".join(
-            f"static const value_string NAMES_{key}[] = {_literal([*sorted(names.items()), (0, None)])};"
-            for key, names in tables.names.items()
-        ),
+        # What the plugin registers with Wireshark: value names, fields, and the subtrees that users can expand.
+        "NAMES": "\n".join(_value_names_array(key, names) for key, names in tables.names.items()),
         "FIELDS": " \\\n".join(f"    FIELD({key}, {_registration(shown)})" for key, shown in tables.shown.items()),
         "BRANCHES": " ".join(f"BRANCH({key})" for key, shown in tables.shown.items() if shown.type == "none"),
+        # The members of two enums, which number the kinds of item and the lists.
         "KIND_IDS": ", ".join(_kind_id(item) for item in tables.items),
         "LIST_IDS": ", ".join(_constant("LIST", name) for name in lists),
+        # Where values are stored: a struct for each kind of item, a union of those, and one struct for the message.
         "ITEMS": "\n".join(f"{_values_typedef([item])} {item.key}_t;" for item in tables.items),
         "ITEM": " ".join(f"{item.key}_t {item.key};" for item in tables.items),
         "VALUES": _values_typedef(tables.messages),
+        # The tables that layers.c walks.
         "LAYERS": "\n".join(_field_array(layer) for layer in (*tables.items, *tables.bodies.values())),
         "HEADER": _field_array(tables.header),
         "KINDS": "\n".join(f"    {_kind_initializer(item)}," for item in tables.items),
         "LISTS": "\n".join(f"    {_list_initializer(field)}," for field in lists.values()),
+        # For each message type, its fields and the first protocol version that has it.
         "BODIES": " ".join(f"[{value}] = {_array_name(body)}," for value, body in tables.bodies.items()),
         "SINCE": " ".join(f"[{value}] = {body.first_version}," for value, body in tables.bodies.items()),
     }
@@ -94,6 +96,11 @@ def _braces(*members: str | int) -> str:
     return "{ " + ", ".join(map(str, members)) + " }"
 
 
+def _struct(**members: str | int) -> str:
+    """Return the initializer of a whole struct. It is positional, so pass the members in the order of types.h."""
+    return _braces(*members.values())
+
+
 def _literal(value: object) -> str:
     """Return a Python value as a C literal."""
     if isinstance(value, (list, tuple)):
@@ -101,6 +108,11 @@ def _literal(value: object) -> str:
     if value is None:
         return "NULL"
     return json.dumps(value, ensure_ascii=False)
+
+
+def _value_names_array(key: str, names: Mapping[int, str]) -> str:
+    terminator = (0, None)
+    return f"static const value_string NAMES_{key}[] = {_literal([*sorted(names.items()), terminator])};"
 
 
 def _registration(shown: ShownField) -> str:
@@ -154,7 +166,7 @@ def _field_initializer(layer: specs.LayerSpec, field: specs.FieldSpec) -> str:
     if field.condition:
         members |= _condition_members(field.condition, struct)
     if isinstance(layer, specs.ItemSpec) and field in layer.carried_fields:
-        members["repeated"] = layer.carried_fields.index(field) + 1
+        members["repeated"] = layer.carried_fields.index(field) + 1  # from 1, since 0 means "not repeated"
 
     names = sorted(members, key=_MEMBER_ORDER.index)
     return _braces(*(f".{name} = {members[name]}" for name in names if members[name] is not None))
@@ -182,23 +194,22 @@ def _value_members(field: specs.ValueField, struct: str) -> _Members:
 def _list_members(field: specs.ListField, struct: str) -> _Members:
     """Return the members of a field_t that say how to read a list or a stream."""
     members: _Members = {"list": _constant("LIST", field.name), "refused_as": _finding(field.invalid_code)}
+    runs_to_the_end = isinstance(field, specs.ItemList) and not field.size_from
+    members["is_counted"] = _literal(not runs_to_the_end)
     if isinstance(field, specs.Stream):
-        members["is_counted"] = "true"  # layers.c ignores this for a stream
         members["holds"] = _constant("LIST", field.list_name)
         members["type"] = f"offsetof({field.items[0].key}_t, {field.type_name})"
         members["data"] = f"offsetof({field.items[0].key}_t, {field.data.name})"
         members["last"] = field.last_type
         members["compressed"] = field.zstd_type
     elif isinstance(field, specs.ItemList) and field.size_from:
-        members["is_counted"] = "true"
         members["size_from"] = f"offsetof({struct}, {field.size_from})"
-    else:
-        members["is_counted"] = "false"
     return members
 
 
 def _condition_members(condition: specs.Condition, struct: str) -> _Members:
     """Return the members of a field_t that make it conditional."""
+    # An item can only test the header's version. A body can test any header field, but shares its struct anyway.
     tests_header = condition.field_name == VERSION
     return {
         "presence": "UNLESS" if condition.is_negated else "ONLY_IF",
@@ -218,22 +229,22 @@ def _field_pointers(keys: Sequence[str]) -> str:
 
 def _kind_initializer(item: specs.ItemSpec) -> str:
     """Return the kind_t for an item."""
-    summaries = [
-        _braces(_field_t_pointer(item, condition.field_name), condition.value, _summary_parts(item, summary))
-        for condition, summary in item.summaries.items()
-    ]
-    summaries.append(_braces("NULL", 0, _summary_parts(item, item.default_summary)))
-    return _braces(
-        _literal(item.scapy_class.__name__),
-        f"&field_{item.key}",
-        f"&branch_{item.key}",
-        _array_name(item),
-        len(item.shown_keys),
-        _field_pointers(list(item.inherited_keys.values())),
-        _field_pointers(item.carried_keys),
-        "(const summary_t[])" + _braces(*summaries),
-        _literal(item.noun),
-        item.first_version,
+    summaries = []
+    for condition, summary in item.summaries.items():
+        tested_field = _field_t_pointer(item, condition.field_name)
+        summaries.append(_struct(when=tested_field, equals=condition.value, parts=_summary_parts(item, summary)))
+    summaries.append(_struct(when="NULL", equals=0, parts=_summary_parts(item, item.default_summary)))
+    return _struct(
+        name=_literal(item.scapy_class.__name__),
+        field=f"&field_{item.key}",
+        branch=f"&branch_{item.key}",
+        fields=_array_name(item),
+        leaves=len(item.shown_keys),
+        section_fields=_field_pointers(list(item.inherited_keys.values())),
+        opens=_field_pointers(item.carried_keys),
+        summaries="(const summary_t[])" + _braces(*summaries),
+        noun=_literal(item.noun),
+        since=item.first_version,
     )
 
 
@@ -252,13 +263,13 @@ def _list_initializer(field: specs.ListField) -> str:
     """Return the list_t for a list or a stream."""
     tag_count = max(field.by_tag, default=-1) + 1
     kinds = [_kind_id(field.by_tag.get(tag)) for tag in range(tag_count)]
-    return _braces(
-        _literal(field.name),
-        f"&field_{field.key}",
-        f"&branch_{field.key}",
-        _field_pointers([field.key, *(key for item in field.items for key in item.shown_keys)]),
-        _kind_id(None if field.by_tag else field.items[0]),
-        "(const kind_id_t[])" + _braces(*kinds) if field.by_tag else "NULL",
-        tag_count,
-        _finding(field.invalid_code) or "NO_FINDING",
+    return _struct(
+        name=_literal(field.name),
+        field=f"&field_{field.key}",
+        branch=f"&branch_{field.key}",
+        fields=_field_pointers([field.key, *field.item_keys]),
+        only=_kind_id(None if field.by_tag else field.items[0]),
+        by_tag="(const kind_id_t[])" + _braces(*kinds) if field.by_tag else "NULL",
+        tags=tag_count,
+        refused_as=_finding(field.invalid_code) or "NO_FINDING",
     )

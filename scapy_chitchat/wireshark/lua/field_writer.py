@@ -20,7 +20,11 @@ from scapy_chitchat.wireshark.model import specs
 
 
 class FieldWriter:
-    """Writes the statements for the fields of the layer in ``scope``. Only variables marked as used there are set."""
+    """Writes the statements for the fields of the layer in ``scope``.
+
+    A field's value and offset are only stored in variables if ``scope`` already lists them as used, so the output is
+    only complete the second time that a scope is used. functions.py does a dry run for that reason.
+    """
 
     def __init__(self, out: LuaSource, scope: Scope) -> None:
         self._out = out
@@ -70,7 +74,7 @@ class FieldWriter:
         """Write the statements that give up if the data ends inside a field."""
         size = self._scope.size(field)
         code = field.truncated_code if isinstance(field, (specs.CheckedNumber, specs.ByteString)) else None
-        if isinstance(field, specs.Magic):
+        if isinstance(field, specs.Magic):  # a node checks the size of the message before it reads the magic number
             self._out.add(f"need_room(reader, at, tree, {field.min_message_size}, {literal(code)})")
         arguments = f"reader, at, tree, {quoted(field.name)}, {size}"
         if code and code != "field-short":  # too_short() reports that code by default
@@ -151,7 +155,7 @@ class FieldWriter:
             self._out.add_if(is_invalid, f"unknown_value(reader, at, leaf, {details})")
 
     def _store_in_message(self, field: specs.ValueField) -> None:
-        """Save a header or body field in ``message.values`` if the handwritten modules could have a use for it."""
+        """Save a header or body field in ``message.values`` for the handwritten modules, unless it's only framing."""
         layer = self._scope.layer
         if isinstance(layer, specs.ItemSpec) or isinstance(field, (specs.Magic, specs.BlockData)):
             return

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from string import Template
 from typing import TypeAlias
 
 from scapy.packet import Packet
@@ -59,6 +60,25 @@ _LAYERS_COMMENT = """\
 -- depth, and after a hundred of them Lua stops working.
 """
 
+_LAYERS_TEMPLATE = Template("""\
+local KINDS, LISTS = {}, {} -- described in lists.lua
+
+$definitions
+
+-- Whether these bytes start with a header in which every field has a known value.
+local function looks_like_header(bytes)
+  return $header_condition
+end
+
+-- The function for each body, by the value of the header field that selects it.
+local BODIES = {
+$bodies}
+
+local MAGIC, DISSECT_HEADER = $magic, dissect_$header
+
+return { MAGIC = MAGIC, DISSECT_HEADER = DISSECT_HEADER, BODIES = BODIES,
+  looks_like_header = looks_like_header }""")
+
 
 def constants_module(tables: Tables, values: Mapping[str, LuaValue]) -> str:
     """Return the module with all the values that the handwritten modules get from Python."""
@@ -81,16 +101,15 @@ def _message_value_keys(tables: Tables) -> list[str]:
 
 def fields_module(tables: Tables, name: str, title: str) -> str:
     """Return the module that declares the protocol, its fields, and the names of their values."""
-    lines = (
-        f"local PROTOCOL_NAME = {quoted(name)}",
-        f"local PROTOCOL = Proto(PROTOCOL_NAME, {quoted(title)})\n",
-        "local NAMES = {",
-        *(f"  {key} = {literal(names)}," for key, names in tables.names.items()),
-        "}\n\nlocal F = {",
-        *(f"  {key} = {_proto_field(shown)}," for key, shown in tables.shown.items()),
-        "}\n\nreturn { PROTOCOL = PROTOCOL, NAMES = NAMES, F = F }",
-    )
-    return "\n".join(lines)
+    out = LuaSource()
+    out.add(f"local PROTOCOL_NAME = {quoted(name)}", f"local PROTOCOL = Proto(PROTOCOL_NAME, {quoted(title)})", "")
+    with out.block("local NAMES = {", "}"):
+        out.add(*(f"{key} = {literal(names)}," for key, names in tables.names.items()))
+    out.add("")
+    with out.block("local F = {", "}"):
+        out.add(*(f"{key} = {_proto_field(shown)}," for key, shown in tables.shown.items()))
+    out.add("", "return { PROTOCOL = PROTOCOL, NAMES = NAMES, F = F }")
+    return "\n".join(out.lines)
 
 
 def _proto_field(shown: ShownField) -> str:
@@ -114,23 +133,22 @@ def _display_arguments(shown: ShownField) -> str:
 
 def layers_module(tables: Tables, checks: Checks) -> str:
     """Return the module with a function for each layer."""
-    lines = (
-        "local KINDS, LISTS = {}, {} -- described in lists.lua\n",
-        _layer_definitions(tables, checks),
-        "\n-- Whether these bytes start with a header in which every field has a known value.",
-        f"local function looks_like_header(bytes)\n  return {_is_valid_header(tables.header)}\nend\n",
-        "-- The function for each body, by the value of the header field that selects it.\nlocal BODIES = {",
-        *(f"  [{value}] = dissect_{body.key}," for value, body in tables.bodies.items()),
-        f"}}\n\nlocal MAGIC, DISSECT_HEADER = {quoted_bytes(tables.magic())}, dissect_{tables.header.key}\n",
-        "return { MAGIC = MAGIC, DISSECT_HEADER = DISSECT_HEADER, BODIES = BODIES,",
-        "  looks_like_header = looks_like_header }",
+    body = _LAYERS_TEMPLATE.substitute(
+        definitions=_layer_definitions(tables, checks),
+        header_condition=_valid_header_condition(tables.header),
+        bodies="".join(f"  [{value}] = dissect_{body.key},\n" for value, body in tables.bodies.items()),
+        magic=quoted_bytes(tables.magic()),
+        header=tables.header.key,
     )
-    body = "\n".join(lines)
     check_functions = [f"check_{item.key}" for item in tables.items if item.scapy_class in checks]
-    imports = []
+    return "\n".join([_LAYERS_COMMENT, *_imports_for(body, check_functions), "", body])
+
+
+def _imports_for(code: str, check_functions: Sequence[str]) -> Iterator[str]:
+    """Yield a local declaration for each importable name that occurs in some Lua code."""
+    words = set(re.findall(r"\w+", code))
     for source, names in {**_IMPORTS, 'require("checks")': check_functions}.items():
-        imports += [f"local {name} = {source}.{name}" for name in names if re.search(rf"\b{name}\b", body)]
-    return "\n".join([_LAYERS_COMMENT, *imports, "", body])
+        yield from (f"local {name} = {source}.{name}" for name in names if name in words)
 
 
 def _layer_definitions(tables: Tables, checks: Checks) -> str:
@@ -160,7 +178,7 @@ def _write_list_entry(out: LuaSource, field: ListField) -> None:
         properties |= {"last": field.last_type, "compressed": field.zstd_type}
     by_tag = ", ".join(f"[{tag}] = KINDS.{item.key}" for tag, item in field.by_tag.items())
     counted = ", ".join(f"KINDS.{item.key}" for item in field.items if item.noun)
-    keys = [field.key, "malformed_load", *(key for item in field.items for key in item.shown_keys)]
+    keys = [field.key, "malformed_load", *field.item_keys]  # malformed_load shows the bytes after an error
 
     with out.block(f"LISTS.{field.key} = {{", "}"):
         out.add(f"{_table_members(properties)},")
@@ -175,7 +193,7 @@ def _kind_entry(item: ItemSpec) -> str:
     """Return the entry in ``KINDS`` for an item. lists.lua describes its format."""
     properties: dict[str, LuaValue] = {
         "key": item.key,
-        "size": len(item.shown_keys),
+        "size": len(item.shown_keys),  # in tree items
         "noun": item.noun,
         "opens": True if item.carried_keys else None,
         "since": item.first_version or None,
@@ -189,7 +207,7 @@ def _table_members(members: Mapping[str, LuaValue]) -> str:
     return ", ".join(f"{name} = {literal(value)}" for name, value in members.items() if value is not None)
 
 
-def _is_valid_header(header: LayerSpec) -> str:
+def _valid_header_condition(header: LayerSpec) -> str:
     """Return a Lua condition: ``bytes`` starts with a complete header, in which every field has a known value."""
     offset = 0
     conditions = []

@@ -15,6 +15,7 @@ _RESERVED_NAMES = KEYWORDS | {
     "reader", "at", "tree", "show", "bytes", "tvb", "stop", "start", "refusals", "leaf", "values", "add", "range",
     "byte", "sub", "format", "decimal", "printable", "tonumber",
 }  # fmt: skip
+"""Names that a generated function needs for its own purposes, and that could also be the name of a field."""
 
 
 def value_variable(field_name: str) -> str:
@@ -45,7 +46,7 @@ class Scope:
         return f"{field_name}_at"
 
     def size(self, field: ValueField) -> str:
-        """Return an expression for a field's size in bytes."""
+        """Return an expression for a field's size in bytes, and mark any variable in it as used."""
         if isinstance(field, Number):
             return str(field.size)
         if isinstance(field, Address):
@@ -53,7 +54,7 @@ class Scope:
         return self.value(field.size_from)
 
     def test(self, condition: Condition) -> str:
-        """Return an expression that is true if a condition holds."""
+        """Return an expression that is true if a condition holds, and mark any variable in it as used."""
         name = condition.field_name
         operator = "~=" if condition.is_negated else "=="
         if condition.is_in_header:
@@ -67,5 +68,7 @@ class Scope:
         if not (value_name.isidentifier() and value_name.isascii()):
             return str(value)
         constant = f"{field_name}_{snake_case(value_name)}".upper()
-        is_taken = self._constants.setdefault(constant, value) != value
-        return str(value) if is_taken else constant
+        if self._constants.get(constant, value) != value:  # another layer has given this name a different value
+            return str(value)
+        self._constants[constant] = value
+        return constant

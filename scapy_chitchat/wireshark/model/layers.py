@@ -38,10 +38,10 @@ class Tables:
 
     def __init__(self, root: type[Packet], prefix: str, extra: ExtraFields | None = None) -> None:
         self._structure = structure = Structure(root)
-        self._shown = ShownFields(structure, prefix, extra or {})
+        self._registry = ShownFields(structure, prefix, extra or {})
 
-        self.shown = self._shown.by_key  # every field that the dissector registers with Wireshark
-        self.names = self._shown.value_names  # the value names of each enumeration, by its value_names_key
+        self.shown = self._registry.by_key  # every field that the dissector registers with Wireshark
+        self.names = self._registry.value_names  # the value names of each enumeration, by its value_names_key
         self.header = self._message_spec(structure.root)
         self.selector = structure.selector  # the name of the header field whose value selects one of the bodies
         self.bodies = {value: self._message_spec(layer) for value, layer in structure.bodies.items()}
@@ -66,7 +66,7 @@ class Tables:
 
     def _message_spec(self, layer: Layer) -> specs.LayerSpec:
         fields = {declared.name: self._field_spec(layer, declared) for declared in layer.fields_desc}
-        shown_keys = self._shown.keys_by_layer[layer]
+        shown_keys = self._registry.keys_by_layer[layer]
         return specs.LayerSpec(layer, snake_case(layer.__name__), fields, shown_keys, _first_version(layer))
 
     def _item_spec(self, layer: Layer) -> specs.ItemSpec:
@@ -77,7 +77,7 @@ class Tables:
             scapy_class=layer,
             key=snake_case(layer.__name__),
             fields=fields,
-            shown_keys=self._shown.keys_by_layer[layer],
+            shown_keys=self._registry.keys_by_layer[layer],
             first_version=_first_version(layer),
             noun=layer.counted_as or None,
             summaries=_conditional_summaries(layer, fields),
@@ -93,7 +93,7 @@ class Tables:
         return {field.name: self._structure.key(item, field.name) for field in inherited}
 
     def _field_spec(self, layer: Layer, declared: AnyField) -> specs.FieldSpec:
-        """Return the record for an entry in a layer's ``fields_desc``."""
+        """Return the record for an entry in a layer's ``fields_desc``. wire/fields.py explains their attributes."""
         field, when = unwrap(layer, declared)
         condition = None if when is None else self._condition(layer, field, when)
         common = (field.name, self._structure.key(layer, field.name), condition)
@@ -115,7 +115,7 @@ class Tables:
                 return specs.Address(*common, field.version_from, field.cut_off_as)
             case wire.PackedField():
                 return specs.BlockData(*common, field.length_from, field.cut_off_as)
-            case wire.BytesField():
+            case wire.BytesField():  # the dissectors treat any other bytes as a string
                 return specs.Text(*common, field.length_from, wire.StringField.cut_off_as)
             case ItemsField():
                 return self._item_list(field, common)
@@ -134,15 +134,17 @@ class Tables:
         if is_item and when.field != VERSION and not is_own_field:
             raise CannotDescribeError(f"{place}: a condition in an item must test the version or a field of that item")
         # In an item's conditions, "version" is the protocol version even if the item has its own field with that name.
-        is_in_header = when.field == VERSION if is_item else not is_own_field
-        return specs.Condition(when.field, int(when.equals), isinstance(when, Unless), is_in_header)
+        tests_version = when.field == VERSION
+        is_in_header = tests_version if is_item else not is_own_field
+        is_negated = isinstance(when, Unless)
+        return specs.Condition(when.field, int(when.equals), is_negated=is_negated, is_in_header=is_in_header)
 
     def _enumeration(self, layer: Layer, field: wire.KnownByteField, common: _Common) -> specs.Enumeration:
-        value_names_key = self._shown.by_key[self._structure.key(layer, field.name)].value_names_key
+        value_names_key = self._registry.by_key[self._structure.key(layer, field.name)].value_names_key
         return specs.Enumeration(
             *common,
             size=1,
-            value_names=self._shown.value_names.get(value_names_key, {}),
+            value_names=self._registry.value_names.get(value_names_key, {}),
             value_names_key=value_names_key,
             stops_if_invalid=field.breaks,
             is_tag=self._structure.is_tag(layer, field),

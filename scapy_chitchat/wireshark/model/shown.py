@@ -66,11 +66,11 @@ class ShownFields:
 
         on_wire = {field.name for layer in structure.messages for field in bare_fields(layer)}
         for name, (field_type, field_label, meaning) in {**COMMON_FIELDS, **extra}.items():
-            if name not in on_wire:  # otherwise the message's own field serves both purposes
+            if name not in on_wire:  # a field of the message takes precedence over an extra one with its name
                 self._register(ShownField(field_type, f"{prefix}.{name}", field_label, meaning))
 
     def _register(self, shown: ShownField) -> str:
-        """Add a field to ``by_key``, and return its key."""
+        """Add a field to ``by_key``, and return its key. For a layer's field, that equals ``Structure.key``."""
         key = shown.name.removeprefix(f"{self._prefix}.").replace(".", "_")
         if self.by_key.setdefault(key, shown) != shown:
             raise CannotDescribeError(f"{key}: two different fields have this name")
@@ -91,8 +91,8 @@ class ShownFields:
         for field in bare_fields(layer):
             yield from self._describe_field(path, layer, field)
             if is_item and field.name in DATE_FIELDS:
-                date_name, number = DATE_FIELDS[field.name], title(field.name, inside=True)
-                meaning = f"The {number} as a date, if it looks like a Unix time in seconds or nanoseconds."
+                date_name, field_title = DATE_FIELDS[field.name], title(field.name, inside=True)
+                meaning = f"The {field_title} as a date, if it looks like a Unix time in seconds or nanoseconds."
                 yield ShownField("absolute_time", f"{path}.{date_name}", label(date_name), meaning)
 
     def _describe_field(self, path: str, layer: Layer, field: BareField) -> Iterator[ShownField]:

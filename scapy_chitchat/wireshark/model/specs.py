@@ -105,13 +105,18 @@ class ListField(FieldSpec):
     by_tag: Mapping[int, ItemSpec]  # the layer for each value of an item's first byte, or empty if there are no tags
     invalid_code: str | None  # the finding code for an unknown tag, or for a block that can't be decompressed
 
+    @property
+    def item_keys(self) -> list[str]:
+        """The keys of everything that Wireshark can show for an item in this list."""
+        return [key for item in self.items for key in item.shown_keys]
+
 
 @dataclass(frozen=True)
 class ItemList(ListField):
     """A list of items, such as a digest or a delta."""
 
     size_from: str | None  # the field with the number of items, or None if they continue to the end of the data
-    stream_name: str | None  # a Stream field that contains the items whenever it is on the wire
+    stream_name: str | None  # the Stream field that contains the items, in messages that have that field
 
 
 @dataclass(frozen=True)
@@ -149,13 +154,13 @@ class LayerSpec:
 class ItemSpec(LayerSpec):
     """The layer of a list item, such as NodeDigest.
 
-    Some items open a *section*. The KeyValueOps after a NodeOp belong to its section, and Wireshark repeats its node ID
-    in each of them so that display filters can tell which node a key belongs to.
+    Some items open a *section*. For example, the KeyValueOps after a NodeOp belong to its section. So that display
+    filters can tell which node a key belongs to, the NodeOp *carries* its node ID, and each KeyValueOp *inherits* it.
     """
 
     noun: str | None  # the word for counting these items, as in "3 keys", or None if they aren't counted
     summaries: Mapping[Condition, Summary]  # the first one whose condition holds is used
     default_summary: Summary
-    inherited_keys: Mapping[str, str]  # inside a section: the keys of the fields that this item repeats, by name
-    carried_fields: tuple[ValueField, ...]  # if it opens a section: the fields that other items repeat
-    carried_keys: tuple[str, ...]  # if it opens a section: the keys under which the other items repeat them
+    inherited_keys: Mapping[str, str]  # for each inherited field's name, the key under which this item shows it
+    carried_fields: tuple[ValueField, ...]  # the fields that the other items in this item's section inherit
+    carried_keys: tuple[str, ...]  # the keys under which those items show them

@@ -31,9 +31,9 @@ class Structure:
 
     def __init__(self, root: type[Packet]) -> None:
         self.root = _wire_layer(root)
-        self.selector = _selector(root)
-        self.bodies = {value: _wire_layer(body) for when, body in root.payload_guess for value in when.values()}
-        self.messages = [self.root, *dict.fromkeys(self.bodies.values())]
+        self.selector = _selector(root)  # the header field whose value selects one of the bodies
+        self.bodies = {value: _wire_layer(body) for binding, body in root.payload_guess for value in binding.values()}
+        self.messages = [self.root, *dict.fromkeys(self.bodies.values())]  # the header, and each body once
         self.items = list(dict.fromkeys(_items_in(self.messages)))
         self._lists: list[ItemsField] = []
         for layer in (*self.messages, *self.items):
@@ -110,7 +110,7 @@ def _wire_layer(layer: type[Packet]) -> Layer:
 
 def _selector(header: type[Packet]) -> str | None:
     """Return the name of the header field that selects the body's layer, or None if there is no body."""
-    names = sorted({name for when, _ in header.payload_guess for name in when})
+    names = sorted({name for binding, _ in header.payload_guess for name in binding})
     if len(names) > 1:
         raise CannotDescribeError(f"{header.__name__}: more than one field selects the next layer: {names}")
     return names[0] if names else None
