@@ -66,11 +66,12 @@ def play(
     """
     tally = messages.tally
     is_live = messages.captures.has_pipes
-    source = iter(messages)
+    source = None
     started = time.perf_counter()
     try:
         messages.read_ahead()
         started = time.perf_counter()  # reading ahead doesn't count as sending time
+        source = iter(messages)
         in_time = source if seconds == inf else _within(seconds, messages, source)
         # A file only records the due times. A subclass might do something else when it is asked to wait.
         never_waits = messages.pace.asap or type(channel) is ToFile
@@ -89,8 +90,9 @@ def play(
         raise
     finally:
         tally.seconds = time.perf_counter() - started
-        if isinstance(source, Generator):
-            source.close()  # completes the tally if we stopped in the middle of a capture
+        # Closing completes the tally if we stopped mid-capture. A subclass may want to resume its own iterator.
+        if isinstance(source, Generator) and type(messages).__iter__ is MessageStream.__iter__:
+            source.close()
         channel.finish(patience)
     return tally
 

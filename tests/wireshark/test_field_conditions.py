@@ -80,3 +80,18 @@ def test_summary_with_an_unsupported_condition_is_refused(generate, monkeypatch,
 def test_stream_whose_last_block_is_marked_with_unless_is_refused(generate, monkeypatch):
     monkeypatch.setattr(inner(DELTA[0]), "last", Unless("type", 2))
     assert refusal(generate).endswith(".delta_blocks: `last` must be an OnlyIf that tests the block's type")
+
+
+@both_languages
+def test_condition_is_negated_by_what_it_does_and_not_by_its_class(generate, monkeypatch):
+    class Except(OnlyIf):
+        def holds(self, value):
+            return not super().holds(value)
+
+    original_fields = KeyValueOp.fields_desc
+    sources = set()
+    for condition in (Except("status", 1), UNLESS_DELETED):
+        extra = ConditionalField(ByteField("extra", 0), condition)
+        monkeypatch.setattr(KeyValueOp, "fields_desc", [*original_fields, extra])
+        sources.add(generate())
+    assert len(sources) == 1

@@ -111,8 +111,7 @@ def _literal(value: object) -> str:
 
 
 def _value_names_array(key: str, names: Mapping[int, str]) -> str:
-    terminator = (0, None)
-    return f"static const value_string NAMES_{key}[] = {_literal([*sorted(names.items()), terminator])};"
+    return f"static const value_string NAMES_{key}[] = {_literal([*sorted(names.items()), (0, None)])};"
 
 
 def _registration(shown: ShownField) -> str:

@@ -134,9 +134,8 @@ class Tables:
         if is_item and when.field != VERSION and not is_own_field:
             raise CannotDescribeError(f"{place}: a condition in an item must test the version or a field of that item")
         # In an item's conditions, "version" is the protocol version even if the item has its own field with that name.
-        tests_version = when.field == VERSION
-        is_in_header = tests_version if is_item else not is_own_field
-        is_negated = isinstance(when, Unless)
+        is_in_header = (when.field == VERSION) if is_item else not is_own_field
+        is_negated = not when.holds(when.equals)
         return specs.Condition(when.field, int(when.equals), is_negated=is_negated, is_in_header=is_in_header)
 
     def _enumeration(self, layer: Layer, field: wire.KnownByteField, common: _Common) -> specs.Enumeration:
