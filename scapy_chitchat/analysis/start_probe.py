@@ -6,17 +6,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from concurrent.futures import Future
 from threading import Thread
-from typing import TYPE_CHECKING
 
+from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.net.targets import TargetError
 from scapy_chitchat.node.members import Member
 from scapy_chitchat.node.probe import Answer, BadClusterError, ProbeError, probe
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.util.text import counted, printable
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster import Cluster, Event
 
 _MAX_CLUSTERS = 16
 """Give up after trying this many cluster_ids."""

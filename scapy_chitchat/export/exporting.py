@@ -4,17 +4,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Event, Exchanges, Settings
 from scapy_chitchat.export.columns import Columns
 from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.export.writer import Writer
 from scapy_chitchat.sightings import Sightings
-
-if TYPE_CHECKING:
-    from scapy_chitchat.capture import CapturedMessage
 
 
 class EventFinder:
