@@ -22,7 +22,7 @@ from tests.support.decompression_bombs import ACK_HEADER
 from tests.support.legacy_zstd import legacy_frame
 from tests.support.packets import SYN
 from tests.support.peers import running_nodes
-from tests.support.programs import needs_peer
+from tests.support.programs import needs_library, needs_peer
 from tests.support.releases import NEWEST
 from tests.support.sniffing import LARGE_ACK
 from tests.support.systems import needs_linux, needs_root, unix_module
@@ -117,7 +117,9 @@ def start():
         pytest.param("--findings --from 127.0.0.1", "bad-version", id="lines"),
         pytest.param("-v -w {home}/saved.pcapng", "日本", id="verbose"),
         pytest.param("--json --summary --stats --cluster-id c", '"cluster_id":"c"', id="JSON and tables"),
-        pytest.param("--fields cluster_id,error,delta.node_id,type --rows", "a\tAck", id="fields"),
+        pytest.param(
+            "--fields cluster_id,error,delta.node_id,type --rows", "a\tAck", marks=needs_library("cramjam"), id="fields"
+        ),
     ],
 )
 def test_sniff_imports_nothing_after_dropping_root(start, options, expected_output):
@@ -130,6 +132,7 @@ def test_sniff_imports_nothing_after_dropping_root(start, options, expected_outp
 
 
 @needs_peer
+@needs_library("prometheus_client")
 @pytest.mark.usefixtures("private_network")
 def test_metrics_with_a_probe_import_nothing_after_dropping_root(start):
     with running_nodes({"version": NEWEST, "node_id": "real", "cluster_id": "c"}) as nodes:
@@ -158,6 +161,7 @@ def test_diagnose_imports_nothing_after_dropping_root(start, options):
     assert "of 7 messages" in run.output
 
 
+@needs_library("textual")
 def test_watch_imports_no_package_after_dropping_root(start):
     run = start("watch")
     run.wait_for("? for help")
