@@ -75,19 +75,19 @@ def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answer
     has an ID that wasn't in the first answer. It has also restarted if its heartbeat has increased by less than
     ``answers``, the number of Syns that it has answered since, unless a replayed message has reset that heartbeat.
     """
-    first = _digest_in(first_answer)
-    before = _digest_in(answer_to(address, cluster_id))
-    now = _digest_in(answer_to(address, cluster_id))
+    original = _digest_in(first_answer)
+    previous = _digest_in(answer_to(address, cluster_id))
+    latest = _digest_in(answer_to(address, cluster_id))
 
-    def is_new(member: ChitchatId) -> bool:
-        if member not in first:
+    def has_started_again(member: ChitchatId) -> bool:
+        if member not in original:
             return True
-        was_reset = now[member].last_gc_version > first[member].last_gc_version
-        return now[member].heartbeat < first[member].heartbeat + answers and not was_reset
+        was_reset = latest[member].last_gc_version > original[member].last_gc_version
+        return latest[member].heartbeat < original[member].heartbeat + answers and not was_reset
 
-    # The node is among the members whose heartbeat just increased. We can't tell which, so all of them have to be new.
-    candidates = risen(before.values(), now.values())
-    return bool(first and candidates) and all(map(is_new, candidates))
+    # The node is among the members whose heartbeat just increased. We can't tell which, so all of them have to qualify.
+    candidates = risen(previous.values(), latest.values())
+    return bool(original and candidates) and all(map(has_started_again, candidates))
 
 
 def _digest_in(data: bytes | None) -> dict[ChitchatId, NodeDigest]:

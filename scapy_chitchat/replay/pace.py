@@ -72,10 +72,10 @@ class Timetable:
         self._latest_time = None
 
     def due(self, captured_at: int) -> float:
-        """Return when to send a message, in seconds after the start. ``captured_at``: in nanoseconds since 1970.
+        """Schedule the next message, and return when to send it, in seconds after the start of the replay.
 
-        A message that is out of order is due together with the message before. If the capture's clock was set back,
-        pauses are calculated from the new time.
+        ``captured_at`` is in nanoseconds since 1970. A message that is out of order is due with the one before it.
+        If the capture's clock was set back, pauses are calculated from the new time.
         """
         if self.pace.asap:
             return 0.0

@@ -65,7 +65,7 @@ class ReplayResult:
 class _Verification:
     """What ``--verify`` has found. The defaults describe a replay without it."""
 
-    is_complete: bool = False
+    has_all_input: bool = False
     """Whether the node was asked, and no selected message was lost, held back or ignored on its way there."""
     failures: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
@@ -180,7 +180,7 @@ class NodeReplay(Replay):
             tally=self.messages.tally,
             failures=failures,
             warnings=warnings,
-            verified=verification.is_complete and not failures and not gap_advice,
+            verified=verification.has_all_input and not failures and not gap_advice,
             members=self._recording.members if self._recording else 0,
             keys=self._recording.keys if self._recording else 0,
             differences=verification.differences,
@@ -206,7 +206,7 @@ class NodeReplay(Replay):
         shortfalls += _first_few(list(recording.ignored_heartbeats(answer.members)), "more ignored heartbeat")
         has_unsent_input = self.messages.captures.failed or summary.count_held_back(self.messages.tally)
         return _Verification(
-            is_complete=not shortfalls and not has_unsent_input,
+            has_all_input=not shortfalls and not has_unsent_input,
             failures=_failures_of_verification(answer, differences),
             warnings=shortfalls,
             differences=tuple(differences),

@@ -208,7 +208,7 @@ def _list_members(field: specs.ListField, struct: str) -> _Members:
 
 def _condition_members(condition: specs.Condition, struct: str) -> _Members:
     """Return the members of a field_t that make it conditional."""
-    # An item can only test the header's version. A body can test any header field, but shares its struct anyway.
+    # C only needs is_in_header for items, which can only test the version. The header and bodies share one struct.
     tests_header = condition.field_name == VERSION
     return {
         "presence": "UNLESS" if condition.is_negated else "ONLY_IF",

@@ -133,7 +133,7 @@ def _display_arguments(shown: ShownField) -> str:
 
 def layers_module(tables: Tables, checks: Checks) -> str:
     """Return the module with a function for each layer."""
-    body = _LAYERS_TEMPLATE.substitute(
+    code = _LAYERS_TEMPLATE.substitute(
         definitions=_layer_definitions(tables, checks),
         header_condition=_valid_header_condition(tables.header),
         bodies="".join(f"  [{value}] = dissect_{body.key},\n" for value, body in tables.bodies.items()),
@@ -141,7 +141,7 @@ def layers_module(tables: Tables, checks: Checks) -> str:
         header=tables.header.key,
     )
     check_functions = [f"check_{item.key}" for item in tables.items if item.scapy_class in checks]
-    return "\n".join([_LAYERS_COMMENT, *_imports_for(body, check_functions), "", body])
+    return "\n".join([_LAYERS_COMMENT, *_imports_for(code, check_functions), "", code])
 
 
 def _imports_for(code: str, check_functions: Sequence[str]) -> Iterator[str]:
@@ -158,7 +158,7 @@ def _layer_definitions(tables: Tables, checks: Checks) -> str:
     written_lists: set[str] = set()  # several bodies can have the same list
     for layer in (*tables.items, *tables.messages):
         lists = [field for field in layer.fields.values() if isinstance(field, ListField)]
-        lists.sort(key=lambda field: isinstance(field, Stream))  # a stream's entry refers to the list inside it
+        lists.sort(key=lambda field: isinstance(field, Stream))  # streams last, as they refer to the lists in them
         for field in lists:
             if field.key not in written_lists:
                 _write_list_entry(out, field)
@@ -193,7 +193,7 @@ def _kind_entry(item: ItemSpec) -> str:
     """Return the entry in ``KINDS`` for an item. lists.lua describes its format."""
     properties: dict[str, LuaValue] = {
         "key": item.key,
-        "size": len(item.shown_keys),  # in tree items
+        "size": len(item.shown_keys),  # how many lines it adds to Wireshark's tree
         "noun": item.noun,
         "opens": True if item.carried_keys else None,
         "since": item.first_version or None,

@@ -15,7 +15,7 @@ _RESERVED_NAMES = KEYWORDS | {
     "reader", "at", "tree", "show", "bytes", "tvb", "stop", "start", "refusals", "leaf", "values", "add", "range",
     "byte", "sub", "format", "decimal", "printable", "tonumber",
 }  # fmt: skip
-"""Names that a generated function needs for its own purposes, and that could also be the name of a field."""
+"""Names that a field must not shadow. If you give the generated code a new one-word local or import, add it here."""
 
 
 def value_variable(field_name: str) -> str:

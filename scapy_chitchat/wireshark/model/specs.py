@@ -116,7 +116,7 @@ class ItemList(ListField):
     """A list of items, such as a digest or a delta."""
 
     size_from: str | None  # the field with the number of items, or None if they continue to the end of the data
-    stream_name: str | None  # the Stream field that contains the items, in messages that have that field
+    stream_name: str | None  # if the items can arrive compressed, the name of the Stream field that has them
 
 
 @dataclass(frozen=True)

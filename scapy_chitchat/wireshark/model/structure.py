@@ -56,7 +56,7 @@ class Structure:
         return None
 
     def carried_fields(self, opener: Layer) -> list[BareField]:
-        """Return the fields of ``opener`` that Wireshark repeats in the other items of its section."""
+        """Return the fields of ``opener`` that the other items in its section inherit (see ``ItemSpec``)."""
         names = {name for field in self._lists if field.section is opener for name in field.carried}
         return [field for field in bare_fields(opener) if field.name in names]
 
