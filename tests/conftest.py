@@ -30,7 +30,7 @@ from tests.support.private_network import enter_private_network
 from tests.support.releases import NEWEST
 from tests.support.udp import UdpReceiver
 
-NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL)
+NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL, "has already been applied to this checkout")
 """If the reason for a skip contains one of these, installing something wouldn't help, so CI allows the skip."""
 
 _FORCE_COLOURS = ("GITHUB_ACTIONS", "FORCE_COLOR", "PY_COLORS", "TTY_COMPATIBLE")

@@ -52,10 +52,10 @@ def run_package(package: str, *, collect_only: bool) -> Result:
         process = subprocess.run(
             command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
         )
-        passed = process.returncode == 0
-        # A pytest that has crashed doesn't write a report.
-        reasons = read_skip_reasons(report) if report.exists() else []
-    return Result(package, passed, process.stdout.strip(), reasons)
+        output = process.stdout.strip()
+        if not report.exists():
+            return Result(package, passed=False, output=f"{output}\npytest stopped early", skip_reasons=[])
+        return Result(package, process.returncode == 0, output, read_skip_reasons(report))
 
 
 def read_skip_reasons(report: Path) -> list[str]:
