@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """An application with a choice of bugs, built around a real node.
 
-    python buggy_application.py PEER LISTEN BUG [STATUS_FILE]
+    python buggy_application.py PEER RELEASE LISTEN BUG [STATUS_FILE]
 
 It polls its live members. Like a careful program, it ignores those that aren't ready or whose "name" key isn't their
 node ID, so the fuzzer has to get those keys right to reach a bug. STATUS_FILE says "ok" while it is working.
@@ -25,16 +25,14 @@ import threading
 import time
 from pathlib import Path
 
-from tests.support.releases import NEWEST
-
 NAME = "app-1"
 
 
 class Node:
     """The real node, which takes commands as lines of JSON."""
 
-    def __init__(self, peer, listen, is_ready):
-        options = f"--version {NEWEST} --cluster-id c --listen {listen} --node-id {NAME} --interval 50"
+    def __init__(self, peer, release, listen, is_ready):
+        options = f"--version {release} --cluster-id c --listen {listen} --node-id {NAME} --interval 50"
         keys = f"--key name={NAME} --key slots=4 --key zone=a --key ready={'yes' if is_ready else 'no'}"
         command = [peer, "node", *options.split(), *keys.split()]
         self._listen = listen
@@ -68,13 +66,13 @@ def spin():
         continue
 
 
-def main(peer, listen, bug, status_file=None):
+def main(peer, release, listen, bug, status_file=None):
     def report(status):
         if status_file:
             Path(status_file).write_text(status)
 
     report("starting")
-    node = Node(peer, listen, is_ready=bug != "late")
+    node = Node(peer, release, listen, is_ready=bug != "late")
     if bug == "late":
         time.sleep(2)
         node.ask(op="set", key="ready", value="yes")

@@ -15,6 +15,7 @@ import pytest
 from tests.support.commands import run
 from tests.support.fuzzing import spawn_options, spawns_real_node
 from tests.support.peers import peer_program
+from tests.support.releases import NEWEST
 
 pytestmark = [pytest.mark.long, spawns_real_node]
 
@@ -25,7 +26,7 @@ TWO_GENERATIONS = "two generations of a member with the real keys are live at on
 
 def application(bug, status_file=""):
     program = Path(__file__).with_name("buggy_application.py")
-    command = shlex.join([sys.executable, "-IS", str(program), str(peer_program())])
+    command = shlex.join([sys.executable, "-IS", str(program), str(peer_program()), NEWEST])
     return f"{command} {{listen}} {bug} {status_file}"
 
 
