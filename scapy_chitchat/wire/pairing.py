@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decides which request a response belongs to, for Scapy's ``sr()`` and ``sr1()``.
 
-Gossip has no transaction ids, so all we can compare is the message type and the protocol version. The body is ignored,
+Gossip has no transaction ids, so we can only compare ports, message types and protocol versions. The body is ignored,
 because a node may well respond to a request that we consider invalid, and the user needs to see that.
 
 Two cases need to know about the other requests of the same ``sr()``. If it sends an invalid message and then a Syn, the
@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
+from scapy.config import conf
 from scapy.packet import Packet, Raw
 from scapy.volatile import VolatileValue
 
@@ -65,6 +66,8 @@ class Exchange(NamedTuple):
 
 def is_response(response: Packet, request: Packet) -> bool:
     """Return whether the Chitchat layer ``response`` may answer ``request``, the UDP payload of a sent packet."""
+    if conf.checkIPsrc and _is_from_another_port(response, request):
+        return False
     response_header = _header_of(response)
     request_header = _header_of(request)
     if not response_header.may_answer(request_header):
@@ -74,6 +77,14 @@ def is_response(response: Packet, request: Packet) -> bool:
     if is_loose_match and _has_exact_match(response):
         return False
     return not _is_own_request(response, request)
+
+
+def _is_from_another_port(response: Packet, request: Packet) -> bool:
+    """Return whether ``request`` went to another port than ``response`` came from, which Scapy doesn't check."""
+    source = getattr(response.underlayer, "sport", None)
+    destination = getattr(request.underlayer, "dport", None)
+    are_known = isinstance(source, int) and isinstance(destination, int)  # a port can be random, or a list
+    return are_known and source != destination
 
 
 def _header_of(message: Packet) -> Header:

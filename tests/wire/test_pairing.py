@@ -7,6 +7,7 @@ from itertools import permutations
 
 import pytest
 from scapy.automaton import ObjectPipe
+from scapy.config import conf
 from scapy.layers.inet import IP, UDP
 from scapy.layers.inet6 import IPv6, IPv6ExtHdrDestOpt
 from scapy.packet import Raw, fuzz
@@ -151,3 +152,19 @@ def test_echo_between_two_hosts_on_the_same_port_counts_as_a_response():
     request = IPv6(src="::1", dst="::2") / IPv6ExtHdrDestOpt() / message
     echo = IPv6(src="::2", dst="::1") / IPv6ExtHdrDestOpt() / message
     assert echo[Chitchat].answers(request[Chitchat])
+
+
+@pytest.mark.parametrize("ip", [IPV4, IPV6], ids=["IPv4", "IPv6"])
+@pytest.mark.parametrize(("checks_source", "expected_index"), [(True, 1), (False, 0)])
+def test_silent_node_does_not_get_its_neighbors_response_unless_source_checks_are_off(
+    monkeypatch, ip, checks_source, expected_index
+):
+    monkeypatch.setattr(conf, "checkIPsrc", checks_source)
+    requests = [ip / UDP(sport=NODE_PORT, dport=port) / syn(version=0) for port in (7290, 7291)]
+    response = ip / UDP(sport=7291, dport=NODE_PORT) / syn_ack(version=0)
+    assert run_sr(requests, [response], ip) == [(expected_index, bytes(response[Chitchat]))]
+
+
+def test_request_to_a_random_port_can_be_answered_from_any_port():
+    request = UDP(sport=OUR_PORT, dport=RandNum(7000, 8000)) / syn(version=0)
+    assert (UDP(sport=NODE_PORT, dport=OUR_PORT) / syn_ack(version=0)).answers(request)
