@@ -8,6 +8,7 @@ keys in a SynAck or Ack from any cluster. So before sending those, we have to ch
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from itertools import cycle, islice
 from typing import NamedTuple
 
@@ -69,8 +70,11 @@ def _reply_to(address: Address, cluster_id: str, tries: int, timeout: float) -> 
 class ClusterGuard:
     """Decides which clusters' SynAcks and Acks the node at one address may get. It asks the node once per cluster."""
 
-    def __init__(self, address: Address, stated: str | None = None) -> None:
-        """``stated``: the node's cluster according to the user, which we trust if the node doesn't answer."""
+    def __init__(
+        self, address: Address, stated: str | None = None, on_closed: Callable[[], None] = lambda: None
+    ) -> None:
+        """``stated``: the node's cluster according to the user, which we trust if the node doesn't answer.
+        ``on_closed``: called if it doesn't answer because its port is closed."""
         self.address = address
         self.cluster_id: str | None = None
         """The cluster that the node has confirmed."""
@@ -83,6 +87,7 @@ class ClusterGuard:
         self.last_answer: bytes | None = None
         """The answer to the Syn that ``has_stopped`` has sent."""
         self._stated = stated
+        self._on_closed = on_closed
         self._is_not_a_node = False
         """True if something reads our Syns but never answers, like a test's sink. It is safe to send anything to it."""
 
@@ -121,6 +126,12 @@ class ClusterGuard:
         queue = queue_at(self.address) if is_here(self.address) else None
         has_read_our_syns = queue is not None and not queue.waiting
         self._is_not_a_node = has_read_our_syns and not self.others  # only a node would have sent a BadCluster
+        if queue is None:
+            try:
+                with Line(self.address) as line:
+                    ask(line, syn(VERSIONS[0], ""), TIMEOUT, lambda data, _sender: data)
+            except ConnectionRefusedError:
+                self._on_closed()
 
     def has_stopped(self) -> bool:
         """Query the node, and return True if it no longer answers.

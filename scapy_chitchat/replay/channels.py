@@ -89,6 +89,7 @@ class ToNode:
         self._dropped_before = before.dropped if before else 0
         self.tally = tally
         self._on_answer = on_answer
+        self._on_first_refusal: Callable[[], None] = lambda: None
         self._sent = 0
         self._own_address = self.socket.getsockname()[:2]
 
@@ -108,12 +109,17 @@ class ToNode:
                 requests.send(self.socket, message.data)
                 break
             except ConnectionRefusedError:  # the error belongs to an earlier datagram, and this one was not sent
-                self.tally.nobody += 1
+                self._count_refusal()
         self._sent += 1
         if message.kind == "Syn" and not self.tally.first_syn_ack:
             self.tally.answered_syn = message.data
         if self._sent % _READ_ANSWERS_EVERY == 0:
             self._read_answers()
+
+    def _count_refusal(self) -> None:
+        self.tally.nobody += 1
+        if self.tally.nobody == 1:
+            self._on_first_refusal()
 
     def _queue(self) -> Queue | None:
         """Return how full the node's socket is; None if that is unknown, as for a node on another machine."""
@@ -165,7 +171,7 @@ class ToNode:
             except BlockingIOError:
                 return
             except ConnectionRefusedError:
-                self.tally.nobody += 1
+                self._count_refusal()
                 continue
             self._count_answer(data, self._address)
 

@@ -3,6 +3,9 @@
 
 ``play`` schedules each message from the start of the replay, not from the previous message, so that delays don't add
 up. It also prepares messages ahead of time, because encoding 60 KB often takes longer than the pause before it.
+
+After a stall, such as Ctrl-Z, sending everything that is overdue would flood the node. So we postpone the schedule, and
+halve the capture's pauses until we have caught up. A fixed rate never catches up, because that would exceed it.
 """
 
 from __future__ import annotations
@@ -22,6 +25,9 @@ from scapy_chitchat.replay.tally import Tally
 
 READY_SECONDS = 0.02
 """We stop preparing messages once the next one is due within this many seconds, so as not to send it late."""
+
+_STALL_SECONDS = 0.25
+"""A longer delay counts as a stall. A shorter one is jitter, which we make up for at once."""
 
 READY_MESSAGES = 2048
 """The most messages to prepare ahead of time. A longer burst has to be prepared while it is being sent."""
@@ -75,7 +81,7 @@ def play(
         in_time = source if seconds == inf else _within(seconds, messages, source)
         # A file only records the due times. A subclass might do something else when it is asked to wait.
         never_waits = messages.pace.asap or type(channel) is ToFile
-        due = in_time if never_waits else _when_due(messages, in_time, channel, pauses)
+        due = in_time if never_waits else _when_due(messages, in_time, channel, pauses, seconds)
         for number, message in enumerate(due, 1):
             channel.send(message)
             tally.sent[message.kind] += 1
@@ -157,20 +163,25 @@ class _Lookahead:
 
 
 def _when_due(
-    messages: MessageStream, source: Iterator[Outgoing], channel: Channel, report_pause: Callable[[float], None]
+    messages: MessageStream,
+    source: Iterator[Outgoing],
+    channel: Channel,
+    report_pause: Callable[[float], None],
+    seconds: float,
 ) -> Iterator[Outgoing]:
     """Yield each message of ``source`` when it is due. Meanwhile, prepare the next ones, and let ``channel`` wait.
 
-    ``report_pause``: called before a long pause, with its length in seconds.
+    ``report_pause``: called before a long pause, with its length in seconds. ``seconds``: the time limit.
     """
     now = time.perf_counter
     max_ready = 1 if messages.captures.has_pipes else READY_MESSAGES  # reading ahead would wait for the pipe's writer
     lookahead = _Lookahead(source, max_ready)
     may_be_stamped_late = messages.captures.has_generators and not messages.pace.rate
     start: float | None = None
+    postponed = previous_due = 0.0
     while True:
         asked_at = now()
-        message = lookahead.next_message(start)
+        message = lookahead.next_message(None if start is None else start + postponed)
         if message is None:
             return
         if start is None:
@@ -181,12 +192,21 @@ def _when_due(
             delay = _creation_delay(message, now() - asked_at)
             if delay is not None:
                 start = min(start, asked_at + delay / messages.pace.speed - message.due)
-        time_left = message.due - (now() - start)
+        if postponed and not messages.pace.rate:
+            postponed = max(postponed - (message.due - previous_due) / 2, 0.0)
+        previous_due = message.due
+        if message.due + postponed >= seconds:
+            messages.tally.ended_early = True
+            return
+        time_left = message.due + postponed - (now() - start)
         if time_left > 0:
             if time_left > LONG_PAUSE:
                 report_pause(time_left)
             channel.wait(time_left)
-        messages.tally.late = max(messages.tally.late, now() - start - message.due)
+        late = now() - start - message.due
+        messages.tally.late = max(messages.tally.late, late)
+        if late - postponed > _STALL_SECONDS:
+            postponed = late
         yield message
 
 

@@ -135,12 +135,14 @@ class NodeReplay(Replay):
         verify: bool,
         window: bool = True,
         on_answer: Callable[[CapturedMessage], None] | None = None,
+        warn: Callable[[str], None] = lambda _: None,
     ) -> None:
         """See ``ToNode`` for ``window`` and ``on_answer``. The window only applies with ``asap``."""
-        self._guard = ClusterGuard(address, plan.rewriting.cluster_id)
         self._gaps = None if plan.rewriting.fill_gaps else GapFinder()
         self._allow_remote = plan.allow_remote
         channel = ToNode(address, Tally(), on_answer, window=window and plan.pace.asap)
+        channel._on_first_refusal = lambda: warn(summary.closed_port_warning(join_address(*address[:2])))
+        self._guard = ClusterGuard(address, plan.rewriting.cluster_id, on_closed=channel._count_refusal)
         self._recording = RecordingChannel(channel) if verify else None
         messages = MessageStream(
             plan,

@@ -135,6 +135,11 @@ def pause_warning(seconds: float, advice: str) -> str:
     return f"the next message is due in {timedelta(seconds=round(min(seconds, _MAX_PAUSE_SECONDS)))}; {advice}"
 
 
+def closed_port_warning(address: str) -> str:
+    """Return the warning for the first datagram that the node's machine refuses."""
+    return f"nothing is listening at {address} right now; continuing in case the node is starting"
+
+
 def remote_value_warning(op: KeyValueOp) -> str:
     """Return the warning about a value that contains another machine's address."""
     example = _shorten(printable(f"{op.key}={op.value}"))
@@ -184,10 +189,12 @@ def failures_of(messages: MessageStream, node: NodeStatus | None) -> Iterator[st
     If the only reason is an unreadable capture, this yields an empty string, because that error is reported separately.
     """
     tally = messages.tally
-    if not tally.sent:
+    if node and tally.nobody and not tally.sent:
+        yield f"nothing is listening at {node.address}"
+    elif not tally.sent:
         yield _explain_nothing_sent(messages)
     elif node:
-        failure = _health_failure(tally, node) or _delivery_failure(tally, node)
+        failure = _health_failure(tally, node) or _delivery_failure(tally, node, has_rate=bool(messages.pace.rate))
         if failure:
             yield failure
     if tally.sent and has_held_back_every_member(messages):
@@ -196,7 +203,8 @@ def failures_of(messages: MessageStream, node: NodeStatus | None) -> Iterator[st
     if messages.filler and (lost := messages.filler.lost):
         cause = _explain_late_keys(messages)
         yield f"{counted(lost, 'key')} came after higher versions, too late for a node to accept: {cause}"
-    if skipped := tally.skipped[NOT_ITS_CLUSTER]:
+    was_down_for_cluster_check = node and node.ignored_cluster_check and tally.nobody
+    if (skipped := tally.skipped[NOT_ITS_CLUSTER]) and not was_down_for_cluster_check:
         yield (
             f"skipped {counted(skipped, 'SynAck or Ack message')}: {_explain_unconfirmed_cluster(node)}. To send them "
             "anyway, pass the node's cluster ID with --cluster-id; the node will then store their members and keys"
@@ -220,11 +228,12 @@ def _health_failure(tally: Tally, node: NodeStatus) -> str | None:
     return f"the node at {node.address} {problem}: check its log"
 
 
-def _delivery_failure(tally: Tally, node: NodeStatus) -> str | None:
+def _delivery_failure(tally: Tally, node: NodeStatus, *, has_rate: bool) -> str | None:
     """Return a failure if messages were dropped on the way, or the node didn't accept any of them."""
     if tally.dropped:
         dropped = counted(tally.dropped, "datagram")
-        return f"the kernel dropped {dropped}: the node was too slow; use --rate, or --asap without --no-window"
+        rate = "a lower --rate" if has_rate else "--rate"
+        return f"the kernel dropped {dropped}: the node was too slow; use {rate}, or --asap without --no-window"
     if tally._dropped_by_routers:
         return (
             f"a router dropped at least {counted(tally._dropped_by_routers, 'message')}, because the path to the node "

@@ -12,7 +12,7 @@ import pytest
 from scapy_chitchat import encode, replay_captures
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.records.classes import Ack, Syn
-from scapy_chitchat.replay import Choice, Messages, Rewriting, Tally, ToFile, ToNode, node_status, summary
+from scapy_chitchat.replay import Choice, Messages, Pace, Rewriting, Tally, ToFile, ToNode, node_status, summary
 from scapy_chitchat.replay.guards import NOT_ITS_CLUSTER
 from scapy_chitchat.replay.runs import Replay
 from tests.support.capture_files import pcap_header
@@ -172,3 +172,11 @@ def test_messages_held_back_from_an_interface_are_a_failure():
     messages.tally = Tally(sent=Counter(Syn=2), **HELD_BACK)
     (failure,) = summary.failures_of(messages, node=None)
     assert "has not confirmed" in failure
+
+
+@pytest.mark.parametrize(("pace", "advice"), [(Pace(), "use --rate"), (Pace(rate=9), "use a lower --rate")])
+def test_advice_about_drops_depends_on_whether_a_rate_was_given(pace, advice):
+    messages = Messages([THREE_NODES_PCAP], pace=pace)
+    messages.tally = Tally(sent=Counter(Syn=2), dropped=1)
+    (failure,) = summary.failures_of(messages, Mock(health="running"))
+    assert advice in failure

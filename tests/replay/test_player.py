@@ -186,3 +186,22 @@ def test_subclass_that_keeps_its_iterator_can_resume_after_an_interruption(tmp_p
     with pytest.raises(KeyboardInterrupt):
         play(messages, Mock(send=Mock(side_effect=KeyboardInterrupt)))
     assert play(messages, Mock()).sent == {"Syn": 2}
+
+
+# --- stalls ---
+
+
+@pytest.mark.parametrize(
+    ("pace", "stall", "seconds", "expected_times"),
+    [
+        pytest.param(Pace(rate=1), 2, 60, [0, 3, 4, 5, 6, 7, 8], id="a rate is never exceeded"),
+        pytest.param(Pace(), 2, 60, [0, 3, 3.5, 4, 4.5, 5, 6], id="captured timing catches up gradually"),
+        pytest.param(Pace(rate=1), 2, 6, [0, 3, 4, 5], id="the time limit still applies"),
+        pytest.param(Pace(rate=1), 0.125, 60, [0, 1.125, 2, 3, 4, 5, 6], id="jitter does not add up"),
+    ],
+)
+def test_stall_is_reported_as_delay_and_causes_no_burst(syns_at, channel, clock, pace, stall, seconds, expected_times):
+    stalls = iter([stall])
+    channel.wait = lambda pause: clock.sleep(pause + next(stalls, 0))
+    tally = play(syns_at(*range(7), pace=pace), channel, seconds=seconds)
+    assert (channel.send_times, tally.late) == (expected_times, stall)

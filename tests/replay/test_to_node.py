@@ -4,15 +4,18 @@
 The socket and the clock are fakes, so nothing is sent and nothing waits. test_flow_control.py uses real sockets.
 """
 
+from dataclasses import replace
+from itertools import cycle
 from math import inf
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
 from scapy_chitchat import encode
 from scapy_chitchat.net.queues import Queue
+from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
-from scapy_chitchat.replay import Tally, ToNode, channels
+from scapy_chitchat.replay import Choice, Tally, ToNode, channels
 from scapy_chitchat.replay.channels import BUFFER_BUDGET, DATAGRAM_OVERHEAD, STUCK_SECONDS
 from scapy_chitchat.replay.runs import NodeReplay
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
@@ -214,3 +217,26 @@ def test_connection_refused_on_receive_is_counted_and_reading_continues(sock):
     channel = ToNode(NODE_ADDRESS, Tally())
     channel.wait(0)
     assert (channel.tally.nobody, channel.tally.answers) == (1, {"SynAck": 1})
+
+
+@pytest.mark.parametrize("types", [{"Syn"}, {"Ack"}, {"Syn", "SynAck", "Ack"}], ids=["Syns", "Acks", "all"])
+def test_closed_port_is_reported_once_and_at_once_without_blaming_the_cluster_id(
+    sock, clock, monkeypatch, short_capture, types
+):
+    monkeypatch.setattr(cluster_guard, "Line", MagicMock())
+    monkeypatch.setattr(cluster_guard, "ask", Mock(side_effect=ConnectionRefusedError))
+    monkeypatch.setattr(cluster_guard, "queue_at", lambda _: None)
+    monkeypatch.setattr(cluster_guard, "time", clock)
+    sock.send.side_effect = cycle([None, ConnectionRefusedError])
+    plan = replace(plan_for(short_capture), choice=Choice(types=frozenset(types)))
+    sends_before_warning = []
+    replay = NodeReplay(
+        plan, NODE_ADDRESS, verify=False, warn=lambda _: sends_before_warning.append(sock.send.call_count)
+    )
+
+    replay.play(seconds=inf)
+    result = replay.result()
+
+    assert sends_before_warning == [0 if "Ack" in types else 2]  # Acks make us check the node's cluster first
+    assert result.tally.sent.total() == (12 if "Syn" in types else 0)
+    assert result.failures == ["nothing is listening at 127.0.0.1:5000"]

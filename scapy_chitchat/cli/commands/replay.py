@@ -256,7 +256,9 @@ def replay(
     if target.write:
         run = replay_to_file(plan, target.write, address)
     elif address:
-        run = NodeReplay(plan, address, verify=target.verify, window=not timing.no_window, on_answer=answers.printer())
+        run = NodeReplay(
+            plan, address, verify=target.verify, window=not timing.no_window, on_answer=answers.printer(), warn=_warn
+        )
     else:
         run = _to_interface(plan, target)
 
