@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 from functools import lru_cache
 from ipaddress import ip_address
@@ -22,6 +23,8 @@ class NoSuchHostError(Exception):
 
 def split_target(target: str, default_port: int) -> tuple[str, int]:
     """Split ``HOST:PORT``, ``[IPV6]:PORT`` or a bare host into host and port. Raises TargetError if it is invalid."""
+    if re.fullmatch(r"0*[1-9][0-9]{0,6}", target):  # the resolver would read 7280 as the address 0.0.28.112
+        raise TargetError(f"{target!r} is not of the form HOST:PORT: a port needs a host, as in 127.0.0.1:{target}")
     try:
         host, port = split_address(target)
     except ValueError as error:

@@ -124,11 +124,21 @@ def udp_socket(family: int) -> socket.socket:
     ConnectionRefusedError. Linux only reports one to a connected socket, or to one with IP_RECVERR (see ``Line``).
     """
     opened = _UdpSocket(family, socket.SOCK_DGRAM)
-    opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_SIZE)
-    opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_SIZE)
+    _enlarge_buffer(opened, socket.SO_RCVBUF)
+    _enlarge_buffer(opened, socket.SO_SNDBUF)
     if sys.platform == "linux":
         opened.setsockopt(socket.IPPROTO_IP, _IP_MTU_DISCOVER, _IP_PMTUDISC_DONT)
     return opened
+
+
+def _enlarge_buffer(opened: socket.socket, option: int) -> None:
+    """Ask for a buffer of up to BUFFER_SIZE. Linux shrinks a request that is too large, but BSD kernels refuse it."""
+    size = BUFFER_SIZE
+    while size >= LARGEST_DATAGRAM:
+        with suppress(OSError):
+            opened.setsockopt(socket.SOL_SOCKET, option, size)
+            return
+        size //= 2
 
 
 def listener_beside(connected: socket.socket) -> socket.socket | None:

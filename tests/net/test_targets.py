@@ -52,3 +52,14 @@ def test_unknown_host_name_raises_no_such_host_error(monkeypatch):
     monkeypatch.setattr(socket, "getaddrinfo", Mock(side_effect=socket.gaierror(socket.EAI_NONAME, "unknown name")))
     with pytest.raises(NoSuchHostError, match=r"nowhere\.invalid"):
         addresses_of("nowhere.invalid", DEFAULT_PORT)
+
+
+@pytest.mark.parametrize("target", ["7280", "1", "72800"])
+def test_bare_port_is_rejected_instead_of_read_as_an_ip_address(target):
+    with pytest.raises(TargetError, match="needs a host"):
+        split_target(target, DEFAULT_PORT)
+
+
+@pytest.mark.parametrize("host", ["0", "127.1", "2130706433"])
+def test_short_forms_of_a_local_address_are_accepted(host):
+    assert split_target(host, DEFAULT_PORT) == (host, DEFAULT_PORT)

@@ -94,3 +94,20 @@ def test_report_of_a_smaller_mtu_is_not_an_error_on_macos(udp_receiver, monkeypa
         patches.setattr(socket.socket, "recvfrom", reports)
         with Line(("127.0.0.1", udp_receiver.port)) as line:
             assert line.receive() is None
+
+
+# --- buffers ---
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(1_864_135, 1 << 20), (70_000, 1 << 16), (0, None)])
+def test_udp_socket_settles_for_smaller_buffers_if_the_kernel_refuses_large_ones(monkeypatch, limit, expected):
+    sizes = {}
+
+    def setsockopt(_socket, _level, option, value):
+        if value > limit:
+            raise OSError(errno.ENOBUFS, "No buffer space available")
+        sizes[option] = value
+
+    monkeypatch.setattr(socket.socket, "setsockopt", setsockopt)
+    udp_socket(socket.AF_INET).close()
+    assert sizes.get(socket.SO_RCVBUF) == sizes.get(socket.SO_SNDBUF) == expected
