@@ -143,8 +143,15 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     yield counters.oversized, "message", f"not read: {why}"
     why = "probably encrypted (see --unwrap), or from a chitchat older than 0.8, which is not supported"
     yield counters.old, "datagram", f"skipped: {why}"
-    why = "possibly encrypted (see --unwrap), signed (see --skip-bytes), or from another program"
-    if counters.magic_at:
-        offset = max(counters.magic_at, key=lambda offset: counters.magic_at[offset])
-        why = f"a message starts after {counted(offset, 'byte')}, so try --skip-bytes {offset}"
-    yield counters.strange, "datagram", f"skipped on a chitchat port: {why}"
+    yield counters.strange, "datagram", f"skipped on a chitchat port: {_explain_strange(counters)}"
+
+
+def _explain_strange(counters: Counters) -> str:
+    offset, count = max(counters.magic_at.items(), key=lambda item: item[1], default=(0, 0))
+    if not count or count < counters.strange / 2:
+        return "possibly encrypted (see --unwrap), signed (see --skip-bytes), or from another program"
+    why = f"a message starts after {counted(offset, 'byte')}"
+    if count < counters.strange:
+        why = f"in {count:,} of them, {why}"
+    readable = counters.datagrams - counters.other  # --skip-bytes would lose these
+    return f"{why}, so try --skip-bytes {offset}" if count >= readable else why

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``notes``, which explains the losses in a ``Counters`` object. Other files test the counting itself."""
 
+import pytest
+
 from scapy_chitchat.capture import Counters, notes
 
 
@@ -31,3 +33,18 @@ def test_note_names_one_unsupported_link_type_in_the_singular():
 def test_note_names_several_unsupported_link_types_in_the_plural():
     (note,) = notes(Counters(unreadable=3, unreadable_links={65001, 65000}))
     assert note == "3 frames skipped: link types 65000, 65001 are not supported"
+
+
+@pytest.mark.parametrize(
+    ("readable", "signed", "damaged", "ending"),
+    [
+        (100, 1, 199, "or from another program"),
+        (0, 1, 199, "or from another program"),
+        (199, 1, 0, ": a message starts after 6 bytes"),
+        (1, 198, 1, ": in 198 of them, a message starts after 6 bytes, so try --skip-bytes 6"),
+    ],
+)
+def test_skip_bytes_is_only_advised_if_it_gains_more_than_it_loses(readable, signed, damaged, ending):
+    skipped = signed + damaged
+    (note,) = notes(Counters(datagrams=readable + skipped, other=skipped, strange=skipped, magic_at={6: signed}))
+    assert note.endswith(ending)

@@ -43,6 +43,8 @@ _COUNTS_EVERY = 2
 """Seconds between requests for tcpdump's drop count."""
 _FRAME_COST = 400
 """The estimated memory overhead of a queued frame, in bytes."""
+_MAX_LINES = 10
+"""How many unread warnings and errors we keep. We drop the later ones, because the cause comes before the advice."""
 _DROPS = re.compile(r"(\d+) packets? dropped by kernel|^Packets received/dropped on interface .*: \d+/(\d+) ")
 _ROUTINE = re.compile(
     r"Capturing on |File: |Packets captured|dropped privs|(tcpdump: )?(listening on |data link type |\d+ packets? )"
@@ -98,7 +100,7 @@ class CapturingProgram:
         # The queue's size is the difference between these two. Each is written by only one thread, so we need no lock.
         self._read_bytes = self._taken_bytes = 0
         self._queue_drops = self._dropped = 0
-        self._lines: deque[str] = deque(maxlen=10)
+        self._lines: deque[str] = deque()
         self._capture: CaptureFile | None = None
         self._read_error = ""
         self._is_listening = False
@@ -176,7 +178,7 @@ class CapturingProgram:
                 self._dropped = int(drops[1])
             elif drops:  # dumpcap reports each interface when it exits
                 self._dropped += int(drops[2])
-            elif line and not _ROUTINE.match(line):
+            elif line and not _ROUTINE.match(line) and len(self._lines) < _MAX_LINES:
                 self._lines.append(line)
 
     def __iter__(self) -> Iterator[Frame | None]:

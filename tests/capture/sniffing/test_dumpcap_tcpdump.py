@@ -165,6 +165,11 @@ def test_failure_to_start_raises_the_first_two_lines_of_the_programs_error(start
     assert str(raised.value) == "tcpdump: eth0: No such device (SIOCGIFHWADDR)"
 
 
+def test_cause_of_a_failure_is_kept_when_lots_of_advice_follows(start):
+    with pytest.raises(CaptureError, match=r"^dumpcap: no permission"):
+        start("dumpcap", print_to_stderr("dumpcap: no permission", *["advice"] * 30))
+
+
 def test_output_that_is_not_a_capture_raises_capture_error(start):
     with pytest.raises(CaptureError, match=r"^tcpdump did not write a complete capture$"):
         start("tcpdump", "echo this is not a capture")
