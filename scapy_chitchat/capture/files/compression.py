@@ -22,6 +22,7 @@ ZSTD_PIECE = 256
 """How many bytes we feed zstd at a time. It can't pause, and 4 bytes may decompress to 128 KiB."""
 MAX_MEMORY = 1 << 27
 """The largest window or dictionary in bytes: the same limit as in the zstd program."""
+OVER_LIMIT = f"needs more memory to decompress than the limit of {MAX_MEMORY >> 20} MiB (decompress it yourself first)"
 
 
 class Damaged(Exception):
@@ -69,12 +70,16 @@ def _lz4() -> Any:
     return LZ4FrameDecompressor()
 
 
+_SKIPPABLE = [bytes([first]) + b"\x2a\x4d\x18" for first in range(0x50, 0x60)]
+"""The magic numbers of the metadata frames that zstd and lz4 share (RFC 8878, 3.1.2). pzstd starts a file with one."""
+
 DECOMPRESSORS: dict[bytes, Callable[[], Any]] = {
     b"\x1f\x8b": _Gzip,
     b"\x28\xb5\x2f\xfd": _Zstd,
     b"\xfd7zXZ\0": partial(lzma.LZMADecompressor, lzma.FORMAT_XZ, memlimit=MAX_MEMORY),
     b"\x04\x22\x4d\x18": _lz4,
     b"BZh": bz2.BZ2Decompressor,
+    **dict.fromkeys(_SKIPPABLE, _Zstd),
 }
 """For each magic number, a function that creates an object like ``bz2.BZ2Decompressor``."""
 
@@ -93,8 +98,12 @@ def decompressed(magic: bytes, start: bytes, more: Callable[[], bytes]) -> Itera
     or ``b""`` at the end. Raises Damaged if the file is cut off or damaged, and ImportError if lz4 is not installed.
     """
     data = start
-    while data.startswith(magic):
-        decompressor = DECOMPRESSORS[magic]()
+    while next_magic := magic_of(data):
+        if magic in _SKIPPABLE:  # the first real frame decides the format
+            magic = next_magic
+        if next_magic not in (magic, *_SKIPPABLE):
+            return
+        decompressor = DECOMPRESSORS[next_magic]()
         while not decompressor.eof:
             if not data and decompressor.needs_input:
                 data = more()
@@ -102,8 +111,10 @@ def decompressed(magic: bytes, start: bytes, more: Callable[[], bytes]) -> Itera
                     raise Damaged("is cut off")
             try:
                 piece = decompressor.decompress(data, max_length=PIECE)
-            except _ERRORS:
-                raise Damaged("is damaged") from None
+            except _ERRORS as error:
+                # Neither zstd nor xz has an exception class for this.
+                is_over_limit = "too much memory" in str(error) or "Memory usage limit" in str(error)
+                raise Damaged(OVER_LIMIT if is_over_limit else "is damaged") from None
             data = b""
             if piece:
                 yield piece

@@ -19,7 +19,7 @@ from functools import partial
 from math import inf
 from typing import IO, NamedTuple, TypeAlias, cast
 
-from scapy_chitchat.capture.files.compression import Damaged, decompressed, magic_of
+from scapy_chitchat.capture.files.compression import OVER_LIMIT, Damaged, decompressed, magic_of
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.pipes import PipeReader
 from scapy_chitchat.capture.files.recognition import (
@@ -237,6 +237,8 @@ class Feed:
     def _not_a_capture(self, start: bytes, *, is_compressed: bool) -> CaptureError:
         if start:
             return CaptureError(f"{self.name}: {why_not_a_capture(start, is_compressed=is_compressed)}")
+        if self.failure == OVER_LIMIT:
+            return CaptureError(f"{self.name}: the file {OVER_LIMIT}")
         line = f"{self.name}: not a pcap or pcapng capture"
         if self.size == 0:
             return CutOff(f"{line}: the file is empty")  # it may be about to be written

@@ -113,3 +113,26 @@ def test_decompression_bomb_is_read_in_bounded_memory(name, bomb_mib, limit_mib)
         tracemalloc.stop()
     assert "cut off after frame 0" in str(error)
     assert peak_bytes < limit_mib * MIB
+
+
+@pytest.mark.parametrize("name", ["zstd", "lz4"])
+@pytest.mark.parametrize("chunk_size", [1, 1000])
+@pytest.mark.parametrize(("magic", "size"), [(0x184D2A50, 4), (0x184D2A5E, 0), (0x184D2A5F, 700)])
+def test_skippable_frames_are_skipped_wherever_they_are(name, chunk_size, magic, size):
+    skippable = struct.pack("<II", magic, size) + bytes(size)
+    first, second = map(COMPRESSORS[name], (CAPTURE[:50], CAPTURE[50:]))
+    for start in (b"", skippable):
+        pipe = SlowPipe(start + first + skippable + second + skippable, chunk_size)
+        assert list(CaptureFile(pipe)) == frames_in(CAPTURE)
+
+
+def xz_header_with_a_huge_window():
+    block_header = bytes.fromhex("0200210124000000")  # LZMA2 with a 1 GiB dictionary
+    return COMPRESSORS["xz"](b"")[:12] + block_header + struct.pack("<I", zlib.crc32(block_header))
+
+
+@pytest.mark.parametrize("header", [bytes.fromhex("28b52ffd00a0"), xz_header_with_a_huge_window()], ids=["zstd", "xz"])
+def test_window_above_the_limit_is_not_reported_as_damage(header):
+    with pytest.raises(CaptureError, match="128 MiB") as raised:
+        frames_in(header + bytes(20))
+    assert "not a pcap" not in str(raised.value)
