@@ -264,6 +264,10 @@ def _packet_for(pkt: Packet, datagram: Datagram, data_layer: type[Packet]) -> Pa
     if not isinstance(udp.payload, (Chitchat, data_layer)):  # Scapy dissected the data as something else
         udp.remove_payload()
         udp.add_payload(data_layer(datagram.data))
+        if udp.original and ip.original and conf.padding:  # the frame's padding was removed along with the payload
+            _, _, padding = ip.original.partition(udp.original[: udp.len])
+            if padding:
+                udp.add_payload(conf.padding_layer(padding))
     return pkt
 
 

@@ -228,3 +228,12 @@ def test_session_skips_a_deeply_nested_frame_and_returns_the_next_message(tmp_pa
     with limit_steps(2_000_000):
         packets = sniff(offline=str(capture), session=ChitchatSession)
     assert [bytes(packet[Chitchat]) for packet in packets] == [SYN]
+
+
+@pytest.mark.parametrize("ip", [IP(src="10.0.0.1", dst="10.0.0.2"), IPv6(src="::1", dst="::1")], ids=["IPv4", "IPv6"])
+@pytest.mark.parametrize("port", [7280, 4711, 53, 123], ids=["bound", "unbound", "DNS", "NTP"])
+def test_session_keeps_a_frames_padding_on_any_port(ip, port):
+    data = bytes(ether() / ip / udp(SYN, port, port)) + b"\0\0\0trailer"
+    (packet,) = sniff(offline=[Ether(data)], session=ChitchatSession)
+    assert ChitchatSyn in packet
+    assert bytes(packet) == data
