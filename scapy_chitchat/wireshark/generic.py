@@ -24,6 +24,7 @@ from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 FILTER_KEYWORDS = {
     "all", "all_eq", "all_ne", "and", "any", "any_eq", "any_ne", "bitwise_and", "contains", "eq", "ge", "gt", "in",
     "le", "lt", "matches", "ne", "not", "or",
+    "bitand", "false", "inf", "infinity", "nan", "true", "xor",  # reserved in Wireshark 4.6, but not in 4.0
 }  # fmt: skip
 """The words of the display filter language. Wireshark doesn't start if a protocol has one as its name."""
 

@@ -148,3 +148,9 @@ def test_layer_named_after_a_lua_keyword_loads():
         pass
 
     assert try_in_tshark(dissector_of(End)) == "tshark loaded it successfully"
+
+
+@pytest.mark.parametrize("name", ["Xor", "bitand", "true", "False", "inf", "infinity", "NaN"])
+def test_keyword_of_a_newer_wireshark_is_refused_as_a_name(name):
+    with pytest.raises(NoDissectorError, match="is a keyword"):
+        dissector_of(Beacon, name)
