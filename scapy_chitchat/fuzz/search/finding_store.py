@@ -321,12 +321,11 @@ class Findings:
 
     def _time_budget(self, *, is_minor: bool) -> float:
         """Return the most seconds for reducing and confirming a finding. It is infinite if the run has no deadline."""
-        if not self._target.command:
-            return math.inf
         remaining = self.end - self.progress.seconds
         if is_minor:
             return remaining * MINOR_FINDING_SHARE
-        if self.plan.stop_on_first:
+        # We don't know how long a supervisor takes to restart the node, so a share might not be enough for one try.
+        if self.plan.stop_on_first or not self._target.command:
             return max(remaining, MIN_FINDING_SECONDS)
 
         share = remaining * NEW_FINDING_SHARE

@@ -265,8 +265,10 @@ def _growing_blocks(draw: Draw) -> list[bytes]:
         count = 300
         if draw.below(8) == 0:  # rare, because a node needs more than a second for a datagram full of valid operations
             unit, count = valid_op, 60000
-    expanded_size = MAX_BLOCK_OUTPUT + draw.below(2)  # sometimes one byte over the limit
-    frame = _compressor(3, False, True, 0).compress(unit * (expanded_size // len(unit)))
+    expanded = unit * (MAX_BLOCK_OUTPUT // len(unit))
+    if draw.below(2):  # sometimes one byte over the limit
+        expanded = (expanded + unit)[: MAX_BLOCK_OUTPUT + 1]
+    frame = _compressor(3, False, True, 0).compress(expanded)
     count = min(count, 60000 // (len(frame) + 3))  # a block's header takes 3 bytes
     return [block_bytes(BlockType.Compressed, frame)] * count
 

@@ -24,6 +24,9 @@ SEND_TRIES = 3
 BUFFER_WAIT = 0.1
 """The maximum number of seconds to wait for room in the send buffer."""
 
+_MAX_RESENDS = 8
+"""How many times we send a case again for one probe, so that a router that drops everything can't hang the run."""
+
 _FITS_ANY_IPV6_PATH = 1232
 """The largest datagram that fits in IPv6's minimum MTU of 1,280 bytes."""
 
@@ -73,8 +76,10 @@ class TargetSockets:
             return data if sender[1] == node_port and is_answer(data) else None
 
         answer = requests.ask(self._probe_line, probe, seconds, accept, give_up=give_up)
-        if answer is not None and self._resend_if_dropped():
-            return self.ask(probe, seconds, is_answer, give_up)
+        for _ in range(_MAX_RESENDS):
+            if answer is None or not self._resend_if_dropped():
+                break
+            answer = requests.ask(self._probe_line, probe, seconds, accept, give_up=give_up)
         return answer
 
     def _resend_if_dropped(self) -> bool:
@@ -92,7 +97,7 @@ class TargetSockets:
             return False
         self._known_drops = drops
         for data in at_risk:
-            self._send(data)
+            self.tell(data)  # it is still at risk, because a later router may have an even smaller MTU
         return True
 
     def _discard_case_answers(self) -> None:

@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that the folders of a campaign's findings have the same numbers as the findings in its summary."""
 
+from math import inf
 from pathlib import Path
+
+import pytest
 
 from scapy_chitchat.cli.commands.fuzz.summary import summary
 from scapy_chitchat.fuzz import CampaignProgress, Plan, read_finding
 from scapy_chitchat.fuzz.failures import catalogue
+from scapy_chitchat.fuzz.search import finding_store
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from tests.support.fuzzing import StubTarget, run_plan, sample_finding
 
@@ -34,3 +38,14 @@ def test_withdraw_renumbers_the_folders_of_later_findings(tmp_path):
     assert Path(second.folder) == folder
     assert read_finding(folder).group == "second"
     assert "02-" not in (folder / "README.txt").read_text("utf-8")
+
+
+@pytest.mark.parametrize(("end", "expected_limit"), [(20, 20), (0, finding_store.MIN_FINDING_SECONDS), (inf, inf)])
+def test_reducing_keeps_to_the_deadline_without_a_spawn_command(tmp_path, monkeypatch, end, expected_limit):
+    limits = []
+    monkeypatch.setattr(finding_store, "narrow_finding", lambda *arguments: limits.append(arguments[-1]))
+    monkeypatch.setattr(CampaignProgress, "seconds", 0)
+    findings = Findings(StubTarget(), Plan(), CampaignProgress(), tmp_path, show_status=print)
+    findings.end = end
+    findings.reduce(sample_finding(group=catalogue.RESTARTED.group), history=())
+    assert limits == [expected_limit]

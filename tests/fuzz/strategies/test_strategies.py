@@ -5,15 +5,18 @@ from dataclasses import replace
 from itertools import islice
 
 import pytest
+import zstandard
 
 from scapy_chitchat import decode, encode, read_messages
 from scapy_chitchat.fuzz import Context, Pause, case
-from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
+from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES, Draw
+from scapy_chitchat.fuzz.strategies.malformed import _growing_blocks
 from scapy_chitchat.fuzz.strategies.messages import entry, section, syn_ack
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds, with_pauses, with_times
 from scapy_chitchat.fuzz.strategies.variation import readdress
 from scapy_chitchat.records.classes import NodeOp
 from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.fuzzing import CONTEXT
 
@@ -95,3 +98,11 @@ def test_readdress_shifts_generations_to_match_the_new_target():
 
     message = decode(readdressed)
     assert (message.digest[0].generation_id, message.delta[0].generation_id) == (1000, 1001)
+
+
+def test_decompression_bombs_fall_on_both_sides_of_a_nodes_limit():
+    header_size = 3
+    frames = [_growing_blocks(Draw(seed, CONTEXT))[0][header_size:] for seed in range(100)]
+    sizes = set(map(zstandard.frame_content_size, frames))
+    assert min(sizes) <= MAX_BLOCK_OUTPUT
+    assert max(sizes) == MAX_BLOCK_OUTPUT + 1
