@@ -135,7 +135,13 @@ def _member_line(member: ChitchatId) -> str:
 
 
 def _comment(lines: tuple[str, ...]) -> str:
-    return "\n".join(f"# {one_line(line)}" for line in lines)
+    """Return the comment at the top of a program. The lines may contain anything that the node has logged."""
+    comment = "\n".join(f"# {one_line(line)}" for line in lines)
+    if re.search("coding[:=]", comment):
+        # Python would take "error decoding: utf-7" for the file's encoding (PEP 263), in which the rest of the comment
+        # could turn into code. Only the first declaration counts.
+        return f"# coding: utf-8\n{comment}"
+    return comment
 
 
 def _python_item(message: bytes, *, as_layers: bool) -> str:

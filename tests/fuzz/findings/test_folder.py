@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests for a finding's folder, and for the ``case.py`` program in it, which builds the case from Scapy layers."""
 
+import ast
 import runpy
+from functools import partial
 
 import pytest
 from msgspec.structs import replace
 
-from scapy_chitchat import encode
+from scapy_chitchat import CaptureError, Chitchat, ChitchatSyn, encode
 from scapy_chitchat.fuzz import Pause, case, read_finding
 from scapy_chitchat.fuzz.findings.finding import is_case_capture, write_finding
-from scapy_chitchat.fuzz.findings.script import as_python
+from scapy_chitchat.fuzz.findings.script import as_python, members_as_python
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
 from scapy_chitchat.fuzz.strategies.messages import ack, entry, section, syn_ack
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
@@ -76,3 +78,40 @@ def test_as_python_writes_a_program_that_rebuilds_malformed_messages_exactly(str
     variables = {"__name__": "case"}
     exec(as_python(tuple(messages)), variables)
     assert [bytes(message) for message in variables["MESSAGES"]] == messages
+
+
+@pytest.mark.parametrize("line_number", [1, 2, 3])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "error decoding: invalid length",
+        "coding=utf-7 +AAo-injected = 1",
+        r"coding: unicode_escape \ninjected = 1",
+        "a\ninjected = 1\rinjected = 1\0\udc80 {items} \\",
+    ],
+    ids=["unknown encoding", "UTF-7", "escapes", "control characters"],
+)
+def test_log_text_in_case_py_stays_a_comment(text, line_number):
+    comments = ["harmless"] * (line_number - 1) + [text]
+    for write in (partial(as_python, ()), partial(members_as_python, (), 0.0)):
+        program = write(*comments).encode()  # Python only looks for an encoding declaration in bytes
+        assert ast.dump(ast.parse(program)) == ast.dump(ast.parse(write()))
+
+
+@pytest.mark.parametrize("text", ["'\"+str(1)+\"'\\", "a,NodeOp(\n", "coding: utf-7 日本"])
+def test_message_text_in_case_py_stays_a_string(text):
+    message = bytes(Chitchat() / ChitchatSyn(cluster_id=text))
+    variables = {"__name__": "case"}
+    exec(as_python((message,)).encode(), variables)
+    assert bytes(variables["MESSAGES"][0]) == message
+
+
+@pytest.mark.parametrize("error", [CaptureError, ValueError])
+def test_damaged_or_missing_case_raises_both_released_exception_types(tmp_path, messages, error):
+    write_finding(sample_finding(messages), tmp_path)
+    (tmp_path / "case.pcapng").write_bytes(b"damaged")
+    with pytest.raises(error):
+        read_finding(tmp_path)
+    (tmp_path / "case.pcapng").unlink()
+    with pytest.raises(error):
+        read_finding(tmp_path)
