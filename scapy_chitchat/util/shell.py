@@ -10,8 +10,8 @@ import shlex
 import sys
 import unicodedata
 from collections.abc import Iterable, Iterator
+from functools import cache
 from importlib.util import find_spec
-from pathlib import Path
 
 _PLAIN = re.compile(r"[\w+=:,./\\-]+", re.ASCII)
 _ACTIVE = re.compile(r'["$`%!“”„\x00-\x1f]')
@@ -81,12 +81,18 @@ def _with_double_quotes(quoted: re.Match[str]) -> str:
 
 
 def install_command(*packages: str) -> str:
-    """Return the command that adds packages to the running environment. Those of pipx and uv have no pip."""
-    if Path(sys.prefix, "pipx_metadata.json").exists():
-        return join(["pipx", "runpip", Path(sys.prefix).name, "install", *packages])
+    """Return the command that adds packages to the running environment."""
+    return join([*_installer(sys.prefix), *packages])
+
+
+@cache  # a live command may no longer be able to look once it has dropped root
+def _installer(environment: str) -> tuple[str, ...]:
+    """Return the first words of the install command. Environments created by pipx and uv don't have pip."""
+    if os.path.exists(os.path.join(environment, "pipx_metadata.json")):  # Path.exists can raise PermissionError
+        return ("pipx", "runpip", os.path.basename(environment), "install")
     if find_spec("pip") is None:
-        return join(["uv", "pip", "install", "--python", sys.executable, *packages])
-    return join(["pip", "install", *packages])
+        return ("uv", "pip", "install", "--python", sys.executable)
+    return ("pip", "install")
 
 
 def fold(command: str, width: int) -> list[str]:

@@ -3,10 +3,12 @@
 
 import shlex
 import sys
+from unittest import mock
 
 import pytest
 
 from scapy_chitchat.capture.files.sources import expand
+from scapy_chitchat.cli.options.preloading import preload
 from scapy_chitchat.util import shell
 from tests.support.systems import needs_unix
 
@@ -85,6 +87,19 @@ def test_install_command_uses_pipx_in_a_pipx_environment(environment_folder, mon
     monkeypatch.setattr(shell, "find_spec", lambda name: None)
     (environment_folder / "pipx_metadata.json").touch()
     assert shell.install_command("lz4") == f"pipx runpip {environment_folder.name} install lz4"
+
+
+def test_install_command_works_in_an_unreadable_environment(environment_folder, monkeypatch):
+    monkeypatch.setattr(shell, "find_spec", lambda name: object())
+    with mock.patch("os.stat", side_effect=PermissionError):
+        assert shell.install_command("lz4") == "pip install lz4"
+
+
+def test_install_command_still_uses_pipx_after_dropping_root(environment_folder):
+    (environment_folder / "pipx_metadata.json").touch()
+    preload()
+    with mock.patch("os.stat", side_effect=PermissionError):
+        assert shell.install_command("lz4") == f"pipx runpip {environment_folder.name} install lz4"
 
 
 # --- fold ---

@@ -11,6 +11,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from importlib import import_module
 
+from scapy_chitchat.util.shell import install_command
+
 _NEEDED_BY_EVERY_COMMAND = (
     "scapy_chitchat.records.errors",  # for invalid messages
     "cramjam",  # for legacy zstd frames
@@ -31,3 +33,4 @@ def preload(more_modules: Iterable[str] = ()) -> None:
     from rich.cells import cell_len
 
     cell_len("\N{FIRE}")  # Rich imports its table of character widths when it first meets a wide character
+    install_command()  # remembers how we were installed, for advice about a missing library
