@@ -7,7 +7,8 @@ import sys
 import pytest
 import typer
 
-from scapy_chitchat.cli import typer_speedup
+from scapy_chitchat.cli import typer_app
+from scapy_chitchat.cli.typer_speedup import skip_conversion
 from tests.support import PCAPS
 from tests.support.commands import run
 
@@ -15,13 +16,12 @@ CAPTURE = PCAPS / "v0-bad-cluster.pcap"
 
 
 @pytest.mark.parametrize("command", ["read", "diagnose"])
-def test_command_does_not_import_pydantic_with_a_checked_typer_version(command):
+def test_command_does_not_import_pydantic(command):
     arguments = [sys.executable, "-X", "importtime", "-m", "scapy_chitchat", command, CAPTURE]
     log = subprocess.run(arguments, capture_output=True, text=True).stderr
     imported = {line.rpartition("|")[2].strip() for line in log.splitlines()}
     assert "typer" in imported
-    if typer.__version__.startswith(typer_speedup._CHECKED_VERSIONS):
-        assert "pydantic" not in imported
+    assert "pydantic" not in imported, f"commands start slowly with typer {typer.__version__}: update typer_speedup.py"
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,50 @@ def test_command_does_not_import_pydantic_with_a_checked_typer_version(command):
         pytest.param(["diagnose"], id="optional files left out"),
     ],
 )
-def test_unchecked_typer_version_gives_the_same_result(arguments, monkeypatch):
+def test_command_gives_the_same_result_without_the_speedup(arguments, monkeypatch):
     with_speedup = run(*arguments)
-    monkeypatch.setattr(typer, "__version__", "99.0.0")
+    monkeypatch.setattr(typer_app, "skip_conversion", lambda parameter: None)
     assert run(*arguments) == with_speedup
+
+
+class FutureConverter:
+    def coerce(self, *arguments, **options):
+        return "converted by typer"
+
+    convert = coerce
+
+
+class FutureParameter:
+    """An option in a future version of typer."""
+
+    multiple = False
+    nargs = 1
+
+    def get_runtime_param(self, ctx=None):
+        return FutureConverter()
+
+
+def test_conversion_is_skipped_whatever_the_typer_version(monkeypatch):
+    monkeypatch.setattr(typer, "__version__", "99.0.0")
+    parameter = FutureParameter()
+    skip_conversion(parameter)
+    assert parameter.get_runtime_param().coerce("3", param=parameter, ctx=None) == "3"
+
+
+@pytest.mark.parametrize(
+    "convert",
+    [
+        pytest.param(lambda param: param.get_runtime_param().convert("3"), id="renamed method"),
+        pytest.param(lambda param: param.get_runtime_param(None).coerce(param, "3"), id="moved arguments"),
+        pytest.param(lambda param: param.get_runtime_param().coerce("3", param=param, ctx=None, new=1), id="keyword"),
+        pytest.param(lambda param: param.get_runtime_param().coerce(object(), param=param, ctx=None), id="sentinel"),
+    ],
+)
+def test_unfamiliar_call_is_left_to_typer(convert):
+    parameter = FutureParameter()
+    skip_conversion(parameter)
+    assert convert(parameter) == "converted by typer"
+
+
+def test_parameter_without_the_internal_method_is_left_alone():
+    skip_conversion(object())
