@@ -4,8 +4,9 @@
     python -m benchmarks.wireshark [OTHER.lua ...] [--tshark FOLDER] [--capture FILE]
 
 By default, we use three captures: real Quickwit traffic, synthetic traffic in which every digest and delta is
-compressed, and DNS and TCP packets without any chitchat. When filtering by key, we also measure ``read --key``. The
-programs being compared run at the same time on the same core, so that any background load affects them equally.
+compressed, and DNS and TCP packets without any chitchat. When filtering by key, we also measure ``read --key``, and
+when printing every field, ``read -v``. The programs being compared run at the same time on the same core, so that any
+background load affects them equally.
 """
 
 from __future__ import annotations
@@ -97,6 +98,8 @@ def commands_to_compare(tshark: Tshark, scripts: list[Path], scenario: Scenario,
         commands["C"] = tshark_command(replace(tshark, in_c=True), [], key_filter)
     if use_case == "filter":
         commands["read --key"] = [sys.executable, "-m", "scapy_chitchat", "read", "--key", key, str(capture)]
+    if use_case == "-V":
+        commands["read -v"] = [sys.executable, "-m", "scapy_chitchat", "read", "-v", str(capture)]
     return commands
 
 

@@ -163,13 +163,9 @@ class LinePrinter(Printer):
         """Recent results of ``_describe``, by payload and number of missing bytes. About half of payloads repeat."""
         if options.verbose:
             # Load Scapy now, because it reads files in the home folder and sniff is about to drop root.
-            from scapy.config import conf
-            from scapy.themes import DefaultTheme, NoTheme
+            from scapy_chitchat.cli.printing.field_tree import FieldTree
 
-            from scapy_chitchat.wire.layers import Chitchat
-
-            self._dissect = Chitchat
-            conf.color_theme = DefaultTheme() if self.colour else NoTheme()
+            self._tree = FieldTree(colour=self.colour)
 
     def show(self, captured: CapturedMessage) -> None:
         """Print the line of a message, and the details below it."""
@@ -196,12 +192,13 @@ class LinePrinter(Printer):
 
     def _show_tree(self, captured: CapturedMessage) -> None:
         """Print all the fields of a message, unless it has too many items: 250,000 would take many seconds."""
-        values = captured.values()
+        message = captured.message
+        values = structs.asdict(message) if message else captured.values()
         items = len(values.get("digest", ())) + len(values.get("delta", ()))
         if 0 < self.options.limit < items:
             print(f"        {items:,} items not shown; use --limit 0 or --json to see them")
         else:
-            self._dissect(captured.data).show()
+            self._write(self._tree.format(captured.data))
 
     def line(self, captured: CapturedMessage) -> str:
         """Return the line for a message: its frame number, time, addresses, type and contents."""

@@ -2,7 +2,6 @@
 """Tests that output is coloured on a terminal, unless the user or the terminal rules it out."""
 
 import pytest
-from scapy.config import conf
 
 from tests.support.capture_files import write_datagrams
 from tests.support.fake_terminal import NO_TERMINAL, printed_by_command
@@ -19,9 +18,8 @@ each_coloured_command = pytest.mark.parametrize(
 
 
 @pytest.fixture
-def output_on(short_capture, tmp_path, monkeypatch):
+def output_on(short_capture, tmp_path):
     """A function that runs a command on a small capture, with the given terminal settings."""
-    monkeypatch.setattr(conf, "color_theme", conf.color_theme)  # read -v changes it
     with_finding = write_datagrams(tmp_path / "trailing-bytes.pcap", [SYN + b"x"])
 
     def output_on(command, columns=100, **terminal):
