@@ -14,6 +14,7 @@ from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.checks import Finding, remarks
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.codec import Decoded, DecodeError, decode_whole
+from scapy_chitchat.records.growth import full_size
 from scapy_chitchat.util.text import harmless_json
 
 
@@ -37,9 +38,12 @@ class Contents(msgspec.Struct, eq=False):
     @property
     def json(self) -> bytes:
         """The end of the message's JSON object, after time and addresses: values, findings, and "}"."""
-        if self._json is None:
-            self._json = rest_of_json(self.message, {"findings": [finding.as_dict() for finding in self.remarks]})
-        return self._json
+        if self._json is not None:
+            return self._json
+        encoded = rest_of_json(self.message, {"findings": [finding.as_dict() for finding in self.remarks]})
+        if len(encoded) <= _MAX_CACHED_JSON:
+            self._json = encoded
+        return encoded
 
 
 def rest_of_json(message: Message | JsonObject | None, more: dict[str, Any]) -> bytes:
@@ -48,13 +52,15 @@ def rest_of_json(message: Message | JsonObject | None, more: dict[str, Any]) -> 
     if not message:
         return harmless_json(more_json)
     message_json = msgspec.json.encode(message)[1:-1]  # without either brace
-    return harmless_json(message_json + b"," + more_json)
+    return harmless_json(b",".join((message_json, more_json)))
 
 
 MAX_RECENT = 256
 """The maximum number of cached datagrams. Repeats come close together, so a small cache is enough."""
 MAX_RECENT_BYTES = 1 << 21
 """The maximum size of the cached datagrams, including their decompressed data."""
+_MAX_CACHED_JSON = 1 << 18
+"""Longer JSON isn't cached, because it can be thousands of times the size of its message."""
 
 
 class _DecodeCache(dict[tuple[bytes, int], Contents]):
@@ -69,10 +75,7 @@ class _DecodeCache(dict[tuple[bytes, int], Contents]):
         except DecodeError as error:
             error.__traceback__ = error.__context__ = None  # they would keep the decompressed data alive
             return Contents(data, None, None, error)
-        size = len(data)
-        for _, decompressed, _, _ in decoded.streams:
-            size += len(decompressed)
-        self._bytes += size
+        self._bytes += full_size(data, decoded.streams)
         if len(self) >= MAX_RECENT or self._bytes > MAX_RECENT_BYTES:
             self.clear()
             self._bytes = 0

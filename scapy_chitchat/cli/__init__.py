@@ -85,6 +85,9 @@ def main() -> None:
         cause = error.strerror or str(error) or type(error).__name__
         common.complain(f"{name}: {cause}" if name else cause)
         _exit_after_failure(common.BAD_INPUT)
+    except MemoryError:
+        common.complain("out of memory: try a smaller part of the capture, or a lower --stream-limit")
+        _exit_after_failure(common.BAD_INPUT)
     except KeyboardInterrupt:
         _exit_after_failure(common.INTERRUPTED)
 

@@ -45,6 +45,8 @@ from math import inf
 from scapy_chitchat.capture.counters import Counters, filtered_messages
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.results.reachability import Reach
+from scapy_chitchat.cluster.traffic.requests import RECENT
 from scapy_chitchat.deprecated import ProblemsInFigures
 from scapy_chitchat.diagnosis import unread
 from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
@@ -55,6 +57,7 @@ from scapy_chitchat.diagnosis.finders import addresses_taken, find, splits
 from scapy_chitchat.diagnosis.incident_wording import describe
 from scapy_chitchat.diagnosis.incidents import Incident, incidents_of
 from scapy_chitchat.diagnosis.log import EpisodeLog
+from scapy_chitchat.diagnosis.moves import with_destinations
 from scapy_chitchat.diagnosis.outages import OutageRules
 from scapy_chitchat.diagnosis.problem import KINDS, SEVERITIES, Problem, ProblemKind, Severity, sort_key
 from scapy_chitchat.diagnosis.readiness import turned_ready, with_consequences, with_startup
@@ -90,6 +93,8 @@ class Diagnosis(ProblemsInFigures):
         self._events: defaultdict[str | None, KeptEvents] = defaultdict(KeptEvents)
         self._logs: defaultdict[str, EpisodeLog] = defaultdict(EpisodeLog)
         self._slow_answers: defaultdict[str, list[Occurrence]] = defaultdict(list)
+        self._idle: dict[str, int] = {}
+        """The clusters that needn't be polled until their next message, each with the time of its last one."""
         self._time = 0
         self._next_poll = 0
         self._forgotten_before = 0
@@ -107,13 +112,21 @@ class Diagnosis(ProblemsInFigures):
         if now < self._next_poll:
             return
         self._next_poll = now + _POLL_INTERVAL
-        for facts in self._facts(now, with_past=False):
+        for facts in self._facts(now, self._cluster.current_facts(self._idle)):
             cluster_id = facts.reach.cluster_id
             self._logs[cluster_id].update(find(facts), facts)
             self._slow_answers[cluster_id] += slow_answers(facts)
             for split in facts.reach.splits:
                 if split.are_strangers:
                     facts.events.strangers_noticed.setdefault(split.frame, now)
+            if self._is_idle(facts):
+                self._idle[cluster_id] = facts.reach.ended
+
+    def _is_idle(self, facts: ClusterFacts) -> bool:
+        """Return whether polls can't learn more without new messages. Anyone can make up thousands of such clusters."""
+        reach = facts.reach
+        may_change_with_time = self._logs[reach.cluster_id].has_ongoing or reach.not_ready or reach.links
+        return facts.now - reach.ended > (RECENT if may_change_with_time else _POLL_INTERVAL)
 
     def problems(
         self,
@@ -152,14 +165,14 @@ class Diagnosis(ProblemsInFigures):
         ``counters``: the counts from reading the capture, without which we can't tell that it drops fragments.
         """
         lone_fragments = filtered_messages(counters) if counters else 0
-        all_facts = list(self._facts(max(now or 0, self._time), with_past=True))
+        all_facts = list(self._facts(max(now or 0, self._time), self._cluster.facts(with_past=True)))
         if dates:
             origin = None
         elif not origin:
             origin = min((facts.reach.began for facts in all_facts), default=0)
 
-        # A node can move from one cluster to another, so the outage rules need to know about all of them.
-        all_outages = [OutageRules(facts, all_facts, period) for facts in all_facts]
+        # A node can move from one cluster to another, so the outage rules need to know where else its name turns up.
+        all_outages = [OutageRules(facts, others, period) for facts, others in with_destinations(all_facts)]
         moves = {move for outages in all_outages for move in outages.moves}
         writer = CommandWriter(facts.reach for facts in all_facts)
 
@@ -191,8 +204,8 @@ class Diagnosis(ProblemsInFigures):
         for slow in self._slow_answers.values():
             slow[:] = [occurrence for occurrence in slow if occurrence.until >= before]
 
-    def _facts(self, now: int, *, with_past: bool) -> Iterator[ClusterFacts]:
-        for cluster_id, reach in self._cluster.facts(with_past=with_past).items():
+    def _facts(self, now: int, reaches: dict[str, Reach]) -> Iterator[ClusterFacts]:
+        for cluster_id, reach in reaches.items():
             yield ClusterFacts(max(now, reach.ended), self._events[cluster_id], reach)
 
     def _episodes(self, facts: ClusterFacts, outages: OutageRules, moves: set[frozenset[str]]) -> list[Episode]:

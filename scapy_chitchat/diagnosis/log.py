@@ -34,6 +34,11 @@ class EpisodeLog:
         self._ongoing: _Ongoing = {}
         self._ended: deque[Episode] = deque()
 
+    @property
+    def has_ongoing(self) -> bool:
+        """Whether anything was wrong at the last poll."""
+        return bool(self._ongoing)
+
     def update(self, found: Iterable[Episode], facts: ClusterFacts) -> None:
         """Record the episodes that the finders have ``found`` in these facts."""
         self._ongoing, ended = self._compare(found, facts)

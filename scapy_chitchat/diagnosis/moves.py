@@ -19,6 +19,7 @@ owner. So only the seeds count, and they have to lead to the old cluster for eac
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 
@@ -28,6 +29,20 @@ from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import Outage
+
+
+def with_destinations(clusters: Sequence[ClusterFacts]) -> Iterator[tuple[ClusterFacts, Iterator[ClusterFacts]]]:
+    """Pair each cluster with those that a node could have moved to, because one of the same name has run there."""
+    positions_of: defaultdict[str, set[int]] = defaultdict(set)
+    for position, facts in enumerate(clusters):
+        for member in _that_lived(facts):
+            positions_of[member.node_id].add(position)
+
+    def destinations(facts: ClusterFacts) -> Iterator[ClusterFacts]:
+        positions = set().union(*(positions_of[member.node_id] for member in facts.reach.past.members))
+        yield from (clusters[position] for position in sorted(positions) if clusters[position] is not facts)
+
+    return ((facts, destinations(facts)) for facts in clusters)
 
 
 class Moves:

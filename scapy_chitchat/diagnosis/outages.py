@@ -34,7 +34,7 @@ The severities are only proposals. ``Diagnosis._judge`` has the steps that can s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial
 from operator import attrgetter
 
@@ -62,13 +62,13 @@ _MAX_DRAIN = 300 * SECOND
 class OutageRules:
     """Applies the rules to the outages in one cluster. The result is in ``episodes``."""
 
-    def __init__(self, facts: ClusterFacts, all_facts: Sequence[ClusterFacts], period: Period) -> None:
-        """Run the rules. ``all_facts`` has the facts of every cluster in the capture, including this one."""
+    def __init__(self, facts: ClusterFacts, destinations: Iterable[ClusterFacts], period: Period) -> None:
+        """Run the rules. ``destinations`` has the facts of the other clusters that its nodes may have moved to."""
         self.history = OutageHistory(facts.reach, facts.now)
         self._now = facts.now
         self._reach = facts.reach
         self._facts = facts
-        self._all_facts = all_facts
+        self._destinations = destinations
         self._period = period
         self._roles = self.history.roles
         self._damage = Damage(self._roles, facts.now)
@@ -104,12 +104,11 @@ class OutageRules:
     def _moved(self) -> Iterator[Episode]:
         """Warn about nodes that are missing from this cluster because they have changed their cluster_id."""
         own = self._reach.cluster_id
-        for other in self._all_facts:
-            exits = self._pool.unclaimed("gone", "restarted", "replaced")
-            if not exits:
+        destinations = iter(self._destinations)  # finding them takes time, so only ask if there is an exit
+        while exits := self._pool.unclaimed("gone", "restarted", "replaced"):
+            other = next(destinations, None)
+            if other is None:
                 return
-            if other is self._facts:
-                continue
             outages = Moves(self._facts, other).among(exits)
             if not outages:
                 continue

@@ -55,7 +55,11 @@ def times(nanoseconds: array[int]) -> pa.Array:
 def column(values: Sequence[object], kind: Kind) -> pa.Array:
     """Return values as an Arrow column. ``kind`` is their type in the schema, such as "text"."""
     if kind == "text":
-        return pa.array(values, pa.string()).dictionary_encode()
+        # Arrow's own dictionary_encode would first copy a long name for every row that has it.
+        distinct = [value for value in dict.fromkeys(values) if value is not None]
+        index_of = {value: index for index, value in enumerate(distinct)}
+        indices = pa.array(list(map(index_of.get, values)), pa.int32())
+        return pa.DictionaryArray.from_arrays(indices, pa.array(distinct, pa.string()))
     if kind == "time":
         values = [value if isinstance(value, int) and value in TIMES else None for value in values]
     return pa.array(values, _TYPES[kind])

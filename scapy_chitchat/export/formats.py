@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Protocol
 
@@ -13,6 +14,9 @@ import pyarrow.csv
 import pyarrow.parquet
 
 from scapy_chitchat.util.text import harmless_json
+
+_PIECE_BYTES = 1 << 24
+_MIN_ROW_BYTES = 1 << 10
 
 
 class TableFile(Protocol):
@@ -43,7 +47,11 @@ class _ExactCsv:
         self._writer = pyarrow.csv.CSVWriter(self._file, _plain(schema.empty_table(), join=True).schema)
 
     def write(self, rows: pa.Table) -> None:
-        self._writer.write_table(_plain(rows, join=True))
+        for piece in _pieces(rows):
+            self._write_plain(_plain(piece, join=True))
+
+    def _write_plain(self, plain: pa.Table) -> None:
+        self._writer.write_table(plain)
 
     def close(self) -> None:
         with self._file:
@@ -58,8 +66,7 @@ so that removing one apostrophe always restores the original."""
 class _Csv(_ExactCsv):
     """A CSV file for spreadsheets: text that would run as a formula begins with an apostrophe, as OWASP recommends."""
 
-    def write(self, rows: pa.Table) -> None:
-        plain = _plain(rows, join=True)
+    def _write_plain(self, plain: pa.Table) -> None:
         for number, field in enumerate(plain.schema):
             if pa.types.is_string(field.type):
                 escaped = pc.replace_substring_regex(plain.column(number), _FORMULA, r"'\1")
@@ -76,12 +83,23 @@ class _JsonLines:
     def write(self, rows: pa.Table) -> None:
         names = rows.schema.names
         encode = msgspec.json.Encoder().encode
-        for batch in _plain(rows, join=False).to_batches(max_chunksize=10_000):
-            for row in zip(*(column.to_pylist() for column in batch.columns), strict=True):
+        for piece in _pieces(rows):
+            columns = _plain(piece, join=False).columns
+            for row in zip(*(column.to_pylist() for column in columns), strict=True):
                 self._file.write(harmless_json(encode(dict(zip(names, row, strict=True)))) + b"\n")
 
     def close(self) -> None:
         self._file.close()
+
+
+def _pieces(rows: pa.Table) -> Iterator[pa.Table]:
+    """Split rows into pieces that stay small even when each row gets its own copy of the longest strings."""
+    for batch in rows.to_batches():
+        dictionaries = (column.dictionary for column in batch.columns if pa.types.is_dictionary(column.type))
+        row_size = sum(pc.max(pc.binary_length(strings)).as_py() or 0 for strings in dictionaries)
+        step = _PIECE_BYTES // max(row_size, _MIN_ROW_BYTES) + 1
+        for start in range(0, len(batch), step):
+            yield pa.Table.from_batches([batch.slice(start, step)])
 
 
 def _plain(rows: pa.Table, *, join: bool) -> pa.Table:

@@ -271,7 +271,7 @@ class OperationRows(_ListRows):
         address = None  # in a section, only the Node operation has it; in the table, all operations do
         for item in items:
             address = item.get("gossip_advertise_addr", address)
-            self.size.bytes += len(item.get("key", "")) + len(item.get("value", ""))
+            self.size.bytes += len(item.get("node_id") or "") + len(item.get("key", "")) + len(item.get("value", ""))
             values = {**item, "gossip_advertise_addr": address}
             row = tuple(map(values.get, _OPERATION))
             yield self.distinct.intern(row)

@@ -8,6 +8,7 @@ cluster could need. It also limits the length and the number of labels.
 
 from __future__ import annotations
 
+import gc
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable
@@ -49,6 +50,15 @@ other. A replica takes 5 kB once its window of heartbeats is full."""
 
 MOST_KNOWN = 50_000
 """The limit on generations, addresses and clusters in the engine."""
+
+_MAX_CLUSTERS = 2000
+"""The limit on clusters in the engine. A scrape has to diagnose each of them before it times out."""
+
+_MAX_BYTES = 384 << 20
+"""The limit on the size of the names, keys, values and messages in the engine."""
+
+_BYTES_BETWEEN_CHECKS = 16 << 20
+"""Measuring that size is slow, so we only do it when the engine has read this many more bytes."""
 
 MOST_CLUSTERS = 16
 """The maximum number of clusters that get their own label."""
@@ -143,6 +153,7 @@ class Tally:
         self.cluster = Cluster()
         self.diagnosis = Diagnosis(self.cluster)
         self._feed = EngineFeed(self.cluster, self.diagnosis, self._poll)
+        self._next_byte_check = _BYTES_BETWEEN_CHECKS
 
     def _poll(self, cluster: Cluster) -> list[Event]:
         return self.poll(cluster) if self.poll else []  # users may assign poll at any time
@@ -167,7 +178,7 @@ class Tally:
         if kind is None and message.error is not None:
             self.refused[message.error.code] += 1
         self._until_check -= 1
-        if not self._until_check:
+        if not self._until_check or self.cluster.bytes_read() >= self._next_byte_check:
             self._limit_memory()
 
     def _count_event(self, event: Event) -> None:
@@ -192,6 +203,17 @@ class Tally:
         if last - self._last_forget_time > _FORGET_EVERY:
             self._last_forget_time = last
             self._feed.forget(last - HOUR)
-        if self.cluster.known() > MOST_KNOWN or self.cluster.held() > MOST_HELD:
+        if self._holds_too_many_items() or self._holds_too_many_bytes():
             self._start_engine()
+            gc.collect()  # the old engine has reference cycles, and large strings don't trigger a collection
             self.begun_anew += 1
+
+    def _holds_too_many_items(self) -> bool:
+        engine = self.cluster
+        return engine.known() > MOST_KNOWN or engine.held() > MOST_HELD or engine.cluster_count() > _MAX_CLUSTERS
+
+    def _holds_too_many_bytes(self) -> bool:
+        if self.cluster.bytes_read() < self._next_byte_check:
+            return False
+        self._next_byte_check = self.cluster.bytes_read() + _BYTES_BETWEEN_CHECKS
+        return self.cluster.bytes_held() > _MAX_BYTES

@@ -95,6 +95,8 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     has_read_digest = "digest" in decoded and error.stream != "digest"
     if "digest" in streams and not has_read_digest:
         return True  # even if it is corrupt: a digest introduces members, and an older libzstd might read it
+    if "delta" not in streams:
+        return False
 
     # The fuzzer makes deltas huge or corrupt on purpose, so look closer rather than holding all of those back.
     outcome, operations = streams["delta"]

@@ -87,9 +87,9 @@ class Collector:
     def look(self, time: int) -> None:
         """Sample the phi values at a time in nanoseconds since 1970. Call this at the capture's end, too."""
         width = FIRST_WIDTH
-        for cluster_id, glances in self.cluster.glance().items():
-            collected = self._collected(cluster_id)
-            if collected is not None:
+        for cluster_id, collected in self.clusters.items():
+            glances = self.cluster.glance_at(cluster_id)
+            if glances is not None:
                 silent = {observer for observer, _ in glances if self._is_silent(observer, time)}
                 collected.phi.add_sample(time, glances, silent)
                 width = max(width, collected.phi.samples.width)

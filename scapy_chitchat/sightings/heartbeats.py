@@ -8,17 +8,19 @@ entry that advertises the packet's address. After a restart there may be several
 from __future__ import annotations
 
 from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.records.columns import Layout, are_too_large
+from scapy_chitchat.records.growth import full_size
 from scapy_chitchat.records.outlines import Digest, heartbeat_of, outline
 from scapy_chitchat.sightings.addressing import NodeEndpoints
 from scapy_chitchat.sightings.endpoints import Direction
 
-MAX_CACHED_VALUES = 500_000
-"""Roughly how many parsed digest values the held messages may keep. Beyond that, we save memory and let the engine
-parse the messages again."""
+MAX_CACHED_BYTES = 1 << 23
+"""Roughly how many bytes of the held messages may stay parsed. Beyond that, we save memory and let the engine parse the
+messages again."""
 MAX_INDEXES = 200
 """The size of the cache of address indexes. It is emptied when it is full."""
 
-_AddressIndex = dict[str, tuple[int, ...]]
+_AddressIndex = dict[str, list[int]]
 """The positions of a digest's entries, by the address that they advertise."""
 
 
@@ -27,7 +29,7 @@ class HeartbeatReader:
 
     def __init__(self, endpoints: NodeEndpoints) -> None:
         self._endpoints = endpoints
-        self._indexes: dict[object, _AddressIndex] = {}
+        self._indexes: dict[Layout, _AddressIndex] = {}
         """Cached by the digest's layout, which is its list of generations and rarely changes."""
         self.found_alias = False
         """Set when two networks or addresses turn out to be the same, so that held sightings need updating."""
@@ -48,8 +50,8 @@ class HeartbeatReader:
         digest = parsed.digest
         if digest is None:
             return 0, 0
-        layout, values = digest
-        if len(values) * held_count < MAX_CACHED_VALUES:
+        layout, _ = digest
+        if full_size(message.datagram.data, parsed.streams) * held_count < MAX_CACHED_BYTES:
             message.outline = parsed
 
         index = self._indexes.get(layout)
@@ -84,9 +86,8 @@ class HeartbeatReader:
         layout, _ = digest
         index: _AddressIndex = {}
         for entry, generation in enumerate(layout.heads):
-            address = generation.gossip_advertise_addr
-            index[address] = (*index.get(address, ()), entry)
-        if len(self._indexes) >= MAX_INDEXES:
+            index.setdefault(generation.gossip_advertise_addr, []).append(entry)
+        if len(self._indexes) >= MAX_INDEXES or are_too_large(self._indexes):
             self._indexes.clear()
         self._indexes[layout] = index
         return index

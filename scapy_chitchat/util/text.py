@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import codecs
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from fnmatch import fnmatchcase
 from typing import TypeAlias
 
@@ -27,20 +27,28 @@ def one_line(text: str) -> str:
     """Return a sentence as one line that is safe for a terminal. Backslashes stay: its parts may be escaped already."""
     if text.isprintable():
         return text
-    return "".join(char if char.isprintable() else _escape(char, "surrogatepass")[0].decode() for char in text)
+    return _with_escapes(text, lambda char: _escape(char, "surrogatepass")[0].decode())
+
+
+def _with_escapes(text: str, escaped: Callable[[str], str]) -> str:
+    return text.translate({ord(char): char if char.isprintable() else escaped(char) for char in set(text)})
 
 
 _DELETE = b"\x7f"
+_PIECE = re.compile(rb".{1,65536}[\x80-\xbf]*", re.DOTALL)
+"""Some UTF-8 that ends between two characters. Decoding everything at once could take four times its memory."""
 
 
 def harmless_json(encoded: bytes) -> bytes:
     """Return JSON with all unprintable characters escaped."""
     if encoded.isascii() and _DELETE not in encoded:
         return encoded
-    text = encoded.decode()
-    if text.isprintable():
-        return encoded
-    return "".join(char if char.isprintable() else _escaped_in_json(char) for char in text).encode()
+    return _PIECE.sub(_harmless_piece, encoded)
+
+
+def _harmless_piece(piece: re.Match[bytes]) -> bytes:
+    text = piece[0].decode()
+    return piece[0] if text.isprintable() else _with_escapes(text, _escaped_in_json).encode()
 
 
 def _escaped_in_json(char: str) -> str:
@@ -79,6 +87,14 @@ def without_middle(text: str, max_length: int) -> str:
         return text
     end = max_length * 2 // 3
     return f"{text[: max_length - end - 1]}…{text[len(text) - end :]}"
+
+
+_MAX_NAME_IN_TABLES = 1000
+
+
+def name_in_table(name: str) -> str:
+    """Return a name or key for a table, where rows repeat it or are padded to its width. Real ones stay whole."""
+    return printable(without_middle(name, _MAX_NAME_IN_TABLES))
 
 
 _DOMAIN = re.compile(r"\.\S*")

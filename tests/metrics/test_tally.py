@@ -12,7 +12,7 @@ from scapy_chitchat.metrics.families import families, written
 from scapy_chitchat.metrics.tally import OTHER, ClusterLabels, Tally, label
 from tests.metrics.scripted_tally import ScriptedTally
 from tests.support.scripted_gossip import ScriptedGossip
-from tests.support.scripted_messages import A, B, Entry, ScriptedNode
+from tests.support.scripted_messages import A, B, Entry, ScriptedNode, Section, kv
 
 
 def event(kind, **details):
@@ -109,3 +109,45 @@ def test_memory_stays_bounded_through_many_restarts(monkeypatch):
     assert max(engine_sizes) <= 4 * replicas_per_generation
     assert max(diagnosis_sizes[10:]) < 1.2 * max(diagnosis_sizes[5:10])
     assert script.tally.begun_anew == 0, "forgetting old generations should be enough"
+
+
+def large_text(number):
+    return str(number).ljust(30_000, "x")
+
+
+FLOODS = {
+    "values": lambda script, n: script.ack(A, B, Section(A, [kv(f"k{n}", version=n, value=large_text(n))])),
+    "unread messages": lambda script, n: script.ack(A, B, Section(A, [kv("k", version=1, value=large_text(n))])),
+    "names": lambda script, n: script.syn(A, B, {ScriptedNode(3, name=large_text(n)): Entry(heartbeat=1)}),
+    "cluster IDs": lambda script, n: script.syn(A, B, {}, large_text(n)),
+}
+
+
+@pytest.fixture
+def small_tally(monkeypatch):
+    monkeypatch.setattr("scapy_chitchat.metrics.tally._MAX_BYTES", 1_000_000, raising=False)
+    monkeypatch.setattr("scapy_chitchat.metrics.tally._BYTES_BETWEEN_CHECKS", 100_000, raising=False)
+    script = ScriptedTally()
+    script.syn(A, B, {A: Entry(heartbeat=2)})
+    return script
+
+
+@pytest.mark.parametrize("flood", FLOODS)
+def test_flood_of_long_strings_restarts_the_engine(small_tally, flood):
+    for number in range(1, 50):
+        FLOODS[flood](small_tally, number)
+    assert small_tally.tally.begun_anew == 1
+
+
+def test_large_value_that_is_sent_many_times_only_counts_once(small_tally):
+    for _ in range(50):
+        FLOODS["values"](small_tally, 1)
+    assert small_tally.tally.begun_anew == 0
+
+
+def test_flood_of_cluster_ids_restarts_the_engine(check_every_10_messages, monkeypatch):
+    monkeypatch.setattr("scapy_chitchat.metrics.tally._MAX_CLUSTERS", 25, raising=False)
+    script = ScriptedTally()
+    for number in range(40):
+        script.syn(A, B, {}, f"made-up-{number}")
+    assert script.tally.begun_anew == 1

@@ -5,7 +5,8 @@ A 65 KB datagram can decompress to 180 MB, and a 50-byte one can hold 7,000 oper
 keep us from reading anything else. But real messages can grow a hundredfold too, so we can't go by the ratio alone.
 
 Work in proportion to a message's own size is free, so a flood can't crowd out ordinary messages. Any other message is
-paid for from three token buckets: one for the sending socket, one for its host, and one shared by all senders.
+paid for from three token buckets: one for the sending socket, one for its host, and one shared by all senders. So is
+the extra output that very long names cause (see records/growth.py).
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.datagrams import Datagram
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.codec import OPERATIONS, least_size
-from scapy_chitchat.records.outlines import count_items
+from scapy_chitchat.records.outlines import count_items, excess_growth
 from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, ProtocolVersion
 from scapy_chitchat.wire.stream import unpacked_size
@@ -43,7 +44,11 @@ def without_oversized(datagrams: Iterable[Datagram], counters: Counters) -> Iter
     budget = _Budget()
     for datagram in datagrams:
         unpacked = unpacked_size(datagram.data)
-        if _is_free(datagram.data, unpacked) or budget.try_charge(datagram, unpacked):
+        is_affordable = _is_free(datagram.data, unpacked) or budget.try_charge(datagram, unpacked)
+        # Measuring the growth may mean decoding the message, so that has to be paid for first.
+        if is_affordable and (excess := excess_growth(datagram.data, unpacked)):
+            is_affordable = budget.try_charge(datagram, excess)
+        if is_affordable:
             yield datagram
         else:
             counters.oversized += 1

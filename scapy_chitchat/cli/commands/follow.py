@@ -35,7 +35,7 @@ from scapy_chitchat.cluster import Cluster, Step
 from scapy_chitchat.cluster.inference.propagation import OldStep
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.closed_output import only_printing
-from scapy_chitchat.util.text import literal, matches, printable
+from scapy_chitchat.util.text import literal, matches, name_in_table, printable
 
 _MIN_BAR_WIDTH = 4
 _MAX_BAR_WIDTH = 40
@@ -167,7 +167,7 @@ def _observer_names(step: Step) -> list[str]:
     names = []
     for observer in observers:
         is_ambiguous = counts[observer.node_id] > 1
-        names.append(_full_name(observer) if is_ambiguous else printable(observer.node_id))
+        names.append(_full_name(observer) if is_ambiguous else name_in_table(observer.node_id))
     return names
 
 
@@ -178,7 +178,7 @@ def _brief_observer_names(step: Step) -> list[str]:
     latest = dict(sorted(generations))  # the last entry for each node wins
     names = []
     for observer in observers:
-        name = printable(observer.node_id)
+        name = name_in_table(observer.node_id)
         if observer.generation_id < latest[observer.node_id]:
             name += EARLIER
         names.append(name)
@@ -186,7 +186,7 @@ def _brief_observer_names(step: Step) -> list[str]:
 
 
 def _full_name(generation: ChitchatId) -> str:
-    return f"{printable(generation.node_id)} (generation {start_text(generation.generation_id)})"
+    return f"{name_in_table(generation.node_id)} (generation {start_text(generation.generation_id)})"
 
 
 COMMAND = Command(

@@ -25,7 +25,7 @@ from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.node.probe import Answer, ProbeError, probe_target
 from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.node.requests import VERSIONS
-from scapy_chitchat.util.text import harmless_json, matches, printable
+from scapy_chitchat.util.text import harmless_json, matches, name_in_table, printable
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
 MAX_CHARACTERS = 200
@@ -237,7 +237,7 @@ def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]
     key = _truncate(key_value.key) if cut else key_value.key
     value = _truncate(key_value.value) if cut else key_value.value
     numbers = (str(member.generation_id), str(key_value.version))
-    owner = printable(member.node_id)
+    owner = name_in_table(member.node_id)
     if member.state == "silent":  # its last values, such as READY, may no longer be true
         owner += " (silent)"
     return [owner, printable(key), printable(value), key_value.status, *numbers]

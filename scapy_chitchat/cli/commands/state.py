@@ -12,7 +12,7 @@ unfiltered state too, because a cell such as "considered alive by" counts observ
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Annotated, ClassVar, NamedTuple, TypeVar
 
@@ -50,11 +50,12 @@ from scapy_chitchat.cluster import (
     ObserverState,
     ReplicaState,
 )
+from scapy_chitchat.cluster.base.events import as_plain, encode_json
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.assessment import Assessment
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.util.closed_output import only_printing
-from scapy_chitchat.util.text import either, matches, natural_order, printable
+from scapy_chitchat.util.text import either, matches, name_in_table, natural_order, printable
 
 _MAX_CLUSTERS = 20
 _MAX_VALUE_LENGTH = 80
@@ -128,11 +129,22 @@ def state(files: Files, options: StateOptions) -> int:
 
 def _print_json(states: list[_StatePair], reader: EngineReader) -> None:
     for filtered, _ in states:
-        sys.stdout.buffer.write(filtered.as_json() + b"\n")
+        sys.stdout.buffer.writelines(_json_pieces(filtered))
     without_nodes = [unfiltered for _, unfiltered in states if not unfiltered.nodes]
     if reader.cluster.has_digests:  # an empty list of nodes would be misleading
         for unfiltered in without_nodes[:_MAX_CLUSTERS]:
             complain(_why_no_nodes(unfiltered, reader))
+
+
+def _json_pieces(state: ClusterState) -> Iterator[bytes]:
+    """Yield the line for ``state.as_json()`` one observer at a time, because each of them repeats every value."""
+    end = b"]}"  # the observers come last
+    yield replace(state, observers=[]).as_json().removesuffix(end)
+    for position, observer in enumerate(state.observers):
+        if position:
+            yield b","
+        yield encode_json(as_plain(observer, state.decimals))
+    yield end + b"\n"
 
 
 def _why_no_nodes(state: ClusterState, reader: EngineReader) -> str:
@@ -309,7 +321,7 @@ class StateTables:
             self._print_differences()
         elif options.observer:
             for observer in self.filtered.observers:
-                name = f"{printable(observer.node_id)} (generation {start_text(observer.generation_id)})"
+                name = f"{name_in_table(observer.node_id)} (generation {start_text(observer.generation_id)})"
                 if wants_keys:
                     self._print_keys(f"Keys as seen by {name}", observer.replicas)
                 else:
@@ -336,7 +348,7 @@ class StateTables:
         """Return the cells that the node table and the replica table have in common."""
         owner = self.views.nodes.get(id_of(generation))
         is_earlier = owner is not None and owner.run == "earlier"
-        name = printable(generation.node_id)
+        name = name_in_table(generation.node_id)
         if is_earlier and not self.options.wide:  # with --wide, the generation column has the mark
             name += EARLIER
         return {
@@ -418,7 +430,7 @@ class StateTables:
         rows = []
         for generation in _by_name(generations):
             for key, value in sorted(generation.key_values.items()):
-                rows.append([self._owner_name(generation), printable(key), *self._value_cells(value)])
+                rows.append([self._owner_name(generation), name_in_table(key), *self._value_cells(value)])
         if not rows:
             self.out.print(f"{title}: none")
             return
@@ -428,7 +440,7 @@ class StateTables:
 
     def _owner_name(self, generation: NodeState | ReplicaState) -> str:
         """Return a generation's node ID, marked if the node has since restarted, or is dead."""
-        name = printable(generation.node_id)
+        name = name_in_table(generation.node_id)
         owner = self.views.nodes.get(id_of(generation))
         if owner and owner.run == "earlier":
             return name + EARLIER
@@ -469,7 +481,7 @@ class StateTables:
         for observer in self.filtered.observers:
             for replica in observer.replicas:
                 cells = self._replica_row(observer, replica)
-                names = [printable(replica.node_id), cells["generation"], printable(observer.node_id)]
+                names = [name_in_table(replica.node_id), cells["generation"], name_in_table(observer.node_id)]
                 numbers = [f"{replica.max_version:,}", cells["versions behind"], cells["phi"]]
                 rows.append([*names, _VERDICTS[replica.alive], *numbers])
         return rows
@@ -479,7 +491,7 @@ class StateTables:
         rows = []
         for node in self.filtered.nodes:
             for observer in self.views.without(node):
-                names = [printable(node.node_id), start_text(node.generation_id), printable(observer.node_id)]
+                names = [name_in_table(node.node_id), start_text(node.generation_id), name_in_table(observer.node_id)]
                 rows.append([*names, "not known to it", "-", f"{node.max_version:,}", "-"])
         return rows
 

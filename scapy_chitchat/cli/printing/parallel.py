@@ -33,7 +33,9 @@ from scapy_chitchat.capture.owner_clues import Clues, clues_in
 from scapy_chitchat.cli.common import complain, hush_scapy, prepare_streams, worker_errors
 from scapy_chitchat.cli.options.shared import ReadOptions
 from scapy_chitchat.cli.printing.message_output import Output, OutputTotals
+from scapy_chitchat.records.outlines import excess_growth
 from scapy_chitchat.util.workers import Worker, Workers
+from scapy_chitchat.wire.stream import unpacked_size
 
 MAX_BYTES = 1 << 18
 """A batch is closed once it exceeds this size, which is a few hundredths of a second of work."""
@@ -193,8 +195,15 @@ def _batches(
         batch.datagrams.append(datagram)
         if cluster_of is not None:
             batch.clusters.append(cluster_of(CapturedMessage(datagram, options.stream_bytes)))
-        size += len(datagram.data) + DATAGRAM_OVERHEAD
+        size += _weight(datagram.data)
     yield batch
+
+
+def _weight(data: bytes) -> int:
+    """Return how much of a batch a message fills. A batch's output is held in memory, so its expansion counts too."""
+    unpacked = unpacked_size(data)
+    excess = excess_growth(data, unpacked) if unpacked <= MAX_BYTES else 0
+    return DATAGRAM_OVERHEAD + max(len(data), unpacked) + excess
 
 
 class BatchPrinter:

@@ -68,7 +68,7 @@ _TIMES = frozenset(("time", "since", "until", "first_seen", "last_seen", "last_s
 _SCALARS = frozenset((str, int, float, bool, type(None)))
 
 
-def _plain(value: Any, decimals: int) -> Any:
+def as_plain(value: Any, decimals: int) -> Any:
     """Return a value as plain types for JSON. Fields in ``_TIMES`` become seconds with this number of decimals."""
     if value.__class__ in _SCALARS:
         return value
@@ -83,11 +83,11 @@ def _plain(value: Any, decimals: int) -> Any:
             if name in _TIMES and field is not None:
                 fields[name] = seconds(field, decimals)
             else:
-                fields[name] = _plain(field, decimals)
+                fields[name] = as_plain(field, decimals)
         return fields
     if isinstance(value, dict):
-        return {key: _plain(item, decimals) for key, item in value.items()}
-    return [_plain(item, decimals) for item in value]
+        return {key: as_plain(item, decimals) for key, item in value.items()}
+    return [as_plain(item, decimals) for item in value]
 
 
 class Result(msgspec.Struct, frozen=True, gc=False):
@@ -95,7 +95,7 @@ class Result(msgspec.Struct, frozen=True, gc=False):
 
     def as_dict(self) -> dict[str, Json]:
         """Return the keys and values that ``--json`` prints. Times are in seconds, as Decimals."""
-        return cast("dict[str, Json]", _plain(self, getattr(self, "decimals", 0)))
+        return cast("dict[str, Json]", as_plain(self, getattr(self, "decimals", 0)))
 
     def as_json(self) -> bytes:
         """Return the line that ``--json`` prints."""

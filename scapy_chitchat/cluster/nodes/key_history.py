@@ -122,6 +122,10 @@ class History:
         last, last_sender_version = self._last_sections.get(section.from_version_excluded, (None, 0))
         return last is section and sender_version <= last_sender_version
 
+    def remembered_sections(self) -> list[ReadSection]:
+        """Return the sections that are kept in memory for ``has``."""
+        return [section for section, _ in self._last_sections.values()]
+
     def add(self, section: ReadSection, sender_version: int, time: int) -> tuple[list[Version], list[Version]]:
         """Add the versions in a section that was sent at ``time``.
 

@@ -12,7 +12,7 @@ from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
 
 def followed_versions(tracker: Tracker) -> list[Step]:
     """Return when each observer received each followed version, or why it hasn't."""
-    unread = _unread_sections(tracker)
+    unread = _unread_sections(tracker) if tracker.propagation.steps else set()
     steps = []
     for subject, step, awaited in tracker.propagation.steps:
         rungs = list(step.rungs)

@@ -150,6 +150,11 @@ class ClusterState(Result, frozen=True, gc=False):
     """What each node that sent a digest knows about the others."""
 
 
+_MAX_COPIED_KEYS = 1000
+"""Equal replicas with more keys than this share one dict, because it only takes a tiny Syn to add an observer."""
+_SharedContents = dict[tuple[int, int, int, Gaps], tuple[dict[str, KeyValueState], Ranges]]
+
+
 class PresumedReplicas(NamedTuple):
     """The replicas that an observer has if it has read all messages in its inbox."""
 
@@ -170,6 +175,7 @@ def view(tracker: Tracker, time: int) -> ClusterState:
         for generation, observer in tracker.observers.items()
         if observer.has_stated
     }
+    shared: _SharedContents = {}
     return ClusterState(
         cluster_id=tracker.cluster_id,
         time=time,
@@ -178,7 +184,7 @@ def view(tracker: Tracker, time: int) -> ClusterState:
         predicted=tracker.predicted,
         nodes=_nodes(tracker, presumed),
         observers=[
-            ObserverState(*tracker.ids[generation], _replicas(tracker, presumed[generation], time))
+            ObserverState(*tracker.ids[generation], _replicas(tracker, presumed[generation], time, shared))
             for generation in _sorted_by_name(tracker, presumed)
         ],
     )
@@ -212,7 +218,7 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
     return PresumedReplicas(observer, trial.replicas, trial.gaps, unproven)
 
 
-def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[ReplicaState]:
+def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int, shared: _SharedContents) -> list[ReplicaState]:
     """Return the states of an observer's replicas. They only include verdicts if it is still sending at ``time``."""
     observer, replicas, gaps, unproven = presumed
     is_sending = counts_in_state(observer.last_digest_at, time, tracker.interval)
@@ -225,11 +231,16 @@ def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[R
     for subject in _sorted_by_name(tracker, replicas):
         is_dropped = subject in observer.dropped
         alive, phi = _verdict(tracker, observer, subject, windows.get(subject), time)
-        key_values, unknown = _contents(tracker, subject, replicas[subject], gaps.get(subject, NO_GAPS))
+        numbers, own_gaps = replicas[subject], gaps.get(subject, NO_GAPS)
+        _, gc_version, max_version = numbers
+        selection = subject, gc_version, max_version, own_gaps
+        key_values, unknown = shared.get(selection) or _contents(tracker, subject, numbers, own_gaps)
+        if len(key_values) > _MAX_COPIED_KEYS:
+            shared[selection] = key_values, unknown
         states.append(
             ReplicaState(
                 *tracker.ids[subject],
-                *replicas[subject],
+                *numbers,
                 alive=alive,
                 phi=phi,
                 in_digest=not is_dropped,

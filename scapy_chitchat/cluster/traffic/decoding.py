@@ -17,6 +17,8 @@ from scapy_chitchat.cluster.traffic.digests import Digest, Places
 from scapy_chitchat.records.checks import FATAL, delta_remarks
 from scapy_chitchat.records.classes import KeyValueOp, Syn, SynAck
 from scapy_chitchat.records.codec import decode, encode
+from scapy_chitchat.records.columns import Layout, are_too_large
+from scapy_chitchat.records.growth import full_size
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import Digest as DigestOutline
 from scapy_chitchat.records.outlines import Outline, operations, outline
@@ -80,13 +82,16 @@ class _ColumnPlan(NamedTuple):
 class Roster(dict[tuple[str, int, str], int]):
     """Maps each ChitchatId to a small integer, which is assigned on first lookup. All clusters share one roster."""
 
+    bytes_read = 0
+    """The decompressed size of all the messages so far."""
+
     def __init__(self) -> None:
         super().__init__()
         self.ids: list[ChitchatId] = []
         """The ChitchatId of each generation, by its number."""
         self.by_address: dict[str, list[int]] = {}
         """The generations that advertise an address."""
-        self._layouts: dict[object, _ColumnPlan] = {}
+        self._layouts: dict[Layout, _ColumnPlan] = {}
         self._shared_places: dict[tuple[int, ...], Places] = {}
         """One ``Places`` object per order of generations, so that digests.py can compare orders with ``is``."""
         self._sections = Sections(self)
@@ -105,6 +110,7 @@ class Roster(dict[tuple[str, int, str], int]):
         try:
             if outlined is None:
                 outlined = outline(message.datagram.data, message.limit)
+            self.bytes_read += full_size(message.datagram.data, outlined.streams)
             return self._contents(outlined)
         except ValueError:
             return self._read_unusual(message)
@@ -135,7 +141,7 @@ class Roster(dict[tuple[str, int, str], int]):
 
     def _add_layout(self, outlined: DigestOutline) -> _ColumnPlan:
         layout, _ = outlined
-        if len(self._layouts) >= _MAX_LAYOUTS:
+        if len(self._layouts) >= _MAX_LAYOUTS or are_too_large(self._layouts):
             self.forget_layouts()
         last_entries = {self[identity]: entry for entry, identity in enumerate(layout.heads)}
         generations = tuple(last_entries)

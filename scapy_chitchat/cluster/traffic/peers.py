@@ -23,7 +23,7 @@ from typing import Protocol
 from scapy_chitchat.cluster.traffic.addresses import is_loopback
 from scapy_chitchat.cluster.traffic.decoding import MessageContents, Roster
 from scapy_chitchat.cluster.traffic.digests import Digest
-from scapy_chitchat.cluster.traffic.inbox import Inbox
+from scapy_chitchat.cluster.traffic.inbox import Delivered, Inbox
 from scapy_chitchat.cluster.traffic.requests import RECENT, Pair
 from scapy_chitchat.net.addresses import join_address
 
@@ -311,6 +311,19 @@ class Peers:
         return {peer.generation: len(peer.last_syn_data) for peer in peers if peer.generation is not None}
 
     # --- memory ---
+
+    def kept_messages(self) -> Iterator[Delivered | MessageContents]:
+        """Yield the messages that the peers and pairs keep in memory, possibly more than once."""
+        for peer in self._by_address.values():
+            yield from peer.inbox.waiting
+            if peer.last_syn:
+                yield peer.last_syn
+        for pair in self._pairs.values():
+            yield from pair.open_requests
+
+    def syn_data(self) -> list[bytes]:
+        """Return the last Syn from each address, as it was sent."""
+        return [peer.last_syn_data for peer in self._by_address.values()]
 
     def remove_from_waiting(self, gone: Mapping[str, set[int]]) -> None:
         """Remove the generations in ``gone``, which is keyed by cluster_id, from the messages in all inboxes."""

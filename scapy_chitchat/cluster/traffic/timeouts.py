@@ -38,6 +38,10 @@ class RequestTimeouts:
             self._queue.popleft()
         self.next_due = self._queue[0][0]
 
+    def requests(self) -> list[Delivered]:
+        """Return the requests in the queue."""
+        return [request for _, request, _ in self._queue]
+
     def pop_due(self, now: int) -> Iterator[tuple[Delivered, Pair]]:
         """Remove and yield each request that is due, answered or not, with its pair."""
         while self._queue and self.next_due < now:

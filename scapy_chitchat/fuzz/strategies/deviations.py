@@ -184,4 +184,4 @@ def companion_in(text: str) -> str | None:
 @lru_cache(maxsize=256)
 def key_pattern(key: str, number: str = "0") -> str:
     """Replace each word that has a digit with ``number``: ``shard:17`` and ``shard:9f3`` both become ``shard:0``."""
-    return re.sub(r"[^\W_]*\d[^\W_]*", number, key)
+    return re.sub(r"(?<![^\W_])[^\W_]*\d[^\W_]*", number, key)  # the lookbehind keeps this linear in a long word
