@@ -24,8 +24,9 @@ HARMLESS_GROWTH = 1 << 20
 HARMLESS_SIZE = 2400
 """A message that decompresses to this size stays within HARMLESS_GROWTH, even if half of it is one unprintable name."""
 _SPECIAL_GROWTH = 5
-"""The growth per byte of a *special* string, which is one that isn't all printable ASCII. JSON needs six bytes for a
-control character, and a single emoji makes Python use four bytes for every character of the string."""
+"""The growth per *special* byte: a control character, or any byte of a string that isn't all ASCII. JSON needs six
+bytes for a control character, and a single emoji makes Python use four bytes for every character of the string."""
+_PRINTABLE_ASCII = bytes(range(0x20, 0x7F))
 _FREE_SPECIAL_BYTES = 1 << 20
 _ITEM_GROWTH = 1 << 10
 """The growth per item beyond MAX_ITEMS, so that a SynAck's two lists can't cost twice as much as one."""
@@ -77,4 +78,5 @@ def _strings(items: Iterable[object]) -> Iterator[str]:
 
 
 def _special_bytes(text: str) -> int:
-    return 0 if text.isascii() and text.isprintable() else len(text.encode())
+    encoded = text.encode()
+    return len(encoded.translate(None, _PRINTABLE_ASCII) if text.isascii() else encoded)

@@ -12,7 +12,7 @@ The check fails closed. A message only passes if we have seen every address in i
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from scapy_chitchat.net.hosts import has_other_host, may_have_host
 from scapy_chitchat.net.targets import stays_here
@@ -86,13 +86,13 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     """Return False if we know that a message that we can't decode is dropped, or has no remote address or host."""
     if has_remote_address_before(error, reader_address):
         return True
-    decoded = error.partial
-    if any(has_other_host(op["key"], op["value"]) for op in decoded.get("delta", ()) if "value" in op):
+    decoded: dict[str, Any] = error._read | error._left_out
+    if first_remote_value(decoded.get("delta", ())):
         return True
     streams = unchecked_streams(data, error)
     if not streams:
         return False
-    has_read_digest = "digest" in decoded and error.stream != "digest"
+    has_read_digest = "digest" in error._read and error.stream != "digest"
     if "digest" in streams and not has_read_digest:
         return True  # even if it is corrupt: a digest introduces members, and an older libzstd might read it
     if "delta" not in streams:
@@ -114,8 +114,9 @@ def has_remote_address_before(error: DecodeError, reader_address: str = "") -> b
     That matters even if the message is invalid, because chitchat 0.9 accepts some that later releases drop.
     ``reader_address``: the address of the receiving node, which doesn't count.
     """
-    items = (*error.partial.get("digest", ()), *error.partial.get("delta", ()))
-    addresses = [item["gossip_advertise_addr"] for item in items if item.get("gossip_advertise_addr")]
+    decoded: dict[str, Any] = error._read | error._left_out
+    items = (*decoded.get("digest", ()), *decoded.get("delta", ()))
+    addresses = [item.gossip_advertise_addr for item in items if hasattr(item, "gossip_advertise_addr")]
     return not all(stays_here(address, reader_address) for address in addresses)
 
 

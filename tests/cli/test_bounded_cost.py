@@ -88,3 +88,16 @@ def test_work_grows_linearly_with_all_counts_at_once(line):
 
     few, more, many = calls(12), calls(24), calls(48)  # more messages would overflow the decoder's cache
     assert many - more < 2.6 * (more - few) + 0.1 * few
+
+
+def test_export_does_not_repeat_a_long_cluster_id_for_every_operation_of_an_ack():
+    capture = write_capture(Path("in.pcap"), Sizes(cluster_id=LENGTH, findings=COUNT))
+    assert run("export --jobs 1 -o out --csv --tables operations", capture) < PRODUCT / 10
+
+
+def test_state_does_not_list_many_keys_again_for_each_observer():
+    def calls(observers):
+        return count_calls(run, "state", write_capture(Path("in.pcap"), Sizes(keys=1100, observers=observers)))
+
+    with patch("scapy_chitchat.cli.commands.state._print_clusters"):
+        assert calls(observers=40) - calls(observers=20) < 20 * 1100

@@ -52,6 +52,10 @@ def test_growth_of_exactly_the_limit_is_accepted():
     assert decode_error(data, limit=2 * MIB - 1).code == "stream-limit"
 
 
+def test_line_breaks_in_large_values_only_count_for_themselves():
+    assert len(decode(encode(with_values("v" * 60_000 + "\n", 30)), limit=2 * MIB).delta) == 31
+
+
 def test_low_limit_still_allows_harmless_growth():
     assert len(decode(encode(Ack(delta=section("n" * 3000, 10))), limit=4000).delta) == 11
 
@@ -73,6 +77,7 @@ def test_full_datagram_from_the_longest_pod_name_passes_the_lowest_limit():
 def test_remote_address_is_still_found_in_a_refused_message(address, is_remote):
     only_old_nodes_accept = (*section("n" * 60_000, 40, address), KeyValueOp("k", "v", 1, "Set"))
     assert names_elsewhere(encode(Ack(delta=only_old_nodes_accept))) == is_remote
+    assert names_elsewhere(encode(Ack(delta=section("n" * 60_000, 40, address) * 2))) == is_remote
     digest = (NodeDigest("a", 1, address, 1, 0, 0),) * 40
     assert names_elsewhere(encode(Syn(1, cluster_id="c" * 60_000, digest=digest))) == is_remote
 

@@ -72,7 +72,7 @@ class ReplicaState(msgspec.Struct, frozen=True, gc=False):
     in_digest: bool
     """Whether the observer still lists the subject in its digests."""
     key_values: dict[str, KeyValueState]
-    """The keys in this copy, by name."""
+    """The keys in this copy, by name. Don't modify the dict, since equal copies with over 1,000 keys share it."""
     unknown_versions: list[tuple[int, int]]
     """Version ranges that the replica may hold but that weren't captured. Each excludes its start and includes its
     end."""
