@@ -9,6 +9,7 @@ import struct
 import subprocess
 from collections import defaultdict
 from itertools import groupby
+from math import inf
 from typing import NamedTuple
 
 from tests.support.capture_files import RAW_IPV4, pcap_header
@@ -87,14 +88,17 @@ def address_of(packed):
     return socket.inet_ntoa(packed)
 
 
-def write_simulated_capture(path, captured, clock=0.0, snap_length=65535, mtu=65535):
+def write_simulated_capture(path, captured, clock=0.0, snap_length=65535, mtu=65535, cut_until=inf):
     """Write (time, datagram) pairs to a pcap file whose clock is ``clock`` seconds ahead, and return its path.
 
-    Of a packet that is larger than the ``mtu``, the file only gets the first fragment, as with a port filter.
+    Of a packet that is larger than the ``mtu``, the file only gets the first fragment, as with a port filter. Packets
+    after ``cut_until`` stay whole.
     """
     with open(path, "wb") as file:
         file.write(pcap_header(RAW_IPV4, snap_length=65535))
         for number, (time, (_, _, source, destination, payload)) in enumerate(captured):
+            if time > cut_until:
+                snap_length = mtu = 65535
             size = _IP_AND_UDP.size + len(payload)
             udp_header = (PORT, PORT, size - 20, 0)
             ident = flags = 0

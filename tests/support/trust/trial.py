@@ -15,6 +15,7 @@ import shutil
 import time
 import traceback
 from collections import Counter
+from math import inf
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
@@ -55,7 +56,7 @@ def try_seed(seed, keep: Path, kind=Story, *, stop_at=None, outputs=(), truncate
 
     If ``stop_at`` is the name of a check, the remaining diagnoses are skipped once that check has failed. If you
     name some ``outputs``, those are judged instead, on captures of the whole network and of one host. With
-    ``truncated``, those two captures are cut short in two ways, and their diagnoses are compared with the whole ones.
+    ``truncated``, those two captures are cut short in three ways, and their diagnoses are compared with the whole ones.
     """
     with TemporaryDirectory() as temporary:
         results = []
@@ -133,11 +134,16 @@ class _Trial:
             whole = run("diagnose", "--json", write_simulated_capture(self.folder / f"{name}.pcap", captured))
             truth = self._truth(View([machine] if machine else story.machines), [*story.faults, *story.routine])
             syn_sizes = [len(datagram.payload) + 28 for _, datagram in captured if datagram.payload[3] == SYN]
-            for limit in ("snap_length", "mtu"):
-                size = rng.choice(syn_sizes) + rng.choice([-8, 0, 8, 30, 100, 300])
-                path = write_simulated_capture(self.folder / f"{name}-{limit}.pcap", captured, **{limit: size})
-                mistakes = list(truncation_mistakes(whole, run("diagnose", "--json", path)))
-                yield Result(story.seed, f"{name} with {limit} {size}", mistakes, [str(path)], truth)
+            margins = [-8, 0, 8, 30, 100, 300]
+            cuts = [(limit, rng.choice(syn_sizes) + rng.choice(margins), inf) for limit in ("snap_length", "mtu")]
+            cuts.append(("mtu", min(syn_sizes) - 16, WARM_UP + 3))  # a burst that has nothing to do with later faults
+            for number, (limit, size, until) in enumerate(cuts):
+                path = self.folder / f"{name}-{number}.pcap"
+                write_simulated_capture(path, captured, cut_until=until, **{limit: size})
+                times = [EPOCH + at for at, datagram in captured if at <= until and len(datagram.payload) + 28 > size]
+                cut = run("diagnose", "--json", path) if times else whole
+                mistakes = list(truncation_mistakes(whole, cut, times))
+                yield Result(story.seed, f"{name} with {limit} {size} until {until}", mistakes, [str(path)], truth)
 
     def _part(self, whole, capture):
         """Judge a random period of a capture, and compare that with the judgement of the ``whole`` of it."""

@@ -13,7 +13,7 @@ failed and what it failed on. They all apply the same rules:
 
 from importlib import import_module
 
-OUTPUTS = ("monitoring", "events", "report")
+OUTPUTS = ("monitoring", "events", "delays", "report")
 
 
 def mistakes_in(output, simulation, view, capture):
